@@ -170,7 +170,7 @@ fn listed<'a>(
 
 /// Small objects and deletions change only the metadata. One disk records that, and the others can stay spun down.
 fn note_changes(storage: &StorageNode, answer: &DiskCountersAnswer) {
-    let mut writable = listed(storage, answer).filter(|(volume, _)| volume.fault().is_none());
+    let mut writable = listed(storage, answer).filter(|(volume, _)| volume.check().is_ok());
     if let Some((volume, row)) = writable.next()
         && row.changes != answer.changes
     {

@@ -17,11 +17,15 @@
 //! for the reads of repair. They only call the steps of `Volume`. With [`Drive::Inline`] the same steps run on
 //! the caller's thread, which makes simulations deterministic.
 //!
+//! Every operation on a disk is recorded in its `Activity`. The node isolates a disk that hangs or is slow, and opens a
+//! failed disk again when it accepts writes.
+//!
 //! [`Rebuilder`] reconstructs a shard on one of the node's disks from shards on other disks.
 //!
 //! This crate does not know about buckets, users or HTTP. `docs/internals/storage-node.md` explains
 //! the design and `docs/internals/formats/segment.md` the format on disk.
 
+mod activity;
 mod background;
 pub mod counting;
 mod format;
@@ -37,7 +41,7 @@ mod volume;
 pub use background::{BackgroundStep, Progress, ScrubReport};
 pub use node::{
     DirectoryNotes, DiskReport, DiskSource, DiskState, DiskStatus, DiskTiming, PartitionUpdate,
-    RowUpdate, StorageNode,
+    RowUpdate, StorageNode, retry_pause,
 };
 pub use rebuild::Rebuilder;
 pub use settings::{Drive, Settings, SettingsError};

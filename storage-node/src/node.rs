@@ -1,7 +1,10 @@
 //! A storage node: several disks behind one [`ShardService`].
 
+mod faults;
 mod fence;
+mod intake;
 mod inventory;
+mod isolation;
 mod maintenance;
 mod partitions;
 mod release;
@@ -12,10 +15,11 @@ mod share;
 mod threads;
 mod timing;
 mod upload;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU16, AtomicU64};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -29,8 +33,8 @@ use cairn_rpc::{
 use cairn_wire::rollbacks::Counter;
 use cairn_world::real::RealClock;
 use cairn_world::sim::SimClock;
-use cairn_world::{Clock, Disk, Entropy, buggify};
-use tokio::sync::{Semaphore, oneshot};
+use cairn_world::{Clock, Disk, Entropy, buggify, lock, read_lock};
+use tokio::sync::{Notify, Semaphore, oneshot};
 
 use crate::background::Progress;
 use crate::format::Shape;
@@ -42,10 +46,12 @@ use crate::tuning::{
 use crate::volume::{
     Damage, IndexEngine, Job, OpenError, Purpose, Reservation, ScrubCounts, Source, Volume,
 };
+use intake::LeftOut;
 use maintenance::Maintenance;
 use partitions::{Access, Partitions};
 pub use partitions::{PartitionUpdate, RowUpdate};
 use reopen::DiskSlot;
+pub use reopen::retry_pause;
 use repair::Rebuilds;
 pub(crate) use repair::{Existing, Repair};
 pub use report::{DiskReport, DiskState, DiskStatus};
@@ -100,10 +106,17 @@ pub struct DirectoryNotes {
 /// scans the segments that were being filled.
 #[derive(Debug)]
 pub struct StorageNode {
+    cluster: [u8; 16],
     node: NodeId,
-    disks: BTreeMap<DiskId, Arc<DiskSlot>>,
-    unopened: Vec<(usize, String)>,
-    notes: DirectoryNotes,
+    settings: Settings,
+    entropy: Arc<dyn Entropy>,
+    clock: Arc<dyn Clock>,
+    disks: RwLock<BTreeMap<DiskId, Arc<DiskSlot>>>,
+    /// Notified when a disk is added.
+    added: Notify,
+    /// By the positions of the directories.
+    left_out: Mutex<BTreeMap<usize, LeftOut>>,
+    notes: Mutex<DirectoryNotes>,
     partitions: Partitions,
     /// Writes and deletes of an older generation than this are refused.
     generation: Arc<AtomicU16>,
@@ -147,7 +160,7 @@ impl StorageNode {
         clock: &Arc<dyn Clock>,
     ) -> Result<Self, OpenError> {
         match Self::open_available(cluster, node, disks, settings, entropy, clock)? {
-            (opened, Some(error)) if opened.disks.is_empty() => Err(error),
+            (opened, Some(error)) if opened.slots().is_empty() => Err(error),
             (opened, _) => Ok(opened),
         }
     }
@@ -166,34 +179,24 @@ impl StorageNode {
         clock: &Arc<dyn Clock>,
     ) -> Result<(Self, Option<OpenError>), OpenError> {
         settings.check()?;
-        let mut opened = Self {
+        let opened = Self {
+            cluster,
             node,
-            disks: BTreeMap::new(),
-            unopened: Vec::new(),
-            notes: DirectoryNotes::default(),
+            settings: settings.clone(),
+            entropy: Arc::clone(entropy),
+            clock: Arc::clone(clock),
+            disks: RwLock::default(),
+            added: Notify::new(),
+            left_out: Mutex::default(),
+            notes: Mutex::default(),
             partitions: Partitions::default(),
             generation: Arc::default(),
             rebuild_epoch: AtomicU64::default(),
         };
         let mut first_error = None;
         for (position, source) in disks.into_iter().enumerate() {
-            let volume = Volume::open(
-                Arc::clone(&source.disk),
-                source.index.as_ref(),
-                cluster,
-                node,
-                settings.clone(),
-                Arc::clone(entropy),
-            );
-            let added = volume.and_then(|volume| opened.start_disk(volume, clock));
-            let added = added.map(|disk| {
-                let id = disk.volume.id();
-                let slot = DiskSlot::new(position, source, disk, entropy, clock);
-                opened.disks.insert(id, Arc::new(slot));
-            });
-            if let Err(error) = added {
+            if let Err(error) = opened.add_disk(position, source) {
                 tracing::error!(position, %error, "a disk cannot be opened");
-                opened.unopened.push((position, error.to_string()));
                 first_error.get_or_insert(error);
             }
         }
@@ -203,25 +206,19 @@ impl StorageNode {
     /// Adds what the process knows about the directories. It is reported with the state of the disks.
     #[must_use]
     pub fn with_notes(self, notes: DirectoryNotes) -> Self {
-        Self { notes, ..self }
+        self.set_notes(notes);
+        self
+    }
+
+    /// Replaces what the process knows about the directories.
+    pub fn set_notes(&self, notes: DirectoryNotes) {
+        *lock(&self.notes) = notes;
     }
 
     /// What the process knows about the directories.
     #[must_use]
-    pub fn notes(&self) -> &DirectoryNotes {
-        &self.notes
-    }
-
-    fn start_disk(
-        &self,
-        volume: Arc<Volume>,
-        clock: &Arc<dyn Clock>,
-    ) -> Result<OpenDisk, OpenError> {
-        if self.disks.contains_key(&volume.id()) {
-            return Err(OpenError::Twice);
-        }
-        self.keep_fence(&volume);
-        OpenDisk::start(volume, clock)
+    pub fn notes(&self) -> DirectoryNotes {
+        lock(&self.notes).clone()
     }
 
     /// The node's id.
@@ -318,8 +315,9 @@ impl StorageNode {
     }
 
     /// Whether the disk belongs to this node.
-    pub(crate) fn has(&self, disk: DiskId) -> bool {
-        self.disks.contains_key(&disk)
+    #[must_use]
+    pub fn has(&self, disk: DiskId) -> bool {
+        read_lock(&self.disks).contains_key(&disk)
     }
 
     /// The open disks. None of them can be opened again until the result is dropped.
@@ -340,14 +338,18 @@ impl StorageNode {
     }
 
     fn disk(&self, disk: DiskId) -> Result<Arc<OpenDisk>, ShardError> {
-        self.disks
-            .get(&disk)
-            .ok_or(ShardError::NotMine)?
-            .open_disk()
+        let disks = read_lock(&self.disks);
+        disks.get(&disk).ok_or(ShardError::NotMine)?.open_disk()
+    }
+
+    fn slots(&self) -> Vec<Arc<DiskSlot>> {
+        read_lock(&self.disks).values().cloned().collect()
     }
 
     fn open_disks(&self) -> impl Iterator<Item = Arc<OpenDisk>> {
-        self.disks.values().filter_map(|slot| slot.open_disk().ok())
+        self.slots()
+            .into_iter()
+            .filter_map(|slot| slot.open_disk().ok())
     }
 
     /// Returns the disk if a call with this incarnation and epoch may use it.
@@ -534,9 +536,9 @@ fn only_named_incarnations(
     Ok(deletes.to_vec())
 }
 
-/// The error for a job that a thread did not finish, which happens only while the disk is closing.
+/// The error for a job that a thread did not finish, which happens only while the disk is closing or hangs.
 fn lost() -> ShardError {
-    ShardError::Unavailable("the disk is closing".to_owned())
+    ShardError::Unavailable("the disk is closing or hangs".to_owned())
 }
 
 #[async_trait]
@@ -552,7 +554,10 @@ impl ShardService for StorageNode {
         let permit = permit.filter(|_| !buggify("node-takes-no-upload"));
         let busy = || ShardError::Unavailable("too many uploads are open".to_owned());
         let permit = permit.ok_or_else(busy)?;
-        let reservation = disk.reserve(units).await?;
+        let reservation = disk.reserve(units).await.map_err(|error| match error {
+            ShardError::Full if self.filled_with(&disk).is_some() => ShardError::Filled,
+            error => error,
+        })?;
         Ok(Box::new(Upload::new(
             disk,
             shape,
@@ -593,8 +598,13 @@ impl ShardService for StorageNode {
         generation: u16,
         deletes: &[ShardDelete],
     ) -> Result<(), ShardError> {
-        let disk = self.disk(disk)?;
+        // The leader waits for a disk that is unavailable, but not for one that has failed.
+        let disk = self.disk(disk).map_err(|error| match error {
+            ShardError::Unavailable(why) => ShardError::Failed(why),
+            error => error,
+        })?;
         fence::check(&self.generation, generation)?;
+        disk.volume.check()?;
         disk.volume.check_deletion()?;
         let deletes = only_named_incarnations(&disk.volume, deletes)?;
         disk.commit(|ack| Job::Delete { deletes, ack }).await
@@ -602,8 +612,17 @@ impl ShardService for StorageNode {
 
     async fn space(&self, disk: DiskId) -> Result<(u64, u64), ShardError> {
         let disk = self.disk(disk)?;
+        let Some(threads) = &disk.threads else {
+            disk.volume.check()?;
+            return disk.on_reader(Volume::room).await;
+        };
+        // Health checks ask this, and must not wait behind the reads of a busy disk.
+        threads.readers.check()?;
         disk.volume.check()?;
-        disk.on_reader(Volume::room).await
+        Ok((
+            disk.volume.measured_for_clients(),
+            disk.volume.measured_room().total,
+        ))
     }
 }
 

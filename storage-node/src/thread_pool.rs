@@ -1,7 +1,7 @@
 //! A thread pool for blocking jobs, which run in the order of their arrival.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
@@ -10,6 +10,30 @@ use cairn_world::{ignore_poison, lock};
 use tokio::sync::oneshot;
 
 type Work = Box<dyn FnOnce() + Send>;
+
+/// Tells whether the threads that serve a queue get anything done.
+#[derive(Debug, Default)]
+pub(crate) struct Workers {
+    busy: AtomicUsize,
+    has_moved: AtomicBool,
+}
+
+impl Workers {
+    /// Runs one job.
+    pub(crate) fn work<T>(&self, job: impl FnOnce() -> T) -> T {
+        self.has_moved.store(true, Ordering::SeqCst);
+        self.busy.fetch_add(1, Ordering::SeqCst);
+        let outcome = job();
+        self.busy.fetch_sub(1, Ordering::SeqCst);
+        outcome
+    }
+
+    /// Whether all `threads` have been in the same jobs since the last call.
+    pub(crate) fn are_stuck(&self, threads: usize) -> bool {
+        let is_full = self.busy.load(Ordering::SeqCst) >= threads;
+        !self.has_moved.swap(false, Ordering::SeqCst) && is_full
+    }
+}
 
 /// A small thread pool with one bounded queue.
 #[derive(Debug)]
@@ -23,6 +47,10 @@ struct Shared {
     arrived: Condvar,
     stopped: AtomicBool,
     bound: usize,
+    threads: usize,
+    workers: Workers,
+    /// Set while all threads wait for a disk that hangs.
+    is_shedding: AtomicBool,
 }
 
 impl std::fmt::Debug for Shared {
@@ -49,7 +77,8 @@ impl Shared {
                 queue = ignore_poison(self.arrived.wait(queue));
             };
             drop(queue);
-            work();
+            self.workers.work(work);
+            self.is_shedding.store(false, Ordering::SeqCst);
         }
     }
 }
@@ -62,6 +91,9 @@ impl ThreadPool {
             arrived: Condvar::new(),
             stopped: AtomicBool::new(false),
             bound,
+            threads,
+            workers: Workers::default(),
+            is_shedding: AtomicBool::new(false),
         });
         let thread_pool = Self {
             shared: Arc::clone(&shared),
@@ -84,11 +116,12 @@ impl ThreadPool {
     /// Adds a job to the queue. The receiver gets its result.
     ///
     /// # Errors
-    /// `Unavailable` if the queue is full or the pool has stopped.
+    /// `Unavailable` if the queue is full, the threads are stuck, or the pool has stopped.
     pub(crate) fn send<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<oneshot::Receiver<T>, ShardError> {
+        self.check()?;
         let (sender, receiver) = oneshot::channel();
         let work = trace::carry(work);
         let mut queue = self.shared.queue();
@@ -107,6 +140,27 @@ impl ThreadPool {
         drop(queue);
         self.shared.arrived.notify_one();
         Ok(receiver)
+    }
+
+    /// Returns an error while the threads are stuck.
+    pub(crate) fn check(&self) -> Result<(), ShardError> {
+        if self.shared.is_shedding.load(Ordering::SeqCst) {
+            return Err(ShardError::Unavailable("the disk hangs".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// If the disk hangs and no job has begun since the last call although all threads are busy, drops the queued jobs
+    /// and refuses new ones until a job ends. Returns whether it did.
+    pub(crate) fn shed_if_stuck(&self, is_hung: bool) -> bool {
+        let shared = &self.shared;
+        let is_stuck = shared.workers.are_stuck(shared.threads) && is_hung;
+        shared.is_shedding.store(is_stuck, Ordering::SeqCst);
+        if is_stuck {
+            let queued = std::mem::take(&mut *shared.queue());
+            drop(queued);
+        }
+        is_stuck
     }
 
     /// Finishes the queued jobs and ends the threads.

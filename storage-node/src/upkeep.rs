@@ -19,7 +19,7 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as QueryKind;
 use cairn_wire::metadata::{
-    ClusterAnswer, DiskKind, DiskStatus, GetCluster, MarkSuspect, Query, ScrubStatus,
+    ClusterAnswer, DiskCondition, DiskKind, DiskStatus, GetCluster, MarkSuspect, Query, ScrubStatus,
 };
 use cairn_world::Clock;
 
@@ -32,7 +32,7 @@ const PARTITIONS_PAUSE: Duration = Duration::from_millis(500);
 /// How often damaged shards are reported.
 const DAMAGE_EVERY: Duration = Duration::from_secs(5);
 
-/// Updates the node's partition rows and counters, reports damaged shards and rebuilds damaged indexes,
+/// Updates the node's partition rows and counters, reports damaged shards and looks after faulty disks,
 /// for as long as the future is polled.
 #[boxed]
 pub async fn keep(storage: &Arc<StorageNode>, metadata: &dyn MetadataService, clock: &dyn Clock) {
@@ -40,7 +40,7 @@ pub async fn keep(storage: &Arc<StorageNode>, metadata: &dyn MetadataService, cl
         keep_placement(storage, metadata, clock),
         report_damage(storage, metadata, clock),
         counting::keep(storage, metadata, clock),
-        storage.keep_indexes()
+        storage.keep_disks()
     );
 }
 
@@ -152,7 +152,14 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
             DiskState::Ready => (notes.shared.get(&report.disk))
                 .map(|device| format!("shares device {device} with another directory"))
                 .unwrap_or_default(),
-            DiskState::Failed(why) | DiskState::NotOpened(why) => why.clone(),
+            DiskState::Failed(why) | DiskState::Unresponsive(why) | DiskState::NotOpened(why) => {
+                why.clone()
+            }
+        };
+        let condition = match (&report.state, report.filled_with) {
+            (DiskState::Unresponsive(_), _) => DiskCondition::Unresponsive,
+            (DiskState::Ready, Some(_)) => DiskCondition::Filled,
+            _ => DiskCondition::Normal,
         };
         DiskStatus {
             disk: Bytes::copy_from_slice(&report.disk.0),
@@ -172,23 +179,27 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
                 .get(&report.disk)
                 .map_or(DiskKind::Unknown, |kind| *kind)
                 .into(),
-            ..DiskStatus::default()
+            condition: condition.into(),
         }
     });
-    let unopened = storage.disks().into_iter().filter_map(|status| {
-        let DiskState::NotOpened(detail) = status.state else {
-            return None;
-        };
-        Some(DiskStatus {
-            detail: format!("directory {}: {detail}", status.position + 1),
-            ..DiskStatus::default()
-        })
-    });
-    let missing = notes.missing.iter().map(|directory| DiskStatus {
+    let left_out = storage.left_out();
+    let unopened = left_out.iter().map(|(directory, why)| DiskStatus {
         directory: directory.clone(),
-        detail: "the directory is missing".to_owned(),
+        detail: why.clone(),
+        condition: DiskCondition::LeftOut.into(),
         ..DiskStatus::default()
     });
+    let is_unnamed =
+        |missing: &&String| left_out.iter().all(|(directory, _)| directory != *missing);
+    let missing = notes
+        .missing
+        .iter()
+        .filter(is_unnamed)
+        .map(|directory| DiskStatus {
+            directory: directory.clone(),
+            detail: "the directory is missing".to_owned(),
+            ..DiskStatus::default()
+        });
     reports.chain(unopened).chain(missing).collect()
 }
 

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! All calls block, and the volume has no threads of its own, so simulations can run the same code
-//! inline. After a failed write or sync the disk is read-only until it is opened again; nothing is
+//! inline. After a failed write or sync the volume is read-only, and the node replaces it; nothing is
 //! retried. Reads still work, because every byte is verified.
 
 mod commit;
@@ -47,6 +47,7 @@ use tokio::sync::Notify;
 
 use crate::format::writer::Run;
 use crate::settings::Settings;
+use crate::thread_pool::Workers;
 pub(crate) use commit::Job;
 use commit::{CommitState, Queue};
 pub use counter::RecordedCounter;
@@ -85,8 +86,12 @@ pub(crate) struct Volume {
     /// Locked during a commit step.
     commit_state: Mutex<CommitState>,
     fault: OnceLock<String>,
-    /// Notified if the first failure of the disk is damage in its index, which another opening repairs.
-    pub(crate) index_damaged: Notify,
+    /// Notified at each failure.
+    pub(crate) failed: Notify,
+    /// The thread that commits.
+    committer: Workers,
+    /// Set while every write would wait behind an operation that hangs.
+    is_shedding: AtomicBool,
     damage: DamageLog,
     measured_room: Mutex<MeasuredRoom>,
     /// Dead large records that still occupy blocks.
@@ -146,7 +151,23 @@ impl Volume {
         if self.closed.load(Ordering::SeqCst) {
             return Err(ShardError::Unavailable("the disk is closing".to_owned()));
         }
+        if self.is_shedding.load(Ordering::SeqCst) {
+            return Err(ShardError::Failed("its writes hang".to_owned()));
+        }
         Ok(())
+    }
+
+    /// Whether the committer has been in one step since the last call, or no segment can be created now.
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.committer.are_stuck(1) || self.creation.try_lock().is_err()
+    }
+
+    /// Begins or ends to refuse writes. The jobs that wait for the committer fail.
+    pub(crate) fn shed_writes(&self, is_shedding: bool) {
+        self.is_shedding.store(is_shedding, Ordering::SeqCst);
+        if is_shedding {
+            self.queue.clear();
+        }
     }
 
     /// Makes the disk read-only after a failure. A failed operation is never retried.
@@ -156,6 +177,7 @@ impl Volume {
             tracing::error!(%disk, directory, what, %error, "the disk failed and is now read-only");
             format!("{what} failed: {error}")
         });
+        self.failed.notify_one();
         ShardError::Failed(fault.clone())
     }
 
@@ -199,12 +221,7 @@ impl Volume {
 
     /// Makes the disk read-only after an error of the index.
     pub(crate) fn index_failed(&self, error: &StoreError) -> ShardError {
-        let is_first = self.fault().is_none();
-        let failed = self.poison("an index operation", error);
-        if is_first && matches!(error, StoreError::Failed(_)) {
-            self.index_damaged.notify_one();
-        }
-        failed
+        self.poison("an index operation", error)
     }
 
     /// Converts an error of reading the index. If its files cannot be accessed now, a later read

@@ -12,12 +12,16 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::Duration;
 
 use cairn_model::planted::{Bug, planted};
 use cairn_rpc::ShardError;
 
 use super::{PartitionUpdate, StorageNode};
 use crate::volume::Volume;
+
+/// A disk that takes longer to record the fence does not hold up the partition table of the others.
+const FENCE_WITHIN: Duration = Duration::from_secs(10);
 
 /// Refuses a write or delete of a generation before the fence.
 pub(super) fn check(fence: &AtomicU16, generation: u16) -> Result<(), ShardError> {
@@ -50,14 +54,28 @@ impl StorageNode {
     pub async fn fence_generation(&self, generation: u16) -> Result<(), ShardError> {
         self.refuse_before(generation);
         let mut outcome = Ok(());
-        // A disk that is closed now gets the fence with a later update.
-        for disk in self.open_disks().collect::<Vec<_>>() {
-            if disk.volume.fenced() < generation {
+        // A disk that is closed or hangs now gets the fence with a later update.
+        for slot in self.slots() {
+            let Ok(disk) = slot.open_disk() else {
+                continue;
+            };
+            if disk.volume.fenced() >= generation
+                || slot.activity.evidence().waited() >= FENCE_WITHIN / 2
+            {
+                continue;
+            }
+            let record = async {
                 // The check after a restore relies on what it finds on a fenced disk.
                 disk.await_releases().await;
-                let noted = disk.on_reader(move |volume| volume.fence(generation)).await;
-                outcome = outcome.and(noted);
-            }
+                disk.on_reader(move |volume| volume.fence(generation)).await
+            };
+            let is_late = async { self.clock.sleep(FENCE_WITHIN).await };
+            let noted = tokio::select! {
+                biased;
+                noted = record => noted,
+                () = is_late => Err(ShardError::Unavailable("a disk has not recorded the fence in time".to_owned())),
+            };
+            outcome = outcome.and(noted);
         }
         outcome
     }

@@ -146,7 +146,7 @@ impl Partitions {
             if known
                 .rows
                 .get(&row.partition)
-                .is_none_or(|known| known.epoch < row.epoch)
+                .is_none_or(|known| known.epoch <= row.epoch)
             {
                 let own = row.disks.iter().copied().filter(|disk| is_own(*disk));
                 let learned = Row {
@@ -219,7 +219,7 @@ impl Partitions {
         Ok(())
     }
 
-    fn want(&self, epoch: u64) {
+    pub(super) fn want(&self, epoch: u64) {
         let mut known = write_lock(&self.known);
         known.wanted = known.wanted.max(Some(epoch));
         self.update_needed.notify_one();

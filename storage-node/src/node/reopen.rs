@@ -1,41 +1,57 @@
-//! Closes a disk and opens it again while the node runs, which heals whatever a restart would heal.
+//! Closes a failed disk and opens it again while the node runs, which heals whatever a restart would heal.
 //!
 //! ```text
-//!   open, but read-only ──uploads have ended──> closed ──last user is gone──> opened as at a start ──> open
-//!                                                  ^──────────── failed, and tried again later ──┘
+//!   read-only ──a test write succeeds, uploads have ended──> closed ──last user is gone──> opened as at a start ──> open
+//!                                                               ^──────── failed, and tried again later ──┘
 //! ```
 //!
-//! A closed disk is reported as failed. Its calls are `Unavailable`, so none of its shards counts as missing.
+//! A closed disk is reported as failed. Its reads are `Unavailable`, so none of its shards counts as missing.
 
-use std::sync::{Arc, RwLock};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 
 use cairn_boxed::boxed;
+use cairn_model::DiskId;
 use cairn_rpc::ShardError;
-use cairn_world::{Clock, Disk, Entropy, read_lock, write_lock};
+use cairn_world::{Clock, Disk, Entropy, lock, read_lock, write_lock};
+use futures_util::StreamExt as _;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 
+use super::isolation::{Isolation, PAUSE_MAX};
 use super::{DiskReport, DiskSource, DiskState, OpenDisk, StorageNode};
+use crate::activity::{Activity, Operation, TICK};
 use crate::settings::{Drive, Settings};
 use crate::volume::offline::OfflineDisk;
 use crate::volume::{OpenError, Volume, VolumeIdentity};
 
 /// How often the remaining users of a disk are counted.
 const USERS_POLL: Duration = Duration::from_millis(50);
-/// The pause after an attempt doubles between these limits, because a dying disk damages each new index too.
-const PAUSE_MIN: Duration = Duration::from_secs(10);
-const PAUSE_MAX: Duration = Duration::from_secs(6 * 3_600);
+/// How often a failed disk is tested.
+const RETRY_EVERY: Duration = Duration::from_secs(5);
+/// A stop goes on without a disk whose operation is unfinished for this long.
+const STOP_PATIENCE: Duration = Duration::from_secs(20);
+
+/// The pause after an attempt to open a disk has failed that `took` this long. A dying disk is not scanned all the time.
+#[must_use]
+pub fn retry_pause(took: Duration) -> Duration {
+    took.saturating_mul(4).clamp(RETRY_EVERY, PAUSE_MAX)
+}
 
 /// A disk of the node, and what it takes to open it again.
 pub(super) struct DiskSlot {
     /// The position in the list given to [`StorageNode::open`].
     pub(super) position: usize,
+    pub(super) directory: String,
+    pub(super) activity: Arc<Activity>,
+    pub(super) isolation: Mutex<Isolation>,
+    pub(super) clock: Arc<dyn Clock>,
     source: DiskSource,
     identity: VolumeIdentity,
     settings: Settings,
     entropy: Arc<dyn Entropy>,
-    clock: Arc<dyn Clock>,
     state: RwLock<SlotState>,
 }
 
@@ -57,18 +73,25 @@ impl DiskSlot {
         position: usize,
         source: DiskSource,
         disk: OpenDisk,
-        entropy: &Arc<dyn Entropy>,
-        clock: &Arc<dyn Clock>,
+        activity: Arc<Activity>,
+        node: &StorageNode,
     ) -> Self {
         Self {
             position,
+            directory: disk.volume.directory(),
+            activity,
+            isolation: Mutex::default(),
             source,
             identity: disk.volume.identity,
             settings: disk.volume.settings.clone(),
-            entropy: Arc::clone(entropy),
-            clock: Arc::clone(clock),
+            entropy: Arc::clone(&node.entropy),
+            clock: Arc::clone(&node.clock),
             state: RwLock::new(SlotState::Open(Arc::new(disk))),
         }
+    }
+
+    pub(super) fn id(&self) -> DiskId {
+        self.identity.disk
     }
 
     pub(super) fn state(&self) -> SlotState {
@@ -78,52 +101,71 @@ impl DiskSlot {
     pub(super) fn open_disk(&self) -> Result<Arc<OpenDisk>, ShardError> {
         match &*read_lock(&self.state) {
             SlotState::Open(disk) => Ok(Arc::clone(disk)),
-            SlotState::Closed(_) => Err(ShardError::Unavailable(
-                "the disk is being opened again".to_owned(),
-            )),
+            SlotState::Closed(_) => Err(ShardError::Unavailable("the disk is closed".to_owned())),
         }
     }
 
-    async fn keep_index(self: &Arc<Self>) {
-        let mut pause = PAUSE_MIN;
-        loop {
-            if let Ok(disk) = self.open_disk() {
-                disk.volume.index_damaged.notified().await;
-            }
-            match self.reopen("the index is damaged").await {
-                Ok(()) => {
-                    tracing::warn!(disk = %self.identity.disk, "the index is repaired, and the disk accepts writes again: check its health");
+    /// Opens the disk again after each failure.
+    async fn keep(self: Arc<Self>) {
+        while let Ok(disk) = self.open_disk() {
+            disk.volume.failed.notified().await;
+            let why = disk.volume.fault().unwrap_or_default().to_owned();
+            drop(disk);
+            let mut pause = {
+                let mut isolation = lock(&self.isolation);
+                isolation.note_fault(self.clock.monotonic());
+                isolation.pause()
+            };
+            let (disk, directory) = (self.id(), self.directory.as_str());
+            let mut logged = String::new();
+            loop {
+                if !pause.is_zero() {
+                    self.clock.sleep(pause).await;
                 }
-                Err(error) => {
-                    tracing::error!(disk = %self.identity.disk, %error, "the index could not be repaired, which is tried again");
-                    if let Ok(disk) = self.open_disk() {
-                        disk.volume.index_damaged.notify_one();
+                pause = RETRY_EVERY;
+                match self
+                    .reopen(&why, &mut pause)
+                    .await
+                    .map_err(|error| error.to_string())
+                {
+                    Ok(()) => break,
+                    Err(error) if error == logged => {}
+                    Err(error) => {
+                        tracing::error!(%disk, directory, error, "the disk cannot be opened again yet");
+                        logged = error;
                     }
                 }
             }
-            self.clock.sleep(pause).await;
-            pause = (2 * pause).min(PAUSE_MAX);
+            tracing::warn!(%disk, directory, why, "the disk is open again and accepts writes: check its health");
         }
     }
 
-    /// Closes a disk that has failed for the reason `why`, and opens it again. Only one task may call this.
-    async fn reopen(self: &Arc<Self>, why: &str) -> Result<(), OpenError> {
+    /// Closes a disk that has failed for the reason `why`, and opens it again. A long attempt lengthens the `pause` before
+    /// the next one. Only one task may call this.
+    async fn reopen(self: &Arc<Self>, why: &str, pause: &mut Duration) -> Result<(), OpenError> {
+        // A slow client can keep an upload open for minutes. The disk serves reads meanwhile.
+        while self.open_disk().is_ok_and(|disk| disk.open_uploads() > 0) {
+            self.clock.sleep(USERS_POLL).await;
+        }
         // A read-only disk still serves reads, so it is closed only if it can be opened again.
         self.blocking(Self::check_present).await?;
-        if let Ok(disk) = self.open_disk() {
-            // A slow client can keep an upload open for minutes. The disk serves reads meanwhile.
-            while disk.open_uploads() > 0 {
-                self.clock.sleep(USERS_POLL).await;
-            }
-            let report = Box::new(disk.report(self.identity.disk, None));
-            *write_lock(&self.state) = SlotState::Closed(report);
-            self.note(format!("{why}, so the disk is being opened again"));
+        if let Some(disk) = self.take_out(format!("{why}, so the disk is being opened again")) {
             self.close(disk).await?;
         }
+        let began = self.clock.monotonic();
         let opened = self.blocking(Self::open).await;
+        *pause = retry_pause(self.clock.monotonic().saturating_sub(began));
         opened.inspect_err(|error| {
             self.note(format!("{why}, and the disk does not open again: {error}"));
         })
+    }
+
+    /// Ends the use of an open disk by new calls, and returns it.
+    fn take_out(&self, why: String) -> Option<Arc<OpenDisk>> {
+        let disk = self.open_disk().ok()?;
+        let report = disk.report(DiskState::Failed(why), &[disk.volume.measured_room()]);
+        *write_lock(&self.state) = SlotState::Closed(Box::new(report));
+        Some(disk)
     }
 
     fn note(&self, failure: String) {
@@ -138,7 +180,9 @@ impl DiskSlot {
         if OfflineDisk::identity(disk) != Some(self.identity) {
             return Err(OpenError::Damaged("its identity cannot be read".to_owned()));
         }
-        Ok(Volume::check_writable(disk)?)
+        Volume::check_writable(disk)?;
+        let _running = self.activity.begin(Operation::Index);
+        Ok(self.source.index.check_writable()?)
     }
 
     /// Drops the volume, which has the locks of the directory and of the index.
@@ -150,8 +194,8 @@ impl DiskSlot {
             Ok(Arc::clone(&disk.volume))
         };
         let volume = self.until_unshared(self.blocking(stop).await?).await;
-        let release = move |_: &Self| {
-            drop(volume);
+        let release = move |slot: &Self| {
+            slot.activity.during(Operation::Index, || drop(volume));
             Ok(())
         };
         self.blocking(release).await
@@ -159,12 +203,11 @@ impl DiskSlot {
 
     fn open(&self) -> Result<(), OpenError> {
         let volume = Volume::open(
-            Arc::clone(&self.source.disk),
-            self.source.index.as_ref(),
-            self.identity.cluster,
-            self.identity.node,
+            &self.source,
+            (self.identity.cluster, self.identity.node),
             self.settings.clone(),
             Arc::clone(&self.entropy),
+            &self.activity,
         )?;
         if volume.identity != self.identity {
             return Err(OpenError::Foreign(volume.identity));
@@ -172,6 +215,33 @@ impl DiskSlot {
         let disk = OpenDisk::start(volume, &self.clock)?;
         *write_lock(&self.state) = SlotState::Open(Arc::new(disk));
         Ok(())
+    }
+
+    /// Closes the disk for good, and gives up its locks unless it hangs.
+    async fn shut_down(self: Arc<Self>) -> Result<(), ShardError> {
+        let Some(disk) = self.take_out("the process is stopping".to_owned()) else {
+            return Ok(());
+        };
+        let close = move |slot: &Self| {
+            let closed = disk.close();
+            slot.activity.during(Operation::Index, || drop(disk));
+            Ok(closed)
+        };
+        let hangs = async {
+            while self.activity.evidence().waited() < STOP_PATIENCE {
+                self.clock.sleep(TICK).await;
+                self.activity.tick();
+            }
+        };
+        tokio::select! {
+            biased;
+            closed = self.blocking(close) => closed.map_err(|error| ShardError::Failed(error.to_string()))?,
+            () = hangs => {
+                let directory = self.directory.as_str();
+                tracing::warn!(directory, "stopping without this disk, which hangs. The next start checks it as after a crash");
+                Ok(())
+            }
+        }
     }
 
     async fn until_unshared<T>(&self, mut shared: Arc<T>) -> T {
@@ -200,9 +270,35 @@ impl DiskSlot {
 }
 
 impl StorageNode {
-    /// Rebuilds each index that is found damaged, for as long as the future is polled.
+    /// Isolates disks that hang or are slow and opens failed disks again, for as long as the future is polled.
     #[boxed]
-    pub(crate) async fn keep_indexes(&self) {
-        join_all(self.disks.values().map(DiskSlot::keep_index)).await;
+    pub(crate) async fn keep_disks(&self) {
+        let reopen = async {
+            let (mut kept, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
+            loop {
+                let new = self
+                    .slots()
+                    .into_iter()
+                    .filter(|slot| kept.insert(slot.id()));
+                tasks.extend(new.map(DiskSlot::keep));
+                tokio::select! {
+                    biased;
+                    Some(()) = tasks.next() => {}
+                    () = self.added.notified() => {}
+                }
+            }
+        };
+        tokio::join!(self.watch(), reopen);
+    }
+
+    /// Like [`StorageNode::close`], but closes all disks at the same time, releases their locks, and does not wait for
+    /// one that hangs.
+    ///
+    /// # Errors
+    /// The error of the first disk that could not be closed properly.
+    #[boxed]
+    pub async fn shut_down(&self) -> Result<(), ShardError> {
+        let closed = join_all(self.slots().into_iter().map(DiskSlot::shut_down)).await;
+        closed.into_iter().collect()
     }
 }

@@ -1,11 +1,10 @@
 //! The state of a node's disks, for heartbeats and administration. Nothing here waits for a disk:
 //! one that hangs must not delay the heartbeats of its node.
 
-use std::collections::BTreeMap;
-
 use cairn_model::DiskId;
+use cairn_world::lock;
 
-use super::reopen::SlotState;
+use super::reopen::{DiskSlot, SlotState};
 use super::{OpenDisk, StorageNode};
 use crate::background::ScrubReport;
 use crate::settings::Drive;
@@ -16,9 +15,10 @@ use crate::volume::MeasuredRoom;
 pub enum DiskState {
     /// The disk accepts reads and writes.
     Ready,
-    /// A write, a sync or the index failed. The disk is read-only until the node is restarted, or closed while its index
-    /// is rebuilt.
+    /// A write, a sync or the index failed. The disk is read-only, or closed while it is opened again.
     Failed(String),
+    /// The disk hangs or is slow. It serves the calls that it can.
+    Unresponsive(String),
     /// The disk could not be opened.
     NotOpened(String),
 }
@@ -48,6 +48,8 @@ pub struct DiskReport {
     pub usable: u64,
     /// The bytes of the live records.
     pub used: u64,
+    /// The bytes of other files, if they have left no space for clients.
+    pub filled_with: Option<u64>,
     /// The state of the disk.
     pub state: DiskState,
     /// The disk durably refuses writes of generations before this one.
@@ -64,27 +66,33 @@ pub struct DiskReport {
     pub scrub: ScrubReport,
 }
 
-impl OpenDisk {
-    fn state(&self) -> DiskState {
-        match self.volume.fault() {
-            Some(fault) => DiskState::Failed(fault.to_owned()),
-            None => DiskState::Ready,
+impl DiskSlot {
+    fn disk_state(&self, state: &SlotState) -> DiskState {
+        let disk = match state {
+            SlotState::Open(disk) => disk,
+            SlotState::Closed(report) => return report.state.clone(),
+        };
+        if let Some(fault) = disk.volume.fault() {
+            return DiskState::Failed(fault.to_owned());
         }
+        let reason = lock(&self.isolation).reason(self.clock.monotonic());
+        reason.map_or(DiskState::Ready, DiskState::Unresponsive)
     }
+}
 
-    /// `device` has the measurements of all directories on the disk's device, if there are several.
-    pub(super) fn report(&self, id: DiskId, device: Option<&[MeasuredRoom]>) -> DiskReport {
+impl OpenDisk {
+    /// `device` has the measurements of all directories on the disk's device.
+    pub(super) fn report(&self, state: DiskState, device: &[MeasuredRoom]) -> DiskReport {
         let volume = &self.volume;
-        let own = [volume.measured_room()];
-        let [room] = own;
+        let room = volume.measured_room();
         let free = volume.measured_for_clients();
-        let state = self.state();
         DiskReport {
-            disk: id,
+            disk: volume.id(),
             free: if state == DiskState::Ready { free } else { 0 },
             total: room.total,
-            usable: usable(device.unwrap_or(&own), volume.settings.headroom(room.total)),
+            usable: usable(device, volume.settings.headroom(room.total)),
             used: room.live,
+            filled_with: volume.filled_with(device),
             state,
             fenced: volume.fenced(),
             // This comes before the doubt, which the comparison may raise.
@@ -100,25 +108,27 @@ impl StorageNode {
     /// Returns the status of all disks, in the order in which they were given.
     #[must_use]
     pub fn disks(&self) -> Vec<DiskStatus> {
-        let mut all: Vec<DiskStatus> = self
-            .unopened
+        let mut all: Vec<DiskStatus> = lock(&self.left_out)
             .iter()
-            .map(|(position, why)| DiskStatus {
+            .map(|(position, left_out)| DiskStatus {
                 position: *position,
                 disk: None,
-                state: DiskState::NotOpened(why.clone()),
+                state: DiskState::NotOpened(left_out.why.clone()),
             })
             .collect();
-        all.extend(self.disks.iter().map(|(id, slot)| DiskStatus {
+        all.extend(self.slots().iter().map(|slot| DiskStatus {
             position: slot.position,
-            disk: Some(*id),
-            state: match slot.state() {
-                SlotState::Open(disk) => disk.state(),
-                SlotState::Closed(report) => report.state,
-            },
+            disk: Some(slot.id()),
+            state: slot.disk_state(&slot.state()),
         }));
         all.sort_by_key(|status| status.position);
         all
+    }
+
+    /// The directories that the node was given and has not opened, each with the reason.
+    pub(crate) fn left_out(&self) -> Vec<(String, String)> {
+        let all = lock(&self.left_out).clone().into_values();
+        all.map(|one| (one.directory, one.why)).collect()
     }
 
     /// Reports all open disks with the free space that was last measured. This does no I/O and does
@@ -126,20 +136,23 @@ impl StorageNode {
     /// space.
     #[must_use]
     pub fn report(&self) -> Vec<DiskReport> {
-        for disk in self.open_disks() {
-            if disk.volume.settings.drive == Drive::Inline {
-                disk.volume.measure_space();
-            }
+        if self.settings.drive == Drive::Inline {
+            self.measure_room();
         }
-        let shared = self.shared_devices();
-        let reports = self.disks.iter().map(|(id, slot)| match slot.state() {
-            SlotState::Open(disk) => {
-                let device = self.notes.shared.get(id).and_then(|name| shared.get(name));
-                disk.report(*id, device.map(Vec::as_slice))
+        self.last_report()
+    }
+
+    pub(super) fn last_report(&self) -> Vec<DiskReport> {
+        let report = |slot: &DiskSlot| {
+            let state = slot.state();
+            match &state {
+                SlotState::Open(disk) => {
+                    disk.report(slot.disk_state(&state), &self.device_of(disk))
+                }
+                SlotState::Closed(report) => DiskReport::clone(report),
             }
-            SlotState::Closed(report) => *report,
-        });
-        reports.collect()
+        };
+        self.slots().iter().map(|slot| report(slot)).collect()
     }
 
     /// Measures the room of all disks now, for the next report. This function blocks.
@@ -149,16 +162,20 @@ impl StorageNode {
         }
     }
 
-    /// The last measurements of the directories on each device that has several.
-    fn shared_devices(&self) -> BTreeMap<&String, Vec<MeasuredRoom>> {
-        let mut devices: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for disk in self.open_disks() {
-            if let Some(device) = self.notes.shared.get(&disk.volume.id()) {
-                let directories = devices.entry(device).or_default();
-                directories.push(disk.volume.measured_room());
-            }
-        }
-        devices
+    /// See [`DiskReport::filled_with`].
+    pub(super) fn filled_with(&self, disk: &OpenDisk) -> Option<u64> {
+        disk.volume.filled_with(&self.device_of(disk))
+    }
+
+    /// The last measurements of all directories on the device of a disk.
+    fn device_of(&self, disk: &OpenDisk) -> Vec<MeasuredRoom> {
+        let notes = lock(&self.notes);
+        let Some(device) = notes.shared.get(&disk.volume.id()) else {
+            return vec![disk.volume.measured_room()];
+        };
+        let sharers = notes.shared.iter().filter(|(_, other)| *other == device);
+        let open = sharers.filter_map(|(id, _)| self.disk(*id).ok());
+        open.map(|disk| disk.volume.measured_room()).collect()
     }
 }
 

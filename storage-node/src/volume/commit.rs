@@ -86,6 +86,10 @@ impl Volume {
 
     /// Commits one group of jobs and returns their number.
     pub(crate) fn step(&self) -> usize {
+        self.committer.work(|| self.commit_group())
+    }
+
+    fn commit_group(&self) -> usize {
         let mut commit_state = lock(&self.commit_state);
         let jobs = self.queue.take();
         let count = jobs.len();

@@ -30,7 +30,11 @@ pub(crate) use edit::{Edit, Effect};
 pub(crate) use rows::{Entry, SegmentRow, StateRow, TombstoneRow};
 pub(crate) use scrub::{ScrubRow, ScrubStage};
 
+use crate::activity::{Activity, Operation, Running};
 use crate::tuning::{CLEAR_ROWS, INDEX_VERIFIED_LEN};
+
+/// A long scan counts as one operation for each of this many rows, so that it does not look like a hang.
+const ROWS_PER_OPERATION: u64 = 64;
 
 /// Opens the store of an index. The index is a cache: if its store cannot be opened or cleared, it
 /// is discarded and rebuilt from the segments.
@@ -47,6 +51,14 @@ pub trait IndexEngine: Send + Sync {
     /// # Errors
     /// If the store cannot be removed.
     fn discard(&self) -> Result<(), StoreError>;
+
+    /// Tests whether the place of the store takes writes. It may be on another disk than the segments.
+    ///
+    /// # Errors
+    /// An error of the file system.
+    fn check_writable(&self) -> std::io::Result<()> {
+        Ok(())
+    }
 }
 
 /// A store that the caller has opened and owns.
@@ -66,6 +78,7 @@ impl<S: OrderedStore + Clone> IndexEngine for S {
 pub(crate) struct Index {
     store: Arc<dyn OrderedStore>,
     changes: Mutex<()>,
+    activity: Option<Arc<Activity>>,
 }
 
 impl std::fmt::Debug for Index {
@@ -79,7 +92,20 @@ impl Index {
         Self {
             store,
             changes: Mutex::new(()),
+            activity: None,
         }
+    }
+
+    /// Records the operations of the index with those of its disk.
+    pub(crate) fn watched_by(self, activity: &Arc<Activity>) -> Self {
+        Self {
+            activity: Some(Arc::clone(activity)),
+            ..self
+        }
+    }
+
+    fn begin(&self) -> Option<Running<'_>> {
+        Some(self.activity.as_ref()?.begin(Operation::Index))
     }
 
     /// Returns the live record of a shard.
@@ -88,6 +114,7 @@ impl Index {
         incarnation: Incarnation,
         shard: u8,
     ) -> Result<Option<Entry>, StoreError> {
+        let _running = self.begin();
         let key = rows::live_key(incarnation, shard);
         let value = self.store.view().get(&key)?;
         value.map(|value| rows::entry(&key, &value)).transpose()
@@ -100,6 +127,7 @@ impl Index {
         incarnation: Incarnation,
         chunk: cairn_model::ChunkId,
     ) -> Result<bool, StoreError> {
+        let _running = self.begin();
         let edit = self.look();
         let mut found = edit.live_of(incarnation)?;
         found.extend(edit.dead_of(incarnation)?);
@@ -119,6 +147,7 @@ impl Index {
         chunk: cairn_model::ChunkId,
         shards: &[u8],
     ) -> Result<Option<u64>, StoreError> {
+        let _running = self.begin();
         let look = self.look();
         let mut live = look.live_of(incarnation)?;
         live.retain(|entry| entry.chunk == chunk);
@@ -169,7 +198,11 @@ impl Index {
         if len > INDEX_VERIFIED_LEN && self.state()?.is_some_and(|state| state.clean) {
             return Ok(());
         }
-        Ok(tables.iter().try_for_each(|table| table.verify())?)
+        for table in tables {
+            let _running = self.begin();
+            table.verify()?;
+        }
+        Ok(())
     }
 
     /// Returns the rows of all sealed segments.
@@ -228,7 +261,11 @@ impl Index {
         };
         let end = prefix_end(&prefix);
         let view = self.store.view();
-        for row in view.scan(from, end.as_ref().map(Vec::as_slice)) {
+        let mut _running = self.begin();
+        for (count, row) in (1_u64..).zip(view.scan(from, end.as_ref().map(Vec::as_slice))) {
+            if count.is_multiple_of(ROWS_PER_OPERATION) {
+                _running = self.begin();
+            }
             let (key, value) = row?;
             if !visit(&key, &value)? {
                 break;
@@ -252,6 +289,7 @@ impl Index {
         change: impl FnOnce(&mut Edit) -> Result<(), E>,
     ) -> Result<Vec<Effect>, E> {
         let _lock = lock(&self.changes);
+        let _running = self.begin();
         let mut edit = Edit::new(self.store.view());
         change(&mut edit)?;
         let (batch, effects) = edit.into_parts();
@@ -264,6 +302,7 @@ impl Index {
     /// Makes all changes so far durable. Returns false if a shortage prevents that. The store then tries again by
     /// itself, and until it succeeds, a start finds the changes in the segments, as after a crash.
     pub(crate) fn persist(&self) -> Result<bool, StoreError> {
+        let _running = self.begin();
         match self.store.persist() {
             Err(error) if is_shortage(&error) => Ok(false),
             persisted => persisted.map(|()| true),

@@ -18,10 +18,16 @@ use super::index::{Index, IndexEngine};
 use super::recent::Recent;
 use super::recovery::Mixture;
 use super::{RecordedCounter, Volume, VolumeIdentity, identity, recovery};
+use crate::activity::{Activity, Operation};
 use crate::counting::tracker::Tracker;
+use crate::node::DiskSource;
 use crate::settings::{Settings, SettingsError};
+use crate::thread_pool::Workers;
+use crate::tuning::UNIT;
 
 const LOCK: &str = "lock";
+/// The file among the segments with which a failed disk is tested.
+const PROBE: &str = "probe";
 
 /// Why a disk cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -58,14 +64,13 @@ impl Volume {
     /// # Errors
     /// If this disk cannot be used. The other disks of the node are not affected.
     pub(crate) fn open(
-        disk: Arc<dyn Disk>,
-        engine: &dyn IndexEngine,
-        cluster: [u8; 16],
-        node: NodeId,
+        source: &DiskSource,
+        (cluster, node): ([u8; 16], NodeId),
         settings: Settings,
         entropy: Arc<dyn Entropy>,
+        activity: &Arc<Activity>,
     ) -> Result<Arc<Self>, OpenError> {
-        settings.check()?;
+        let (disk, engine) = (Arc::clone(&source.disk), source.index.as_ref());
         let lock = lock(disk.as_ref())?;
         let indexed = || Some(Index::new(engine.open().ok()?).state().ok()??.disk);
         let (identity, origin) = identity::open_or_create(&disk, cluster, node, indexed, &entropy)?;
@@ -77,7 +82,7 @@ impl Volume {
         let files = Files::new(Arc::clone(&disk)).keeping(settings.open_segments);
         let recover =
             |index: &Index| recovery::recover(disk.as_ref(), &files, index, identity.disk, mixture);
-        let opened = open_index(engine).and_then(|index| Ok((recover(&index)?, index)));
+        let opened = open_index(engine, activity).and_then(|index| Ok((recover(&index)?, index)));
         let (found, index) = match opened {
             // The index is only a cache, and the lock ensures that no other process uses it, so a
             // damaged one can be discarded. If it merely cannot be accessed, it is kept: a new one
@@ -85,7 +90,7 @@ impl Volume {
             Err(OpenError::Index(error @ StoreError::Failed(_))) => {
                 tracing::warn!(disk = %identity.disk, %error, "the index cannot be used and is rebuilt from the segments");
                 engine.discard()?;
-                let index = open_index(engine)?;
+                let index = open_index(engine, activity)?;
                 (recover(&index)?, index)
             }
             opened => opened?,
@@ -112,7 +117,9 @@ impl Volume {
                 next_sequence: found.next_sequence,
             }),
             fault: OnceLock::new(),
-            index_damaged: Notify::new(),
+            failed: Notify::new(),
+            committer: Workers::default(),
+            is_shedding: AtomicBool::new(false),
             damage: DamageLog::default(),
             measured_room: Mutex::default(),
             punches: Mutex::new(VecDeque::from(found.punches)),
@@ -125,15 +132,23 @@ impl Volume {
         }))
     }
 
-    /// Fails if the file system of a disk is read-only, as the kernel makes it after errors.
+    /// Tests whether a disk takes writes, with a new file. No sync that has failed is repeated.
     pub(crate) fn check_writable(disk: &dyn Disk) -> std::io::Result<()> {
-        disk.open(identity::FILE, OpenMode::Existing, Access::Buffered)?
-            .sync()
+        let name = format!("{}/{PROBE}", files::DIR);
+        disk.create_dir(files::DIR)?;
+        // An earlier attempt may have left the file. If it cannot be removed, its creation fails.
+        let _ = disk.remove(&name);
+        let file = disk.open(&name, OpenMode::CreateNew, Access::Buffered)?;
+        disk.remove(&name)?;
+        file.write_at(&[1; UNIT], 0)?;
+        file.sync()?;
+        disk.sync_dir(files::DIR)
     }
 }
 
-fn open_index(engine: &dyn IndexEngine) -> Result<Index, OpenError> {
-    let index = Index::new(engine.open()?);
+fn open_index(engine: &dyn IndexEngine, activity: &Arc<Activity>) -> Result<Index, OpenError> {
+    let store = activity.during(Operation::Index, || engine.open())?;
+    let index = Index::new(store).watched_by(activity);
     index.verify()?;
     Ok(index)
 }

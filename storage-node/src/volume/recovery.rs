@@ -243,6 +243,8 @@ impl Recovery<'_> {
             }
             file => file?,
         };
+        // After a failed sync, the page cache may have records that the disk lacks. The scan's own sync would succeed.
+        file.forget_cached()?;
         let header = salt::read_header(file.as_ref());
         let header = match header.map_err(|error| self.files.named(number, &error))? {
             Some(header) if header.number == number && header.disk == self.id => Some(header),

@@ -36,6 +36,20 @@ impl MeasuredRoom {
 }
 
 impl Volume {
+    /// The bytes of other files, if they are why the disk has no space for clients. Shards never take the end of the
+    /// reserve. `device` has the measurements of all directories on the disk's device.
+    pub(crate) fn filled_with(&self, device: &[MeasuredRoom]) -> Option<u64> {
+        let MeasuredRoom { total, free, .. } = self.measured_room();
+        let headroom = self.settings.headroom(total);
+        let allocated: u64 = device.iter().map(|room| room.allocated).sum();
+        let others = total.saturating_sub(free).saturating_sub(allocated);
+        let is_reserve_gone = free < self.settings.metadata_room(total) / 2;
+        (free < headroom
+            && others > headroom / 2
+            && (is_reserve_gone || others > allocated + headroom))
+            .then_some(others)
+    }
+
     /// The space available to clients and the total size, in bytes.
     pub(crate) fn room(&self) -> Result<(u64, u64), ShardError> {
         let space = self.space()?;

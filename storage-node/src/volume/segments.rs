@@ -202,7 +202,9 @@ impl Volume {
             Ok(file) => file,
             Err(error) if is_full(&error) => return Err(ShardError::Full),
             // Nothing was written, so the disk has not failed.
-            Err(error) if !is_damage(&error) => {
+            Err(error)
+                if !is_damage(&error) && error.kind() != io::ErrorKind::ReadOnlyFilesystem =>
+            {
                 let error = self.files.named(number, &error);
                 tracing::error!(disk = %self.id(), %error, "no new segment can be created");
                 return Err(ShardError::Unavailable(format!(

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use super::rig::*;
+use crate::DiskSource;
+use crate::activity::Activity;
 use crate::format::Shape;
 use crate::format::writer::RecordWriter;
 use crate::settings::{Drive, Settings};
@@ -10,7 +12,7 @@ use crate::volume::{Job, Purpose, Reservation, Volume};
 use cairn_rpc::ShardError;
 use cairn_store::MemoryStore;
 use cairn_world::Entropy;
-use cairn_world::sim::{Fault, FaultOn, SimDisk, SimEntropy};
+use cairn_world::sim::{Fault, FaultOn, SimClock, SimDisk, SimEntropy};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 type Outcome = oneshot::Receiver<Result<(), ShardError>>;
@@ -22,16 +24,12 @@ fn volume(sim: &SimDisk) -> Arc<Volume> {
         drive: Drive::Threads,
         ..Settings::inline(SEGMENT)
     };
-    let store = Arc::new(MemoryStore::new());
-    Volume::open(
-        Arc::new(sim.clone()),
-        store.as_ref(),
-        CLUSTER,
-        NODE,
-        settings,
-        entropy,
-    )
-    .unwrap()
+    let source = DiskSource {
+        disk: Arc::new(sim.clone()),
+        index: Box::new(MemoryStore::new()),
+    };
+    let activity = Activity::new(&(Arc::new(SimClock::new()) as _));
+    Volume::open(&source, (CLUSTER, NODE), settings, entropy, &activity).unwrap()
 }
 
 fn finish(volume: &Arc<Volume>, name: Name) -> Outcome {

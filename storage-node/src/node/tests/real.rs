@@ -265,7 +265,7 @@ async fn a_damaged_table_of_the_index_is_replaced_while_the_node_runs() {
     };
     tokio::select! {
         () = healed => {}
-        () = node.keep_indexes() => panic!("the task has ended"),
+        () = node.keep_disks() => panic!("the task has ended"),
     }
     check(&node, disk, old).await;
     put(Arc::clone(&node), disk, new).await.unwrap();

@@ -1,4 +1,4 @@
-//! A damaged index is rebuilt while the node runs.
+//! A failed disk is opened again while the node runs.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -9,7 +9,7 @@ use std::time::Duration;
 use cairn_rpc::{ShardError, ShardService};
 use cairn_store::{Batch, MemoryStore, OrderedStore, StoreError};
 use cairn_world::sim::{Fault, FaultOn, SimClock, SimDisk, SimEntropy};
-use cairn_world::{Clock, Entropy, lock};
+use cairn_world::{Access, Clock, Disk as _, Entropy, FaultSource as _, OpenMode, lock};
 
 use super::rig::*;
 use crate::node::{DiskSource, DiskState, StorageNode};
@@ -118,7 +118,7 @@ fn assert_healed(rig: &Rig) {
 fn a_damaged_index_is_rebuilt_once_the_uploads_have_ended() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_indexes());
+    let mut keep = pin!(rig.node.keep_disks());
     let upload = rig.begin(Name::new(9, LEN)).unwrap();
     damage_index(&rig);
     pass(&mut keep, &clock, 5);
@@ -133,7 +133,7 @@ fn a_damaged_index_is_rebuilt_once_the_uploads_have_ended() {
 fn a_disk_that_does_not_open_again_denies_no_shard_and_is_tried_again() {
     let clock = SimClock::new();
     let (rig, engine) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_indexes());
+    let mut keep = pin!(rig.node.keep_disks());
     damage_index(&rig);
     let store = lock(&engine.0).take();
     pass(&mut keep, &clock, 1);
@@ -148,7 +148,7 @@ fn a_disk_that_does_not_open_again_denies_no_shard_and_is_tried_again() {
 fn a_disk_that_cannot_be_written_keeps_serving_reads() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_indexes());
+    let mut keep = pin!(rig.node.keep_disks());
     damage_index(&rig);
     rig.sim.inject(Fault::new(FaultOn::Sync).lasting());
     pass(&mut keep, &clock, 5);
@@ -159,13 +159,95 @@ fn a_disk_that_cannot_be_written_keeps_serving_reads() {
 }
 
 #[test]
-fn a_disk_whose_sync_has_failed_stays_failed() {
+fn a_disk_returns_when_its_errors_stop_and_serves_reads_until_then() {
+    for on in [FaultOn::Write, FaultOn::Sync] {
+        let clock = SimClock::new();
+        let (rig, _) = filled(&clock);
+        let mut keep = pin!(rig.node.keep_disks());
+        rig.sim.inject(Fault::new(on).lasting());
+        rig.put(Name::new(4, LEN)).unwrap_err();
+        pass(&mut keep, &clock, 600);
+        assert_eq!(read(&rig, 3), Ok(()));
+        let [fault] = rig.node.faults().try_into().unwrap();
+        assert!(fault.problem.starts_with(&failure(&rig)), "{fault:?}");
+        assert!(fault.remedy.contains(&rig.disk.to_string()), "{fault:?}");
+        rig.sim.clear_faults();
+        pass(&mut keep, &clock, 6);
+        assert_healed(&rig);
+        assert_eq!(rig.node.faults(), []);
+        let written = rig.sim.operations();
+        pass(&mut keep, &clock, 600);
+        assert_eq!(rig.sim.operations(), written, "an idle disk is not written");
+    }
+}
+
+/// Repair would find such a record, and take it for durable.
+#[test]
+fn a_record_whose_sync_has_failed_does_not_return_from_the_page_cache() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_indexes());
+    let mut keep = pin!(rig.node.keep_disks());
     rig.sim.inject(Fault::new(FaultOn::Sync));
-    rig.put(Name::new(4, LEN)).unwrap_err();
-    damage_index(&rig);
-    pass(&mut keep, &clock, 60);
-    assert!(failure(&rig).contains("sync"));
+    rig.put(Name::new(9, LEN)).unwrap_err();
+    pass(&mut keep, &clock, 1);
+    assert_healed(&rig);
+    assert_eq!(rig.get(Name::new(9, LEN)), Found::Missing);
+}
+
+#[test]
+fn a_dying_disk_returns_ever_more_rarely() {
+    let clock = SimClock::new();
+    let (rig, _) = filled(&clock);
+    let mut keep = pin!(rig.node.keep_disks());
+    let mut returns = 0;
+    for counter in 10..3_610 {
+        if rig.node.disks()[0].state == DiskState::Ready {
+            returns += 1;
+            rig.sim.inject(Fault::new(FaultOn::Sync));
+            rig.put(Name::new(counter, LEN)).unwrap_err();
+        }
+        pass(&mut keep, &clock, 0);
+    }
+    assert_eq!(returns, 10);
+}
+
+#[test]
+fn a_disk_that_is_added_later_takes_writes_and_is_opened_again_too() {
+    let clock = SimClock::new();
+    let (rig, _) = filled(&clock);
+    let mut keep = pin!(rig.node.keep_disks());
+    let sim = SimDisk::new(2);
+    let source = || DiskSource {
+        disk: Arc::new(sim.clone()),
+        index: Box::new(MemoryStore::new()),
+    };
+    rig.node
+        .note_left_out(1, "/second".to_owned(), "not mounted".to_owned());
+    sim.inject(Fault::new(FaultOn::SyncDir));
+    rig.node.add_disk(1, source()).unwrap_err();
+    assert_eq!(rig.node.faults()[0].part, "/second");
+    pass(&mut keep, &clock, 1);
+    let disk = rig.node.add_disk(1, source()).unwrap();
+    assert_eq!(rig.node.faults(), []);
+    let prepare = || now(rig.node.prepare(Name::new(1, LEN).header(disk))).map(drop);
+    sim.inject(Fault::new(FaultOn::Sync));
+    assert!(matches!(prepare(), Err(ShardError::Failed(_))));
+    pass(&mut keep, &clock, 1);
+    assert_eq!(prepare(), Ok(()));
+}
+
+#[test]
+fn a_disk_that_other_files_have_filled_says_so_until_they_are_gone() {
+    let (rig, _) = filled(&SimClock::new());
+    let other = rig.sim.open("other", OpenMode::CreateNew, Access::Buffered);
+    let other = other.unwrap();
+    other.allocate(0, rig.sim.space().unwrap().free).unwrap();
+    assert!(rig.node.report()[0].filled_with > Some(60 << 20));
+    assert!(rig.node.faults()[0].problem.starts_with("other files"));
+    // The open segment has its space already.
+    rig.put(Name::new(5, 900_000)).unwrap();
+    assert_eq!(rig.put(Name::new(4, 900_000)), Err(ShardError::Filled));
+    other.set_len(0).unwrap();
+    assert_eq!(rig.node.report()[0].filled_with, None);
+    rig.put(Name::new(4, 900_000)).unwrap();
 }

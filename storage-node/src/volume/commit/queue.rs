@@ -47,6 +47,12 @@ impl Queue {
         jobs.drain(..count).collect()
     }
 
+    /// Drops all jobs. Nothing of theirs was committed, and their callers get an error.
+    pub(in crate::volume) fn clear(&self) {
+        let jobs = std::mem::take(&mut *self.jobs());
+        drop(jobs);
+    }
+
     pub(in crate::volume) fn is_empty(&self) -> bool {
         self.jobs().is_empty()
     }
