@@ -6,6 +6,7 @@ mod crash;
 mod damage;
 mod faults;
 mod groups;
+mod hangs;
 mod lost_files;
 mod older_files;
 mod real;
