@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use cairn_node::dir_probe;
+
 use crate::Fatal;
 
 /// The longest range that a message writes out.
@@ -19,7 +21,11 @@ const SHOWN_MAX: u32 = 32;
 pub(crate) fn check(dirs: &[PathBuf]) -> Result<(), Fatal> {
     let mut named = BTreeSet::new();
     for dir in dirs {
-        let place = dir.canonicalize().or_else(|_| std::path::absolute(dir));
+        let named_dir = dir.clone();
+        let resolved = dir_probe::unless_hung(move || named_dir.canonicalize().ok());
+        let place = resolved
+            .flatten()
+            .map_or_else(|| std::path::absolute(dir), Ok);
         if !named.insert(place.unwrap_or_else(|_| dir.clone())) {
             let why = "the directory is named twice. Name each one once: every disk has a directory of its own";
             return Err(Fatal::new(dir.display(), why));

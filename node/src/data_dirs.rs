@@ -10,11 +10,11 @@
 
 mod index_dirs;
 mod metadata_dirs;
+mod shard_dirs;
 
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_metadata::Machine;
 use cairn_metadata::raft::{FormerGeneration, RaftHost, RaftSettings, RaftTransport, StoreFactory};
@@ -24,27 +24,25 @@ use cairn_state::keyspace::KeyKind;
 use cairn_state::keyspace::object::InlineKey;
 use cairn_state::query;
 use cairn_storage_node::{
-    DirectoryNotes, DiskSource, DiskState, OpenError, Settings as StorageSettings, StorageNode,
-    VolumeIdentity, restore_identity,
+    Settings as StorageSettings, StorageNode, VolumeIdentity, restore_identity,
 };
 use cairn_store::lsm_engine::FormerStore;
 use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
+use cairn_world::Disk;
 use cairn_world::real::RealDisk;
-use cairn_world::{Disk, is_shortage};
 
 use crate::budget::ProcessBudget;
-use crate::fast_dirs::FastDirs;
 use crate::files::{self, PRIVATE};
 use crate::identity::Directories;
 use crate::member::{World, node_dir};
 use crate::server::cluster::default_coding;
 use crate::{Fatal, damaged_metadata};
-use index_dirs::SegmentIndex;
 
 pub(crate) use index_dirs::has_index_of;
 pub(crate) use metadata_dirs::{
     MetadataDirs, OpenMirror, folders, has_log, has_metadata, metadata_in, remove_stores, stores_in,
 };
+pub(crate) use shard_dirs::storage_node;
 
 /// Subdirectory for metadata: journal, ordered stores, snapshots.
 pub(crate) const METADATA: &str = "metadata";
@@ -52,83 +50,6 @@ pub(crate) const METADATA: &str = "metadata";
 pub(crate) const SHARDS: &str = "shards";
 /// Subdirectory for the index of the segments, which can be rebuilt from them.
 pub(crate) const INDEX: &str = "index";
-
-/// Opens the segments in all data directories. A directory that fails is logged and left out. If all of them fail, the
-/// process goes on only if it has metadata to serve.
-pub(crate) fn storage_node(
-    directories: &Directories,
-    fast: &FastDirs,
-    keep_free: u8,
-    scrub_period: Duration,
-    budget: ProcessBudget,
-    world: &World,
-) -> Result<StorageNode, Fatal> {
-    let (mut sources, mut dirs) = (Vec::new(), Vec::new());
-    let (mut smallest, mut failed) = (u64::MAX, None);
-    for dir in &directories.paths {
-        match shards_in(dir) {
-            Ok((disk, total)) => {
-                smallest = smallest.min(total);
-                sources.push(DiskSource {
-                    disk: Arc::new(disk),
-                    index: Box::new(SegmentIndex::new(
-                        dir,
-                        &fast.index,
-                        budget.index_store(),
-                        world,
-                    )),
-                });
-                dirs.push(dir);
-            }
-            Err(error) => {
-                tracing::error!(%error, "going on without this directory");
-                failed.get_or_insert(error);
-            }
-        }
-    }
-    let settings = StorageSettings {
-        scrub_period,
-        upload_memory: budget.uploads_of_disk(),
-        open_segments: budget.cached_files(StorageSettings::default().open_segments),
-        ..settings(smallest, keep_free)
-    };
-    let opened = StorageNode::open_available(
-        directories.cluster,
-        directories.node,
-        sources,
-        &settings,
-        &world.entropy,
-        &world.clock,
-    );
-    let first = directories.first()?.display();
-    let (node, unopened) = opened.map_err(|error| Fatal::new(&first, error))?;
-    let is_in_use = matches!(unopened, Some(OpenError::InUse));
-    if disks(&node).is_empty()
-        && let Some(error) = unopened.map(|error| Fatal::new(&first, error)).or(failed)
-    {
-        let raft = RaftSettings::new(directories.cluster, directories.node.0);
-        let has_metadata = has_log(&fast.with_metadata(&directories.paths), &raft);
-        if is_in_use || is_shortage(&error) || !has_metadata {
-            return Err(error);
-        }
-        tracing::error!(%error, "going on without any shards: only listings and objects of up to 4 KiB can be read. Correct the cause and restart. If the shards are lost, move the folders {SHARDS} and {INDEX} away, restart, and declare the old disk lost");
-    }
-    for status in node.disks() {
-        if status.state != DiskState::Ready {
-            let dir = dirs.get(status.position);
-            tracing::error!(?dir, state = ?status.state, "going on without this directory");
-        }
-    }
-    let ready = node
-        .disks()
-        .into_iter()
-        .filter(|status| status.state == DiskState::Ready);
-    if directories.left_out.is_empty() && ready.count() == directories.paths.len() {
-        index_dirs::remove_unused(&fast.index, &directories.paths);
-    }
-    let notes = notes(directories, &dirs, &node);
-    Ok(node.with_notes(notes))
-}
 
 /// Rebuilds the lost identities of disks that no index confirms, but that the metadata knows. Returns whether there are
 /// disks that can be opened now.
@@ -204,45 +125,6 @@ pub fn is_in_use(dir: &Path) -> bool {
     files::is_locked(&dir.join(SHARDS).join("lock"))
 }
 
-/// Finds out which directories are missing, and which of the open ones share a device. `dirs` are in the order in which
-/// the node was given them.
-fn notes(directories: &Directories, dirs: &[&PathBuf], node: &StorageNode) -> DirectoryNotes {
-    let ready = node.disks().into_iter().filter_map(|status| {
-        let dir = dirs.get(status.position)?;
-        Some((status.disk?, dir.as_path()))
-    });
-    let ready: Vec<(DiskId, &Path)> = ready.collect();
-    let open: Vec<&Path> = ready.iter().map(|(_, dir)| *dir).collect();
-    let device = |dir: &Path| std::fs::metadata(dir).ok().map(|found| found.dev());
-    let devices: Vec<_> = open.iter().map(|dir| device(dir)).collect();
-    let shared = ready
-        .iter()
-        .zip(&devices)
-        .filter_map(|((disk, _), device)| {
-            let number = (*device)?;
-            let on_it = devices.iter().filter(|other| *other == device).count();
-            let (major, minor) = (rustix::fs::major(number), rustix::fs::minor(number));
-            (on_it > 1).then(|| (*disk, format!("{major}:{minor}")))
-        });
-    let missing = directories.missing(&open).into_iter();
-    DirectoryNotes {
-        kinds: ready
-            .iter()
-            .map(|(disk, dir)| (*disk, crate::disk_kind::detect(dir)))
-            .collect(),
-        shared: shared.collect(),
-        missing: missing.map(|dir| dir.display().to_string()).collect(),
-    }
-}
-
-/// Opens the segments in a data directory. Returns the disk and the size of its file system.
-fn shards_in(dir: &Path) -> Result<(RealDisk, u64), Fatal> {
-    let fail = |error: &dyn std::fmt::Display| Fatal::new(dir.display(), error);
-    let disk = RealDisk::open(made(&dir.join(SHARDS))?).map_err(|error| fail(&error))?;
-    let space = disk.space().map_err(|error| fail(&error))?;
-    Ok((disk, space.total))
-}
-
 /// The settings for segments, where the smallest file system has `smallest` bytes.
 #[must_use]
 pub fn settings(smallest: u64, keep_free: u8) -> StorageSettings {
@@ -304,29 +186,21 @@ pub(crate) async fn raft_host<T: RaftTransport>(
 
 /// The usable disks in the order of the directories.
 pub(crate) fn disks(node: &StorageNode) -> Vec<DiskId> {
-    let ready = |state: &DiskState| matches!(state, DiskState::Ready | DiskState::Failed(_));
-    let mut found: Vec<_> = node
-        .disks()
-        .into_iter()
-        .filter(|status| ready(&status.state))
-        .collect();
-    found.sort_by_key(|status| status.position);
-    found.into_iter().filter_map(|status| status.disk).collect()
+    let found = node.disks().into_iter();
+    found.filter_map(|status| status.disk).collect()
 }
 
-/// Closes the metadata, then the segments, so that the next start does not have to recover them.
+/// Closes the metadata and the segments, so that the next start does not have to recover them.
 pub(crate) async fn close(host: Option<&RaftHost>, node: Arc<StorageNode>) -> Result<(), Fatal> {
-    let metadata = match host {
-        Some(host) => host.shutdown().await,
-        None => Ok(()),
+    let metadata = async {
+        match host {
+            Some(host) => host.shutdown().await,
+            None => Ok(()),
+        }
     };
-    let closed = tokio::task::spawn_blocking(move || node.close()).await;
+    let (metadata, closed) = tokio::join!(metadata, node.shut_down());
     metadata.map_err(|error| Fatal::new("metadata", error))?;
-    match closed {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(Fatal::new("storage", error)),
-        Err(error) => Err(Fatal::new("storage", error)),
-    }
+    closed.map_err(|error| Fatal::new("storage", error))
 }
 
 /// Creates a directory that only its owner can access. Restricts the permissions of an existing one.

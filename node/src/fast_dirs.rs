@@ -8,6 +8,7 @@
 //!
 //! Nothing exists only in these directories, so a process goes on without one that is not mounted.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::{self, Directories, NEW_DISK};
 use crate::settings::{FastDirChoice, FastDirSettings};
-use crate::{Fatal, data_dirs, file_permissions, files, new_store};
+use crate::{Fatal, data_dirs, dir_probe, file_permissions, files, new_store};
 
 /// The file that marks a directory as used.
 pub(crate) const OWNER: &str = "cairn-owner";
@@ -71,6 +72,9 @@ impl FastDirs {
             let FastDirChoice::At(dir) = choice else {
                 continue;
             };
+            if !is_new && !dir_probe::responds(dir) {
+                continue;
+            }
             let is_data = |other: &PathBuf| identity::place(other) == identity::place(dir);
             let has_disk =
                 dir.join(identity::FILE).exists() || dir.join(data_dirs::SHARDS).exists();
@@ -126,16 +130,28 @@ impl FastDirs {
             ..before.clone()
         };
         note.revision += u64::from(note != before);
+        let named = [&note.metadata, &note.index, &before.metadata, &before.index];
+        let named: BTreeSet<&PathBuf> = named.into_iter().flatten().collect();
+        let hung: Vec<PathBuf> = named
+            .into_iter()
+            .filter(|dir| !dir_probe::responds(dir))
+            .cloned()
+            .collect();
         let (owner, mut unmarked) = (owner(directories), Vec::new());
         let mut open = |option: &str, now: &Option<PathBuf>, last: &Option<PathBuf>| {
             let was_used = is_same(now, &before.metadata) || is_same(now, &before.index);
             let current = match now {
+                Some(dir) if hung.contains(dir) => {
+                    tracing::error!(dir = %dir.display(), "going on without {option}, with the data directories: {}", dir_probe::HUNG);
+                    None
+                }
                 Some(dir) if is_usable(option, dir, directories, was_used)? => Some(dir.clone()),
                 _ => None,
             };
             unmarked.extend(current.clone().filter(|dir| owner_of(dir).is_none()));
-            let is_left =
-                |dir: &PathBuf| !is_same(now, last) && owner_of(dir).as_ref() == Some(&owner);
+            let is_left = |dir: &PathBuf| {
+                !hung.contains(dir) && !is_same(now, last) && owner_of(dir).as_ref() == Some(&owner)
+            };
             let former = last.clone().filter(is_left);
             Ok::<_, Fatal>(FastDir { current, former })
         };
@@ -282,6 +298,9 @@ fn is_same(one: &Option<PathBuf>, other: &Option<PathBuf>) -> bool {
     let (Some(one), Some(other)) = (one, other) else {
         return false;
     };
+    if dir_probe::is_hung(one) || dir_probe::is_hung(other) {
+        return one == other;
+    }
     match (one.metadata(), other.metadata()) {
         (Ok(one), Ok(other)) => one.dev() == other.dev() && one.ino() == other.ino(),
         _ => identity::place(one) == identity::place(other),

@@ -10,7 +10,7 @@ mod lost_file_tests;
 mod majority;
 mod survey;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -20,7 +20,7 @@ use cairn_world::Entropy;
 
 use crate::data_dirs::SHARDS;
 use crate::member::node_dir;
-use crate::{Fatal, files, new_store};
+use crate::{Fatal, dir_probe, files, new_store};
 use file::{FileState, read};
 pub(crate) use file::{Identity, find, of_journal};
 pub(crate) use majority::{Owners, check_first};
@@ -56,6 +56,8 @@ pub(crate) struct Directories {
     pub(crate) paths: Vec<PathBuf>,
     /// Directories of the command line that are not used, because their disks are missing.
     pub(crate) left_out: Vec<PathBuf>,
+    /// Why each of those is not used.
+    pub(crate) reasons: BTreeMap<PathBuf, String>,
 }
 
 impl Directories {
@@ -66,7 +68,22 @@ impl Directories {
             node: identity.node,
             paths,
             left_out: Vec::new(),
+            reasons: BTreeMap::new(),
         }
+    }
+
+    /// Adds the directories that were not looked at because they hang.
+    pub(crate) fn with_hung(mut self, hung: Vec<PathBuf>) -> Self {
+        for dir in hung {
+            self.reasons.insert(dir.clone(), dir_probe::HUNG.to_owned());
+            self.left_out.push(dir);
+        }
+        self
+    }
+
+    /// The number of directories on the command line.
+    pub(crate) fn count(&self) -> usize {
+        self.paths.len() + self.left_out.len()
     }
 
     pub(crate) fn identity(&self) -> Identity {
@@ -205,6 +222,9 @@ fn names(dir: &Path) -> [PathBuf; 2] {
 
 /// The absolute path of a directory, with symbolic links resolved as far as it exists.
 pub(crate) fn place(dir: &Path) -> PathBuf {
+    if dir_probe::is_hung(dir) {
+        return std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf());
+    }
     let [resolved, named] = names(dir);
     if resolved != named {
         return resolved;

@@ -13,6 +13,7 @@
 //! The library prints nothing. It returns errors and hands each [`Notice`] to its caller.
 
 mod audit_file;
+mod background_files;
 pub mod backup_dir;
 pub mod backup_file;
 mod bootstrap;
@@ -24,6 +25,8 @@ mod console_port;
 pub mod credentials;
 pub mod damaged_metadata;
 pub mod data_dirs;
+mod descriptors;
+pub mod dir_probe;
 mod disk_kind;
 pub mod endpoint;
 mod fast_dirs;

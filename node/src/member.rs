@@ -36,6 +36,7 @@ use cairn_world::real::{OsEntropy, RealClock};
 use cairn_world::{Clock, Entropy, HealthBoard, lock};
 
 use crate::Fatal;
+use crate::descriptors::DESCRIPTORS;
 use links::Links;
 use node_dir::NodeDir;
 
@@ -74,10 +75,12 @@ pub(crate) struct World {
 impl World {
     /// The clock and the randomness of the operating system.
     pub(crate) fn real() -> Self {
+        let health = Arc::<HealthBoard>::default();
+        health.watch(&*DESCRIPTORS);
         Self {
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),
-            health: Arc::default(),
+            health,
         }
     }
 }
@@ -172,9 +175,6 @@ impl Member {
 
 impl MemberStore for Mutex<NodeDir> {
     fn store(&self, members: &MembersAnswer) {
-        let node_dir = lock(self);
-        if let Err(error) = node_dir.keep_members(members) {
-            tracing::error!(%error, "the list of members could not be written");
-        }
+        lock(self).keep_members_later(members);
     }
 }

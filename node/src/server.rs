@@ -29,6 +29,7 @@ use crate::bootstrap::Bootstrap;
 use crate::budget::ProcessBudget;
 use crate::certificate::Certificate;
 use crate::credentials::{Credentials, Origin};
+use crate::dir_probe::{self, Needed};
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
 use crate::member::{World, node_dir};
@@ -55,13 +56,11 @@ pub fn run(settings: ServerSettings) -> Pin<Box<dyn Future<Output = Result<(), F
     Box::pin(run_until_stopped(settings))
 }
 
-async fn run_until_stopped(settings: ServerSettings) -> Result<(), Fatal> {
+async fn run_until_stopped(mut settings: ServerSettings) -> Result<(), Fatal> {
     Signals::outlive_hangup()?;
+    let hung = dir_probe::take_out_hung(&mut settings.dirs, Needed::Any);
     let world = World::real();
-    settings.serve.check()?;
-    let mut s3 = notifications::with_credentials(&settings.serve)?;
-    vault::complete(&mut s3, &settings.serve)?;
-    s3.metrics_token = metrics_token::given(&settings.serve)?;
+    let mut s3 = s3_settings(&settings)?;
     let port = S3Port::bind(&settings.serve).await?;
     let master_key = master_key::given_for(settings.master_key_file.as_deref(), &settings.dirs)?;
     check_directories(&settings)?;
@@ -82,14 +81,15 @@ async fn run_until_stopped(settings: ServerSettings) -> Result<(), Fatal> {
     let directories = match member.map(|member| &member.profile) {
         Some(profile) => Directories::of_machine(&settings.dirs, profile.cluster.0, profile.node)?,
         None => Directories::open(&settings.dirs, world.entropy.as_ref())?,
-    };
+    }
+    .with_hung(hung);
     let certificate = certificate::asked(
         &settings.serve,
         port.address,
         &directories.paths,
         &*world.clock,
     )?;
-    let budget = ProcessBudget::establish(settings.memory, settings.dirs.len());
+    let budget = ProcessBudget::establish(settings.memory, directories.count());
     budget.limit_gateway(&mut s3);
     let (services, parts) =
         parts::open(&directories, &settings, member, budget, master_key, &world).await?;
@@ -125,6 +125,15 @@ async fn run_until_stopped(settings: ServerSettings) -> Result<(), Fatal> {
             "it has neither metadata nor a cluster",
         )),
     }
+}
+
+/// Checks the options of the gateway, and adds the secrets from their files.
+fn s3_settings(settings: &ServerSettings) -> Result<S3Settings, Fatal> {
+    settings.serve.check()?;
+    let mut s3 = notifications::with_credentials(&settings.serve)?;
+    vault::complete(&mut s3, &settings.serve)?;
+    s3.metrics_token = metrics_token::given(&settings.serve)?;
+    Ok(s3)
 }
 
 /// Reads the bootstrap file. A member ignores it, or each restart would undo what the file of another machine says.

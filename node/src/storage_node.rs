@@ -32,6 +32,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::budget::ProcessBudget;
+use crate::dir_probe::{self, Needed};
 use crate::fast_dirs::{FastDirs, MissingIndexDir};
 use crate::identity::Directories;
 use crate::master_key;
@@ -65,7 +66,8 @@ pub fn run(settings: StorageNodeSettings) -> Pin<Box<dyn Future<Output = Result<
     Box::pin(run_until_stopped(settings))
 }
 
-async fn run_until_stopped(settings: StorageNodeSettings) -> Result<(), Fatal> {
+async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fatal> {
+    let hung = dir_probe::take_out_hung(&mut settings.dirs, Needed::First);
     let world = World::real();
     let mut signals = Signals::listen()?;
     file_permissions::check(&settings.dirs)?;
@@ -76,6 +78,7 @@ async fn run_until_stopped(settings: StorageNodeSettings) -> Result<(), Fatal> {
     };
     let profile = node_dir.profile.clone();
     let directories = Directories::of_member(&settings.dirs, profile.cluster.0, profile.node)?;
+    let directories = directories.with_hung(hung);
     let services = open(&settings, &directories, &node_dir, &world).await?;
     let traces = Traces::start(
         settings.traces.as_ref(),
@@ -190,7 +193,7 @@ async fn open(
     node_dir: &NodeDir,
     world: &World,
 ) -> Result<LocalServices, Fatal> {
-    let budget = ProcessBudget::establish(settings.memory, settings.dirs.len());
+    let budget = ProcessBudget::establish(settings.memory, directories.count());
     let fast = FastDirs::open(&settings.fast_dirs, directories)?;
     let storage = data_dirs::storage_node(
         directories,
@@ -210,7 +213,7 @@ async fn open(
     fast.remember(directories);
     let (metadata, keeper) = replica.unzip();
     Ok(LocalServices {
-        storage: Arc::new(storage),
+        storage,
         metadata,
         keeper,
         _missing_index: fast.watch_index(&world.health),

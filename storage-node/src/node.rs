@@ -320,6 +320,12 @@ impl StorageNode {
         read_lock(&self.disks).contains_key(&disk)
     }
 
+    /// The disks that belong to this node.
+    #[must_use]
+    pub fn disk_ids(&self) -> Vec<DiskId> {
+        read_lock(&self.disks).keys().copied().collect()
+    }
+
     /// The open disks. None of them can be opened again until the result is dropped.
     pub(crate) fn volumes(&self) -> Vec<Arc<Volume>> {
         let volumes = self.open_disks().map(|disk| Arc::clone(&disk.volume));

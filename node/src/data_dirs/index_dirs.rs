@@ -17,8 +17,8 @@ use cairn_store::{LsmSettings, LsmStore, OrderedStore, StoreError};
 
 use super::{INDEX, remove_store};
 use crate::fast_dirs::FastDir;
-use crate::files;
 use crate::member::World;
+use crate::{dir_probe, files};
 
 /// The file with the name of the index in `--index-dir`.
 const POINTER: &str = "cairn-index";
@@ -117,6 +117,11 @@ impl SegmentIndex {
 impl IndexEngine for SegmentIndex {
     fn open(&self) -> Result<Arc<dyn OrderedStore>, StoreError> {
         Ok(Arc::new(LsmStore::open(self.place()?, self.settings)?))
+    }
+
+    fn check_writable(&self) -> io::Result<()> {
+        let place = self.place().map_err(io::Error::other)?;
+        dir_probe::write(place.parent().unwrap_or(place))
     }
 
     fn discard(&self) -> Result<(), StoreError> {

@@ -97,6 +97,10 @@ impl Survey {
                 None => survey.directories.paths.push(dir.clone()),
                 Some(reason) => {
                     survey.directories.left_out.push(dir.clone());
+                    survey
+                        .directories
+                        .reasons
+                        .insert(dir.clone(), reason.to_string());
                     survey.reasons.push(reason);
                 }
             }

@@ -28,7 +28,7 @@ use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde::{Deserialize, Serialize};
 
-use crate::{Fatal, files, identity, text};
+use crate::{Fatal, background_files, files, identity, text};
 
 /// Name of the subdirectory in the first data directory.
 pub(crate) const DIR: &str = "cluster";
@@ -410,13 +410,28 @@ impl NodeDir {
 
     /// Stores the members for the next start.
     pub(crate) fn keep_members(&self, members: &MembersAnswer) -> Result<(), Fatal> {
-        let record = MembersRecord {
-            node: members.nodes.iter().map(NodeRecord::of).collect(),
-            disk: members.disks.iter().map(DiskRecord::of).collect(),
-        };
-        let text = toml::to_string(&record).map_err(|error| Fatal::new(MEMBERS, error))?;
-        self.put(MEMBERS, text.as_bytes(), files::OPEN)
+        self.put(MEMBERS, members_text(members)?.as_bytes(), files::OPEN)
     }
+
+    /// Like [`NodeDir::keep_members`], but does not wait for a disk that hangs.
+    pub(crate) fn keep_members_later(&self, members: &MembersAnswer) {
+        let text = match members_text(members) {
+            Ok(text) => text,
+            Err(error) => {
+                return tracing::error!(%error, "the list of members could not be written");
+            }
+        };
+        let dirs = self.copies.iter().chain([&self.dir]);
+        background_files::replace_all(dirs.map(|dir| dir.join(MEMBERS)), &text, files::OPEN);
+    }
+}
+
+fn members_text(members: &MembersAnswer) -> Result<String, Fatal> {
+    let record = MembersRecord {
+        node: members.nodes.iter().map(NodeRecord::of).collect(),
+        disk: members.disks.iter().map(DiskRecord::of).collect(),
+    };
+    toml::to_string(&record).map_err(|error| Fatal::new(MEMBERS, error))
 }
 
 fn hex(number: u64) -> String {

@@ -168,7 +168,6 @@ async fn write_store(
     let scrub_period = StorageSettings::default().scrub_period;
     let budget = ProcessBudget::offline();
     let node = data_dirs::storage_node(directories, &fast, keep_free, scrub_period, budget, world)?;
-    let node = Arc::new(node);
     let weights = DiskWeights::new(
         node.report()
             .into_iter()

@@ -83,7 +83,7 @@ fn warn_of_absent(cluster: &ClusterAnswer, open: &[DiskId], dir: &Path) {
         .map(hex::encode)
     {
         tracing::warn!(
-            "disk {disk} is in none of the usable directories, so its shards cannot be read. Bring it back and restart. If it is gone for good, run `cairn admin --dir {} disk lost {disk}`, which cannot be undone",
+            "disk {disk} is in none of the usable directories, so its shards cannot be read. Cairn takes it back when its directory works again. If it is gone for good, run `cairn admin --dir {} disk lost {disk}`, which cannot be undone",
             files::pasteable(dir)
         );
     }
@@ -236,6 +236,7 @@ mod tests {
                 node: NodeId(1),
                 paths,
                 left_out: Vec::new(),
+                reasons: Default::default(),
             },
             disks,
         )

@@ -11,16 +11,16 @@ use bytes::Bytes;
 use cairn_gateway::{Gateway, Settings as S3Settings};
 use cairn_metadata::Metadata;
 use cairn_rpc::MetadataService;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc, watch};
 
 use super::membership::Membership;
 use super::parts::Parts;
 use super::{ClientSide, OpenServer, SERVICE, survival};
-use crate::credentials::Credentials;
+use crate::credentials::{self, Credentials};
 use crate::member::REFRESH_EVERY;
 use crate::storage_node::{ClusterNode, LocalServices, NodePort};
 use crate::traces::Traces;
-use crate::{Fatal, buckets, gateway, outdated_options, users};
+use crate::{Fatal, background_files, buckets, gateway, outdated_options, users};
 
 /// How long the start waits for the cluster, so that `cairn admin --dir` and `--buckets` work once the server is ready.
 const CLUSTER_WITHIN: Duration = Duration::from_secs(3);
@@ -168,14 +168,22 @@ async fn follow(
 async fn copy_root(server: &OpenServer, metadata: &dyn MetadataService) -> Credentials {
     loop {
         if let Ok(Some(root)) = users::root(metadata).await {
-            let dirs = server.directories.paths.clone();
-            let copy = root.clone();
-            // A disk that hangs must not stop the task that accepts clients.
-            let written =
-                tokio::task::spawn_blocking(move || dirs.iter().for_each(|dir| copy.keep(dir)));
-            if written.await.is_ok() {
-                return root;
+            let (writing, mut written) = mpsc::channel::<()>(1);
+            for dir in &server.directories.paths {
+                let (dir, copy, writing) = (dir.clone(), root.clone(), writing.clone());
+                background_files::keep(dir.join(credentials::FILE), move || {
+                    let _until_done = &writing;
+                    copy.keep(&dir);
+                    Ok(())
+                });
             }
+            drop(writing);
+            // A disk that hangs must not keep later credentials from the other directories.
+            tokio::select! {
+                _ = written.recv() => {}
+                () = server.world.clock.sleep(CLUSTER_WITHIN) => {}
+            }
+            return root;
         }
         server.world.clock.sleep(REFRESH_EVERY).await;
     }

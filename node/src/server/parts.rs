@@ -1,6 +1,5 @@
 //! The services of a server: opened in order, and closed in reverse.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,7 +66,7 @@ pub(super) async fn open(
     let open_disks =
         || data_dirs::storage_node(directories, &fast, keep_free, scrub_period, budget, world);
     let mut services = LocalServices {
-        storage: Arc::new(open_disks()?),
+        storage: open_disks()?,
         metadata: None,
         keeper: None,
         _missing_index: fast.watch_index(&world.health),
@@ -84,7 +83,7 @@ pub(super) async fn open(
     fast.remember(directories);
     if data_dirs::restore_identities(directories, &host) {
         data_dirs::close(None, services.storage).await?;
-        services.storage = Arc::new(open_disks()?);
+        services.storage = open_disks()?;
     }
     let recorded = recorded_check(&host);
     let keys = master_key::keys(
@@ -244,11 +243,9 @@ impl Parts {
     }
 
     fn routes(&self) -> Arc<dyn ShardRoutes> {
-        let disks = self.disks().into_iter().collect();
         Arc::new(OwnDisks {
             node: Arc::clone(&self.node),
             clock: Arc::clone(&self.clock),
-            disks,
         })
     }
 
@@ -321,7 +318,6 @@ impl Parts {
 struct OwnDisks {
     node: Arc<StorageNode>,
     clock: Arc<dyn Clock>,
-    disks: BTreeSet<DiskId>,
 }
 
 impl ShardRoutes for OwnDisks {
@@ -341,11 +337,11 @@ impl ShardRoutes for OwnDisks {
     }
 
     fn disks(&self) -> Vec<DiskId> {
-        self.disks.iter().copied().collect()
+        self.node.disk_ids()
     }
 
     fn is_reachable(&self, disk: DiskId) -> bool {
-        self.disks.contains(&disk)
+        self.node.has(disk)
     }
 
     fn is_back_since(&self, _: DiskId, _: Duration) -> bool {
