@@ -1,5 +1,7 @@
 //! A server says what it survives and which of its directories are missing.
 
+use cairn_tests::objects::Objects;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::Site;
 use cairn_tests::tools::must_run;
 
@@ -25,4 +27,35 @@ fn a_server_names_its_missing_directories() {
         printed.contains(whole) && printed.contains(&warning),
         "{printed}"
     );
+}
+
+#[test]
+fn a_directory_that_is_mounted_after_the_start_is_named_and_then_taken_in() {
+    let site = Site::new(4);
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &[300_000]);
+    server.stop();
+    let (last, away) = (&site.directories[3], site.home().join("away"));
+    std::fs::rename(last, &away).unwrap();
+
+    let server = site.start();
+    let name = last.canonicalize().unwrap().display().to_string();
+    let until = |what: &str, holds: &dyn Fn(&str) -> bool| {
+        eventually(what, HANG_LIMIT, || {
+            let said = must_run(&mut server.admin(&["cluster"]));
+            holds(&said).then_some(()).ok_or(said)
+        });
+    };
+    until("the directory is named", &|said| {
+        let is_its_disk = |line: &str| line.contains("\tfailed\t") && line.contains(&name);
+        said.contains(&format!("shard disk {name}: ")) && said.lines().any(is_its_disk)
+    });
+    std::fs::rename(&away, last).unwrap();
+    until("the directory is in use", &|said| {
+        said.matches("\tready\t").count() == 4 && !said.contains("shard disk")
+    });
+    objects.write(&server.client, &[300_000]);
+    objects.must_be_there(&server.client, HANG_LIMIT, "with all directories");
+    server.stop();
 }
