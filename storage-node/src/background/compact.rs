@@ -108,7 +108,7 @@ impl Compact {
             // On a full disk no new segment takes the place of one that is being filled, so it would never be sealed.
             let least =
                 u64::from(self.volume.settings.segment_units()) * COMPACT_PERCENT_FULL / 100;
-            let is_drained = is_full && self.volume.ledger().drain_wasted(least, room);
+            let is_drained = is_full && self.volume.drain_wasted(least, room);
             if is_drained {
                 self.volume.step();
             }

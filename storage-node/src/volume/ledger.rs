@@ -293,17 +293,21 @@ impl Ledger {
         }
     }
 
-    /// Stops filling a segment that has at least `least` units of garbage, and more than it has left for new records.
-    /// Copying the rest must take at most `room` units. Returns whether there was one.
-    pub(crate) fn drain_wasted(&mut self, least: u64, room: u64) -> bool {
-        let is_wasted = |segment: &Segment| {
+    /// Stops filling a segment that has at least `least` units of garbage, and more than it has left for clients.
+    /// Copying the rest must take at most `room` units. `lacking` is as in [`Ledger::reserve_anywhere`]. Returns whether
+    /// there was such a segment.
+    pub(crate) fn drain_wasted(&mut self, least: u64, room: u64, lacking: u32) -> bool {
+        let is_wasted = |class: Class, segment: &Segment| {
             let garbage = segment.garbage().saturating_sub(segment.to_punch);
             let left = segment.units.saturating_sub(segment.next);
+            let left = left.saturating_sub(class.kept_from_clients(lacking));
             garbage >= least.max(left.into()) && segment.needed() <= room
         };
-        let mut active = self.active.values().copied();
-        let Some(number) = active.find(|number| self.segments.get(number).is_some_and(is_wasted))
-        else {
+        let wasted = self.active.iter().find(|(class, number)| {
+            let segment = self.segments.get(number);
+            segment.is_some_and(|segment| is_wasted(**class, segment))
+        });
+        let Some(number) = wasted.map(|(_, number)| *number) else {
             return false;
         };
         self.active.retain(|_, other| *other != number);
@@ -530,6 +534,16 @@ mod tests {
         assert_eq!(ledger.drained(), Vec::<u64>::new());
         ledger.add_live(place);
         assert_eq!(ledger.drained(), vec![1]);
+    }
+
+    #[test]
+    fn headroom_at_the_end_of_a_segment_does_not_keep_its_garbage() {
+        let mut ledger = ledger(64);
+        let place = ledger.reserve(Purpose::Compaction(20)).unwrap();
+        ledger.add_garbage(place);
+        assert!(!ledger.drain_wasted(2, u64::MAX, 0), "clients have room");
+        assert!(ledger.drain_wasted(2, u64::MAX, 40));
+        assert_eq!(ledger.drained(), vec![3]);
     }
 
     #[test]

@@ -61,6 +61,13 @@ impl Volume {
         self.space().is_ok_and(|space| self.lacks_a_segment(space))
     }
 
+    /// Stops filling a segment whose garbage exceeds what clients can still write to it. The arguments are those of the
+    /// ledger. Returns whether there was such a segment.
+    pub(crate) fn drain_wasted(&self, least: u64, room: u64) -> bool {
+        let lacking = self.space().map_or(0, |space| self.lacking_units(space));
+        self.ledger().drain_wasted(least, room, lacking)
+    }
+
     /// Like [`Volume::is_full`], but uses the last measurement.
     pub(crate) fn was_full(&self) -> bool {
         self.lacks_a_segment(self.measured_room().space())
