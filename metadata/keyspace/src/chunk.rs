@@ -70,6 +70,9 @@ pub struct ChunkRow {
     /// If the current incarnation is compressed, the offset behind each of its frames.
     #[prost(uint32, repeated, tag = "14")]
     pub frame_ends: Vec<u32>,
+    /// The storage class whose coding the chunk [waits for](super::due_chunk), or nothing.
+    #[prost(string, tag = "28")]
+    pub due_class: String,
 }
 
 impl ChunkRow {

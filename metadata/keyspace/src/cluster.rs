@@ -110,6 +110,9 @@ pub struct ClusterRow {
     /// Whether the store was restored from a complete backup, and no operator has released it yet.
     #[prost(bool, tag = "39")]
     pub is_unreleased: bool,
+    /// Whether the versions have yet to be searched for chunks that are [due](super::due_chunk).
+    #[prost(bool, tag = "53")]
+    pub searches_classes: bool,
 }
 
 /// The layout of rows that this build reads and writes.

@@ -22,6 +22,7 @@ pub mod commit_token;
 pub mod condemned;
 pub mod deletion;
 pub mod disk_counter;
+pub mod due_chunk;
 pub mod encryption_key;
 mod fields;
 pub mod job;

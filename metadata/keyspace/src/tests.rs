@@ -269,6 +269,8 @@ fn no_two_kinds_share_a_prefix() {
         JobPageKey::PREFIX,
         AnnotationKey::PREFIX,
         RecodingKey::PREFIX,
+        due_chunk::DueChunkKey::PREFIX,
+        due_chunk::DueTotalKey::PREFIX,
         DestinationKey::PREFIX,
         ReplicaKey::PREFIX,
         FailedKey::PREFIX,

@@ -169,6 +169,7 @@ impl PoolUpkeep {
                 .map(|index| partition_number(pool, index))
                 .collect(),
             from_incarnation: Bytes::from_static(&[0; Incarnation::LEN]),
+            only_due: false,
         };
         let Kind::ChunkPage(page) = self.metadata.ask(Asked::GetChunkRows(asked)).await? else {
             return Err(UNEXPECTED_ANSWER.into());

@@ -43,6 +43,7 @@ mod checks;
 mod chunk_classes;
 mod chunk_index;
 mod chunks;
+mod class_assignment;
 mod clock;
 mod cluster;
 mod commits;
@@ -396,6 +397,7 @@ fn carry_out(
         Command::SetCoding(command) => pools::set_coding(txn, context, &command),
         Command::CompressChunk(command) => recodings::compress(txn, context, command),
         Command::RecodeChunks(command) => recodings::recode_chunks(txn, context, &command),
+        Command::AssignClasses(command) => class_assignment::assign(txn, context, &command),
         Command::ClosePool(command) => pools::close(txn, context, command.pool),
         Command::DropPool(command) => pools::remove(txn, context, command.pool),
         Command::RecoverPool(command) => pools::recover(txn, context, &command),

@@ -16,8 +16,9 @@ use cairn_wire::metadata::{
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::{BucketSettingKey, BucketSettingRow};
-use crate::keyspace::chunk_index::{ChunkTotal, TotalKey};
+use crate::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow, CountersKey};
+use crate::keyspace::due_chunk::DueTotalKey;
 use crate::keyspace::master_key::{MasterKeyKey, MasterKeyRow};
 use crate::keyspace::missing::RepairKey;
 use crate::keyspace::session::SessionKey;
@@ -198,6 +199,29 @@ pub fn degraded_sessions(view: &dyn View) -> Result<usize, ApplyError> {
         count += usize::from(row.is_degraded && !row.ended);
     }
     Ok(count)
+}
+
+/// The chunks that are [due](crate::keyspace::due_chunk).
+#[derive(Clone, Debug, Default)]
+pub struct DueChunks {
+    /// Their totals. There are a few for each partition and storage class.
+    pub totals: Vec<(DueTotalKey, TotalRow)>,
+    /// Whether the versions have yet to be searched for more of them.
+    pub is_searching: bool,
+}
+
+/// Counts the chunks that are due.
+///
+/// # Errors
+/// The store fails, or its rows cannot be read.
+pub fn due_chunks(view: &dyn View) -> Result<DueChunks, ApplyError> {
+    let rows = Rows(view);
+    let totals = rows.scan::<DueTotalKey>(&[DueTotalKey::PREFIX]);
+    let cluster = rows.get(&ClusterKey)?;
+    Ok(DueChunks {
+        totals: totals.collect::<Result<_, _>>()?,
+        is_searching: cluster.is_some_and(|cluster| cluster.searches_classes),
+    })
 }
 
 /// How many more shards the most endangered of the chunks with missing or suspect shards can lose.

@@ -634,6 +634,8 @@ pub const POOLS_MAX: usize = 32;
 pub const POOL_SLOTS_MAX: usize = 256 << PARTITION_BITS_DEFAULT;
 /// Chunks that one entry gives another coding.
 pub const RECODED_CHUNKS_PER_ENTRY: usize = 64;
+/// The versions whose storage class one entry lists in the rows of their chunks.
+pub const ASSIGNED_VERSIONS_PER_ENTRY: usize = 64;
 /// The most incarnations that one entry adopts after a restore, and that one call inspects.
 pub const SUCCESSORS_PER_ENTRY: usize = 64;
 
@@ -735,6 +737,8 @@ const _: () = {
     assert!(STORAGE_CLASSES_MAX < POOLS_MAX && POOLS_MAX < u8::MAX as usize);
     assert!(POOL_SLOTS_MAX * 48 < RPC_ANSWER_LEN_MAX);
     assert!(RPC_STRAYS_MAX * 96 + POOL_SLOTS_MAX < WIRE_PAYLOAD_MAX as usize);
+    assert!(ASSIGNED_VERSIONS_PER_ENTRY * ROW_EXTENTS_MAX <= ENTRY_CHUNK_COUNTERS_MAX);
+    assert!(ASSIGNED_VERSIONS_PER_ENTRY * (KEY_LEN_MAX + 1_024) < ENTRY_LEN_MAX as usize);
     assert!(RECODED_CHUNKS_PER_ENTRY * (256 + 48 * SHARDS_MAX as usize) < ENTRY_LEN_MAX as usize);
     // Short bodies take no more memory than one frame of each longer body.
     assert!(SHORT_UPLOADS_MAX as u64 * CELL_LEN as u64 <= UPLOADS_MAX as u64 * DATA_FRAME_LEN);

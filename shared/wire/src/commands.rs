@@ -289,6 +289,7 @@ commands! {
     SetCoding            14    Deletes              Gateway Cluster Wanted     [origin]
     RecodeChunks         14    Deletes              Gateway Bucket  Background []
     CompressChunk        17    Deletes              Gateway Bucket  Background []
+    AssignClasses        21    Rows                 Gateway Bucket  Background []
     ClosePool            14    Deletes              Leader  Cluster Background []
     DropPool             14    Deletes              Leader  Cluster Background []
     RecoverPool          14    Deletes              Leader  Cluster Background []
@@ -345,9 +346,10 @@ mod tests {
     }
 
     /// Commands that jobs, or tasks of the leader, send although other senders may send them too.
-    const SENT_IN_THE_BACKGROUND: [&str; 20] = [
+    const SENT_IN_THE_BACKGROUND: [&str; 21] = [
         "AbortUpload",
         "AdoptStaged",
+        "AssignClasses",
         "BeginSession",
         "CompressChunk",
         "DeleteBucketSnapshot",

@@ -264,6 +264,15 @@ impl<'a> PoolSet<'a> {
         wanted.is_some_and(|wanted| stored.satisfies(wanted))
     }
 
+    /// Whether a chunk is known to be used by a class, or by another class with the same ruling class.
+    #[must_use]
+    pub fn is_used_by(&self, chunk: &Chunk, class: &str) -> bool {
+        let stored = PoolCoding::of(&chunk.incarnation, chunk.coding);
+        let known = stored.map(|stored| self.classes_of(stored, &chunk.classes));
+        let mut known = known.into_iter().flatten();
+        known.any(|one| self.ruling(one) == self.ruling(class))
+    }
+
     /// The class whose coding a chunk has, or has to get.
     #[must_use]
     pub fn leading_class<'s>(&'s self, chunk: &'s Chunk) -> &'s str {

@@ -130,6 +130,7 @@ impl ClusterControl<'_> {
             domain: change.domain.clone().unwrap_or_default(),
             shards_per_domain: change.shards_per_domain.map_or(0, u32::from),
             kind: change.kind.map(i32::from),
+            ..wire::PlanCoding::default()
         };
         let plan = self
             .path

@@ -208,6 +208,7 @@ impl Pass<'_> {
             after: Bytes::new(),
             partitions: numbers.filter(has_old).collect(),
             from_incarnation: Bytes::copy_from_slice(&self.cursor.from),
+            only_due: false,
         }
     }
 }

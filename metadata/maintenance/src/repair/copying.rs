@@ -136,6 +136,7 @@ impl Repair {
                 after: open.pass.after.clone(),
                 partitions: open.pass.partitions(),
                 from_incarnation: start.map_or_else(Bytes::new, |start| start.to_vec().into()),
+                only_due: false,
             };
             let page = self.page(Asked::GetChunkRows(asked)).await?;
             open.queue.extend(page.chunks);

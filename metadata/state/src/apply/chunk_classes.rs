@@ -2,9 +2,11 @@
 //!
 //! The pool and the coding of a chunk tell the class that has written it. Only if that is not the whole truth does the row
 //! list the classes. Nothing counts their references, so a class stays listed while the chunk is shared.
+//! If the chunk lacks the coding of a listed class, it is marked as [due](crate::keyspace::due_chunk).
 
 use std::collections::BTreeSet;
 
+use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_wire::pools::{PoolCoding, PoolSet};
 
 use super::cluster;
@@ -21,7 +23,8 @@ pub(super) fn coding_of(cluster: &ClusterRow, class: &str) -> Option<PoolCoding>
     Some(PoolCoding { pool: 0, coding })
 }
 
-fn stored_as(row: &ChunkRow) -> Option<PoolCoding> {
+/// The pool and the coding of a chunk.
+pub(super) fn stored_as(row: &ChunkRow) -> Option<PoolCoding> {
     PoolCoding::of(&row.incarnation, row.coding)
 }
 
@@ -42,6 +45,8 @@ pub(super) fn is_given_up(cluster: &ClusterRow, row: &ChunkRow) -> bool {
 pub(super) struct SharedChunk {
     /// Whether the stored incarnation has the coding to keep, rather than that of the new user.
     pub(super) prefers_stored: bool,
+    /// Whether the coding of the new user is good for all users.
+    pub(super) accepts_written: bool,
     classes: Vec<String>,
 }
 
@@ -50,6 +55,7 @@ impl SharedChunk {
     pub(super) fn of(classes: &BTreeSet<&str>) -> Self {
         Self {
             prefers_stored: false,
+            accepts_written: false,
             classes: classes.iter().map(|class| (*class).to_owned()).collect(),
         }
     }
@@ -66,6 +72,12 @@ impl SharedChunk {
         {
             row.classes.clone_from(&self.classes);
         }
+        let classes = users(&pools, row);
+        let is_due = cluster.has_level(LEVEL_OF_ISOLATION)
+            && stored_as(row).is_some_and(|stored| !pools.suits(stored, &classes))
+            && !is_given_up(cluster, row);
+        let due_class = is_due.then(|| pools.strongest(&classes).to_owned());
+        row.due_class = due_class.unwrap_or_default();
     }
 }
 
@@ -81,6 +93,7 @@ pub(super) fn of_upload(
     let Some(pools) = cluster.pool_set() else {
         return SharedChunk {
             prefers_stored: stored.coding.parity() >= written.coding.parity(),
+            accepts_written: written.coding.parity() >= stored.coding.parity(),
             classes: Vec::new(),
         };
     };
@@ -89,9 +102,18 @@ pub(super) fn of_upload(
         classes.extend(users(&pools, old));
     }
     // If neither suits, the chunk waits for its recoding with the better protection.
-    let is_safer = !pools.suits(written, &classes) && pools.losses(stored) > pools.losses(written);
+    let accepts_written = pools.suits(written, &classes);
+    let is_safer = !accepts_written && pools.losses(stored) > pools.losses(written);
     SharedChunk {
         prefers_stored: pools.suits(stored, &classes) || is_safer,
+        accepts_written,
         ..SharedChunk::of(&classes)
+    }
+}
+
+/// Adds the classes whose coding a due chunk still has to its users, so that it gets no weaker coding.
+pub(super) fn keep_coding(cluster: &ClusterRow, row: &mut ChunkRow) {
+    if let Some(stored) = stored_as(row).filter(|_| !row.due_class.is_empty()) {
+        of_upload(cluster, Some(row), stored).note(cluster, row);
     }
 }

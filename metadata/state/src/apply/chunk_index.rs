@@ -1,5 +1,5 @@
 //! Keeps the [index by incarnation and the totals of partitions](crate::keyspace::chunk_index) in step with the chunk
-//! rows.
+//! rows, and likewise those of the [chunks that are due](crate::keyspace::due_chunk).
 //!
 //! A store that is older than these rows gets them in steps, in the order of its chunk rows. A chunk after the position
 //! of these steps is left to them, so that none is counted twice.
@@ -14,9 +14,12 @@ use cairn_wire::metadata::Reply;
 
 use super::{ApplyError, Context, Stop, Transaction};
 use crate::keyspace::chunk::{ChunkKey, ChunkRow};
-use crate::keyspace::chunk_index::{ChunkTotal, IncarnationKey, IndexingKey, IndexingRow};
+use crate::keyspace::chunk_index::{
+    ChunkTotal, IncarnationKey, IndexingKey, IndexingRow, TotalRow,
+};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
-use crate::keyspace::{KeyKind as _, Present};
+use crate::keyspace::due_chunk::{DueChunkKey, DueTotalKey};
+use crate::keyspace::{KeyKind, Present};
 
 /// Follows the change of a chunk's row from `before` to `after`.
 pub(super) fn update(
@@ -44,21 +47,45 @@ fn replace(
 ) -> Result<(), ApplyError> {
     let old_key = before.and_then(|row| IncarnationKey::of(chunk, row));
     let new_key = after.and_then(|row| IncarnationKey::of(chunk, row));
+    let is_left_out = planted(Bug::IndexLacksChunk) && chunk.sha256.0 < [32; 32];
     if old_key != new_key {
-        if let Some(key) = old_key {
-            txn.delete(&key);
-        }
-        let is_left_out = planted(Bug::IndexLacksChunk) && chunk.sha256.0 < [32; 32];
-        if let Some(key) = new_key.filter(|_| !is_left_out) {
-            txn.put(&key, &Present {});
-        }
+        move_key(txn, old_key, new_key.filter(|_| !is_left_out));
     }
-    let old_part = before.and_then(|row| ChunkTotal::of(row, bits));
-    let new_part = after.and_then(|row| ChunkTotal::of(row, bits));
-    if old_part == new_part {
+    let due_key = |row| DueChunkKey::of(chunk, row);
+    move_key(txn, before.and_then(due_key), after.and_then(due_key));
+    let part = |row| ChunkTotal::of(row, bits).map(|part| (part.key, part.row));
+    move_part(txn, before.and_then(part), after.and_then(part))?;
+    let due_part = |row| DueTotalKey::of(row, bits);
+    move_part(txn, before.and_then(due_part), after.and_then(due_part))
+}
+
+fn move_key<K>(txn: &mut Transaction<'_>, old: Option<K>, new: Option<K>)
+where
+    K: KeyKind<Row = Present> + PartialEq,
+{
+    if old == new {
+        return;
+    }
+    if let Some(key) = old {
+        txn.delete(&key);
+    }
+    if let Some(key) = new {
+        txn.put(&key, &Present {});
+    }
+}
+
+fn move_part<K>(
+    txn: &mut Transaction<'_>,
+    old: Option<(K, TotalRow)>,
+    new: Option<(K, TotalRow)>,
+) -> Result<(), ApplyError>
+where
+    K: KeyKind<Row = TotalRow> + PartialEq,
+{
+    if old == new {
         return Ok(());
     }
-    if let Some(ChunkTotal { key, row }) = old_part {
+    if let Some((key, row)) = old {
         let rest = txn.get(&key)?.unwrap_or_default().minus(row);
         if rest.chunks == 0 {
             txn.delete(&key);
@@ -66,7 +93,7 @@ fn replace(
             txn.put(&key, &rest);
         }
     }
-    if let Some(ChunkTotal { key, row }) = new_part {
+    if let Some((key, row)) = new {
         let sum = txn.get(&key)?.unwrap_or_default().plus(row);
         txn.put(&key, &sum);
     }

@@ -4,12 +4,16 @@
 //! others are condemned, and garbage collection deletes their shards.
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{ChunkId, DomainId, Incarnation, Sha256, limits};
-use cairn_wire::metadata::{Claim, ExtentWrite, MarkSuspect, MissingShard, Refusal, Reply};
-use cairn_wire::pools::PoolCoding;
+use cairn_wire::metadata::{
+    Claim, ExtentWrite, MarkSuspect, MissingShard, PoolRule, Refusal, Reply,
+};
+use cairn_wire::pools::{PoolCoding, PoolSet};
 use cairn_wire::rollbacks::unchecked_session;
 
+use super::chunk_classes::{SharedChunk, stored_as};
 use super::{
     ApplyError, Context, Stop, Transaction, chunk_classes, encryption_keys, leases, malformed,
     refuse, repairs, sessions, shard_locations,
@@ -22,7 +26,7 @@ use crate::keyspace::partition::PartitionKey;
 /// Adds one reference to the chunk of an extent.
 ///
 /// An extent that was uploaded brings an incarnation, which only the session that wrote it can
-/// commit. If the stored incarnation is [`fit`], it stays current and the new one is condemned.
+/// commit. If the stored incarnation is [`fit`] and does not [`give_way`], it stays current and the new one is condemned.
 /// Otherwise the new one becomes current and the stored one is condemned, so uploading a damaged
 /// chunk again repairs it. The extent is changed to name the incarnation that is current now.
 ///
@@ -54,7 +58,7 @@ pub(super) fn register(
     };
     let stored = txn.get(&key)?;
     let shared = chunk_classes::of_upload(context.cluster()?, stored.as_ref(), written);
-    let is_doubtful = is_more_exposed(context.cluster()?, stored.as_ref(), &fresh)
+    let is_doubtful = give_way(txn, context.cluster()?, stored.as_ref(), &fresh, &shared)?
         || is_unchecked(context.cluster()?, stored.as_ref());
     let mut row = match stored {
         None => fresh,
@@ -116,6 +120,7 @@ pub(super) fn fresh(extent: &ExtentWrite, missing: Vec<MissingShard>) -> ChunkRo
         leases: 0,
         classes: Vec::new(),
         frame_ends: Vec::new(),
+        due_class: String::new(),
     }
 }
 
@@ -144,15 +149,25 @@ fn refer(
     let absent = || Stop::Refused(Refusal::NoSuchChunk, id.sha256.to_string());
     let mut row = txn.get(&ChunkKey(id))?.ok_or_else(absent)?;
     let taken = match need {
-        Need::Live => row.state() == ChunkState::Live,
+        Need::Live => {
+            // The copy expects the coding that the chunk has now.
+            chunk_classes::keep_coding(context.cluster()?, &mut row);
+            row.state() == ChunkState::Live
+        }
         Need::Fit | Need::FitForSite => {
             let cluster = context.cluster()?;
-            let shared = chunk_classes::of_upload(cluster, Some(&row), standard(cluster)?);
+            let standard = standard(cluster)?;
+            let shared = chunk_classes::of_upload(cluster, Some(&row), standard);
             shared.note(cluster, &mut row);
             // A chunk that was just sent is taken even if the coding has changed since. It is recoded with the others.
             let was_sent = row.leases > 0 || need == Need::FitForSite;
             let is_excused = was_sent && chunk_classes::is_given_up(cluster, &row);
-            (shared.prefers_stored || is_excused) && fit(txn, context, &row)?
+            // A chunk that waits for a stronger class is as good as the upload that would replace it.
+            let is_equal = cluster.has_level(LEVEL_OF_ISOLATION)
+                && stored_as(&row).is_some_and(|stored| stored.satisfies(standard));
+            (shared.prefers_stored || is_excused || is_equal)
+                && fit(txn, context, &row)?
+                && !(need == Need::Fit && awaits_rebuild(txn, context, &row)?)
         }
     };
     // A client that names an encrypted chunk by its hash did not upload it.
@@ -261,6 +276,56 @@ fn fit(txn: &Transaction<'_>, context: &Context, old: &ChunkRow) -> Result<bool,
                 pool: stamp.pool(),
                 coding,
             }))
+}
+
+/// Whether an upload replaces a stored incarnation that lacks shards.
+///
+/// The upload has met the ack rule with the disks that answer now. The stored incarnation may depend on disks that do
+/// not, which only gateways know. It stays only if it protects a stronger class better than the upload would.
+fn give_way(
+    txn: &Transaction<'_>,
+    cluster: &ClusterRow,
+    old: Option<&ChunkRow>,
+    fresh: &ChunkRow,
+    shared: &SharedChunk,
+) -> Result<bool, Stop> {
+    if !cluster.has_level(LEVEL_OF_ISOLATION) {
+        return Ok(is_more_exposed(cluster, old, fresh));
+    }
+    let Some((old, (stamp, stored))) = old.zip(old.and_then(placement_of)) else {
+        return Ok(false);
+    };
+    let lacking = shard_locations::count_missing(txn, cluster, old, stamp, stored.coding)?;
+    let pools = PoolSet::new(&cluster.classes, &cluster.pools);
+    let survives = |row: &ChunkRow, lacking: usize| {
+        let stored = stored_as(row)?;
+        let spare = stored.coding.parity().checked_sub(lacking)?;
+        Some(pools.rule(stored.pool)?.losses(spare))
+    };
+    Ok(lacking > 0
+        && (shared.accepts_written
+            || survives(fresh, fresh.missing.len()) > survives(old, lacking)))
+}
+
+fn placement_of(row: &ChunkRow) -> Option<(Incarnation, PoolCoding)> {
+    Incarnation::from_bytes(&row.incarnation).zip(stored_as(row))
+}
+
+/// Whether the loss of one failure domain may destroy a chunk until shards of lost disks are rebuilt, while an upload
+/// would write those shards on the new disks. Gateways do not know which chunks are older than a move.
+fn awaits_rebuild(txn: &Transaction<'_>, context: &Context, row: &ChunkRow) -> Result<bool, Stop> {
+    let cluster = context.cluster()?;
+    let known = cluster.pool_set().zip(placement_of(row));
+    let Some((pools, (stamp, stored))) = known.filter(|_| cluster.has_level(LEVEL_OF_ISOLATION))
+    else {
+        return Ok(false);
+    };
+    let most = pools.rule(stored.pool).map_or(1, PoolRule::most_shards);
+    let lacking = |session| {
+        shard_locations::count_missing_of(txn, cluster, row, stamp, stored.coding, session)
+    };
+    let lacks = lacking(stamp.session.0)?;
+    Ok(most > 1 && lacks + most > stored.coding.parity() && lacks > lacking(context.session)?)
 }
 
 /// Whether the loss of one failure domain may destroy the stored incarnation, and an upload into the same pool has more

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_model::format_version::{
-    FEATURE_LEVEL, LEVEL_OF_GATEWAYS, LEVEL_OF_GROWTH, LEVEL_OF_STAMPS,
+    FEATURE_LEVEL, LEVEL_OF_GATEWAYS, LEVEL_OF_GROWTH, LEVEL_OF_ISOLATION, LEVEL_OF_STAMPS,
 };
 use cairn_model::{Coding, TimedVersion, limits};
 use cairn_wire::metadata::{
@@ -10,7 +10,10 @@ use cairn_wire::metadata::{
     Reply, StorageClass,
 };
 
-use super::{ApplyError, Context, Stop, Transaction, changes, chunk_index, malformed, refuse};
+use super::{
+    ApplyError, Context, Stop, Transaction, changes, chunk_index, class_assignment, malformed,
+    refuse,
+};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow, LAYOUT, SettingsKey, SettingsRow};
 use crate::keyspace::partition::{PartitionKey, PartitionRow};
 
@@ -167,7 +170,13 @@ pub(super) fn raise_level(
         if !row.has_level(LEVEL_OF_GROWTH) && level >= LEVEL_OF_GROWTH {
             row.is_indexing = chunk_index::has_chunks(txn)?;
         }
-        txn.put(&ClusterKey, &ClusterRow { level, ..row });
+        let learns_classes = !row.has_level(LEVEL_OF_ISOLATION) && level >= LEVEL_OF_ISOLATION;
+        row.level = level;
+        // Earlier levels have left chunks without the coding of their class.
+        if learns_classes && row.classes.len() > 1 {
+            class_assignment::begin_search(txn, context, &mut row)?;
+        }
+        txn.put(&ClusterKey, &row);
     }
     Ok(Reply::default())
 }

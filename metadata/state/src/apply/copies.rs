@@ -10,8 +10,8 @@ use cairn_model::limits;
 use cairn_wire::metadata::{Attributes, Bucket, ChangeEvent, CopyObject, Refusal, Reply};
 
 use super::{
-    Context, Stop, Transaction, annotations, buckets, conditions, malformed, manifests, objects,
-    recodings, refuse, versions,
+    Context, Stop, Transaction, annotations, buckets, class_assignment, conditions, malformed,
+    manifests, objects, recodings, refuse, versions,
 };
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::object::ObjectRow;
@@ -72,6 +72,8 @@ pub(super) fn copy(
     let reply = objects::replace(txn, context, write, row)?;
     if is_recoded {
         recodings::note(txn, bucket.id, &command.key, &reply.version);
+    } else {
+        class_assignment::follow_version(txn, context, &bucket, &command.key, &reply.version)?;
     }
     Ok(reply)
 }

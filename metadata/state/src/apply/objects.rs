@@ -15,8 +15,9 @@ use super::stamps::Part;
 use super::usage::Delta;
 use super::versions::Change;
 use super::{
-    ApplyError, Context, Stop, Transaction, accounts, annotations, buckets, changes, conditions,
-    encryption_keys, imports, locks, malformed, manifests, refuse, sites, targets, usage, versions,
+    ApplyError, Context, Stop, Transaction, accounts, annotations, buckets, changes,
+    class_assignment, conditions, encryption_keys, imports, locks, malformed, manifests, refuse,
+    sites, targets, usage, versions,
 };
 use crate::keyspace::object::{InlineKey, InlineRow, ObjectKey, ObjectRow};
 
@@ -59,7 +60,9 @@ pub(super) fn put(
         },
         origin: command.origin.as_ref(),
     };
-    replace(txn, context, write, row)
+    let reply = replace(txn, context, write, row)?;
+    class_assignment::follow_version(txn, context, &bucket, &command.key, &reply.version)?;
+    Ok(reply)
 }
 
 /// The digest of a content as it is stored. Clusters below the level of stamps store none.

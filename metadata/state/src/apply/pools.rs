@@ -23,7 +23,8 @@ use cairn_wire::metadata::{
 use cairn_wire::pools::{PoolSet, STANDARD};
 
 use super::{
-    Context, Stop, Transaction, changes, cluster, generation, jobs, malformed, refuse, sessions,
+    Context, Stop, Transaction, changes, class_assignment, cluster, generation, jobs, malformed,
+    refuse, sessions,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::chunk_index::TotalKey;
@@ -73,6 +74,7 @@ pub(super) fn set_coding(
         add(txn, &mut row, command)?;
     }
     name_class(&mut row, command)?;
+    class_assignment::require_search(&mut row);
     row.coding_changes += 1;
     txn.put(&ClusterKey, &row);
     jobs::wake(txn, context, CODING_CHANGE)?;

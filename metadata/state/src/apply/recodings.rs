@@ -7,6 +7,7 @@
 //! The chunk row is the authority on the coding, so no object changes. Several objects can share a chunk.
 //! It then [follows the strongest](super::chunk_classes) of their classes.
 
+use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::{ChunkId, Coding, RowVersion, limits};
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::{
@@ -18,7 +19,8 @@ use cairn_wire::pools::{PoolCoding, PoolSet};
 use super::chunk_classes::{self, SharedChunk, coding_of};
 use super::chunks::{self, chunk_id};
 use super::{
-    Context, Stop, Transaction, changes, cluster, malformed, manifests, refuse, repairs, versions,
+    Context, Stop, Transaction, changes, class_assignment, cluster, malformed, manifests, refuse,
+    repairs, versions,
 };
 use crate::keyspace::Present;
 use crate::keyspace::bucket::BucketKey;
@@ -26,7 +28,8 @@ use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::recoding::RecodingKey;
 
-/// Gives a storage class a coding, or takes it away.
+/// Gives a storage class a coding, or takes it away, in a cluster without pools. From [`LEVEL_OF_ISOLATION`] on, the
+/// cluster then stores its only pool, and existing objects get the coding too.
 pub(super) fn put_class(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -65,6 +68,9 @@ pub(super) fn put_class(
     }
     if row.classes.len() > limits::STORAGE_CLASSES_MAX {
         return refuse(Refusal::TooMany);
+    }
+    if row.has_level(LEVEL_OF_ISOLATION) && row.classes != context.cluster()?.classes {
+        class_assignment::begin_search(txn, context, &mut row)?;
     }
     txn.put(&ClusterKey, &row);
     let record = ChangeRecord {

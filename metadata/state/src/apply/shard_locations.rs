@@ -104,6 +104,18 @@ pub(super) fn count_missing(
     stamp: Incarnation,
     coding: Coding,
 ) -> Result<usize, Stop> {
+    count_missing_of(txn, cluster, chunk, stamp, coding, stamp.session.0)
+}
+
+/// Like [`count_missing`], as if `session` had written the chunk.
+pub(super) fn count_missing_of(
+    txn: &Transaction<'_>,
+    cluster: &ClusterRow,
+    chunk: &ChunkRow,
+    stamp: Incarnation,
+    coding: Coding,
+    session: u64,
+) -> Result<usize, Stop> {
     let row = txn.get(&PartitionKey(
         stamp.partition_number(cluster.partition_bits),
     ))?;
@@ -111,7 +123,7 @@ pub(super) fn count_missing(
     let is_missing = |shard: &usize| {
         let is_it = |missing: &MissingShard| usize::try_from(missing.shard) == Ok(*shard);
         let is_listed = chunk.missing.iter().any(is_it);
-        is_listed || may_be_lost(cluster, &row, *shard, stamp.session.0)
+        is_listed || may_be_lost(cluster, &row, *shard, session)
     };
     Ok((0..coding.shards()).filter(is_missing).count())
 }

@@ -9,6 +9,7 @@ use cairn_keyspace::chunk_index::{
     ChunkTotal, IncarnationKey, IndexingKey, IndexingRow, TotalKey, TotalRow,
 };
 use cairn_keyspace::cluster::ClusterKey;
+use cairn_keyspace::due_chunk::DueTotalKey;
 use cairn_model::ChunkId;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_store::{StoreError, View};
@@ -24,6 +25,8 @@ pub(super) struct IndexCheck {
     partly: Option<IndexingRow>,
     /// The totals whose rows have not been read yet. They follow the chunk rows.
     counted: BTreeMap<TotalKey, TotalRow>,
+    /// Likewise for the chunks that are due.
+    counted_due: BTreeMap<DueTotalKey, TotalRow>,
 }
 
 impl IndexCheck {
@@ -39,6 +42,7 @@ impl IndexCheck {
             bits: cluster.partition_bits.max(1),
             partly,
             counted: BTreeMap::new(),
+            counted_due: BTreeMap::new(),
         })
     }
 
@@ -65,6 +69,10 @@ impl Audit {
         if let Some(part) = ChunkTotal::of(row, self.index.bits).filter(|_| self.is_first_pass()) {
             let total = self.index.counted.entry(part.key).or_default();
             *total = total.plus(part.row);
+            if let Some((key, part)) = DueTotalKey::of(row, self.index.bits) {
+                let total = self.index.counted_due.entry(key).or_default();
+                *total = total.plus(part);
+            }
         }
         Ok(())
     }
@@ -72,6 +80,18 @@ impl Audit {
     pub(super) fn check_total(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Fault> {
         let (key, recorded) = decode::<TotalKey>(key, value)?;
         let counted = self.index.counted.remove(&key).unwrap_or_default();
+        self.compare_total(key, counted, recorded);
+        Ok(())
+    }
+
+    pub(super) fn check_due_total(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Fault> {
+        let (key, recorded) = decode::<DueTotalKey>(key, value)?;
+        let counted = self.index.counted_due.remove(&key).unwrap_or_default();
+        self.compare_total(key.total, counted, recorded);
+        Ok(())
+    }
+
+    fn compare_total(&mut self, key: TotalKey, counted: TotalRow, recorded: TotalRow) {
         if counted != recorded {
             self.wrong(Discrepancy::PartitionTotal {
                 key,
@@ -79,17 +99,15 @@ impl Audit {
                 recorded,
             });
         }
-        Ok(())
     }
 
     /// Reports the totals that have no row.
     pub(super) fn end_totals(&mut self) {
         for (key, counted) in std::mem::take(&mut self.index.counted) {
-            self.wrong(Discrepancy::PartitionTotal {
-                key,
-                counted,
-                recorded: TotalRow::default(),
-            });
+            self.compare_total(key, counted, TotalRow::default());
+        }
+        for (key, counted) in std::mem::take(&mut self.index.counted_due) {
+            self.compare_total(key.total, counted, TotalRow::default());
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::keyspace::KeyKind;
 use crate::keyspace::chunk::{ChunkKey, ChunkState};
 use crate::keyspace::chunk_index::IncarnationKey;
 use crate::keyspace::cluster::ClusterKey;
+use crate::keyspace::due_chunk::DueChunkKey;
 use crate::keyspace::missing::RepairKey;
 use crate::query::objects::chunk;
 use crate::query::{QueryError, Rows, page_size};
@@ -51,7 +52,11 @@ pub(crate) fn all(rows: &Rows<'_>, query: &GetChunkRows) -> Result<ChunkPage, Qu
     if query.from_incarnation.is_empty() {
         by_name(rows, query, is_asked)
     } else if cluster.is_some_and(|cluster| cluster.is_indexed()) {
-        by_incarnation(rows, query, is_asked)
+        if query.only_due {
+            by_incarnation(rows, query, is_asked, |key: &DueChunkKey| key.0)
+        } else {
+            by_incarnation(rows, query, is_asked, |key: &IncarnationKey| *key)
+        }
     } else {
         Err(QueryError::Malformed(
             "the index by incarnation is not complete",
@@ -59,24 +64,27 @@ pub(crate) fn all(rows: &Rows<'_>, query: &GetChunkRows) -> Result<ChunkPage, Qu
     }
 }
 
-/// Reads the rows only of those chunks that are asked for.
-fn by_incarnation(
+/// Follows an index by incarnation, and reads the rows only of those chunks that are asked for.
+fn by_incarnation<K: KeyKind>(
     rows: &Rows<'_>,
     query: &GetChunkRows,
     is_asked: impl Fn(Incarnation) -> bool,
+    chunk_of: fn(&K) -> IncarnationKey,
 ) -> Result<ChunkPage, QueryError> {
     let limit = page_size(query.limit, limits::CHUNK_PAGE_MAX);
+    let prefix = [K::PREFIX];
     let start = if query.after.is_empty() {
         let from = Incarnation::from_bytes(&query.from_incarnation);
-        IncarnationKey::before(from.ok_or(QueryError::Malformed("an incarnation is 16 bytes"))?)
+        let from = from.ok_or(QueryError::Malformed("an incarnation is 16 bytes"))?;
+        [&prefix[..], &from.to_bytes()].concat()
     } else {
-        start::<IncarnationKey>(&query.after)?
+        start::<K>(&query.after)?
     };
     let mut page = ChunkPage::default();
-    let prefix = [IncarnationKey::PREFIX];
-    let found = rows.scan_from::<IncarnationKey>(Bound::Excluded(&start), &prefix);
-    for (scanned, key) in (1..).zip(found) {
-        let (key, _) = key?;
+    let found = rows.scan_from::<K>(Bound::Excluded(&start), &prefix);
+    for (scanned, indexed) in (1..).zip(found) {
+        let (indexed, _) = indexed?;
+        let key = chunk_of(&indexed);
         if is_asked(key.incarnation) {
             let row = rows.get(&ChunkKey(key.chunk))?;
             let row = row.ok_or(ApplyError::Inconsistent("an indexed chunk has no row"))?;
@@ -85,7 +93,7 @@ fn by_incarnation(
             }
         }
         if page.chunks.len() >= limit || scanned >= limits::CHUNK_SCAN_MAX {
-            page.next = key.encode().into();
+            page.next = indexed.encode().into();
             page.reached = Bytes::copy_from_slice(&key.incarnation.to_bytes());
             break;
         }

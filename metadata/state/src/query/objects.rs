@@ -240,6 +240,7 @@ pub(crate) fn chunk(id: ChunkId, row: ChunkRow) -> Chunk {
         encrypted: row.encrypted,
         classes: row.classes,
         is_leased: row.leases > 0,
+        is_due: !row.due_class.is_empty(),
         frame_ends: row.frame_ends,
     }
 }

@@ -69,7 +69,7 @@ fn fate(prefix: u8) -> Option<Fate> {
         0x11 | 0x13 | 0x54 => Fate::Dropped,
         // Chunks, of which the live ones get new rows with their shards. Garbage, the indexes of chunks, positions of checks,
         // counters of disks, and versions that wait for another coding.
-        0x50 | 0x51 | 0x55..=0x5a | 0x5d | 0x5e | 0x66 => Fate::Dropped,
+        0x50 | 0x51 | 0x55..=0x5a | 0x5d..=0x5f | 0x63 | 0x66 => Fate::Dropped,
         _ => return None,
     })
 }
@@ -253,6 +253,7 @@ impl Translation {
             suspect: lacking > 0,
             suspicions: u32::from(lacking > 0),
             classes: Vec::new(),
+            due_class: String::new(),
             ..chunk.former
         };
         put(batch, &ChunkKey(chunk.id), &row);
@@ -342,6 +343,7 @@ fn cluster_row(former: ClusterRow, fresh: ClusterRow) -> ClusterRow {
         disks: fresh.disks,
         partition_bits: fresh.partition_bits,
         pools: fresh.pools,
+        searches_classes: fresh.searches_classes,
         leaving: fresh.leaving,
         left_disks: fresh.left_disks,
         absent: fresh.absent,

@@ -9,8 +9,8 @@ use cairn_wire::metadata::{
 
 use crate::apply::deletions::{self, Cause};
 use crate::apply::{
-    ApplyError, Context, Stop, Transaction, annotations, conditions, copies, malformed, manifests,
-    objects, recodings, refuse, uploads,
+    ApplyError, Context, Stop, Transaction, annotations, class_assignment, conditions, copies,
+    malformed, manifests, objects, recodings, refuse, uploads,
 };
 use crate::keyspace::change::ChangeKey;
 use crate::keyspace::object::ObjectRow;
@@ -196,8 +196,9 @@ impl OpenCommit<'_> {
         let reply = objects::replace(txn, &self.context, write, row)?;
         if is_recoded {
             recodings::note(txn, bucket.id, &copy.key, &reply.version);
+            return Ok(());
         }
-        Ok(())
+        class_assignment::follow_version(txn, &self.context, bucket, &copy.key, &reply.version)
     }
 }
 

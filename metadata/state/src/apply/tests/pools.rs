@@ -1,6 +1,9 @@
 //! Pools and changes of codings. The rows are audited after every command.
 
+mod classes;
+
 use cairn_model::Coding;
+use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_ISOLATION};
 use cairn_wire::metadata::{
     Chunk, ClosePool, CreateUpload, DropPool, GetChunkRows, MissingShard, PoolRule, PutAnnotation,
     PutLeases, PutPart, RecodeChunks, RecodedChunk, SetCoding,
@@ -10,7 +13,7 @@ use cairn_wire::pools::{PoolCoding, STANDARD};
 use super::*;
 use crate::keyspace::chunk::ChunkKey;
 use crate::keyspace::condemned::CondemnedKey;
-use crate::testing::moves::{chunk, disk, view};
+use crate::testing::moves::{begin_move, chunk, disk, leave, view};
 
 /// Three nodes with three disks each, coded 2+1 at first, and a session.
 struct Store {
@@ -42,6 +45,10 @@ const DROP: Command = Command::DropPool(DropPool { pool: 0 });
 
 impl Store {
     fn new() -> Self {
+        Self::at(FEATURE_LEVEL)
+    }
+
+    fn at(level: u32) -> Self {
         let Command::InitCluster(mut cluster) = init() else {
             unreachable!()
         };
@@ -62,7 +69,7 @@ impl Store {
             ..PutUser::default()
         }));
         state.done(create_bucket("photos", "alice"));
-        let mut state = state.raised();
+        let mut state = state.raised_to(level);
         let session = state.begin();
         Self { state, session }
     }
@@ -313,7 +320,7 @@ fn deduplication_adopts_no_coding_that_is_given_up() {
 
 #[test]
 fn an_upload_replaces_a_chunk_that_would_not_survive_a_node() {
-    let mut store = Store::new();
+    let mut store = Store::at(LEVEL_OF_ISOLATION - 1);
     let wide = store.set(STANDARD, "5+4");
     let too_few = store.upload("a", wide, 4);
     assert_eq!(store.refusal(too_few), Refusal::Malformed);
@@ -322,6 +329,50 @@ fn an_upload_replaces_a_chunk_that_would_not_survive_a_node() {
         store.done(upload);
         assert_eq!(chunk(&store.state, 1).missing.len(), left, "{key}");
     }
+}
+
+#[test]
+fn an_upload_replaces_a_chunk_that_lacks_shards() {
+    let mut store = Store::new();
+    let wide = store.set(STANDARD, "5+4");
+    // With one machine away, the shards that an earlier upload has left out may be those that are needed now.
+    for (key, lacking, is_taken) in [
+        ("a", 3, true),
+        ("b", 3, true),
+        ("c", 0, true),
+        ("d", 3, false),
+    ] {
+        let before = store.state.rows_of::<ChunkKey>().pop();
+        let upload = store.upload(key, wide, lacking);
+        store.done(upload);
+        let now = chunk(&store.state, 1).incarnation;
+        assert_eq!(
+            before.is_none_or(|(_, row)| row.incarnation != now),
+            is_taken,
+            "{key}"
+        );
+    }
+}
+
+#[test]
+fn a_claim_is_refused_while_an_upload_would_have_the_shards_of_a_lost_machine() {
+    let mut store = Store::new();
+    let wide = store.set(STANDARD, "3+3");
+    store.put("a", wide);
+    let stamp = Incarnation::from_bytes(&chunk(&store.state, 1).incarnation).unwrap();
+    for name in [1, 4] {
+        store.done(leave(name, true));
+    }
+    let is_claimed = |store: &mut Store| store.done(leases::claim(&[1])).not_leased.is_empty();
+    assert!(is_claimed(&mut store), "an upload would lack them too");
+    for (slot, to) in [(0, 7), (3, 8)] {
+        let command = begin_move(&store.state, stamp.partition_number(2), slot, to);
+        store.state.done(command);
+    }
+    store.next_session();
+    assert!(!is_claimed(&mut store));
+    store.put("b", wide);
+    assert_ne!(chunk(&store.state, 1).incarnation, stamp.to_bytes()[..]);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Storage classes with a coding of their own.
 
+use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_wire::metadata::{
     Attributes, Coding, CopyObject, ListRecodings, PutStorageClass, RecodeChunk, Recoding,
     StorageClass, Versioning,
@@ -90,7 +91,7 @@ fn chunk(state: &State) -> ChunkRow {
 
 #[test]
 fn a_class_needs_a_coding_that_fits_the_partitions() {
-    let mut state = State::with_versioning(Versioning::None);
+    let mut state = State::with_versioning_at(LEVEL_OF_ISOLATION - 1, Versioning::None);
     for refused in [
         class("STANDARD", Some(coding(1, 1))),
         class("", Some(coding(1, 1))),
@@ -150,7 +151,7 @@ fn a_copy_to_another_class_waits_for_its_coding() {
 
 #[test]
 fn a_chunk_loses_parity_only_if_no_other_object_has_it() {
-    let mut state = State::with_versioning(Versioning::None);
+    let mut state = State::with_versioning_at(LEVEL_OF_ISOLATION - 1, Versioning::None);
     state.done(class("FAST", Some(coding(1, 2))));
     state.done(class("CHEAP", Some(coding(2, 1))));
     let session = state.begin();
