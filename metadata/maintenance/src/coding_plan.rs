@@ -4,15 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::format_version::LEVEL_OF_ISOLATION;
-use cairn_model::{Coding, DiskId};
+use cairn_model::{Coding, DiskId, limits};
 use cairn_placement::capacity::{DiskSpace, DiskUse, StoreCapacity, TableShape};
 use cairn_placement::{Candidate, DomainLevel, ShardSpread, amounts, first_table};
-use cairn_state::keyspace::chunk_index::ChunkTotal;
+use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use cairn_wire::metadata::{ClusterAnswer, CodingPlan, DiskKind, PlanCoding, PoolRule, SetCoding};
 use cairn_wire::pools::{PoolCoding, STANDARD};
 
-use super::placement::{self, disk_id};
-use super::recoding_state::{RESERVE_PARTS, shard_bytes, stored_as};
+use super::placement;
+use super::recoding_room::{self, DiskMargin, NewShards, RESERVE_PARTS, RecodingInputs};
+use super::recoding_state::stored_as;
 use crate::disk_health::HealthMap;
 
 /// What a plan depends on.
@@ -26,6 +27,28 @@ pub struct PlanFacts {
     pub health: HealthMap,
     /// The kinds that the nodes have reported.
     pub reported: BTreeMap<DiskId, DiskKind>,
+    /// The chunks that are due, and the present capacity of the disks.
+    pub recoding: RecodingInputs,
+}
+
+/// The free space above its floor with which the job begins on a disk.
+const FIRST_STEP: u64 = limits::MIB;
+
+/// A part of the chunks of a total.
+#[derive(Clone, Copy)]
+struct Share {
+    part: u64,
+    whole: u64,
+}
+
+impl Share {
+    const NONE: Self = Self { part: 0, whole: 1 };
+    const ALL: Self = Self { part: 1, whole: 1 };
+
+    fn of(self, amount: u64) -> u64 {
+        let exact = u128::from(amount) * u128::from(self.part) / u128::from(self.whole.max(1));
+        u64::try_from(exact).map_or(amount, |exact| exact.min(amount))
+    }
 }
 
 /// The pool that a plan is made for.
@@ -71,7 +94,7 @@ impl PlanFacts {
         );
         let table = table.map_err(|error| error.to_string())?;
         let table = placement::encode(cluster, &table).ok_or("the disks have changed")?;
-        let plan = self.measure(&pool)?;
+        let plan = self.measure(&pool, asked)?;
         let command = SetCoding {
             storage_class: asked.storage_class.clone(),
             coding: asked.coding,
@@ -168,46 +191,82 @@ impl PlanFacts {
         })
     }
 
-    /// Computes the room and the work, and checks that the data fits.
-    fn measure(&self, pool: &NewPool<'_>) -> Result<CodingPlan, String> {
+    /// Tells for all chunks which share of them belongs to the class.
+    fn shares(&self, asked: &PlanCoding) -> Vec<(ChunkTotal, Share)> {
         let pools = self.cluster.pool_set();
-        let mut plan = CodingPlan::default();
-        // The new shards of the class, and the shards of other classes on each disk.
-        let mut own_bytes = 0;
-        let mut others: BTreeMap<DiskId, u64> = BTreeMap::new();
-        for total in &self.totals {
-            let Some(stored) = stored_as(total) else {
-                continue;
+        let class = asked.storage_class.as_str();
+        let follows = |user: &str| user == class || pools.ruling(user) == class;
+        let totals = self.totals.iter().map(|total| (total.key, total.row));
+        let mut rest: BTreeMap<TotalKey, TotalRow> = totals.collect();
+        let mut shares = Vec::new();
+        for (due, row) in &self.recoding.due.totals {
+            let (key, row) = (due.total, *row);
+            rest.entry(key).and_modify(|all| *all = all.minus(row));
+            let share = if follows(&due.class) {
+                Share::ALL
+            } else {
+                Share::NONE
             };
-            let follows = |class: &&str| {
-                *class == pool.class || (pool.class == STANDARD && pools.ruling(class) == STANDARD)
-            };
-            if !pools.classes_of(stored, &[]).iter().any(follows) {
-                let row = self.cluster.partition(total.key.partition).into_iter();
-                let disks = row
-                    .flat_map(|row| &row.current)
-                    .take(stored.coding.shards());
-                for disk in disks.filter_map(disk_id) {
-                    *others.entry(disk).or_default() += total.row.shard_bytes;
-                }
-                continue;
+            shares.push((ChunkTotal { key, row }, share));
+        }
+        let mut of_standard = Vec::new();
+        for (key, row) in rest {
+            let total = ChunkTotal { key, row };
+            let users = stored_as(&total).map(|stored| pools.classes_of(stored, &[]));
+            let users = users.unwrap_or_default();
+            if users.iter().any(|user| follows(user)) {
+                shares.push((total, Share::ALL));
+            } else if users.iter().any(|user| pools.ruling(user) == STANDARD) {
+                of_standard.push(total);
+            } else {
+                shares.push((total, Share::NONE));
             }
-            let bytes = shard_bytes(total, pool.coding);
-            own_bytes += bytes;
+        }
+        // Only the versions tell which chunks of STANDARD belong to a class that gets its first coding. Their lengths count
+        // a shared chunk several times, and the gateway may not have listed all of them.
+        let stored: u64 = of_standard.iter().map(|total| total.row.bytes).sum();
+        let share = Share {
+            part: asked.class_bytes,
+            whole: asked.listed_bytes.max(stored),
+        };
+        shares.extend(of_standard.into_iter().map(|total| (total, share)));
+        shares
+    }
+
+    /// Whether chunks stay where they are, because the class takes their pool up again.
+    fn is_kept(&self, pool: &NewPool<'_>, total: &ChunkTotal) -> bool {
+        let pools = self.cluster.pool_set();
+        let is_kept = |stored: PoolCoding| {
+            let old = pools.get(stored.pool)?;
             let wanted = PoolCoding {
                 coding: pool.coding,
                 ..stored
             };
-            let is_kept = pools.rule(stored.pool) == Some(&pool.rule)
-                && stored.satisfies(wanted)
-                && pools.get(stored.pool).is_some_and(|old| {
-                    old.uses
-                        .iter()
-                        .any(|one| old.coding_of(one) == Some(wanted))
-                });
-            if !is_kept {
-                plan.recoded_bytes += total.row.bytes;
-                plan.written_bytes += bytes;
+            let mut uses = old.uses.iter();
+            let is_used = uses
+                .any(|one| one.storage_class == pool.class && old.coding_of(one) == Some(wanted));
+            Some(is_used && old.rule.as_ref() == Some(&pool.rule) && stored.satisfies(wanted))
+        };
+        stored_as(total).and_then(is_kept).unwrap_or(false)
+    }
+
+    /// Computes the room and the work, and checks that the data fits.
+    fn measure(&self, pool: &NewPool<'_>, asked: &PlanCoding) -> Result<CodingPlan, String> {
+        let mut plan = CodingPlan::default();
+        // The new shards of the class, the longest of them, and the shards of other classes on each disk.
+        let (mut own_bytes, mut longest) = (0, 0);
+        let mut others: BTreeMap<DiskId, u64> = BTreeMap::new();
+        for (total, share) in self.shares(asked) {
+            let old = recoding_room::record_bytes(&total);
+            for disk in recoding_room::disks_of(&self.cluster, &total) {
+                *others.entry(disk).or_default() += old - share.of(old);
+            }
+            let new = NewShards::of(&total, pool.coding);
+            own_bytes += share.of(new.on_disks);
+            if share.part > 0 && !self.is_kept(pool, &total) {
+                plan.recoded_bytes += share.of(total.row.bytes);
+                plan.written_bytes += share.of(new.bytes);
+                longest = new.each.max(longest);
             }
         }
         let disks = self.spaces(pool, &others)?;
@@ -221,7 +280,8 @@ impl PlanFacts {
         };
         let room = StoreCapacity::new(&disks, shape);
         let needed = own_bytes / pool.coding.shards() as u64 * pool.coding.data() as u64;
-        let reserve = room.objects / RESERVE_PARTS;
+        // The last chunk needs room for its new shards while it still has the old ones.
+        let reserve = room.objects / RESERVE_PARTS + longest * pool.coding.data() as u64;
         if plan.recoded_bytes > 0 && needed + reserve > room.free {
             return Err(format!(
                 "with {} the disks have room for {} of objects, and the data needs {}. Add disks, or delete objects",
@@ -230,9 +290,31 @@ impl PlanFacts {
                 amounts::size(needed)
             ));
         }
+        if plan.recoded_bytes > 0 {
+            self.check_beginning(pool, longest)?;
+        }
         plan.capacity = room.objects;
         plan.free = room.free.saturating_sub(needed);
         Ok(plan)
+    }
+
+    /// Checks that the first new shards fit. A coding that needs less room frees it only afterwards.
+    fn check_beginning(&self, pool: &NewPool<'_>, longest: u64) -> Result<(), String> {
+        let margins = DiskMargin::of_all(&self.cluster, &self.recoding, &self.health, &self.totals);
+        for Candidate { disk, .. } in &pool.view {
+            let Some(margin) = margins.get(disk) else {
+                continue;
+            };
+            let needed = margin.least_floor(longest) + FIRST_STEP;
+            if margin.unused < needed {
+                return Err(format!(
+                    "disk {disk} has {} free, and the recoding needs {} to begin. Add disks, or delete objects",
+                    amounts::size(margin.unused),
+                    amounts::size(needed)
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// The room of the disks of a pool, if they had only the shards of `others`.
@@ -242,18 +324,14 @@ impl PlanFacts {
         others: &BTreeMap<DiskId, u64>,
     ) -> Result<Vec<DiskSpace>, String> {
         let space = |one: &Candidate| {
-            let room = self
-                .cluster
-                .rooms
-                .iter()
-                .find(|room| room.disk == one.disk.0.as_slice());
             let unweighed = || {
                 format!(
                     "disk {} has not reported its size yet. Try again in a moment",
                     one.disk
                 )
             };
-            let usable = room.ok_or_else(unweighed)?.usable;
+            let usable = self.recoding.usable_of(&self.cluster, one.disk);
+            let usable = usable.ok_or_else(unweighed)?;
             Ok(DiskSpace {
                 domain: match pool.spread.level {
                     DomainLevel::Disk => one.disk.to_string(),

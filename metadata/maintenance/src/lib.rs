@@ -82,6 +82,7 @@ mod pool_upkeep;
 mod protection;
 mod rebuilder;
 pub mod recheck_disks;
+pub mod recoding_room;
 mod recoding_state;
 mod release_slots;
 pub mod repair;

@@ -27,7 +27,7 @@ use cairn_wire::pools::STANDARD;
 use super::orders::Seats;
 pub use super::passes::{Pass, Progress};
 use super::slot_sizes::SlotSizes;
-use super::{placement, recoding_state};
+use super::{placement, recoding_room};
 
 /// The bytes that may be on their way to one disk for balance. The old disks get their room back only when moves end, and
 /// the moves of one pass end together.
@@ -178,7 +178,7 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
     let is_tight = |disk: &DiskId| {
         fill.free
             .get(disk)
-            .is_some_and(|free| *free < 2 * recoding_state::reserve(cluster, *disk))
+            .is_some_and(|free| *free < 2 * recoding_room::reserve(cluster, *disk))
     };
     planned.retain(|step| !is_wasted(seats, step) || is_tight(&step.from));
     planned.sort_by_key(|step| (Reverse(seats.danger(step.partition, step.slot)), *step));

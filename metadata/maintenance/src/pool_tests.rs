@@ -7,6 +7,7 @@ use bytes::Bytes;
 use cairn_model::Coding;
 use cairn_model::incarnation::{partition_number, pool_of};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
+use cairn_state::keyspace::due_chunk::DueTotalKey;
 use cairn_wire::metadata::{
     DiskKind, DiskRoom, KindOfDisk, PartitionRow, PlanCoding, Pool, PoolUse, RecodingState,
 };
@@ -16,9 +17,11 @@ use super::coding_plan::PlanFacts;
 use super::moves::tests::{bytes, cluster, id, lose, seats};
 use super::moves::{self, StoreFill};
 use super::protection::{DataState, ProtectionFacts};
+use super::recoding_room::record_bytes;
 use super::recoding_state::RecodingFacts;
 use super::slot_sizes::SlotSizes;
 use crate::disk_health::DiskHealth;
+use crate::replica::ReportedRoom;
 
 const MIB: u64 = 1 << 20;
 const DISK: u64 = 900 * MIB;
@@ -45,6 +48,7 @@ fn store() -> PlanFacts {
         totals: Vec::new(),
         health: health.collect(),
         reported: BTreeMap::new(),
+        recoding: Default::default(),
     }
 }
 
@@ -134,6 +138,7 @@ fn assess(facts: &PlanFacts, away: &[u8]) -> Assessed {
         cluster: &facts.cluster,
         protection: &protection,
         health: &facts.health,
+        inputs: &facts.recoding,
     };
     let mut obstacles = Vec::new();
     Assessed {
@@ -155,7 +160,10 @@ fn a_plan_has_the_fewest_shards_on_a_node_and_counts_room_and_work() {
         plan.recoded_bytes,
         plan.written_bytes,
     ];
-    assert_eq!(amounts, [6_000, 5_000, 1_000, 1_800].map(|mib| mib * MIB));
+    assert_eq!(
+        amounts.map(|bytes| bytes / MIB),
+        [6_000, 4_977, 1_000, 1_800]
+    );
     assert_eq!(facts.answer(&standard("2+1")).recoded_bytes, 0);
 }
 
@@ -235,6 +243,13 @@ fn the_recoding_waits_only_for_the_disks_that_it_writes_to() {
     assert!(assess(&facts, &[1]).recoding.room > 0);
     let without_disk = assess(&facts, &[4]);
     facts.health.insert(id(4), full);
+    let only_garbage = assess(&facts, &[]).recoding.room;
+    assert!(only_garbage > 0, "waiting would free nothing");
+    let condemned = ReportedRoom {
+        usable: DISK,
+        used: DISK / 2,
+    };
+    facts.recoding.rooms.insert(id(4), condemned);
     for (state, words) in [
         (without_disk, "is away"),
         (assess(&facts, &[]), "waits for room"),
@@ -242,6 +257,73 @@ fn the_recoding_waits_only_for_the_disks_that_it_writes_to() {
         assert_eq!(state.recoding.room, 0);
         assert!(state.obstacles.contains(words), "{}", state.obstacles);
     }
+}
+
+/// Fills the three SSDs evenly, and lets them report what is left.
+fn fill_ssds(facts: &mut PlanFacts, total: ChunkTotal) {
+    let free = Some(DISK - record_bytes(&total));
+    let reports = (1..=3).map(|name| (id(name), DiskHealth::Ready { free }));
+    facts.health.extend(reports);
+    facts.totals = vec![total];
+}
+
+#[test]
+fn a_plan_counts_the_space_of_records_and_the_present_size_of_the_disks() {
+    let mut facts = store();
+    // The bytes of these chunks take 90 % of the disks with 3+3, and their records 103 %.
+    let mut small = total(0, "2+1", 4_860);
+    small.row.chunks = small.row.bytes / (90 << 10);
+    facts.totals = vec![small];
+    let refusal = facts.answer(&standard("3+3")).refusal;
+    assert!(refusal.contains("the data needs 5.4 GiB"), "{refusal}");
+    facts.totals = vec![total(0, "2+1", 4_860)];
+    assert_eq!(facts.answer(&standard("3+3")).refusal, "");
+    let shrunk = ReportedRoom {
+        usable: DISK - 64 * MIB,
+        used: 0,
+    };
+    facts.recoding.rooms = (1..=12).map(|name| (id(name), shrunk)).collect();
+    assert!(facts.answer(&standard("3+3")).command.is_none());
+}
+
+#[test]
+fn a_change_that_frees_space_begins_within_the_reserve_or_is_refused() {
+    let narrow = asked(STANDARD, "2+1", DiskKind::Ssd);
+    let mut facts = store();
+    set(&mut facts, &asked(STANDARD, "1+2", DiskKind::Ssd));
+    fill_ssds(&mut facts, total(1, "1+2", 890));
+    let refusal = facts.answer(&narrow).refusal;
+    assert!(refusal.contains("needs 10 MiB to begin"), "{refusal}");
+    fill_ssds(&mut facts, total(1, "1+2", 875));
+    set(&mut facts, &narrow);
+    let room = assess(&facts, &[]).recoding.room;
+    assert!((MIB..10 * MIB).contains(&room), "2 % are free: {room}");
+}
+
+#[test]
+fn chunks_that_are_due_count_as_outdated_and_in_the_plan_of_their_class() {
+    let mut facts = store();
+    let ChunkTotal { key, row } = total(0, "2+1", 100);
+    facts.totals = vec![total(0, "2+1", 1_000)];
+    let safe = asked("SAFE", "3+3", DiskKind::Any);
+    let listed = PlanCoding {
+        class_bytes: 200 * MIB,
+        listed_bytes: 2_000 * MIB,
+        ..safe.clone()
+    };
+    assert_eq!(facts.answer(&listed).recoded_bytes, 100 * MIB);
+    set(&mut facts, &safe);
+    facts.recoding.due.is_searching = true;
+    assert!(assess(&facts, &[]).obstacles.contains("being searched"));
+    let class = "SAFE".to_owned();
+    facts.recoding.due.totals = vec![(DueTotalKey { class, total: key }, row)];
+    let state = assess(&facts, &[]).recoding;
+    assert_eq!((state.bytes / MIB, state.due_chunks), (200, 100));
+    assert!(state.is_only_due && state.room > 0);
+    let [old] = state.outdated.try_into().unwrap();
+    assert_eq!((old.chunks, old.spare), (100, 1));
+    let wider = facts.answer(&asked("SAFE", "5+4", DiskKind::Any));
+    assert_eq!(wider.recoded_bytes, 100 * MIB);
 }
 
 #[test]

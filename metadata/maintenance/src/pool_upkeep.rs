@@ -16,12 +16,14 @@ use cairn_model::incarnation::partition_number;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Incarnation, limits};
 use cairn_state::keyspace::cluster::ClusterRow;
+use cairn_state::query::DueChunks;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
     ClosePool, DiskKind, DropPool, GetChunkRows, KindOfDisk, Pool, PutDiskKinds, Refusal,
 };
+use cairn_wire::pools::PoolSet;
 use cairn_world::lock;
 
 use super::leader_task::{LeaderTask, StepError};
@@ -73,9 +75,15 @@ impl LeaderTask for PoolUpkeep {
             return Ok(Self::POLL);
         };
         self.store_kinds(&cluster).await?;
+        let due = if cluster.classes.len() > 1 {
+            self.metadata.due_chunks().await?
+        } else {
+            DueChunks::default()
+        };
+        let has_work = |pools: &PoolSet<'_>| pools.has_old_codings() || !due.totals.is_empty();
         let Some(pools) = cluster
             .pool_set()
-            .filter(|pools| pools.has_old_codings() && !cluster.is_frozen())
+            .filter(|pools| has_work(pools) && !cluster.is_frozen())
         else {
             self.start_over();
             return Ok(Self::POLL);
@@ -90,7 +98,7 @@ impl LeaderTask for PoolUpkeep {
         let totals = self.metadata.totals().await?;
         self.measure(WorkLeft {
             coding_changes: cluster.coding_changes,
-            bytes: recoding_state::bytes_left(&pools, &totals),
+            bytes: recoding_state::bytes_left(&pools, &totals, &due),
             at: self.metadata.clock().monotonic(),
         });
         for pool in pools.all().iter().filter(|pool| pool.is_given_up()) {

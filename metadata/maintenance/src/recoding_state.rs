@@ -1,29 +1,22 @@
-//! How much data still has a coding that is given up, and how much the job may write now. It follows from the totals of
-//! the partitions. This module does no I/O.
+//! How much data still waits for the coding of its class, and how much the job may write now. It follows from the totals of
+//! the partitions, and from those of the chunks that are due. This module does no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use cairn_model::{Coding, DiskId, limits};
+use cairn_placement::amounts::size;
 use cairn_state::keyspace::chunk_index::ChunkTotal;
+use cairn_state::query::DueChunks;
+use cairn_wire::jobs::CODING_CHANGE;
 use cairn_wire::metadata::{ClusterAnswer, OutdatedData, RecodingState};
 use cairn_wire::pools::{PoolCoding, PoolSet};
 
 use super::protection::ProtectionFacts;
-use crate::disk_health::{DiskHealth, HealthMap};
+use super::recoding_room::{DiskMargin, NewShards, RecodingInputs};
+use crate::disk_health::HealthMap;
 
-/// The recoding leaves one of so many parts of each disk to the clients. Old shards are deleted only after a minute or two.
-pub(super) const RESERVE_PARTS: u64 = 25;
 /// The job may use one of so many parts of the room at once, because the reports of the disks are some seconds old.
 const STEP_PARTS: u64 = 4;
-
-/// The room that the recoding leaves on a disk.
-pub(super) fn reserve(cluster: &ClusterAnswer, disk: DiskId) -> u64 {
-    let room = cluster
-        .rooms
-        .iter()
-        .find(|room| room.disk == disk.0.as_slice());
-    room.map_or(0, |room| room.usable / RESERVE_PARTS)
-}
 
 /// The pool and the coding of some chunks.
 pub(super) fn stored_as(total: &ChunkTotal) -> Option<PoolCoding> {
@@ -34,25 +27,56 @@ pub(super) fn stored_as(total: &ChunkTotal) -> Option<PoolCoding> {
 }
 
 /// Where some chunks have to go. `None` if they stay.
-pub(super) fn destination(pools: &PoolSet<'_>, total: &ChunkTotal) -> Option<PoolCoding> {
+fn destination(pools: &PoolSet<'_>, total: &ChunkTotal) -> Option<PoolCoding> {
     let stored = stored_as(total)?;
     let wanted = pools.of_class(pools.strongest(&pools.classes_of(stored, &[])))?;
     (!stored.satisfies(wanted)).then_some(wanted)
 }
 
-/// The bytes of the shards that some chunks have in another coding. If they are copies, only their mean length tells
-/// whether they are small.
-pub(super) fn shard_bytes(total: &ChunkTotal, coding: Coding) -> u64 {
-    let is_small = total.row.bytes / total.row.chunks.max(1) < limits::SMALL_CHUNK_LEN;
-    let coding = if is_small { coding.copies() } else { coding };
-    let stored = total.row.bytes.saturating_sub(total.row.saved_bytes);
-    (stored.div_ceil(coding.data() as u64)).saturating_mul(coding.shards() as u64)
+/// Some chunks that have to be written again.
+struct Outdated {
+    total: ChunkTotal,
+    wanted: PoolCoding,
+    /// Whether the index of the chunks that are due has all of them.
+    is_due: bool,
+}
+
+impl Outdated {
+    fn all(pools: &PoolSet<'_>, totals: &[ChunkTotal], due: &DueChunks) -> Vec<Self> {
+        let given_up = totals.iter().filter_map(|total| {
+            Some(Self {
+                total: *total,
+                wanted: destination(pools, total)?,
+                is_due: false,
+            })
+        });
+        let due = due.totals.iter().filter_map(|(key, row)| {
+            let total = ChunkTotal {
+                key: key.total,
+                row: *row,
+            };
+            let wanted = pools.of_class(&key.class)?;
+            // The coding may have changed again since these chunks became due.
+            let waits =
+                !stored_as(&total)?.satisfies(wanted) && destination(pools, &total).is_none();
+            waits.then_some(Self {
+                total,
+                wanted,
+                is_due: true,
+            })
+        });
+        given_up.chain(due).collect()
+    }
+
+    fn new_shards(&self) -> NewShards {
+        NewShards::of(&self.total, self.wanted.coding)
+    }
 }
 
 /// The bytes of shards that the recoding has yet to write.
-pub(super) fn bytes_left(pools: &PoolSet<'_>, totals: &[ChunkTotal]) -> u64 {
-    let bytes = |total| Some(shard_bytes(total, destination(pools, total)?.coding));
-    totals.iter().filter_map(bytes).sum()
+pub(super) fn bytes_left(pools: &PoolSet<'_>, totals: &[ChunkTotal], due: &DueChunks) -> u64 {
+    let all = Outdated::all(pools, totals, due);
+    all.iter().map(|one| one.new_shards().bytes).sum()
 }
 
 /// What the state of the recoding depends on.
@@ -61,6 +85,7 @@ pub(super) struct RecodingFacts<'a> {
     pub(super) cluster: &'a ClusterAnswer,
     pub(super) protection: &'a ProtectionFacts<'a>,
     pub(super) health: &'a HealthMap,
+    pub(super) inputs: &'a RecodingInputs,
 }
 
 impl RecodingFacts<'_> {
@@ -70,27 +95,34 @@ impl RecodingFacts<'_> {
         totals: &[ChunkTotal],
         obstacles: &mut Vec<String>,
     ) -> RecodingState {
-        let pools = &self.protection.seats.pools;
+        let (pools, due) = (&self.protection.seats.pools, &self.inputs.due);
+        let all = Outdated::all(pools, totals, due);
         let mut outdated: BTreeMap<PoolCoding, Vec<ChunkTotal>> = BTreeMap::new();
-        let mut targets = BTreeSet::new();
-        for total in totals {
-            if let Some((stored, wanted)) = stored_as(total).zip(destination(pools, total)) {
-                outdated
-                    .entry(as_operators_know_it(pools, stored))
-                    .or_default()
-                    .push(*total);
-                targets.insert(wanted.pool);
+        // The pools that get shards, each with the longest of them.
+        let mut targets: BTreeMap<u8, u64> = BTreeMap::new();
+        for one in &all {
+            if let Some(stored) = stored_as(&one.total) {
+                let known = outdated.entry(as_operators_know_it(pools, stored));
+                known.or_default().push(one.total);
             }
+            let longest = targets.entry(one.wanted.pool).or_default();
+            *longest = one.new_shards().each.max(*longest);
         }
         if outdated.is_empty() {
-            // A shared chunk may have to follow another class, which the totals do not tell.
+            // A shared chunk of an upload or an annotation may have to follow another class, which no total tells.
             let in_use = pools.all().iter().filter(|pool| !pool.is_given_up());
-            targets.extend(in_use.map(|pool| pool.id()));
+            targets.extend(in_use.map(|pool| (pool.id(), 0)));
         }
-        let rooms: Result<Vec<u64>, String> =
-            targets.into_iter().map(|pool| self.room(pool)).collect();
+        let margins = DiskMargin::of_all(self.cluster, self.inputs, self.health, totals);
+        let room = |(pool, longest)| self.room(pool, longest, &margins);
+        let rooms: Result<Vec<u64>, String> = targets.into_iter().map(room).collect();
         if let Some(obstacle) = rooms.as_ref().err().filter(|_| !outdated.is_empty()) {
             obstacles.push(obstacle.clone());
+        }
+        if due.is_searching {
+            obstacles.push(format!(
+                "More data may lack the coding of its storage class, because the objects are still being searched. `cairn admin job show {CODING_CHANGE}` shows the search."
+            ));
         }
         let describe = |(stored, totals): (PoolCoding, Vec<ChunkTotal>)| OutdatedData {
             coding: Some(stored.coding.into()),
@@ -107,15 +139,23 @@ impl RecodingFacts<'_> {
         let old_pools = pools.all().iter().filter(|pool| pool.is_given_up());
         RecodingState {
             outdated: outdated.into_iter().map(describe).collect(),
-            bytes: bytes_left(pools, totals),
+            bytes: all.iter().map(|one| one.new_shards().bytes).sum(),
             room: rooms.unwrap_or_default().into_iter().min().unwrap_or(0),
             limit: 0,
             old_pools: u32::try_from(old_pools.count()).unwrap_or(u32::MAX),
+            due_chunks: due.totals.iter().map(|(_, row)| row.chunks).sum(),
+            is_only_due: all.iter().all(|one| one.is_due),
+            is_searching: due.is_searching,
         }
     }
 
     /// The bytes of shards that may be written into a pool now, or why there are none.
-    fn room(&self, pool: u8) -> Result<u64, String> {
+    fn room(
+        &self,
+        pool: u8,
+        longest: u64,
+        margins: &BTreeMap<DiskId, DiskMargin>,
+    ) -> Result<u64, String> {
         if self.cluster.frozen_since != 0 {
             return Err(
                 "Nothing is recoded until the check after the restore has ended.".to_owned(),
@@ -141,15 +181,19 @@ impl RecodingFacts<'_> {
                     "The recoding waits for disk {disk}, which is away. Bring it back, or replace it."
                 ));
             }
-            if let Some(DiskHealth::Ready { free: Some(free) }) = self.health.get(&disk) {
-                let room = free.saturating_sub(reserve(self.cluster, disk)) / STEP_PARTS;
-                least = least.min(room.saturating_mul(all) / held);
-            }
-            if least < limits::MIB {
+            let Some(margin) = margins.get(&disk) else {
+                continue;
+            };
+            let floor = margin.floor(longest);
+            let room = margin.free.saturating_sub(floor) / STEP_PARTS;
+            if room < limits::SMALL_CHUNK_LEN {
                 return Err(format!(
-                    "The recoding waits for room on disk {disk}. Old shards are deleted after about two minutes; if it waits longer, add disks or delete objects."
+                    "The recoding waits for room on disk {disk}, which has {} free and needs more than {}. Old shards are deleted after about two minutes; if it waits longer, add disks or delete objects.",
+                    size(margin.free),
+                    size(floor + STEP_PARTS * limits::SMALL_CHUNK_LEN)
                 ));
             }
+            least = least.min(room.saturating_mul(all) / held);
         }
         Ok(least)
     }

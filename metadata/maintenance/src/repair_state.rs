@@ -14,6 +14,7 @@ use super::orders::Seats;
 use super::passes::SlotCopied;
 use super::placement::{self, disk_id};
 use super::protection::{DataState, ProtectionFacts, RolledBack};
+use super::recoding_room::RecodingInputs;
 use super::recoding_state::RecodingFacts;
 use super::repair_rate::{self, RateMeter};
 use super::slot_sizes::SlotSizes;
@@ -73,6 +74,8 @@ pub struct RepairFacts<'a> {
     pub least_spare_listed: Option<u8>,
     /// The state of the disks.
     pub health: &'a HealthMap,
+    /// The chunks that are due, and the present capacity of the disks.
+    pub recoding: &'a RecodingInputs,
     /// The monotonic clock.
     pub now: Duration,
     /// The wall clock.
@@ -199,6 +202,7 @@ impl RepairFacts<'_> {
                 cluster: self.cluster,
                 protection: &facts,
                 health: self.health,
+                inputs: self.recoding,
             };
             // An old coding stays in use for as long as lost chunks have it.
             totals.extend(lost);

@@ -14,6 +14,7 @@ use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::check::CheckKey;
 use cairn_state::keyspace::chunk_index::IncarnationKey;
 use cairn_state::keyspace::cluster::ClusterRow;
+use cairn_state::query::DueChunks;
 use cairn_state::query::{self, QueryError};
 use cairn_store::{StoreError, View, prefix_end};
 use cairn_wire::metadata::answer::Answer as Kind;
@@ -115,6 +116,9 @@ pub trait Replica: RepairReplica {
 
     /// The kinds of the disks, as last reported to this replica.
     fn reported_kinds(&self) -> BTreeMap<DiskId, DiskKind>;
+
+    /// The chunks that are due, as far as this replica has applied them.
+    async fn due_chunks(&self) -> Result<DueChunks, MetadataError>;
 
     /// The disks that were ready in the last reports of their nodes.
     fn ready_disks(&self) -> BTreeSet<DiskId>;

@@ -18,6 +18,7 @@ use crate::raft::Room;
 use cairn_maintenance::coding_plan::PlanFacts;
 use cairn_maintenance::disk_health::{DiskHealth, HealthMap};
 use cairn_maintenance::placement;
+use cairn_maintenance::recoding_room::RecodingInputs;
 use cairn_maintenance::repair::RepairReplica;
 use cairn_maintenance::repair_state::{RepairFacts, RepairNotes};
 use cairn_maintenance::replica::{Replica as _, read_rows};
@@ -32,6 +33,7 @@ struct RepairRows {
     totals: Vec<ChunkTotal>,
     least_spare_listed: Option<u8>,
     is_recoding_paused: bool,
+    due: query::DueChunks,
 }
 
 impl Metadata {
@@ -73,13 +75,16 @@ impl Metadata {
             Ok(RepairRows {
                 cluster: query::cluster(view.as_ref())?,
                 totals: query::chunk_totals(view.as_ref())?,
+                due: query::due_chunks(view.as_ref())?,
                 is_recoding_paused: query::is_job_paused(view.as_ref(), CODING_CHANGE)?,
                 least_spare_listed: query::least_spare_listed(view.as_ref())?,
             })
         };
         let rows = read_rows(self, read).await?;
         let health = self.proven_health(&rows.cluster.disks).await;
+        let recoding = self.recoding_inputs(rows.due);
         let facts = RepairFacts {
+            recoding: &recoding,
             cluster: &rows.cluster,
             totals: &rows.totals,
             least_spare_listed: rows.least_spare_listed,
@@ -139,9 +144,19 @@ impl Metadata {
             health: self.proven_health(&cluster.disks).await,
             totals: self.totals().await?,
             reported: self.reported_kinds(),
+            recoding: self.recoding_inputs(self.due_chunks().await?),
             cluster,
         };
         read_rows(self, move || Ok(facts.answer(&asked))).await
+    }
+
+    fn recoding_inputs(&self, due: query::DueChunks) -> RecodingInputs {
+        let rooms = self.reported_rooms().into_iter();
+        let rooms = rooms.filter_map(|(disk, room)| Some((placement::disk_id(&disk)?, room)));
+        RecodingInputs {
+            due,
+            rooms: rooms.collect(),
+        }
     }
 
     /// The state of the disks, in which those that have not reported yet are away. The planner gives them more time, but an

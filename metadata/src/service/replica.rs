@@ -7,11 +7,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_maintenance::check_ledger::CheckPositions;
-use cairn_maintenance::replica::{LeaderClock, Replica, ReportedRoom};
+use cairn_maintenance::replica::{LeaderClock, Replica, ReportedRoom, read_rows};
 use cairn_model::DiskId;
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::session::SessionKey;
+use cairn_state::query;
 use cairn_store::{StoreError, View};
 use cairn_wire::metadata::{CheckKind, DiskKind, MarkStatus, SessionsAnswer};
 use cairn_world::{Clock, Entropy, TaskBoard, lock};
@@ -101,6 +102,11 @@ impl Replica for Metadata {
 
     fn reported_kinds(&self) -> BTreeMap<DiskId, DiskKind> {
         self.reports.kinds()
+    }
+
+    async fn due_chunks(&self) -> Result<query::DueChunks, MetadataError> {
+        let view = self.host.stale_view();
+        read_rows(self, move || query::due_chunks(view.as_ref())).await
     }
 
     fn ready_disks(&self) -> BTreeSet<DiskId> {
