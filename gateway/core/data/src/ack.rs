@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_model::DiskId;
 use cairn_model::planted::{Bug, planted};
+use cairn_model::{DiskId, Incarnation};
 use cairn_placement::{PartitionRow, Writable};
+use cairn_wire::metadata as wire;
+use cairn_wire::pools::PoolCoding;
 
+use crate::nodes::Nodes;
 use crate::tuning;
 use crate::view::{ClassPlacement, View};
 
@@ -16,6 +19,65 @@ use crate::view::{ClassPlacement, View};
 pub(crate) struct Met {
     /// Shards that are not known to be durable, with the disks they belong on.
     pub(crate) missing: Vec<(u8, DiskId)>,
+}
+
+/// How a stored chunk compares with an upload of the same bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Redundancy {
+    /// It has all its shards.
+    Full,
+    /// It may lack shards, but an upload could be acknowledged with the others now.
+    Sufficient,
+    /// No upload would be acknowledged now with the shards that it has on disks which answer.
+    Insufficient,
+}
+
+impl Redundancy {
+    /// Judges a chunk by its row and by what the gateway knows of the disks. This does no I/O.
+    #[must_use]
+    pub fn of(view: &Arc<View>, nodes: &Nodes, row: &wire::Chunk) -> Self {
+        Self::among(view, row, |disk| nodes.is_silent(disk))
+    }
+
+    fn among(view: &Arc<View>, row: &wire::Chunk, is_silent: impl Fn(DiskId) -> bool) -> Self {
+        if row.missing.is_empty() && !view.has_lost_disks() {
+            return Self::Full;
+        }
+        let placed = || {
+            let stored = PoolCoding::of(&row.incarnation, row.coding)?;
+            let partition = view
+                .tables
+                .row_of(Incarnation::from_bytes(&row.incarnation)?);
+            ClassPlacement::of(&view.pools, &view.tables, stored).zip(partition)
+        };
+        // Only the metadata can judge a chunk whose pool is newer than the view.
+        let Some((placement, partition)) = placed() else {
+            return Self::Sufficient;
+        };
+        let stays = |disk: DiskId| view.loss.disks.contains(&disk);
+        let mut slots = partition.slots.iter().take(placement.coding.shards());
+        let mut disks = Vec::new();
+        let mut lacks_shards = false;
+        for (shard, slot) in (0..).zip(slots.clone()) {
+            let disk = slot.write_disk();
+            let is_stored = stays(disk) && row.missing.iter().all(|one| one.shard != shard);
+            lacks_shards |= !is_stored;
+            disks.push((disk, is_stored && !is_silent(disk)));
+        }
+        let rule = AckRule {
+            view: Arc::clone(view),
+            placement,
+            is_recoding: false,
+        };
+        if lacks_shards && !rule.is_enough(&disks, |disk| is_silent(disk) || !stays(disk)) {
+            return Self::Insufficient;
+        }
+        // Only the metadata knows whether a chunk is older than the move of a slot away from a lost disk.
+        if lacks_shards || slots.any(|slot| !stays(slot.current)) {
+            return Self::Sufficient;
+        }
+        Self::Full
+    }
 }
 
 /// The ack rule for one chunk.
@@ -132,6 +194,8 @@ pub(crate) fn is_late(begun: Duration, met: Duration, at: Duration) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use super::*;
     use cairn_fakes::{FakeDisks, FakeMetadata};
     use cairn_model::Coding;
@@ -186,6 +250,42 @@ mod tests {
         let coding = Coding::new(5, 4).unwrap();
         assert!(three_machines_ack(coding, "ddd sss ddd"));
         assert!(!three_machines_ack(coding, "dd- sss ddd"));
+    }
+
+    /// Judges a chunk of 5+4 on three machines, which lacks the shards `lacking` while the disks `silent` are.
+    fn redundancy(lacking: Range<u32>, silent: Range<u8>) -> Redundancy {
+        let coding = Coding::new(5, 4).unwrap();
+        let mut cluster = FakeMetadata::new(coding, 9).cluster();
+        cluster.classes[0].domain = "node".to_owned();
+        cluster.pools = cluster.pool_set().all().to_vec();
+        cluster.pools[0].rule.as_mut().unwrap().shards_per_domain = 3;
+        let first = cluster.partitions[0].clone();
+        cluster.partitions.fill(first);
+        for (at, disk) in (0..).zip(&mut cluster.disks) {
+            disk.node = at / 3;
+        }
+        let missing = lacking.map(|shard| wire::MissingShard {
+            shard,
+            ..Default::default()
+        });
+        let row = wire::Chunk {
+            incarnation: vec![0; 16].into(),
+            coding: Some(coding.into()),
+            missing: missing.collect(),
+            ..Default::default()
+        };
+        let is_silent = |disk| silent.clone().any(|at| FakeDisks::id(at) == disk);
+        Redundancy::among(&Arc::new(View::read(cluster).unwrap()), &row, is_silent)
+    }
+
+    #[test]
+    fn six_shards_suffice_only_while_the_machine_of_the_others_is_away() {
+        assert_eq!(redundancy(0..0, 0..3), Redundancy::Full);
+        assert_eq!(redundancy(0..1, 0..0), Redundancy::Sufficient);
+        assert_eq!(redundancy(0..3, 0..3), Redundancy::Sufficient);
+        for (lacking, silent) in [(0..3, 0..0), (0..3, 3..6), (0..1, 3..6), (2..4, 0..0)] {
+            assert_eq!(redundancy(lacking, silent), Redundancy::Insufficient);
+        }
     }
 
     #[test]

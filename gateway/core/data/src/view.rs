@@ -54,7 +54,12 @@ pub struct ClassPlacement {
 
 impl ClassPlacement {
     fn read(pools: &PoolSet<'_>, tables: &PoolTables, class: &str) -> Option<Self> {
-        let PoolCoding { pool, coding } = pools.of_class(class)?;
+        Self::of(pools, tables, pools.of_class(class)?)
+    }
+
+    /// Returns the placement of chunks that are stored in this way.
+    pub(crate) fn of(pools: &PoolSet<'_>, tables: &PoolTables, stored: PoolCoding) -> Option<Self> {
+        let PoolCoding { pool, coding } = stored;
         let rule = pools.rule(pool)?;
         let spread = ShardSpread {
             level: DomainLevel::from_name(&rule.domain)?,

@@ -53,7 +53,7 @@ impl Service {
         let view = self.path.views.get().await.map_err(error::of_query)?;
         let fit: Vec<(Sha256, u32)> = rows
             .iter()
-            .filter(|(_, row)| rows::is_fit(&view, row))
+            .filter(|(_, row)| self.may_claim(&view, row))
             .map(|(hash, row)| (*hash, row.length))
             .collect();
         if !fit.is_empty() {
@@ -89,4 +89,38 @@ async fn lease(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_fakes::{DiskFault, FakeMetadata, pattern};
+    use cairn_model::Coding;
+
+    use super::*;
+    use crate::testing::TestGateway;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_degraded_chunk_is_claimed_only_if_an_upload_would_be_no_better() {
+        let gateway = TestGateway::over(FakeMetadata::new(Coding::new(2, 2).unwrap(), 4), 1);
+        let _time = gateway.let_time_run();
+        gateway.create_bucket("photos").await;
+        gateway.disks.fault(0, DiskFault::Away);
+        gateway.put("photos", "a", pattern(100_000)).await;
+        let [row] = gateway.metadata.chunks().try_into().unwrap();
+        let hash = Sha256(row.sha256.as_ref().try_into().unwrap());
+        let user = gateway.root().await.user;
+        let is_missing = async || {
+            let missing = gateway.service.missing_chunks(&user, vec![hash]).await;
+            !missing.unwrap().is_empty()
+        };
+        assert!(!is_missing().await, "the disk is still away");
+        gateway.disks.heal();
+        gateway.disks.fault(1, DiskFault::Away);
+        // The gateway learns of both changes with its next write.
+        tokio::time::sleep(std::time::Duration::from_secs(120)).await;
+        gateway.put("photos", "other", pattern(200_000)).await;
+        assert!(is_missing().await, "only two of its shards are online");
+        gateway.put("photos", "b", pattern(100_000)).await;
+        assert!(!is_missing().await, "the upload has replaced it");
+    }
 }

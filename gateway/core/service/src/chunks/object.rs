@@ -198,7 +198,7 @@ impl Service {
         let mut hashes: BTreeSet<Sha256> = chunks.iter().map(|(hash, _)| *hash).collect();
         let rows = self.chunk_rows(domain, &hashes).await?;
         let view = self.path.views.get().await.map_err(error::of_query)?;
-        let is_fit = |hash: &Sha256| rows.get(hash).is_some_and(|row| rows::is_fit(&view, row));
+        let is_fit = |hash: &Sha256| rows.get(hash).is_some_and(|row| self.may_claim(&view, row));
         hashes.retain(|hash| !is_fit(hash));
         if hashes.is_empty() {
             return Ok(rows);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use cairn_boxed::boxed;
+use cairn_data::ack::Redundancy;
 use cairn_data::session::Entered;
 use cairn_data::{Frames, error, writer};
 use cairn_identity::User;
@@ -96,7 +97,7 @@ impl Service {
         Ok(stored)
     }
 
-    /// Returns the row of a fit chunk with this length. Its bytes need not be written again.
+    /// Returns the row of a fit chunk with this length and all its shards. Its bytes need not be written again.
     #[boxed]
     async fn fit_chunk(
         &self,
@@ -106,8 +107,11 @@ impl Service {
     ) -> Result<Option<wire::Chunk>, S3Error> {
         let mut rows = self.chunk_rows(domain, &BTreeSet::from([hash])).await?;
         let view = self.path.views.get().await.map_err(error::of_query)?;
-        let is_fit =
-            |row: &wire::Chunk| u64::from(row.length) == length && rows::is_fit(&view, row);
+        let is_fit = |row: &wire::Chunk| {
+            u64::from(row.length) == length
+                && rows::is_fit(&view, row)
+                && Redundancy::of(&view, &self.path.nodes, row) == Redundancy::Full
+        };
         Ok(rows.remove(&hash).filter(is_fit))
     }
 

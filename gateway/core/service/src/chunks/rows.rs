@@ -1,12 +1,15 @@
 //! Looks chunks up, decides whether a new object may refer to them, and leases them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_data::ack::Redundancy;
 use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_data::view::View;
+use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::{DomainId, Incarnation, Sha256, limits};
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
@@ -61,6 +64,23 @@ impl Service {
         }
         Ok(found)
     }
+
+    /// Returns whether a client may name a chunk instead of sending it. The chunk must be fit, and meet the ack rule under
+    /// the present conditions. The state machine replaces any other chunk by the upload, so the next claim succeeds.
+    pub(super) fn may_claim(&self, view: &Arc<View>, row: &wire::Chunk) -> bool {
+        // An upload may have left a chunk of a stronger class in place, because that chunk survives more.
+        let was_preferred = row.is_leased && !has_standard_coding(view, row);
+        is_fit(view, row)
+            && (view.feature_level < LEVEL_OF_ISOLATION
+                || was_preferred
+                || Redundancy::of(view, &self.path.nodes, row) != Redundancy::Insufficient)
+    }
+}
+
+fn has_standard_coding(view: &View, row: &wire::Chunk) -> bool {
+    let stored = PoolCoding::of(&row.incarnation, row.coding);
+    let both = stored.zip(view.pools.of_class(STANDARD));
+    both.is_some_and(|(stored, standard)| stored.satisfies(standard))
 }
 
 /// Returns whether a new object may refer to a chunk. The state machine applies the same rule to every commit. This
@@ -78,7 +98,9 @@ pub(super) fn is_fit(view: &View, row: &wire::Chunk) -> bool {
     } else {
         let mut classes = view.pools.classes_of(stored, &row.classes);
         classes.insert(STANDARD);
-        view.pools.suits(stored, &classes) || (row.is_leased && view.pools.due_class(row).is_some())
+        view.pools.suits(stored, &classes)
+            || (row.is_leased && view.pools.due_class(row).is_some())
+            || (view.feature_level >= LEVEL_OF_ISOLATION && has_standard_coding(view, row))
     };
     // Only the metadata can judge a chunk whose pool is newer than the view.
     let is_new = view.pools.get(stored.pool).is_none();
