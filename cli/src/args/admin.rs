@@ -206,8 +206,7 @@ pub(crate) struct RestoreBucketArgs {
 pub(crate) enum StorageClassCommand {
     /// List the storage classes that have their own erasure-coding scheme. All other classes use the scheme of STANDARD
     List,
-    /// Set the erasure-coding scheme for objects that are written, copied or transitioned to a storage class from now
-    /// on
+    /// Set the erasure-coding scheme of a storage class. Its existing objects are re-encoded
     Set {
         /// Storage class name, for example GLACIER
         name: String,
@@ -215,7 +214,7 @@ pub(crate) enum StorageClassCommand {
         #[arg(long, value_name = "K+M", value_parser = parse::coding)]
         coding: Coding,
     },
-    /// Use the scheme of STANDARD again for new objects in a storage class
+    /// Use the scheme of STANDARD again for a storage class
     Reset {
         /// Storage class name
         name: String,

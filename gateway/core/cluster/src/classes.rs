@@ -4,7 +4,7 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::Coding;
-use cairn_model::format_version::LEVEL_OF_LIFECYCLE;
+use cairn_model::format_version::{LEVEL_OF_ISOLATION, LEVEL_OF_LIFECYCLE};
 use cairn_objects::storage_class::{self, STANDARD, rank};
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -56,8 +56,8 @@ impl ClusterControl<'_> {
         Ok(cluster.classes.into_iter().filter_map(read).collect())
     }
 
-    /// Gives a storage class a coding of its own, or that of `STANDARD` again. Objects that exist keep their coding
-    /// while the cluster has no pools.
+    /// Gives a storage class a coding of its own, or that of `STANDARD` again. Objects that exist get the coding too,
+    /// except in a cluster without pools below feature level 21.
     ///
     /// # Errors
     /// `InvalidStorageClass`, `InvalidArgument` for a coding that does not fit the cluster, `NotImplemented` below the
@@ -89,6 +89,13 @@ impl ClusterControl<'_> {
             .coding;
         check(&name, coding, standard)?;
         let command = if cluster.pools.is_empty() {
+            if let Some(coding) = coding
+                && cluster.feature_level >= LEVEL_OF_ISOLATION
+                && self.list_followers(&name).await?.class_bytes > 0
+            {
+                // The existing objects have to fit.
+                self.plan_coding(&CodingChange::new(&name, coding)).await?;
+            }
             let class = wire::StorageClass {
                 name: name.clone(),
                 coding: coding.map(Into::into),

@@ -124,13 +124,15 @@ impl ClusterControl<'_> {
         }
         let storage_class = storage_class::parse(&change.class)?;
         self.check_class(&storage_class).await?;
+        let listed = self.list_followers(&storage_class).await?;
         let asked = wire::PlanCoding {
+            class_bytes: listed.class_bytes,
+            listed_bytes: listed.all_bytes,
             storage_class,
             coding: Some(change.coding.into()),
             domain: change.domain.clone().unwrap_or_default(),
             shards_per_domain: change.shards_per_domain.map_or(0, u32::from),
             kind: change.kind.map(i32::from),
-            ..wire::PlanCoding::default()
         };
         let plan = self
             .path

@@ -12,6 +12,7 @@
 //!   repair_settings  the pace of that work, when it begins, and the maintenance of nodes
 //!   classes    the codings of storage classes
 //!   codings    changes of codings, and the kinds of disks
+//!   followers  how much data a class without a coding has
 //!   clock      the state-machine time, and its suspension after a jump
 //!   change_log how much the change log keeps
 //!   release    ends the wait of a store that was restored from a complete backup
@@ -24,6 +25,7 @@ mod classes;
 mod clock;
 mod codings;
 mod faults;
+mod followers;
 mod info;
 mod leaving;
 mod refusal;

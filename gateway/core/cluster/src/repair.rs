@@ -163,6 +163,9 @@ impl RepairInfo {
             parts.push(rate(state.rate));
             parts.push(self.end());
         }
+        if state.recoding.as_ref().is_some_and(|one| one.is_searching) {
+            parts.push("searching the objects for data to recode".to_owned());
+        }
         (!parts.is_empty()).then(|| parts.join(", "))
     }
 

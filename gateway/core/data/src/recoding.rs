@@ -25,6 +25,8 @@ use crate::{DataPath, ReadError, WriteError, tuning};
 pub struct Chunks {
     /// Those with another coding than the wanted one, each with the offset behind it.
     pub others: Vec<(u64, ChunkRow)>,
+    /// The rows of all of them.
+    pub rows: Vec<wire::Chunk>,
     /// Where the chunks after them begin, or `None` at the end of the object.
     pub next: Option<u64>,
 }
@@ -55,19 +57,28 @@ impl Chunks {
                 ends.entry(run.chunk).or_insert(place.end);
             }
         }
-        let mut others = Vec::new();
+        let mut rows = Vec::new();
         if !ends.is_empty() {
-            let rows = ChunkRow::fetch(&path.metadata, ends.keys().copied()).await?;
-            let rows = rows.into_iter().filter_map(|(chunk, row)| {
-                let is_other = row.coding != wanted.coding.for_length(row.length)
-                    || row.incarnation.pool() != wanted.pool;
-                ends.get(&chunk).filter(|_| is_other).map(|end| (*end, row))
-            });
-            others.extend(rows);
-            others.sort_unstable_by_key(|(end, _)| *end);
+            let query = wire::GetChunks {
+                chunks: ends.keys().copied().map(wire::ChunkKey::from).collect(),
+                ..wire::GetChunks::default()
+            };
+            rows = path.metadata.chunks(query).await?.chunks;
         }
+        let mut others = Vec::new();
+        for row in &rows {
+            let row =
+                ChunkRow::read(row).ok_or(QueryError::Protocol("a chunk row is malformed"))?;
+            let is_other = row.coding != wanted.coding.for_length(row.length)
+                || row.incarnation.pool() != wanted.pool;
+            if is_other && let Some(end) = ends.get(&row.chunk) {
+                others.push((*end, row));
+            }
+        }
+        others.sort_unstable_by_key(|(end, _)| *end);
         Ok(Self {
             others,
+            rows,
             next: Some(place.end).filter(|end| *end < object.length),
         })
     }

@@ -308,7 +308,8 @@ impl FakeMetadata {
             return Kind::Status(status());
         }
         if matches!(asked, Asked::GetRepair(_)) {
-            return Kind::Repair(repair(self.cluster(), &self.chunks()));
+            let due = query::due_chunks(self.store.view().as_ref()).unwrap();
+            return Kind::Repair(repair(self.cluster(), &self.chunks(), &due));
         }
         if matches!(asked, Asked::PlanCoding(_)) {
             return Kind::CodingPlan(wire::CodingPlan {
@@ -410,11 +411,23 @@ fn master_key() -> MasterKey {
 }
 
 /// Returns the state of a repair without work, with the settings of the cluster. No leader verifies the chunks here.
-fn repair(cluster: wire::ClusterAnswer, chunks: &[wire::Chunk]) -> wire::RepairAnswer {
+fn repair(
+    cluster: wire::ClusterAnswer,
+    chunks: &[wire::Chunk],
+    due: &query::DueChunks,
+) -> wire::RepairAnswer {
+    let recoding = wire::RecodingState {
+        room: u64::MAX,
+        due_chunks: due.totals.iter().map(|(_, row)| row.chunks).sum(),
+        is_only_due: true,
+        is_searching: due.is_searching,
+        ..Default::default()
+    };
     let has_lost_disk = cluster.leaving.iter().any(|disk| disk.lost);
     let unverified = chunks.iter().filter(|chunk| chunk.suspect || has_lost_disk);
     wire::RepairAnswer {
         unverified_chunks: Some(unverified.count() as u64),
+        recoding: (!cluster.pools.is_empty()).then_some(recoding),
         settings: cluster.repair,
         maintenance: cluster.maintenance,
         time_ms: cluster.time_ms,

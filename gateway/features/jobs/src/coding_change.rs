@@ -1,4 +1,4 @@
-//! Writes the chunks again whose coding is given up, whatever holds them.
+//! Writes the chunks again that lack the coding of their class, whatever holds them.
 //!
 //! ```text
 //!   the leader: room and rate ──> a page of the index ──> chunks that are due ──> written again ──> RecodeChunks
@@ -6,6 +6,11 @@
 //!
 //! The index has the order in which the chunks were written. So the disks are read almost in sequence, and whole segments
 //! become free. A pass is repeated while the leader counts outdated chunks: an upload may have committed one behind it.
+//!
+//! If several classes have a coding, a [`search`] of the versions comes first. Between changes, a pass reads only the
+//! index of the chunks that are due.
+
+mod search;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -21,8 +26,9 @@ use cairn_wire::metadata as wire;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use self::search::{SearchCursor, Searched};
 use super::{AfterRest, Failure, Kind, Step, Tally, Work};
-use crate::rewriter::{ChunkRewriter, DueChunk, Priority, Recoded, RewriteError};
+use crate::rewriter::{ChunkRewriter, DueChunk, Priority, Recoded, RewriteError, assign_classes};
 
 /// How long the job rests when nothing is left, in milliseconds. A change of a coding wakes it.
 const REST_MS: u64 = 60_000;
@@ -33,6 +39,8 @@ const BATCH_BYTES: u64 = 128 << 20;
 /// The memory that the chunks of a batch may take together, and the most that one of them takes.
 const BATCH_MEMORY: u64 = 32 << 20;
 const CHUNK_MEMORY: u64 = 8 << 20;
+/// The percentage of the time in which the search reads the metadata.
+const SEARCH_SHARE: u32 = 50;
 
 /// The recoding after a change of a coding, a permanent job.
 #[derive(Debug)]
@@ -48,6 +56,14 @@ struct Cursor {
     from: [u8; Incarnation::LEN],
     /// Whether a pass has seen all chunks since the last change.
     is_complete: bool,
+    /// The place in the search. Gateways below the feature level of the search refuse this field.
+    #[serde(skip_serializing_if = "SearchCursor::is_at_start")]
+    search: SearchCursor,
+}
+
+/// Whether the leader counts chunks that the job has to look at.
+fn has_chunks(state: &wire::RecodingState) -> bool {
+    !state.outdated.is_empty() || state.due_chunks > 0
 }
 
 #[async_trait]
@@ -82,7 +98,8 @@ impl Kind for CodingChange {
             .unwrap_or_default();
         let has_work = !cursor.is_complete
             || cursor.changes != view.coding_changes
-            || !state.outdated.is_empty();
+            || state.is_searching
+            || has_chunks(&state);
         let pause_ms = if state.old_pools > 0 {
             SHORT_REST_MS
         } else {
@@ -106,15 +123,21 @@ impl Kind for CodingChange {
         cursor.changes = view.coding_changes;
         let repair = service.path.metadata.repair(wire::GetRepair {}).await;
         let repair = repair.map_err(error::of_query)?;
+        let state = repair.recoding.clone().unwrap_or_default();
+        if state.is_searching {
+            return search(work, &view, cursor).await;
+        }
+        // A store that was restored from a complete backup has one coding, and no room is granted to the job.
+        cursor.is_complete |= repair.recoding.is_none() && !repair.counting;
         let mut pass = Pass {
+            state: &state,
             service,
             view: &view,
             rewriter: ChunkRewriter::new(work, Priority::CodingChange, &repair),
             cursor,
             tally: Tally::default(),
         };
-        let state = repair.recoding.unwrap_or_default();
-        while !pass.cursor.is_complete || !state.outdated.is_empty() {
+        while !pass.cursor.is_complete || has_chunks(&state) {
             let Some(budget) = pass.rewriter.admit().await else {
                 return Step::onward(&pass.cursor, pass.tally);
             };
@@ -136,8 +159,27 @@ impl Kind for CodingChange {
     }
 }
 
+/// Continues the search of the versions, and tells the metadata when it has ended.
+async fn search(work: &Work<'_>, view: &View, mut cursor: Cursor) -> Result<Step, S3Error> {
+    let mut tally = Tally::default();
+    while let Searched::Versions(versions) = cursor.search.advance(work.service, view).await? {
+        tally.skipped += versions;
+        if !work.goes_on_within(SEARCH_SHARE).await {
+            return Step::onward(&cursor, tally);
+        }
+    }
+    let command = wire::AssignClasses {
+        searched: Some(cursor.changes),
+        ..wire::AssignClasses::default()
+    };
+    assign_classes(work.service, command).await?;
+    cursor.search = SearchCursor::default();
+    Step::onward(&cursor, tally)
+}
+
 /// The part of a pass that one step does.
 struct Pass<'a> {
+    state: &'a wire::RecodingState,
     service: &'a Service,
     view: &'a View,
     rewriter: ChunkRewriter<'a>,
@@ -160,8 +202,15 @@ impl Pass<'_> {
         let mut batch = Vec::new();
         let mut bytes = 0;
         let mut memory = 0;
+        let mut review = wire::AssignClasses::default();
         for row in page.chunks.iter().filter(|row| row.live) {
             let Some(class) = view.pools.due_class(row) else {
+                if row.is_due {
+                    review.reviewed.push(wire::ChunkKey {
+                        domain: row.domain,
+                        sha256: row.sha256.clone(),
+                    });
+                }
                 continue;
             };
             if bytes >= budget
@@ -181,6 +230,7 @@ impl Pass<'_> {
             rows.push(row);
             batch.push(chunk);
         }
+        assign_classes(self.service, review).await?;
         let outcomes = self.rewriter.recode(&session, &batch).await?;
         for (row, outcome) in rows.into_iter().zip(outcomes) {
             match outcome {
@@ -197,7 +247,8 @@ impl Pass<'_> {
     /// Asks for the next chunks. A shared chunk may have to follow a class that has become the strongest, so the first
     /// pass of a store with several codings reads the rows of all pools.
     fn query(&self) -> wire::GetChunkRows {
-        let reads_all = self.view.has_codings() && !self.cursor.is_complete;
+        let has_due = self.state.due_chunks > 0;
+        let reads_all = has_due || (self.view.has_codings() && !self.cursor.is_complete);
         let has_old = |number: &u32| {
             let pool = self.view.pools.get(pool_of(*number));
             !reads_all && pool.is_some_and(|pool| pool.id() == 0 || pool.is_given_up())
@@ -208,7 +259,7 @@ impl Pass<'_> {
             after: Bytes::new(),
             partitions: numbers.filter(has_old).collect(),
             from_incarnation: Bytes::copy_from_slice(&self.cursor.from),
-            only_due: false,
+            only_due: has_due && self.state.is_only_due && self.cursor.is_complete,
         }
     }
 }

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{AfterRest, Failure, Kind, Step, Tally, Work};
-use crate::rewriter::{ChunkRewriter, DueChunk, RewriteError, Transition};
+use crate::rewriter::{ChunkRewriter, DueChunk, RewriteError, Transition, assign_classes};
 
 /// How long the job rests when no version waits, in milliseconds.
 const REST_MS: u64 = 60_000;
@@ -133,6 +133,7 @@ async fn recode(
         let page = Chunks::after(&service.path, domain, object, offset, wanted).await;
         let page = page.map_err(error::of_query)?;
         next = page.next;
+        keep_coding(service, view, version, class, &page.rows).await?;
         for (end, row) in page.others {
             if rewriter.admit().await.is_none() {
                 return Ok(false);
@@ -173,6 +174,33 @@ async fn recode(
     let done = service.enter().await?.propose(done).await;
     done.map_err(error::of_commit)?;
     Ok(rewriter.goes_on().await)
+}
+
+/// Lists the class of a version in chunks that are due for another class, so that they get no weaker coding.
+async fn keep_coding(
+    service: &Service,
+    view: &View,
+    version: &wire::Recoding,
+    class: &str,
+    rows: &[wire::Chunk],
+) -> Result<(), S3Error> {
+    let would_leave = |row: &&wire::Chunk| row.is_due && !view.pools.is_used_by(row, class);
+    let leaving = rows.iter().filter(would_leave);
+    let sha256: Vec<Bytes> = leaving.map(|row| row.sha256.clone()).collect();
+    if sha256.is_empty() {
+        return Ok(());
+    }
+    let chunks = wire::VersionChunks {
+        key: version.key.clone(),
+        version: version.version.clone(),
+        sha256,
+    };
+    let command = wire::AssignClasses {
+        bucket: version.bucket,
+        versions: vec![chunks],
+        ..wire::AssignClasses::default()
+    };
+    assign_classes(service, command).await
 }
 
 /// Describes a version of which a chunk cannot be read. It keeps its coding until it is copied again.

@@ -4,7 +4,7 @@
 //!
 //! | job | selects | method | command |
 //! |---|---|---|---|
-//! | `coding-change` | the chunks of a coding that is given up | [`ChunkRewriter::recode`] | `RecodeChunks` |
+//! | `coding-change` | the chunks of a coding that is given up, and those that are due | [`ChunkRewriter::recode`] | `RecodeChunks` |
 //! | `recoding` | the chunks of versions whose storage class has changed | [`ChunkRewriter::transition`] | `RecodeChunk` |
 //! | `compression` | the plain chunks of buckets with compression | [`ChunkRewriter::compress`] | `CompressChunk` |
 //!
@@ -28,6 +28,7 @@ use cairn_data::session::Entered;
 use cairn_data::view::View;
 use cairn_model::Coding;
 use cairn_objects::{Code, S3Error};
+use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
@@ -117,6 +118,19 @@ pub(crate) enum Recoded {
 pub(crate) enum Transition {
     Written,
     VersionDeleted,
+}
+
+/// Lists storage classes in the rows of chunks, unless the command has nothing to do.
+pub(crate) async fn assign_classes(
+    service: &Service,
+    command: wire::AssignClasses,
+) -> Result<(), S3Error> {
+    if command.versions.is_empty() && command.reviewed.is_empty() && command.searched.is_none() {
+        return Ok(());
+    }
+    let session = service.enter().await?;
+    let reply = session.propose(Command::AssignClasses(command)).await;
+    Ok(reply.map(drop).map_err(RewriteError::failed)?)
 }
 
 /// Rewrites chunks during one step of a job.

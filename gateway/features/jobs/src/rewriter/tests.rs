@@ -38,11 +38,22 @@ struct Store {
 
 impl Store {
     async fn new() -> Self {
-        let gateway = TestGateway::over(FakeMetadata::new(Coding::new(2, 1).unwrap(), 3), 1);
-        let tasks = gateway.let_time_run();
-        let cluster = gateway.service.cluster();
+        let store = Self::with_one_coding().await;
+        let cluster = store.gateway.service.cluster();
         let safe = cluster.set_class_coding("STANDARD_IA", Coding::new(1, 2).ok());
         safe.await.unwrap();
+        // The search would also find the versions that change their class later.
+        let metadata = &store.gateway.metadata;
+        metadata.run(Command::AssignClasses(wire::AssignClasses {
+            searched: Some(metadata.cluster().coding_changes),
+            ..Default::default()
+        }));
+        store
+    }
+
+    async fn with_one_coding() -> Self {
+        let gateway = TestGateway::over(FakeMetadata::new(Coding::new(2, 1).unwrap(), 3), 1);
+        let tasks = gateway.let_time_run();
         gateway.create_bucket(BUCKET).await;
         for key in KEYS {
             gateway.put(BUCKET, key, text(key)).await;
@@ -57,6 +68,20 @@ impl Store {
             jobs: Arc::new(jobs),
             tasks,
         }
+    }
+
+    /// Gives `STANDARD_IA` the coding 1+2 without a plan, which the fake cannot make.
+    fn give_first_coding(&self) {
+        let class = wire::StorageClass {
+            name: "STANDARD_IA".to_owned(),
+            coding: Coding::new(1, 2).ok().map(Into::into),
+            ..Default::default()
+        };
+        let command = wire::PutStorageClass {
+            storage_class: Some(class),
+            origin: None,
+        };
+        self.gateway.metadata.run(Command::PutStorageClass(command));
     }
 
     fn limit_rate(&self, rate: u64) {
@@ -175,6 +200,46 @@ async fn transitions_obey_the_rate() {
         assert_eq!(store.safe().len(), written);
         sleep(Duration::from_secs(24)).await;
     }
+    store.assert_intact().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn existing_objects_get_the_first_coding_of_their_class() {
+    let mut store = Store::with_one_coding().await;
+    // The search has to go through an earlier bucket, and through several pages.
+    store.gateway.create_bucket("first").await;
+    for number in 0..70 {
+        store.gateway.put(BUCKET, &format!("a{number}"), "x").await;
+    }
+    for key in ["a", "d"] {
+        store.change_class(key).await;
+    }
+    store.start();
+    sleep(Duration::from_secs(5)).await;
+    store.give_first_coding();
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(store.safe().len(), 2);
+    store.assert_intact().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chunk_that_a_weaker_class_has_replaced_gets_its_coding_back() {
+    let mut store = Store::new().await;
+    store.change_class("a").await;
+    store.start();
+    sleep(Duration::from_secs(30)).await;
+    let [safe] = store.safe().try_into().unwrap();
+    let damage = wire::MarkSuspect {
+        domain: safe.domain,
+        sha256: safe.sha256,
+        incarnation: safe.incarnation,
+        ..Default::default()
+    };
+    store.gateway.metadata.run(Command::MarkSuspect(damage));
+    store.gateway.put(BUCKET, "weak", text("a")).await;
+    assert!(store.safe().is_empty());
+    sleep(Duration::from_secs(90)).await;
+    assert_eq!(store.safe().len(), 1);
     store.assert_intact().await;
 }
 
