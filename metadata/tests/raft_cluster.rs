@@ -4,6 +4,9 @@
 #[path = "raft_cluster/agreement.rs"]
 mod agreement;
 #[cfg(test)]
+#[path = "raft_cluster/clocks.rs"]
+mod clocks;
+#[cfg(test)]
 #[path = "raft_cluster/cluster.rs"]
 mod cluster;
 #[cfg(test)]

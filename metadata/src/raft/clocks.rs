@@ -6,12 +6,14 @@
 //!
 //! As long as only a minority of the clocks is wrong, the median is as good as a right clock. If two clocks are in the
 //! middle, the one nearer to the previous median is taken. Otherwise one wrong clock of three would make both others
-//! look wrong as soon as one of them is away.
+//! look wrong as soon as one of them is away. A member without a recent median, as after a restart, goes by the time that
+//! has passed on a monotonic clock since the last median: its own, or that of the other voter.
 
 use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_model::limits;
+use cairn_wire::metadata::VoterTime;
 use cairn_world::{WallMillis, lock};
 
 use super::errors::Member;
@@ -35,6 +37,8 @@ pub enum StampError {
 struct Anchor {
     median: WallMillis,
     at: Duration,
+    /// The number of clocks that were compared.
+    clocks: usize,
 }
 
 /// The signed difference, limited to the range of the type.
@@ -115,6 +119,20 @@ impl RaftHost {
         judge(self.inner.clocks.anchor(), wall, now)
     }
 
+    /// The time for other processes: the median if several voters have recently compared their clocks, and otherwise the
+    /// wall clock of this member.
+    #[must_use]
+    pub fn voter_time(&self) -> VoterTime {
+        let clock = &self.inner.clock;
+        let anchor = self.inner.clocks.anchor();
+        let anchor = anchor.filter(|anchor| anchor.clocks > 1);
+        let agreed = anchor.and_then(|anchor| anchor.at(clock.monotonic()));
+        VoterTime {
+            wall_ms: agreed.unwrap_or_else(|| clock.wall()),
+            is_agreed: agreed.is_some(),
+        }
+    }
+
     /// The last median of the voters' clocks, continued with the monotonic clock however old it is.
     pub(super) fn steady_time(&self) -> Option<WallMillis> {
         let now = self.inner.clock.monotonic();
@@ -130,7 +148,7 @@ pub(super) async fn watch_clocks(host: WeakHost) {
         if running.is_stopped() {
             return;
         }
-        let known = running.is_alone() || round(&running).await;
+        let known = round(&running).await || running.is_alone();
         let sleep = running
             .inner
             .clock
@@ -154,6 +172,8 @@ async fn round(host: &RaftHost) -> bool {
         .flatten()
         .map(|(voter, reading)| (voter, reading.at(at)))
         .collect();
+    let has_answered = |voter: &&Member| others.iter().any(|(id, _)| *id == voter.id);
+    let answered: Vec<&Member> = voters.iter().filter(has_answered).collect();
     let mut readings: Vec<WallMillis> = others.iter().map(|(_, wall)| *wall).collect();
     if voters.iter().any(|voter| voter.id == me) {
         readings.push(own);
@@ -162,16 +182,15 @@ async fn round(host: &RaftHost) -> bool {
         return false;
     }
     let expected = host.inner.clocks.anchor();
-    let expected = expected.and_then(|anchor| anchor.at(at));
-    let Some(median) = median(&mut readings, expected) else {
+    let found = match expected.and_then(|anchor| anchor.at(at)) {
+        Some(expected) => median(&mut readings, Some(expected)),
+        None => first_median(host, &mut readings, &answered).await,
+    };
+    let Some(median) = found else {
         return false;
     };
-    // Without a previous median nothing tells which of two different clocks is right.
-    let is_near = |wall: &WallMillis| wall.abs_diff(median) <= limits::CLOCK_SKEW_MAX_MS;
-    if expected.is_none() && !readings.iter().any(is_near) {
-        return false;
-    }
-    host.inner.clocks.set(Anchor { median, at });
+    let clocks = readings.len();
+    host.inner.clocks.set(Anchor { median, at, clocks });
     if let (true, Err(StampError::Off(off))) = (host.is_leader(), host.stamp()) {
         tracing::error!(
             off,
@@ -182,6 +201,32 @@ async fn round(host: &RaftHost) -> bool {
         }
     }
     true
+}
+
+/// The median for a member without a recent one. If the two clocks in the middle differ, only an older median tells which
+/// of them is right.
+async fn first_median(
+    host: &RaftHost,
+    readings: &mut [WallMillis],
+    voters: &[&Member],
+) -> Option<WallMillis> {
+    let is_near =
+        |one: WallMillis, other: WallMillis| one.abs_diff(other) <= limits::CLOCK_SKEW_MAX_MS;
+    let mean = median(readings, None)?;
+    if readings.iter().any(|wall| is_near(*wall, mean)) {
+        return Some(mean);
+    }
+    let mut steady = host.steady_time();
+    for voter in voters {
+        if steady.is_none()
+            && let Ok(Answer::Clock(time)) =
+                (host.inner.peers.ask(voter, Call::SteadyClock(Empty {}))).await
+        {
+            steady = Some(time);
+        }
+    }
+    let steady = steady?;
+    median(readings, Some(steady)).filter(|median| is_near(*median, steady))
 }
 
 /// The voter with the clock nearest to the median, if that clock is right.
@@ -230,6 +275,7 @@ mod tests {
         Some(Anchor {
             median: NOON,
             at: Duration::from_secs(100),
+            clocks: 3,
         })
     }
 
