@@ -27,8 +27,8 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Answer, BuildName, DiskStatus, Entry, GetMembers, Health, MarkStatus, MembersAnswer, Query,
-    RaftStatus, Refusal, Reply, StatusAnswer,
+    Answer, BuildName, DiskStatus, Entry, Fitness, GetMembers, Health, MarkStatus, MembersAnswer,
+    Query, RaftStatus, Refusal, Reply, StatusAnswer, VoterTime,
 };
 use cairn_world::{Clock, HealthBoard, TaskBoard, buggify, is_shortage, lock};
 
@@ -504,7 +504,14 @@ impl HeartbeatSink for Metadata {
     }
 
     fn note_health(&self, node: NodeId, health: Health) {
-        self.health_reports
-            .note(node, health, self.clock.monotonic());
+        let now = self.clock.monotonic();
+        if health.fitness() == Fitness::Stopped {
+            self.reports.note_stopped(node.0, now);
+        }
+        self.health_reports.note(node, health, now);
+    }
+
+    fn time(&self) -> Option<VoterTime> {
+        Some(self.host.voter_time())
     }
 }

@@ -29,6 +29,19 @@ const GRACE: Duration = Duration::from_millis(limits::NODE_SILENT_MS);
 struct Report {
     at: Duration,
     disks: Vec<DiskStatus>,
+    /// Whether the node has said since that it stops. It then counts as silent at once.
+    has_stopped: bool,
+}
+
+impl Report {
+    fn silent_for(&self, now: Duration) -> Duration {
+        let silent = now.saturating_sub(self.at);
+        if self.has_stopped {
+            silent.max(GRACE + Duration::from_millis(1))
+        } else {
+            silent
+        }
+    }
 }
 
 /// The last report of every node.
@@ -59,7 +72,19 @@ impl Reports {
         all.retain(|_, report| now.saturating_sub(report.at) < REPORT_KEPT);
         if all.len() < limits::NODES_MAX || all.contains_key(&node) {
             lock(&self.heard).note(&disks, now);
-            all.insert(node, Report { at: now, disks });
+            let report = Report {
+                at: now,
+                disks,
+                has_stopped: false,
+            };
+            all.insert(node, report);
+        }
+    }
+
+    /// Notes the last heartbeat of `node`. It counts as a report that leaves out all disks.
+    pub(crate) fn note_stopped(&self, node: u64, now: Duration) {
+        if let Some(report) = self.all().get_mut(&node) {
+            (report.at, report.has_stopped) = (now, true);
         }
     }
 
@@ -101,7 +126,7 @@ impl Reports {
     /// The room of the disks that are ready and have reported lately. Release 0.1.0 reports none.
     pub(crate) fn rooms(&self, now: Duration) -> BTreeMap<Bytes, ReportedRoom> {
         let all = self.all();
-        let recent = (all.values()).filter(|report| now.saturating_sub(report.at) < GRACE);
+        let recent = (all.values()).filter(|report| report.silent_for(now) < GRACE);
         let disks = recent.flat_map(|report| &report.disks);
         let room = |status: &DiskStatus| ReportedRoom {
             usable: status.usable,
@@ -132,7 +157,7 @@ impl Reports {
         let ids = |members: Vec<Member>| members.into_iter().map(|member| member.id).collect();
         let node = |(node, report): (&u64, &Report)| NodeStatus {
             node: *node,
-            silent_ms: millis(now.saturating_sub(report.at)),
+            silent_ms: millis(report.silent_for(now)),
             disks: report.disks.clone(),
         };
         let mut nodes: Vec<NodeStatus> = self.all().iter().map(node).collect();
@@ -233,6 +258,29 @@ mod tests {
             (node.node, node.silent_ms, node.disks[0].free),
             (7, 2_000, 4)
         );
+    }
+
+    #[test]
+    fn a_node_that_has_stopped_is_away_at_once_and_until_its_next_report() {
+        let reports = Reports::default();
+        let member = Disk {
+            disk: Bytes::from_static(&[1; 16]),
+            node: 7,
+            ..Disk::default()
+        };
+        let mut report = disk(5);
+        report[0].disk = member.disk.clone();
+        let is_away = |secs| {
+            let health = reports.health(std::slice::from_ref(&member), Duration::from_secs(secs));
+            let is_silent = answer(&reports, secs).nodes[0].silent_ms > limits::NODE_SILENT_MS;
+            (health[&DiskId([1; 16])].away_for().is_some(), is_silent)
+        };
+        reports.note(7, report.clone(), Duration::from_secs(1));
+        assert_eq!(is_away(2), (false, false));
+        reports.note_stopped(7, Duration::from_secs(2));
+        assert_eq!(is_away(2), (true, true));
+        reports.note(7, report, Duration::from_secs(3));
+        assert_eq!(is_away(3), (false, false));
     }
 
     #[test]

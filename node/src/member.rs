@@ -10,11 +10,15 @@
 //!   peers          the calls to the other members: quic in Cairn, a simulated network in the simulated cluster
 //!   links          finds broken links, and whether anybody can call this process
 //!   clients        the cluster's metadata and disks, each call sent to the right member
+//!   cluster_clock  the time of the voters, for a process whose own clock is wrong
+//!   farewell       the last heartbeat
 //! ```
 
 mod addresses;
 mod admission;
 mod clients;
+mod cluster_clock;
+mod farewell;
 mod joining;
 mod links;
 mod members;
@@ -37,6 +41,7 @@ use cairn_world::{Clock, Entropy, HealthBoard, lock};
 
 use crate::Fatal;
 use crate::descriptors::DESCRIPTORS;
+use cluster_clock::ClusterClock;
 use links::Links;
 use node_dir::NodeDir;
 
@@ -61,6 +66,8 @@ pub(crate) struct Member {
     pub(crate) pool: Arc<Pool>,
     pub(crate) links: Arc<Links>,
     pub(crate) metadata: Arc<dyn MetadataService>,
+    /// The clock for everything that clients notice.
+    pub(crate) clock: Arc<ClusterClock>,
     endpoint: Arc<Endpoint>,
 }
 
@@ -99,6 +106,12 @@ impl Member {
         world: &World,
     ) -> Result<Self, Fatal> {
         let node = node_dir.profile.node;
+        let clock = Arc::new(ClusterClock {
+            system: Arc::clone(&world.clock),
+            health: Arc::clone(&world.health),
+            members: Arc::clone(&members),
+        });
+        world.health.watch(&clock);
         let party = LocalNode {
             identity: node_dir.identity()?,
             members: Arc::clone(&members) as _,
@@ -138,6 +151,7 @@ impl Member {
             peers,
             pool,
             links,
+            clock,
             endpoint,
         })
     }
@@ -169,6 +183,7 @@ impl Member {
 
     /// Closes all connections in order.
     pub(crate) async fn leave(&self) {
+        self.say_farewell().await;
         self.endpoint.close().await;
     }
 }

@@ -52,6 +52,8 @@ impl Metadata {
             state => state?,
         };
         answer.tasks = self.task_states();
+        answer.clock_refuses_writes =
+            self.host.stamp().is_err() || self.clock_status().refuses_writes;
         if let Some(mut damage) = damage {
             answer.obstacles.insert(0, damage.clone());
             damage.truncate(damage.floor_char_boundary(limits::TASK_ERROR_LEN_MAX));

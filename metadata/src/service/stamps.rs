@@ -73,9 +73,11 @@ impl Metadata {
         }
     }
 
-    /// The other voters have not confirmed this reading, so it is not remembered.
+    /// The other voters may not have confirmed this reading, so it is not remembered. A clock that they have outvoted dates
+    /// nothing, and so says nothing about the store.
     pub(super) fn clock_status(&self) -> ClockStatus {
-        let now = self.read_time(self.clock.wall());
+        let wall_ms = self.host.stamp();
+        let now = self.read_time(wall_ms.unwrap_or_else(|_| self.host.voter_time().wall_ms));
         let mut watch = lock(&self.clock_watch).unwrap_or_else(|| ClockWatch::new(now));
         watch.see(now);
         watch.status()
