@@ -1,5 +1,6 @@
 //! The type [`Gateway`], with which a process creates and runs a gateway.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -15,7 +16,7 @@ use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
 use cairn_exchange::Exchange;
 use cairn_jobs::{Compare, Import, ImportSettings, Jobs, Kind, Notifications};
-use cairn_model::limits;
+use cairn_model::{NodeId, limits};
 use cairn_receipts::{Receipts, ReceiptsJob};
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
@@ -208,6 +209,7 @@ impl Gateway {
             audit: OnceLock::new(),
             recorder: OnceLock::new(),
             members: OnceLock::new(),
+            node: OnceLock::new(),
             console: OnceLock::new(),
             readiness: crate::health::RecentChecks::default(),
             settings,
@@ -234,8 +236,9 @@ impl Gateway {
         self.inner.recorder.get_or_init(|| recorder);
     }
 
-    /// Connects the health checks with the health of the process. A gateway has one board, so a second call has no effect.
-    pub fn watch_health(&self, board: Arc<HealthBoard>) {
+    /// Connects the health checks with the health of the process `node`. A gateway has one board, so a second call has no effect.
+    pub fn watch_health(&self, node: NodeId, board: Arc<HealthBoard>) {
+        self.inner.node.get_or_init(|| node);
         self.inner.service.health.get_or_init(|| board);
     }
 
@@ -310,6 +313,7 @@ impl Gateway {
             self.inner.access_logs.keep(&self.inner.service),
             self.keep_vault(),
             self.watch_status(),
+            crate::health::keep_checking(&self.inner),
             self.watch_usage()
         );
     }
@@ -391,11 +395,13 @@ impl Gateway {
                     if !answers {
                         status.leader = 0;
                     }
-                    let view = service.path.views.get().await.ok();
-                    let addresses = view.map(|view| view.addresses().clone());
-                    metrics.show_cluster(&status, &addresses.unwrap_or_default());
+                    metrics.show_cluster(&status, &self.addresses().await);
                 }
-                Err(_) => metrics.no_status(),
+                Err(_) => {
+                    metrics.no_status();
+                    let own = self.inner.own_health();
+                    metrics.show_faults(own.as_slice(), &self.addresses().await);
+                }
             }
             let cluster = if answers {
                 service.cluster().cluster_info().await.ok()
@@ -407,6 +413,12 @@ impl Gateway {
             metrics.sample(now, service.transferred(), owed);
             clock.sleep(tuning::STATUS_EVERY).await;
         }
+    }
+
+    async fn addresses(&self) -> BTreeMap<NodeId, String> {
+        let view = self.inner.service.path.views.get().await;
+        view.map(|view| view.addresses().clone())
+            .unwrap_or_default()
     }
 
     /// Updates the metrics of the largest buckets and accounts regularly.

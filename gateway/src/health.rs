@@ -1,103 +1,125 @@
 //! The endpoints `/health`, `/health/live`, `/health/ready`, `/health/writes` and `/metrics`.
 
+mod disks;
+mod readiness;
+mod recent;
+mod summary;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use cairn_data::ack::AckRule;
-use cairn_data::view::View;
-use cairn_model::{Coding, DiskId, limits};
-use cairn_placement::{PartitionRow, PartitionTable, Writable};
+use cairn_model::{DiskId, limits};
+use cairn_placement::Writable;
 use cairn_requests::json;
 use cairn_rpc::{ShardError, ShardService};
-use cairn_service::cluster::RepairInfo;
 use cairn_telemetry::prometheus;
-use cairn_wire::jobs::METADATA_REPAIR;
 use cairn_wire::metadata as wire;
-use cairn_world::Clock;
+use cairn_world::{Fitness, lock};
 use futures_util::future::join_all;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, StatusCode};
 use serde_json::json;
-use tokio::sync::Mutex;
 
+use self::disks::Room;
+use self::readiness::{Ability, Readiness};
+use self::recent::RecentCheck;
+use self::summary::LeaderReport;
 use crate::metrics::names;
 use crate::state::AppState;
 use crate::{members, tuning};
 
-const DISKS_FULL: &str = "the disks are full: delete objects, or add disks";
-const TOO_LONG: &str = "the check took too long";
-const SOME_UNREADABLE: &str = "so many disks are away that some objects may be unreadable";
-const DATA_UNREADABLE: &str =
-    "some data has too few shards to be read: `cairn admin repair` says how much";
-const METADATA_UNREADABLE: &str =
-    "some metadata cannot be read: `cairn admin cluster` says whether it is being repaired";
-const DATA_LOST: &str = "some data is lost: `cairn admin lost` lists the affected objects";
+const OTHERS_ARE_BETTER: &str =
+    "this server cannot serve every request, and others can: `cairn admin cluster` says why";
 const LACKS_SHARDS: &str =
     "some data lacks shards: `cairn admin repair` says what it still survives";
-
-const PART_FAULTY: &str = "a part is faulty: `cairn admin cluster` names it and the remedy";
-
 const VOTER_REJOINS: &str = "a voter rebuilds its metadata, and cannot vote until then: `cairn admin cluster` says what the metadata still survives";
 
 /// Whether requests can be served, or the reason why not.
 type Verdict = Result<(), Cow<'static, str>>;
 
-/// Whether the cluster can serve reads, and whether it can serve writes.
+/// Whether this gateway can serve reads, and whether it can serve writes.
 #[derive(Clone, Debug)]
 struct Judged {
     reads: Verdict,
     /// Whether every partition has enough disks for reads.
     reads_everything: bool,
     writes: Verdict,
+    /// The disks with slots that do not answer.
+    away: BTreeSet<DiskId>,
+    /// Whether the metadata does not answer.
+    is_silent: bool,
 }
 
 impl Judged {
-    /// Returns the result for a cluster that can serve neither reads nor writes.
+    /// Returns the result for a gateway that can serve neither reads nor writes.
     fn nothing(why: impl Into<Cow<'static, str>>) -> Self {
         let why = why.into();
         Self {
             reads: Err(why.clone()),
             reads_everything: false,
             writes: Err(why),
+            away: BTreeSet::new(),
+            is_silent: false,
+        }
+    }
+
+    /// The same because the metadata does not answer.
+    fn silent(inner: &AppState) -> Self {
+        Self {
+            is_silent: true,
+            ..Self::nothing(inner.metadata_silence())
         }
     }
 }
 
-/// What only the leader of the metadata knows.
-#[derive(Clone, Copy, Debug, Default)]
-struct LeaderReport {
-    /// How many more failure domains the least protected of the data that lacks shards can lose.
-    least_spare: Option<i32>,
-    has_lost_data: bool,
-    /// Why the metadata may not take new objects.
-    refusal: Option<&'static str>,
-    has_damaged_rows: bool,
-    has_faults: bool,
+/// The result of a check, and what follows from it for a load balancer.
+#[derive(Clone, Debug)]
+struct Checked {
+    judged: Judged,
+    ready: Verdict,
 }
 
-impl AppState {
-    fn has_own_faults(&self) -> bool {
-        let board = self.service.health.get();
-        board.is_some_and(|board| !board.faults().is_empty())
+impl Checked {
+    fn stopping() -> Self {
+        let judged = Judged::nothing("stopping");
+        let ready = judged.reads.clone();
+        Self { judged, ready }
     }
 }
 
-/// The last results. Anyone can call these endpoints at any rate, and a check contacts every disk.
+/// What the health checks remember.
 #[derive(Debug, Default)]
 pub(crate) struct RecentChecks {
-    disks: Mutex<Option<Checked<Judged>>>,
-    leader: Mutex<Option<Checked<LeaderReport>>>,
+    own: RecentCheck<Checked>,
+    leader: RecentCheck<LeaderReport>,
+    readiness: Mutex<Readiness>,
 }
 
-#[derive(Debug)]
-struct Checked<T> {
-    ended_at: Duration,
-    result: T,
+impl AppState {
+    /// The faults of this process, which are known without the metadata.
+    pub(crate) fn own_health(&self) -> Option<wire::NodeHealth> {
+        let faults = self.service.health.get()?.faults().into_iter();
+        Some(wire::NodeHealth {
+            node: self.node.get()?.0,
+            silent_ms: 0,
+            health: Some(wire::Health {
+                faults: faults.map(cairn_rpc::health::message).collect(),
+                ..wire::Health::default()
+            }),
+        })
+    }
+
+    fn publish(&self, fitness: Fitness) {
+        if let Some(board) = self.service.health.get() {
+            board.set_fitness(fitness);
+        }
+    }
 }
 
 fn text(status: StatusCode, text: impl Into<Body>) -> Response<Body> {
@@ -123,24 +145,24 @@ pub(crate) async fn live() -> Response<Body> {
     text(StatusCode::OK, "live\n")
 }
 
-/// Reports whether a load balancer should send requests to this gateway. The metadata must answer
-/// linearizably, the gateway must be able to check signatures, and enough disks must be available for reads. A site must
-/// be neither joining nor removed.
-///
-/// A lack of disks for writes, or for some of the objects, does not count. It would affect all gateways, and if a load
-/// balancer removed all of them, every read would fail.
+/// Reports whether a load balancer should send requests to this gateway, by the rule in [`readiness`].
 pub(crate) async fn ready(State(inner): State<Arc<AppState>>) -> Response<Body> {
-    respond(check_in_time(&inner).await.reads)
+    let previous = async {
+        inner.clock.sleep(tuning::READY_ANSWER_WITHIN).await;
+        let own = &inner.readiness.own;
+        own.younger_than(tuning::READY_REPEATED_FOR, inner.clock.as_ref())
+    };
+    tokio::select! {
+        biased;
+        checked = check_own(&inner) => respond(checked.ready),
+        Some(checked) = previous => respond(checked.ready),
+    }
 }
 
-/// Reports whether writes can be acknowledged. If they can, all data stays readable after the loss
-/// of one more node.
+/// Reports whether this gateway can acknowledge writes.
 pub(crate) async fn writes(State(inner): State<Arc<AppState>>) -> Response<Body> {
-    let (judged, _) = check_with_leader(&inner).await;
-    if judged.writes.is_ok() && !judged.reads_everything {
-        return respond(Err(SOME_UNREADABLE.into()));
-    }
-    respond(judged.writes)
+    let (checked, _) = check_with_leader(&inner).await;
+    respond(checked.judged.writes)
 }
 
 /// Reports whether writes can be acknowledged, as MinIO's check of the cluster does. MinIO can also tell whether a
@@ -157,32 +179,16 @@ pub(crate) async fn of_minio_cluster(
     writes(State(inner)).await
 }
 
-/// Reports the state, the version and the age of the process in seconds. The status is that of [`ready`].
+/// Reports the state, the version and the age of the process in seconds.
 pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body> {
     let uptime = inner.clock.monotonic().saturating_sub(inner.begun);
-    let (judged, leader) = check_with_leader(&inner).await;
-    let (code, status, reason) = match judged {
-        Judged {
-            reads: Err(why), ..
-        } => (StatusCode::SERVICE_UNAVAILABLE, "unavailable", Some(why)),
-        _ if leader.has_damaged_rows => {
-            (StatusCode::OK, "degraded", Some(METADATA_UNREADABLE.into()))
-        }
-        _ if leader.has_lost_data => (StatusCode::OK, "degraded", Some(DATA_LOST.into())),
-        Judged {
-            reads_everything: false,
-            ..
-        } => (StatusCode::OK, "degraded", Some(SOME_UNREADABLE.into())),
-        _ if leader.least_spare.is_some_and(i32::is_negative) => {
-            (StatusCode::OK, "degraded", Some(DATA_UNREADABLE.into()))
-        }
-        Judged {
-            writes: Err(why), ..
-        } => (StatusCode::OK, "read-only", Some(why)),
-        _ if leader.has_faults || inner.has_own_faults() => {
-            (StatusCode::OK, "degraded", Some(PART_FAULTY.into()))
-        }
-        Judged { .. } => (StatusCode::OK, "ok", None),
+    let (Checked { judged, ready }, mut leader) = check_with_leader(&inner).await;
+    let board = inner.service.health.get();
+    leader.has_faults |= board.is_some_and(|board| !board.faults().is_empty());
+    leader.lacks_voter |= inner.has_rejoining_voter();
+    let (code, (status, reason)) = match judged.reads.clone().and(ready) {
+        Ok(()) => (StatusCode::OK, summary::status(&judged, &leader)),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, ("unavailable", Some(why))),
     };
     let mut summary = json!({
         "status": status,
@@ -190,11 +196,10 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
         "uptime": uptime.as_secs(),
     });
     if let (Some(reason), Some(fields)) = (reason, summary.as_object_mut()) {
-        // The list of the members cannot tell voters from learners, so it counts only if the metadata is silent.
-        let is_silent = reason == TOO_LONG || reason == inner.metadata_silence();
         fields.insert("reason".to_owned(), reason.into());
-        // Only then somebody has to know who answers, and nobody can be asked who may know it.
-        if let Some(members) = inner.without_majority().filter(|_| is_silent) {
+        // The list of the members cannot tell voters from learners, so it counts only if the metadata is silent. Only then
+        // somebody has to know who answers, and nobody can be asked who may know it.
+        if let Some(members) = inner.without_majority().filter(|_| judged.is_silent) {
             fields.insert("members".to_owned(), members::render(&members));
         }
     }
@@ -211,82 +216,109 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
     json::answer(code, &summary)
 }
 
-async fn check_in_time(inner: &AppState) -> Judged {
+/// Checks a member of a cluster for as long as the future is polled, so that its heartbeats tell the truth although no
+/// load balancer asks.
+pub(crate) async fn keep_checking(inner: &Arc<AppState>) {
+    while inner.members.get().is_some() && inner.service.health.get().is_some() {
+        inner.clock.sleep(tuning::READY_UNASKED_EVERY).await;
+        check_own(inner).await;
+    }
+}
+
+async fn check_own(inner: &Arc<AppState>) -> Checked {
     if inner.is_stopping.load(Ordering::Acquire) {
-        return Judged::nothing("stopping");
+        inner.publish(Fitness::Unable);
+        return Checked::stopping();
     }
-    tokio::select! {
-        biased;
-        result = cached(&inner.readiness.disks, inner.clock.as_ref(), check(inner)) => result,
-        () = inner.clock.sleep(tuning::READY_PATIENCE) => Judged::nothing(TOO_LONG),
-    }
+    let check = Box::pin(decide(Arc::clone(inner)));
+    let checked = inner.readiness.own.begin(&inner.clock, check).await;
+    checked.unwrap_or_else(Checked::stopping)
 }
 
-/// Checks the disks, and asks the leader too. The checks of load balancers do without that, because they are frequent.
-async fn check_with_leader(inner: &AppState) -> (Judged, LeaderReport) {
-    let mut judged = check_in_time(inner).await;
-    if judged.reads.is_err() {
-        return (judged, LeaderReport::default());
-    }
-    let leader = cached(
-        &inner.readiness.leader,
-        inner.clock.as_ref(),
-        ask_leader(inner),
-    )
-    .await;
-    if let Some(refusal) = leader.refusal {
-        judged.writes = Err(refusal.into());
-    }
-    (judged, leader)
-}
-
-async fn ask_leader(inner: &AppState) -> LeaderReport {
-    let cluster = inner.service.cluster();
-    tokio::select! {
+/// Checks this gateway, tells the others the result, and compares it with theirs.
+async fn decide(inner: Arc<AppState>) -> Checked {
+    let judged = tokio::select! {
         biased;
-        Ok((state, status)) = async { tokio::try_join!(cluster.read_repair(), cluster.read_status()) } => {
-            let mut processes = status.health.iter().flat_map(|process| &process.health);
-            // A leader that runs 0.1.0 has no such state.
-            let state = state.unwrap_or_default();
-            LeaderReport {
-                least_spare: state.least_spare,
-                has_lost_data: RepairInfo::lost(&state).chunks > 0,
-                refusal: RepairInfo::metadata_full(&state),
-                has_damaged_rows: state.tasks.iter().any(|task| task.name == METADATA_REPAIR),
-                has_faults: processes.any(|health| !health.faults.is_empty()),
-            }
+        judged = check(&inner) => judged,
+        () = inner.clock.sleep(tuning::READY_PATIENCE) => Judged::silent(&inner),
+    };
+    let own = ability(&inner, &judged);
+    inner.publish(own.fitness());
+    let best = match own {
+        Ability::Nothing | Ability::Full => own,
+        Ability::AwaitsLeader | Ability::ReadsSome | Ability::ReadsAll => {
+            let status = read_status(&inner, tuning::READY_DISK_PATIENCE).await;
+            Ability::best_of(&status.health)
         }
-        () = inner.clock.sleep(tuning::READY_PATIENCE) => LeaderReport {
-            least_spare: None,
-            has_lost_data: false,
-            refusal: Some("the leader of the metadata does not answer"),
-            has_damaged_rows: false,
-            has_faults: false,
-        },
+    };
+    let is_ready = lock(&inner.readiness.readiness).decide(own, best, inner.clock.monotonic());
+    let ready = if is_ready {
+        Ok(())
+    } else {
+        judged.reads.clone().and(Err(OTHERS_ARE_BETTER.into()))
+    };
+    Checked { judged, ready }
+}
+
+fn ability(inner: &AppState, judged: &Judged) -> Ability {
+    // The clock of the gateway follows a majority of the voters, so it differs from theirs only if there is none.
+    let board = inner.service.health.get();
+    let offset = board.and_then(|board| board.clocks.offset(inner.clock.as_ref()));
+    let offset = Duration::from_millis(offset.map_or(0, |offset| offset.ahead_ms.unsigned_abs()));
+    if judged.is_silent && inner.reaches_majority() {
+        Ability::AwaitsLeader
+    } else if judged.reads.is_err() {
+        Ability::Nothing
+    } else if !judged.reads_everything || offset > tuning::READY_CLOCK_DISPUTE {
+        Ability::ReadsSome
+    } else if judged.writes.is_err() {
+        Ability::ReadsAll
+    } else {
+        Ability::Full
     }
 }
 
-/// Returns the `last` result if it is recent, and otherwise checks again.
-async fn cached<T: Clone>(
-    last: &Mutex<Option<Checked<T>>>,
-    clock: &dyn Clock,
-    check: impl Future<Output = T>,
-) -> T {
-    let mut last = last.lock().await;
-    if let Some(checked) = &*last
-        && clock.monotonic().saturating_sub(checked.ended_at) < tuning::READY_EVERY
-    {
-        return checked.result.clone();
+/// Returns the status of any replica, or an empty one if none answers in time.
+async fn read_status(inner: &AppState, patience: Duration) -> wire::StatusAnswer {
+    let query = wire::query::Query::GetStatus(wire::GetStatus {});
+    match inner.service.path.metadata.ask_once(query, patience).await {
+        Some(wire::answer::Answer::Status(status)) => status,
+        _ => wire::StatusAnswer::default(),
     }
-    let result = check.await;
-    let ended_at = clock.monotonic();
-    last.insert(Checked { ended_at, result }).result.clone()
+}
+
+/// Checks this gateway, and asks the leader at the same time. The checks of load balancers do without the leader, because
+/// they are frequent.
+async fn check_with_leader(inner: &Arc<AppState>) -> (Checked, LeaderReport) {
+    let ask = Box::pin(ask_leader(Arc::clone(inner)));
+    let leader = inner.readiness.leader.begin(&inner.clock, ask);
+    let mut checked = check_own(inner).await;
+    if checked.judged.reads.is_err() {
+        return (checked, LeaderReport::default());
+    }
+    let leader = leader.await.unwrap_or_else(LeaderReport::silent);
+    if let Some(refusal) = leader.refusal {
+        checked.judged.writes = Err(refusal.into());
+    }
+    (checked, leader)
+}
+
+async fn ask_leader(inner: Arc<AppState>) -> LeaderReport {
+    let cluster = inner.service.cluster();
+    let status = read_status(&inner, tuning::READY_STATUS_PATIENCE);
+    let both = async { tokio::join!(cluster.read_repair(), status) };
+    tokio::select! {
+        biased;
+        // A leader that runs 0.1.0 has no state of the repair.
+        (Ok(state), status) = both => LeaderReport::new(&state.unwrap_or_default(), &status),
+        () = inner.clock.sleep(tuning::READY_PATIENCE) => LeaderReport::silent(),
+    }
 }
 
 async fn check(inner: &AppState) -> Judged {
     let path = &inner.service.path;
     if !path.metadata.answers_within(tuning::READY_PATIENCE).await {
-        return Judged::nothing(inner.metadata_silence());
+        return Judged::silent(inner);
     }
     let service = &inner.service;
     if !service
@@ -299,13 +331,13 @@ async fn check(inner: &AppState) -> Judged {
         );
     }
     let Ok(view) = path.views.get().await else {
-        return Judged::nothing(match path.metadata.cluster(wire::GetCluster {}).await {
-            Ok(cluster) => missing(&cluster),
-            Err(_) => inner.metadata_silence(),
-        });
+        return match path.metadata.cluster(wire::GetCluster {}).await {
+            Ok(cluster) => Judged::nothing(missing(&cluster)),
+            Err(_) => Judged::silent(inner),
+        };
     };
     let Ok(site) = inner.exchange.state().await else {
-        return Judged::nothing(inner.metadata_silence());
+        return Judged::silent(inner);
     };
     if let Some(why) = site.refusal()
         && site.is_closed()
@@ -322,104 +354,26 @@ async fn check(inner: &AppState) -> Judged {
     let shard = coding.shard_len(limits::CHUNK_LEN_DEFAULT);
     let asked =
         here.map(|(disk, node)| async move { Some((disk, room(inner, disk, node, shard).await?)) });
-    let steady = path.nodes.writable(false);
+    // An upload uses disks that are always late if it needs them.
+    let usable = path.nodes.writable(true);
     let answers = join_all(asked).await.into_iter().flatten();
     let rooms = answers.map(|(disk, room)| match room {
-        Room::Free if !steady.contains(&disk) => (disk, Room::Fails),
+        Room::Free if !usable.contains(&disk) => (disk, Room::Fails),
         room => (disk, room),
     });
-    let rooms = rooms.collect();
-    let mut judged = judge(view.table(), coding, &rooms, |disk| view.domain(disk));
-    if view.placement("").spread.per_domain > 1 {
-        judge_by_rows(&view, &rooms, &mut judged);
-    }
+    let rooms: BTreeMap<DiskId, Room> = rooms.collect();
+    let rule = AckRule::new(Arc::clone(&view), "", limits::CHUNK_LEN_DEFAULT);
+    // Uploads count a failed disk as away once they have tried it.
+    let is_away = |disk: DiskId| {
+        matches!(rooms.get(&disk), None | Some(Room::Fails)) || path.nodes.is_silent(disk)
+    };
+    let mut judged = disks::judge(view.table(), coding.data(), &rooms, |row, up| {
+        rule.judge(row, up, is_away) != Writable::No
+    });
     if let Some(why) = site.refusal() {
         judged.writes = Err(why.into());
     }
     judged
-}
-
-/// With several shards in a failure domain, the number of domains says too little. An upload finds a partition that takes
-/// it if a quarter of them do.
-fn judge_by_rows(view: &Arc<View>, rooms: &BTreeMap<DiskId, Room>, judged: &mut Judged) {
-    let rule = AckRule::new(Arc::clone(view), "", limits::CHUNK_LEN_DEFAULT);
-    let rows = view.table().rows();
-    let writes_with = |counted: &[Room]| {
-        let up = rooms.iter().filter(|(_, room)| counted.contains(room));
-        let up = up.map(|(disk, _)| *disk).collect();
-        let takes = |row: &&PartitionRow| {
-            rule.judge(row, &up, |disk| !rooms.contains_key(&disk)) != Writable::No
-        };
-        enough(4 * rows.iter().filter(takes).count(), rows.len())
-    };
-    judged.writes = writes_with(&[Room::Free]);
-    if judged.writes.is_err() && writes_with(&[Room::Free, Room::Full]).is_ok() {
-        judged.writes = Err(DISKS_FULL.into());
-    }
-    let present = |row: &PartitionRow| {
-        row.slots
-            .iter()
-            .filter(|slot| rooms.contains_key(&slot.current))
-            .count()
-    };
-    judged.reads = enough(
-        rows.iter().map(present).max().unwrap_or(0),
-        view.coding_of("").data(),
-    );
-}
-
-/// Judges by the `rooms` of the disks that answer. Only disks with slots count: one that has been emptied may stay away.
-fn judge<D: Ord>(
-    table: &PartitionTable,
-    coding: Coding,
-    rooms: &BTreeMap<DiskId, Room>,
-    domain: impl Fn(DiskId) -> Option<D>,
-) -> Judged {
-    let disks: BTreeSet<DiskId> = table.rows().iter().flat_map(PartitionRow::disks).collect();
-    let domains_among = |disks: &BTreeSet<DiskId>, counts: fn(Option<&Room>) -> bool| {
-        let chosen = disks.iter().filter(|disk| counts(rooms.get(disk)));
-        let domains: BTreeSet<D> = chosen.filter_map(|disk| domain(*disk)).collect();
-        domains.len()
-    };
-    // Uploads do not need the disk that a slot is leaving.
-    let slots = table.rows().iter().flat_map(|row| &row.slots);
-    let written: BTreeSet<DiskId> = slots.map(|slot| slot.write_disk()).collect();
-    let domains = |counts: fn(Option<&Room>) -> bool| domains_among(&written, counts);
-    // The unavailable failure domains may all hold shards of the same chunk, so their number
-    // counts, whatever the size of the cluster.
-    let spare = coding.shards() - coding.ack_shards();
-    let needed = domains(|_| true).max(coding.shards());
-    let writable = domains(|room| room == Some(&Room::Free));
-    let with_full = domains(|room| matches!(room, Some(Room::Free | Room::Full)));
-    let writes = if writable + spare < needed && with_full + spare >= needed {
-        Err(DISKS_FULL.into())
-    } else {
-        enough(writable + spare, needed)
-    };
-    let is_readable = |row: &PartitionRow| {
-        let slots = || row.slots.iter();
-        // If every disk that is gone has a replacement, there is nothing to wait for. The leader reports lost data.
-        slots()
-            .filter(|slot| rooms.contains_key(&slot.current))
-            .count()
-            >= coding.data()
-            || slots().all(|slot| rooms.contains_key(&slot.write_disk()))
-    };
-    Judged {
-        reads: enough(domains_among(&disks, |room| room.is_some()), coding.data()),
-        reads_everything: table.rows().iter().all(is_readable),
-        writes,
-    }
-}
-
-/// Whether a disk that answers accepts writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Room {
-    Free,
-    /// The disk serves reads and deletions only.
-    Full,
-    /// The disk can only be read.
-    Fails,
 }
 
 /// Checks whether a disk takes a shard of `shard_len` bytes. Returns `None` if it does not answer.
@@ -441,13 +395,6 @@ async fn room(
         // A disk that hangs must not delay the whole check.
         () = inner.clock.sleep(tuning::READY_DISK_PATIENCE) => None,
     }
-}
-
-fn enough(domains: usize, needed: usize) -> Verdict {
-    if domains < needed {
-        return Err("too few disks are available".into());
-    }
-    Ok(())
 }
 
 /// Explains why a new cluster has no partitions yet.

@@ -14,6 +14,10 @@ const NO_MAJORITY_TO_REJOIN: &str = "a voter has outdated or damaged metadata, a
     rebuild it. Start the voters that do not answer. If they cannot come back, only `cairn restore DIR` continues: see \
     docs/runbooks/lost-quorum.md";
 
+/// A voter that rebuilds its metadata does not learn that the others do too.
+const SILENT_WHILE_REJOINING: &str = "metadata does not answer, and a voter has outdated or damaged metadata that only a \
+    majority of the other voters can rebuild. Ask each of the other servers, and see docs/runbooks/lost-quorum.md";
+
 /// A member that other processes call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberState {
@@ -47,6 +51,11 @@ impl AppState {
         is_majority_lost(&members).then_some(members)
     }
 
+    /// Whether this process is a member, and enough voters answer it to elect a leader.
+    pub(crate) fn reaches_majority(&self) -> bool {
+        self.members.get().is_some() && self.without_majority().is_none()
+    }
+
     /// Whether a voter rebuilds its metadata.
     pub(crate) fn has_rejoining_voter(&self) -> bool {
         let members = self.members.get().map(|watch| watch.members());
@@ -57,6 +66,7 @@ impl AppState {
     pub(crate) fn metadata_silence(&self) -> Cow<'static, str> {
         match self.without_majority() {
             Some(members) => explain(&members).into(),
+            None if self.has_rejoining_voter() => SILENT_WHILE_REJOINING.into(),
             None => "metadata does not answer".into(),
         }
     }
@@ -69,19 +79,22 @@ fn is_majority_lost(members: &[MemberState]) -> bool {
     missing > 0 && (voters.count() - missing) <= missing
 }
 
+/// Says only what this process knows. If the silent voters are a majority, they may be serving without it.
 fn explain(members: &[MemberState]) -> String {
     let voters = members.iter().filter(|member| member.votes);
-    if voters.clone().any(|voter| voter.rejoins) {
-        return NO_MAJORITY_TO_REJOIN.to_owned();
-    }
     let silent = voters.clone().filter(|voter| !voter.answers);
     let names: Vec<&str> = silent.map(|voter| voter.address.as_str()).collect();
-    format!(
-        "{} of {} voters do not answer, so the metadata has no majority: {}",
-        names.len(),
-        voters.count(),
-        names.join(", ")
-    )
+    let (silent, all) = (names.len(), voters.clone().count());
+    let names = names.join(", ");
+    if 2 * silent > all {
+        format!(
+            "{silent} of {all} voters do not answer this process, so they are down or it is cut off: {names}"
+        )
+    } else if voters.clone().any(|voter| voter.rejoins) {
+        NO_MAJORITY_TO_REJOIN.to_owned()
+    } else {
+        format!("{silent} of {all} voters do not answer, so the metadata has no majority: {names}")
+    }
 }
 
 /// The JSON form of the members.
@@ -126,8 +139,9 @@ mod tests {
         let said = explain(&members(&[true, false, false]));
         assert_eq!(
             said,
-            "2 of 3 voters do not answer, so the metadata has no majority: n2:9100, n3:9100"
+            "2 of 3 voters do not answer this process, so they are down or it is cut off: n2:9100, n3:9100"
         );
+        assert!(explain(&members(&[true, false])).contains("has no majority: n2:9100"));
     }
 
     #[test]
@@ -138,5 +152,7 @@ mod tests {
         all[1].answers = false;
         assert!(is_majority_lost(&all));
         assert!(explain(&all).contains("`cairn restore DIR`"));
+        all[2].answers = false;
+        assert!(!explain(&all).contains("restore"), "the others may work");
     }
 }

@@ -26,7 +26,7 @@ use cairn_service::usage::{Holders, Usage};
 use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry, catalog};
 use cairn_world::{read_lock, write_lock};
 
-use cairn_wire::metadata::StatusAnswer;
+use cairn_wire::metadata::{NodeHealth, StatusAnswer};
 
 use cairn_data::session::Occupied;
 
@@ -136,7 +136,16 @@ impl Metrics {
     /// Updates the metrics of the cluster from the status of a metadata replica and the addresses of the nodes.
     pub(crate) fn show_cluster(&self, status: &StatusAnswer, addresses: &BTreeMap<NodeId, String>) {
         cluster::show(&self.registry, status, addresses);
-        faults::show(&self.registry, &status.health, addresses);
+        self.show_faults(&status.health, addresses);
+    }
+
+    /// Replaces the metrics of faults and clocks.
+    pub(crate) fn show_faults(
+        &self,
+        processes: &[NodeHealth],
+        addresses: &BTreeMap<NodeId, String>,
+    ) {
+        faults::show(&self.registry, processes, addresses);
     }
 
     /// Replaces the metrics of the repair and of the capacity. `None` removes them, because they are not known.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use cairn_admin::{AdminState, Console};
 use cairn_exchange::Exchange;
 use cairn_jobs::{Import, Jobs, Notifications};
+use cairn_model::NodeId;
 use cairn_receipts::Receipts;
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
@@ -69,6 +70,8 @@ pub(crate) struct AppState {
     pub(crate) recorder: OnceLock<Arc<Recorder>>,
     /// The members of the cluster, if the process watches them.
     pub(crate) members: OnceLock<Arc<dyn MemberWatch>>,
+    /// The id of the process, if it reports its health.
+    pub(crate) node: OnceLock<NodeId>,
     /// When the gateway was created, on the monotonic clock.
     pub(crate) begun: Duration,
     /// The web console, if there is one.

@@ -17,7 +17,25 @@ pub(crate) const STATUS_EVERY: Duration = Duration::from_secs(15);
 pub(crate) const READY_EVERY: Duration = Duration::from_secs(1);
 /// The maximum time for a readiness check.
 pub(crate) const READY_PATIENCE: Duration = Duration::from_secs(3);
-/// The maximum time for one disk in a readiness check.
+/// The time after which `/health/ready` repeats its previous answer while a check is running. Load balancers usually wait
+/// for two seconds.
+pub(crate) const READY_ANSWER_WITHIN: Duration = Duration::from_secs(1);
+/// The age up to which that answer is repeated.
+pub(crate) const READY_REPEATED_FOR: Duration = Duration::from_secs(10);
+/// The time between two checks that a member makes by itself, for its heartbeats.
+pub(crate) const READY_UNASKED_EVERY: Duration = Duration::from_secs(4);
+/// How long a gateway serves worse than another one before it leaves the load balancer. It exceeds
+/// [`READY_UNASKED_EVERY`], so that the others have checked too.
+pub(crate) const READY_YIELDS_AFTER: Duration = Duration::from_secs(6);
+/// How long after its last good check a gateway stays ready while the voters elect a leader.
+pub(crate) const READY_THROUGH_ELECTION: Duration = Duration::from_secs(12);
+/// Another gateway counts for the readiness of this one if its last heartbeat is at most this old.
+pub(crate) const READY_OTHERS_HEARD: Duration = Duration::from_millis(1_600);
+/// A gateway counts as impaired if its clock differs from a voter's by more than this, and no majority corrects it.
+pub(crate) const READY_CLOCK_DISPUTE: Duration = Duration::from_secs(60);
+/// The maximum time for the status of the metadata in `/health` and `/health/writes`. It is a part of [`READY_PATIENCE`].
+pub(crate) const READY_STATUS_PATIENCE: Duration = Duration::from_millis(2_500);
+/// The maximum time for one disk, or for the list of the other gateways, in a readiness check.
 pub(crate) const READY_DISK_PATIENCE: Duration = Duration::from_millis(500);
 /// The maximum time for requests to end after the gateway was told to stop.
 pub(crate) const DRAIN: Duration = Duration::from_secs(25);

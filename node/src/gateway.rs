@@ -99,13 +99,13 @@ pub(crate) fn open(
     };
     let gateway = Gateway::new(
         settings,
-        Arc::clone(&world.clock),
+        Arc::clone(&member.clock) as _,
         Arc::clone(&world.entropy),
         metadata,
         Arc::new(disks),
     );
     gateway.watch_members(Arc::new(member.peers.clone()));
-    gateway.watch_health(Arc::clone(&world.health));
+    gateway.watch_health(member.node, Arc::clone(&world.health));
     enable_backups(&gateway);
     gateway
 }

@@ -70,3 +70,4 @@ mod usage;
 mod variables;
 mod version;
 mod virtual_host;
+mod wrong_clock;

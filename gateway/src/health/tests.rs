@@ -1,4 +1,6 @@
 use bytes::Bytes;
+use cairn_model::NodeId;
+use cairn_world::{Fault, FaultKind, FaultSource, HealthBoard};
 use http::Request;
 
 use super::*;
@@ -32,37 +34,6 @@ async fn a_gateway_is_ready_for_as_long_as_everything_can_be_read() {
     assert_eq!(said().await, (200, 503));
     site.disks.fault(2, DiskFault::Away);
     assert_eq!(said().await, (503, 503));
-}
-
-/// Judges a store coded 2+1 with two partitions, of whose disks only those that are `working` answer.
-fn judged(partitions: [[u8; 3]; 2], working: &[u8]) -> Judged {
-    let id = |name: u8| DiskId([name; 16]);
-    let row = |disks: [u8; 3]| PartitionRow {
-        epoch: 1,
-        slots: disks.map(|name| cairn_placement::Slot::at(id(name))).into(),
-    };
-    let table = PartitionTable::new(1, 1, partitions.map(row).into()).unwrap();
-    let rooms = working.iter().map(|name| (id(*name), Room::Free));
-    judge(&table, Coding::new(2, 1).unwrap(), &rooms.collect(), Some)
-}
-
-#[test]
-fn a_wide_store_notices_that_one_partition_cannot_be_read() {
-    let partitions = [[1, 2, 3], [3, 4, 5]];
-    assert!(judged(partitions, &[2, 3, 4]).reads_everything);
-    let partly = judged(partitions, &[3, 4, 5]);
-    assert!(!partly.reads_everything);
-    assert!(partly.reads.is_ok(), "the other objects are still served");
-}
-
-#[test]
-fn only_disks_with_slots_are_needed_for_writes() {
-    assert!(
-        judged([[1, 2, 3], [1, 2, 4]], &[1, 2, 3, 5])
-            .writes
-            .is_err()
-    );
-    assert!(judged([[1, 2, 3], [1, 2, 3]], &[1, 2, 3]).writes.is_ok());
 }
 
 #[tokio::test]
@@ -230,25 +201,35 @@ async fn no_majority_is_called_lost_while_the_metadata_answers() {
     assert!(!got.text().contains("m2:9100"));
 }
 
-#[test]
-fn writes_are_ready_once_every_slot_of_a_lost_disk_has_its_next_disk() {
-    let id = |name: u8| DiskId([name; 16]);
-    let judged = |next: [Option<u8>; 2]| {
-        let slot = |(current, next): (u8, Option<u8>)| {
-            let mut slot = cairn_placement::Slot::at(id(current));
-            slot.next = next.map(id);
-            slot
-        };
-        let row = PartitionRow {
-            epoch: 1,
-            slots: [1, 2].into_iter().zip(next).map(slot).collect(),
-        };
-        let table = PartitionTable::new(1, 1, vec![row; 2]).unwrap();
-        let rooms = [3, 4].map(|name| (id(name), Room::Free));
-        judge(&table, Coding::new(1, 1).unwrap(), &rooms.into(), Some)
+struct HungDisk;
+
+impl FaultSource for HungDisk {
+    fn faults(&self) -> Vec<Fault> {
+        vec![Fault {
+            kind: FaultKind::ShardDisk,
+            part: "/mnt/secret".to_owned(),
+            problem: "it hangs".to_owned(),
+            remedy: "Check it".to_owned(),
+        }]
+    }
+}
+
+#[tokio::test]
+async fn a_fault_degrades_the_summary_without_being_named_there() {
+    let site = Site::new(2, 1);
+    let (board, disk) = (Arc::new(HealthBoard::default()), Arc::new(HungDisk));
+    board.watch(&disk);
+    site.gateway.watch_health(NodeId(1), Arc::clone(&board));
+    let said = async || {
+        let request = Request::get("/health").header("host", "s3.test");
+        let got = site.send(request.body(Bytes::new()).unwrap(), Bytes::new());
+        got.await.text()
     };
-    let half = judged([Some(3), None]);
-    assert!(half.writes.is_err() && !half.reads_everything);
-    let both = judged([Some(3), Some(4)]);
-    assert!(both.writes.is_ok() && both.reads_everything);
+    let faulty = said().await;
+    assert!(faulty.contains("degraded"), "{faulty}");
+    assert!(!faulty.contains("secret"), "{faulty}");
+    assert_eq!(ask(&site, "writes").await.0, 200);
+    assert_eq!(board.fitness(), Fitness::Full);
+    drop(disk);
+    assert!(!said().await.contains("degraded"));
 }

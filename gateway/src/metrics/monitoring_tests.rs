@@ -13,9 +13,10 @@ use crate::{NotificationTarget, Settings, tuning};
 const ALERTS: &str = include_str!("../../../monitoring/prometheus-alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../monitoring/grafana-dashboard.json");
 
-/// How the metrics begin that only servers, targets of backups, sites and ports with TLS have. Tests with processes check
-/// that they exist.
-const OF_OTHERS: [&str; 4] = [
+/// How the metrics begin that only servers, faults, targets of backups, sites and ports with TLS have. Tests with processes
+/// check that they exist.
+const OF_OTHERS: [&str; 5] = [
+    "cairn_fault",
     "cairn_metadata_copies",
     "cairn_backup_",
     "cairn_site_",

@@ -302,7 +302,7 @@ impl Parts {
         let (clock, entropy) = (Arc::clone(&world.clock), Arc::clone(&world.entropy));
         let metadata: Arc<dyn MetadataService> = Arc::clone(&self.metadata) as _;
         let gateway = Gateway::new(settings, clock, entropy, metadata, self.routes());
-        gateway.watch_health(Arc::clone(&world.health));
+        gateway.watch_health(self.node.id(), Arc::clone(&world.health));
         crate::gateway::enable_backups(&gateway);
         gateway
     }

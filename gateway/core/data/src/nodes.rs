@@ -162,7 +162,7 @@ impl Nodes {
 
     /// Returns whether a fault keeps the disk from taking writes, so that it counts like a disk whose node does not answer.
     /// A disk that is late or full of shards has no such fault.
-    pub(crate) fn is_silent(&self, disk: DiskId) -> bool {
+    pub fn is_silent(&self, disk: DiskId) -> bool {
         let is_silent = |down: &Down| match down.failure {
             Failure::Late | Failure::Full => false,
             Failure::Filled | Failure::Broken => down.is_write,

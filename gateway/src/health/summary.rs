@@ -1,0 +1,170 @@
+//! The `status` of `/health`. This module does no I/O.
+//!
+//! Anyone can read the reasons, so they name no machine, directory or text of a peer.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use cairn_model::{DiskId, limits};
+use cairn_service::cluster::RepairInfo;
+use cairn_wire::jobs::METADATA_REPAIR;
+use cairn_wire::metadata as wire;
+
+use super::Judged;
+
+const SOME_UNREADABLE: &str = "so many disks are away that some objects may be unreadable";
+const DATA_UNREADABLE: &str =
+    "some data has too few shards to be read: `cairn admin repair` says how much";
+const METADATA_UNREADABLE: &str =
+    "some metadata cannot be read: `cairn admin cluster` says whether it is being repaired";
+const DATA_LOST: &str = "some data is lost: `cairn admin lost` lists the affected objects";
+const PART_FAULTY: &str = "a part is faulty: `cairn admin cluster` names it and the remedy";
+const LESS_TOLERANT: &str =
+    "the store survives fewer failures than usual: `cairn admin cluster` says what is missing";
+const COMMITS_STALLED: &str =
+    "no majority of the voters can store changes: `cairn admin cluster` names their disks";
+const CLOCK_REFUSES: &str =
+    "writes could get a wrong date: `cairn admin cluster` names the clock and the remedy";
+
+/// What the metadata knows about the whole cluster.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LeaderReport {
+    /// How many more failure domains the least protected of the data that lacks shards can lose.
+    pub(super) least_spare: Option<i32>,
+    /// Why the metadata may not take new objects.
+    pub(super) refusal: Option<&'static str>,
+    pub(super) has_faults: bool,
+    /// Whether a voter is silent, behind or rebuilding its metadata.
+    pub(super) lacks_voter: bool,
+    has_lost_data: bool,
+    has_damaged_rows: bool,
+    /// The disks whose absence `least_spare` takes into account.
+    counted_away: BTreeSet<DiskId>,
+}
+
+impl LeaderReport {
+    /// The report about a leader that does not answer.
+    pub(super) fn silent() -> Self {
+        Self {
+            refusal: Some("the leader of the metadata does not answer"),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn new(state: &wire::RepairAnswer, status: &wire::StatusAnswer) -> Self {
+        let mut processes = status.health.iter().flat_map(|process| &process.health);
+        let is_silent_voter = |node: &wire::NodeStatus| {
+            node.silent_ms > limits::NODE_SILENT_MS && status.voters.contains(&node.node)
+        };
+        let away = state.away.iter().filter(|_| !state.counting);
+        let away = away.filter_map(|away| away.disk.as_ref().try_into().ok().map(DiskId));
+        Self {
+            least_spare: state.least_spare,
+            refusal: RepairInfo::metadata_full(state)
+                .or(status.commits_stalled.then_some(COMMITS_STALLED))
+                .or(state.clock_refuses_writes.then_some(CLOCK_REFUSES)),
+            has_faults: processes.any(|health| !health.faults.is_empty()),
+            lacks_voter: status.nodes.iter().any(is_silent_voter)
+                || status.stalled.iter().any(|id| status.voters.contains(id))
+                || !status.rejoining.is_empty(),
+            has_lost_data: RepairInfo::lost(state).chunks > 0,
+            has_damaged_rows: state.tasks.iter().any(|task| task.name == METADATA_REPAIR),
+            counted_away: away.collect(),
+        }
+    }
+}
+
+/// Returns the status and its reason, for a gateway that is ready.
+pub(super) fn status(
+    judged: &Judged,
+    leader: &LeaderReport,
+) -> (&'static str, Option<Cow<'static, str>>) {
+    let degraded = |why: &'static str| ("degraded", Some(why.into()));
+    // The leader knows where the data is, and the gateway only where it could be.
+    let is_counted = judged.away.is_subset(&leader.counted_away);
+    if leader.has_damaged_rows {
+        degraded(METADATA_UNREADABLE)
+    } else if leader.has_lost_data {
+        degraded(DATA_LOST)
+    } else if !judged.reads_everything && !is_counted {
+        degraded(SOME_UNREADABLE)
+    } else if leader.least_spare.is_some_and(i32::is_negative) {
+        degraded(DATA_UNREADABLE)
+    } else if let Err(why) = &judged.writes {
+        ("read-only", Some(why.clone()))
+    } else if leader.has_faults {
+        degraded(PART_FAULTY)
+    } else if leader.least_spare.is_some() || leader.lacks_voter || !judged.away.is_empty() {
+        degraded(LESS_TOLERANT)
+    } else {
+        ("ok", None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    fn healthy() -> Judged {
+        Judged {
+            reads: Ok(()),
+            reads_everything: true,
+            writes: Ok(()),
+            away: BTreeSet::new(),
+            is_silent: false,
+        }
+    }
+
+    fn reason(judged: &Judged, state: &wire::RepairAnswer, told: &wire::StatusAnswer) -> String {
+        let (_, reason) = status(judged, &LeaderReport::new(state, told));
+        reason.unwrap_or_default().into_owned()
+    }
+
+    #[test]
+    fn a_store_that_serves_everything_is_not_ok_while_it_survives_less() {
+        let (state, mut told) = (wire::RepairAnswer::default(), wire::StatusAnswer::default());
+        (told.voters, told.stalled) = (vec![1, 2, 3], vec![4]);
+        assert_eq!(reason(&healthy(), &state, &told), "");
+        let lacking = wire::RepairAnswer {
+            least_spare: Some(1),
+            ..Default::default()
+        };
+        assert_eq!(reason(&healthy(), &lacking, &told), LESS_TOLERANT);
+        told.stalled = vec![3];
+        assert_eq!(reason(&healthy(), &state, &told), LESS_TOLERANT);
+    }
+
+    #[test]
+    fn writes_are_refused_while_commits_stall_or_cannot_be_dated() {
+        let (mut state, mut told) = (wire::RepairAnswer::default(), wire::StatusAnswer::default());
+        assert_eq!(LeaderReport::new(&state, &told).refusal, None);
+        state.clock_refuses_writes = true;
+        assert_eq!(
+            LeaderReport::new(&state, &told).refusal,
+            Some(CLOCK_REFUSES)
+        );
+        told.commits_stalled = true;
+        assert_eq!(
+            LeaderReport::new(&state, &told).refusal,
+            Some(COMMITS_STALLED)
+        );
+    }
+
+    #[test]
+    fn data_that_the_leader_has_counted_as_whole_is_not_called_unreadable() {
+        let judged = Judged {
+            reads_everything: false,
+            away: [DiskId([1; 16])].into(),
+            ..healthy()
+        };
+        let (mut state, told) = (wire::RepairAnswer::default(), wire::StatusAnswer::default());
+        assert_eq!(reason(&judged, &state, &told), SOME_UNREADABLE);
+        state.away.push(wire::AwayDisk {
+            disk: Bytes::from_static(&[1; 16]),
+            ..Default::default()
+        });
+        assert_eq!(reason(&judged, &state, &told), LESS_TOLERANT);
+    }
+}
