@@ -58,7 +58,7 @@ fn the_operator_learns_which_nodes_do_not_answer() {
     }
     let lost = [
         "does NOT answer",
-        "the majority of the voters is lost",
+        "reaches no majority of the voters",
         "docs/runbooks/lost-quorum.md",
     ];
     wait_for(&cluster, "the majority is lost", false, &lost);

@@ -119,8 +119,10 @@ struct Disk {
 }
 
 /// The state of a gateway, as its health check shows it.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 struct Health {
+    status: Option<String>,
+    reason: Option<String>,
     /// The members of the cluster, if the majority of the voters does not answer.
     #[serde(default)]
     members: Vec<Member>,
@@ -137,21 +139,54 @@ struct Member {
 
 /// Shows the cluster. Without a majority of the voters only the health check answers, so it comes first.
 pub(super) fn show(client: &Client) -> Result<(), Fatal> {
-    let health = client.ask("/health").ok();
-    let health = health.and_then(|text| serde_json::from_str::<Health>(&text).ok());
-    if let Some(health) = health.filter(|health| !health.members.is_empty()) {
+    let health = health(client);
+    if !health.members.is_empty() {
         health.members.iter().map(member).for_each(console::line);
-        return Err(Fatal::new("the majority of the voters is lost", LOST));
+        return Err(without_majority(&health.members));
     }
-    print(&client.call("GET", "/v1/cluster", Vec::new())?)
+    print(&describe(client)?)
+}
+
+fn health(client: &Client) -> Health {
+    let health = client.ask("/health").ok();
+    let health = health.and_then(|text| serde_json::from_str(&text).ok());
+    health.unwrap_or_default()
+}
+
+/// Gets the answer of the JSON API. If the server is unavailable, only its health check says why.
+fn describe(client: &Client) -> Result<String, Fatal> {
+    let answer = client.call("GET", "/v1/cluster", Vec::new());
+    answer.map_err(|error| {
+        let Health { status, reason, .. } = health(client);
+        match reason.filter(|_| status.as_deref() == Some("unavailable")) {
+            Some(reason) => Fatal::new(error.to_string().trim_end_matches('.'), printable(&reason)),
+            None => error,
+        }
+    })
+}
+
+/// Says only what the server knows. If the voters that it does not reach are a majority, they may be serving without it.
+fn without_majority(members: &[Member]) -> Fatal {
+    let voters = members.iter().filter(|member| member.votes);
+    let silent = voters.clone().filter(|voter| !voter.answers).count();
+    if 2 * silent > voters.count() {
+        Fatal::new("this server reaches no majority of the voters", CUT_OFF)
+    } else {
+        Fatal::new("the majority of the voters is lost", LOST)
+    }
 }
 
 /// Prints the answer of the JSON API. Without a majority of the voters there is none, and the command fails.
 pub(super) fn show_json(client: &Client) -> Result<(), Fatal> {
-    let answer = client.call("GET", "/v1/cluster", Vec::new())?;
-    console::line(answer.trim_end());
+    console::line(describe(client)?.trim_end());
     Ok(())
 }
+
+/// What to do if the other voters may have a majority.
+const CUT_OFF: &str = "it can neither read nor write. The other servers may still work, so ask each of them. Start the \
+                       voters that are down, or repair the network. If the addresses of the members have changed, restart \
+                       this process with `--peer HOST:PORT`, the new address of any other member. If no server has a \
+                       majority, see docs/runbooks/lost-quorum.md";
 
 /// What to do without a majority of the voters.
 const LOST: &str = "nothing can be read or written. Start the voters that do not answer. If they cannot come back, only \
@@ -451,6 +486,23 @@ mod tests {
             lines(&serde_json::from_str(answer).unwrap())[1..],
             [r"WARNING: m2:9100: shard disk /d\u{1b}[2J: it hangs"]
         );
+    }
+
+    #[test]
+    fn a_server_that_may_be_cut_off_does_not_point_to_a_restore() {
+        let said = |answers: &[bool]| {
+            let voter = |answers: &bool| Member {
+                address: String::new(),
+                votes: true,
+                answers: *answers,
+                rejoins: false,
+            };
+            without_majority(&answers.iter().map(voter).collect::<Vec<_>>()).to_string()
+        };
+        let alone = said(&[true, false, false]);
+        assert!(alone.contains("may still work"), "{alone}");
+        assert!(!alone.contains("restore"), "{alone}");
+        assert!(said(&[true, false]).contains("the majority of the voters is lost"));
     }
 
     #[test]
