@@ -41,6 +41,13 @@ fn ask(args: &HealthArgs) -> Result<String, Fatal> {
     let here = is_here.then(|| PathBuf::from("."));
     let dir = args.dir.clone().or(named).or(here);
     let endpoint = Endpoint::find(args.endpoint.as_deref(), dir.as_deref())?;
+    // Another store may answer at the default address.
+    if let (None, Some(dir)) = (&args.endpoint, &dir)
+        && !endpoint::is_noted(dir)
+    {
+        let why = "not ready: no server has written its address to this directory yet. Wait for its start, or name the address with --endpoint";
+        return Err(Fatal::new(dir.display(), why));
+    }
     let fail = |error: &dyn std::fmt::Display| endpoint.unreached(error);
     let path = match (args.live, args.writes) {
         (true, _) => "live",

@@ -93,6 +93,17 @@ fn a_server_that_answers_is_not_to_be_started() {
 }
 
 #[test]
+fn a_directory_without_an_address_is_not_judged_by_another_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let error = ask(&args(&["--dir", dir.path().to_str().unwrap()])).unwrap_err();
+    let error = error.to_string();
+    assert!(
+        error.contains("no server has written its address"),
+        "{error}"
+    );
+}
+
+#[test]
 fn another_address_a_flood_and_nobody_are_no_health() {
     let elsewhere = answer("302 Found", "location: http://127.0.0.1:1/\r\n", "");
     let (endpoint, served) = once(elsewhere);
