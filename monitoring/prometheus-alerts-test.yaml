@@ -35,6 +35,22 @@ tests:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 1h, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9h, exp_samples: []}
 
+  - name: a faulty part is reported once, for as long as it has a series
+    interval: 1m
+    input_series:
+      - {series: 'cairn_fault{job="cairn",instance="gateway1",node="2a",address="m2:9100",kind="shard-disk",part="/mnt/d3"}', values: 1x5 stale}
+      - {series: 'cairn_fault{job="cairn",instance="gateway2",node="2a",address="m2:9100",kind="shard-disk",part="/mnt/d3"}', values: 1x5 stale}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CairnPartFaulty
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, node: 2a, address: "m2:9100", kind: shard-disk, part: /mnt/d3}
+            exp_annotations:
+              summary: "m2:9100 reports a fault of the kind shard-disk: /mnt/d3."
+              description: "`cairn admin cluster` describes the problem and the remedy. The alert ends when the part works again."
+              runbook: docs/runbooks/faulty-part.md
+      - {eval_time: 7m, alertname: CairnPartFaulty, exp_alerts: []}
+
   - name: a lost disk is reported until its last slot has moved
     interval: 1m
     input_series:

@@ -63,6 +63,15 @@ groups:
           description: The disk has failed, or its node is offline. `cairn admin cluster` shows the state of all disks.
           runbook: docs/runbooks/failed-disk.md
 
+      - alert: CairnPartFaulty
+        expr: max by (job, node, address, kind, part) (cairn_fault) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.address $labels.node }} reports a fault of the kind {{ $labels.kind }}: {{ $labels.part }}."
+          description: "`cairn admin cluster` describes the problem and the remedy. The alert ends when the part works again."
+          runbook: docs/runbooks/faulty-part.md
+
       - alert: CairnNodeSilent
         expr: max by (job, node) (cairn_node_silent_seconds) > 60
         for: 1m

@@ -234,6 +234,14 @@ fn check_words(browser: &Browser) {
         "cairn admin clock accept"
     ]);
     assert_eq!(commands, expected);
+    let fault = json!({"address": "m1:9100", "kind": "link", "part": "m2:9100", "problem": "calls fail", "remedy": "Check it"});
+    let node = json!({"address": "m1:9100", "roles": []});
+    let cluster = json!({"nodes": [node], "disks": [], "faults": [fault], "frozen_since": null});
+    let script = "return import('/warnings.js').then(({warnings}) => warnings(...arguments).map(({title, text}) => [title, text]))";
+    assert_eq!(
+        browser.run(script, &json!([cluster, {}])),
+        json!([["Broken link from m1:9100: m2:9100", "Calls fail. Check it."]])
+    );
 }
 
 #[test]

@@ -65,9 +65,28 @@ const ofNode = (node) => {
   }
 }
 
+const FAULTS = {
+  'shard-disk': 'Faulty disk',
+  'metadata-disk': 'Faulty metadata disk',
+  link: 'Broken link',
+  clock: 'Wrong clock',
+  resource: 'Exhausted resource',
+}
+
+const ofFault = (fault, cluster) => {
+  const machine = isServer(cluster) ? '' : ` ${fault.kind === 'link' ? 'from' : 'on'} ${fault.address || fault.node}`
+  return {
+    title: `${FAULTS[fault.kind] ?? 'Faulty part'}${machine}: ${fault.part}`,
+    text: `${fault.problem.charAt(0).toUpperCase()}${fault.problem.slice(1)}. ${fault.remedy}.`,
+    isBad: true,
+  }
+}
+
 // Returns the warnings, the urgent ones first. `clock` is the answer of /v1/clock.
 export const warnings = (cluster, clock) => {
   const found = [...cluster.nodes.map(ofNode), ...cluster.disks.map((disk) => ofDisk(disk, cluster))].filter(Boolean)
+  // A gateway of 0.2.0 behind the same load balancer reports no faults.
+  found.unshift(...(cluster.faults ?? []).map((fault) => ofFault(fault, cluster)))
   if (cluster.repair?.lost_bytes) {
     found.unshift({
       title: `Data is lost: ${bytes(cluster.repair.lost_bytes)}`,
