@@ -20,6 +20,7 @@ mod receipts;
 mod repair;
 mod replication;
 pub(crate) mod sites;
+mod stopping;
 mod storage_classes;
 mod targets;
 mod usage;
@@ -76,6 +77,9 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Lost(args) => lost::run(&client, &args),
         AdminCommand::Disk(command) => cluster::disk(&client, &command),
         AdminCommand::Node(NodeCommand::Maintenance(args)) => repair::maintenance(&client, &args),
+        AdminCommand::Node(NodeCommand::OkToStop { id, wait }) => {
+            stopping::check(&client, id.as_deref(), wait)
+        }
         AdminCommand::Node(NodeCommand::Remove { id }) => cluster::remove_node(&client, &id),
         AdminCommand::Clock(ClockCommand::Show) => clock(&client, "GET", "/v1/clock"),
         AdminCommand::Clock(ClockCommand::Accept) => clock(&client, "POST", "/v1/clock/accept"),

@@ -131,6 +131,7 @@ fn admin_state(
     let replicator = Replicator::new(Arc::clone(service), settings.replication_private_addresses);
     let issuers = Issuers::new(Box::new(Network(Arc::clone(clock))), Arc::clone(clock));
     AdminState {
+        node: OnceLock::new(),
         name: settings.name.clone(),
         clock: Arc::clone(clock),
         begun: clock.monotonic(),
@@ -212,6 +213,7 @@ impl Gateway {
             node: OnceLock::new(),
             console: OnceLock::new(),
             readiness: crate::health::RecentChecks::default(),
+            stop_check: Default::default(),
             settings,
             clock,
             ids: RequestIds::new(random),

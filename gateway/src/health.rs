@@ -165,16 +165,16 @@ pub(crate) async fn writes(State(inner): State<Arc<AppState>>) -> Response<Body>
     respond(checked.judged.writes)
 }
 
-/// Reports whether writes can be acknowledged, as MinIO's check of the cluster does. MinIO can also tell whether a
-/// server may be stopped. This one cannot, and must not say that it may.
+/// Reports whether writes can be acknowledged, as MinIO's check of the cluster does. With `maintenance=true`, it
+/// reports whether this server may be stopped.
 pub(crate) async fn of_minio_cluster(
     State(inner): State<Arc<AppState>>,
     RawQuery(query): RawQuery,
 ) -> Response<Body> {
     let query = query.unwrap_or_default();
     if query.split('&').any(|pair| pair == "maintenance=true") {
-        let message = "the parameter maintenance is not implemented\n";
-        return text(StatusCode::NOT_IMPLEMENTED, message);
+        let (status, message) = crate::stop_check::answer(&inner).await;
+        return text(status, message);
     }
     writes(State(inner)).await
 }

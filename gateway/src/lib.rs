@@ -41,6 +41,7 @@ mod serve;
 mod settings;
 mod site_tunnel;
 mod state;
+mod stop_check;
 mod sts;
 pub mod tls;
 mod traces;

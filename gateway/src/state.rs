@@ -26,6 +26,7 @@ use crate::health::RecentChecks;
 use crate::members::MemberWatch;
 use crate::metrics::Metrics;
 use crate::settings::Settings;
+use crate::stop_check::LastStopCheck;
 
 /// The object service, and the state that only the HTTP server needs.
 #[derive(Debug)]
@@ -81,4 +82,6 @@ pub(crate) struct AppState {
     pub(crate) is_stopping: Arc<AtomicBool>,
     /// The last results of the health checks.
     pub(crate) readiness: RecentChecks,
+    /// The last answer to whether this server may be stopped.
+    pub(crate) stop_check: LastStopCheck,
 }

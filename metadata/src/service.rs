@@ -50,6 +50,7 @@ mod joins;
 mod repair;
 mod replica;
 mod stamps;
+mod stop_check;
 
 pub use joins::JoinOutlook;
 
@@ -463,6 +464,11 @@ impl MetadataService for Metadata {
                 return Err(self.not_leader());
             }
             let answer = Some(Kind::Repair(self.repair_answer(view).await?));
+            return Ok(Answer { answer });
+        }
+        if let Some(Asked::CheckStop(asked)) = query.query {
+            let answer = Box::pin(self.check_stop(view, asked.node)).await?;
+            let answer = Some(Kind::Stop(answer));
             return Ok(Answer { answer });
         }
         if let Some(Asked::PlanCoding(asked)) = query.query {

@@ -88,6 +88,23 @@ impl Reports {
         }
     }
 
+    /// Whether all `nodes` have reported after `moment`.
+    pub(crate) fn have_all_since(&self, nodes: &BTreeSet<u64>, moment: Duration) -> bool {
+        let all = self.all();
+        let has_reported = |node| all.get(node).is_some_and(|report| report.at > moment);
+        nodes.iter().all(has_reported)
+    }
+
+    /// The reports that have arrived after `moment`.
+    pub(crate) fn since(&self, moment: Duration) -> BTreeMap<u64, Vec<DiskStatus>> {
+        let all = self.all();
+        let new = all
+            .iter()
+            .filter(|(_, report)| report.at > moment && !report.has_stopped);
+        new.map(|(node, report)| (*node, report.disks.clone()))
+            .collect()
+    }
+
     /// The state of each of these disks.
     pub(crate) fn health(&self, disks: &[Disk], now: Duration) -> HealthMap {
         let all = self.all();

@@ -104,6 +104,7 @@ pub(crate) fn open(
         metadata,
         Arc::new(disks),
     );
+    gateway.set_node(member.node.0);
     gateway.watch_members(Arc::new(member.peers.clone()));
     gateway.watch_health(member.node, Arc::clone(&world.health));
     enable_backups(&gateway);

@@ -261,6 +261,15 @@ pub(crate) enum NodeCommand {
     /// Put a node into maintenance mode. While the mode lasts, the node can be offline without its shards being rebuilt
     /// on other disks
     Maintenance(MaintenanceArgs),
+    /// Check whether a node can be stopped. Exits with 0 only if the quorum, writes and all readable data survive without
+    /// the node. The answer holds for one node at a time
+    OkToStop {
+        /// Node ID, as shown by `cairn admin cluster`. Defaults to the server that the command connects to
+        id: Option<String>,
+        /// Wait until the node can be stopped. The command still fails at once if waiting cannot help
+        #[arg(long)]
+        wait: bool,
+    },
     /// Remove a node that has no disks left. The node can no longer connect to the cluster
     Remove {
         /// Node ID, as shown by `cairn admin cluster`

@@ -145,8 +145,8 @@ async fn the_health_checks_of_minio_answer() {
     let maintenance = "/minio/health/cluster?maintenance=true";
     assert_eq!(
         ask(maintenance).await,
-        501,
-        "nobody knows whether it may stop"
+        412,
+        "a single server is never ok to stop"
     );
     site.disks.fault(0, DiskFault::FailsWrite);
     site.clock.advance(tuning::READY_EVERY);

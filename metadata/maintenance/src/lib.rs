@@ -91,6 +91,7 @@ pub mod repair_state;
 pub mod replica;
 mod site_upkeep;
 mod slot_sizes;
+pub mod stop_check;
 mod strays;
 mod successors;
 mod trim_changes;

@@ -30,7 +30,7 @@ pub async fn rest(clock: &dyn Clock, pause: Duration, stop: &mut watch::Receiver
 }
 
 /// Awaits `call` for at most `limit`; `None` if it takes longer.
-pub(super) async fn within<F: Future>(
+pub async fn within<F: Future>(
     clock: &dyn Clock,
     limit: Duration,
     call: F,

@@ -172,7 +172,7 @@ impl RepairFacts<'_> {
         }
         answer.chunk_bytes = self.totals.iter().map(|total| total.row.bytes).sum();
         answer.saved_bytes = self.totals.iter().map(|total| total.row.saved_bytes).sum();
-        let rule = self.loss_rule(seats);
+        let rule = loss_rule(self.cluster, seats);
         let is_lost = |key: &TotalKey, gone| facts.is_lost(&rule, key, gone);
         let RefinedTotals {
             lost,
@@ -207,17 +207,6 @@ impl RepairFacts<'_> {
             // An old coding stays in use for as long as lost chunks have it.
             totals.extend(lost);
             answer.recoding = Some(recoding.state(&totals, &mut answer.obstacles));
-        }
-    }
-
-    fn loss_rule(&self, seats: &Seats) -> LossRule {
-        let released = seats.released.iter().flat_map(|(partition, places)| {
-            places.iter().map(|(slot, disk)| (*partition, *slot, *disk))
-        });
-        LossRule {
-            disks: seats.staying.clone(),
-            released: released.collect(),
-            is_searching: self.cluster.frozen_since != 0,
         }
     }
 
@@ -355,6 +344,17 @@ impl RepairFacts<'_> {
             );
         }
         all
+    }
+}
+
+pub(super) fn loss_rule(cluster: &ClusterAnswer, seats: &Seats) -> LossRule {
+    let released = seats.released.iter().flat_map(|(partition, places)| {
+        places.iter().map(|(slot, disk)| (*partition, *slot, *disk))
+    });
+    LossRule {
+        disks: seats.staying.clone(),
+        released: released.collect(),
+        is_searching: cluster.frozen_since != 0,
     }
 }
 

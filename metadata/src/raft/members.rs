@@ -202,6 +202,23 @@ impl RaftHost {
         self.behind(id).is_ok_and(|entries| entries <= PROMOTE_LAG)
     }
 
+    /// Whether a member answers the leader, has stored the entry at `index`, and has room for what the cluster accepts.
+    pub(crate) fn is_current(&self, id: u64, index: u64) -> bool {
+        use openraft::async_runtime::watch::WatchReceiver;
+        if id == self.inner.settings.node_id {
+            return self.own_room() >= self.room();
+        }
+        let now = self.inner.clock.monotonic();
+        let room = self.inner.peers.room.of(id, now);
+        if !self.keeps_up(id) || room < Some(self.room()) {
+            return false;
+        }
+        let watch = self.inner.raft.metrics();
+        let metrics = watch.borrow_watched();
+        let matched = metrics.replication.as_ref().and_then(|all| *all.get(&id)?);
+        matched.is_some_and(|at| at.index >= index)
+    }
+
     /// How many entries of the leader's log member `id` lacks, as far as the leader knows.
     fn behind(&self, id: u64) -> Result<u64, MembershipError> {
         use openraft::async_runtime::watch::WatchReceiver;

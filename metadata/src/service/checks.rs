@@ -1,6 +1,6 @@
 //! The progress of the leader's checks and other tasks, for operators.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_maintenance::check_ledger::CheckPositions;
 use cairn_maintenance::repair::RepairReplica as _;
@@ -51,6 +51,16 @@ impl Metadata {
         }
         let staying = self.staying_disks().unwrap_or_default();
         disks.retain(|disk, _| staying.contains(disk));
+        disks
+    }
+
+    /// The disks in doubt that have not passed both checks: the first one, and that for the uploads which were open.
+    pub(super) fn doubted_disks(&self) -> BTreeSet<DiskId> {
+        let mut disks: BTreeSet<DiskId> = self.unchecked_disks().into_keys().collect();
+        let mut positions = self.positions(CheckKind::Disk);
+        positions
+            .retain(|_, position| !position.again_from.is_empty() || !position.next.is_empty());
+        disks.extend(positions.into_keys().flatten());
         disks
     }
 

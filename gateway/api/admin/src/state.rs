@@ -1,7 +1,7 @@
 //! The parts of a gateway that the admin APIs show and control.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cairn_backup_jobs::Backups;
@@ -22,6 +22,8 @@ use crate::history::History;
 pub struct AdminState {
     /// The name of the gateway.
     pub name: String,
+    /// The node of the process, if it is a member of a cluster.
+    pub node: OnceLock<u64>,
     /// The clock of the process.
     pub clock: Arc<dyn Clock>,
     /// When the gateway was created, on the monotonic clock.

@@ -6,6 +6,7 @@
 //!   faults     the faulty parts that the processes report
 //!   leaving    removes disks and nodes
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
+//!   stopping   asks whether a node may be stopped
 //!   survival   what the cluster survives, and which parts are missing
 //!   capacity   how much it can hold, and which room cannot be used
 //!   repair     how much data has how much protection, and the work that is left
@@ -32,6 +33,7 @@ mod refusal;
 mod release;
 mod repair;
 mod repair_settings;
+mod stopping;
 mod survival;
 mod tuning;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation};
-use cairn_placement::{PartitionRow, Writable};
+use cairn_placement::{DomainLevel, PartitionRow, Writable};
 use cairn_wire::metadata as wire;
 use cairn_wire::pools::PoolCoding;
 
@@ -147,6 +147,21 @@ impl AckRule {
                 || (!self.is_recoding && disks.iter().any(is_away)))
     }
 
+    /// Returns whether a chunk lacks shards, and has too few left without one of the nodes that have the `present` ones.
+    pub(crate) fn depends_on_a_node(&self, present: &[DiskId]) -> bool {
+        let coding = self.placement.coding;
+        if present.len() >= coding.shards() {
+            return false;
+        }
+        let node = |disk: &DiskId| self.view.domain_at(DomainLevel::Node, *disk);
+        let mut nodes: Vec<_> = present.iter().map(node).collect();
+        nodes.sort_unstable();
+        let most = nodes.chunk_by(|a, b| a == b).map(<[_]>::len).max();
+        let most = most.unwrap_or(0);
+        // The only node of a store is never ok to stop.
+        most < present.len() && present.len() - most < coding.data()
+    }
+
     /// Returns what a partition can promise while the disks `up` take shards.
     pub fn judge(
         &self,
@@ -213,6 +228,16 @@ mod tests {
 
     fn evaluate(rule: &AckRule, disks: &[(DiskId, bool)]) -> Option<Met> {
         rule.evaluate(disks, |_| false)
+    }
+
+    #[test]
+    fn a_chunk_depends_on_a_node_if_too_few_shards_are_elsewhere() {
+        let coding = Coding::new(5, 4).unwrap();
+        let all: Vec<DiskId> = disks(&[true; 9]).iter().map(|(disk, _)| *disk).collect();
+        let three = rule(coding, "node", |at| at as u64 / 3);
+        let depends = [9, 8, 7, 6].map(|present| three.depends_on_a_node(&all[..present]));
+        assert_eq!(depends, [false, false, true, true]);
+        assert!(!rule(coding, "disk", |_| 1).depends_on_a_node(&all[..7]));
     }
 
     /// Whether three machines acknowledge a chunk. A disk is durable (`d`), silent (`s`), or answers without a receipt.

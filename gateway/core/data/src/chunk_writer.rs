@@ -19,6 +19,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use cairn_digest::{Chain, sha256};
 use cairn_erasure::StripeEncoder;
+use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::frame_index::FrameIndex;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256};
 use cairn_placement::PartitionRow;
@@ -60,6 +61,7 @@ struct Lane {
 #[derive(Debug)]
 pub(crate) struct ChunkWriter {
     path: Arc<DataPath>,
+    session: Entered,
     rule: AckRule,
     domain: DomainId,
     length: u64,
@@ -161,8 +163,10 @@ impl ChunkWriter {
             if could_be_met(path, &rule, &lanes) {
                 if accepted == asked || last {
                     let encoder = StripeEncoder::new(coding, stored).map_err(internal)?;
+                    note_degraded(session, &rule, &taking_part(&lanes)).await;
                     return Ok(Self {
                         path: Arc::clone(path),
+                        session: session.clone(),
                         rule,
                         domain,
                         length,
@@ -208,7 +212,9 @@ impl ChunkWriter {
         });
         let accepted = join_all(writes).await;
         self.leave_late(begun, &accepted);
-        self.check_lanes()
+        self.check_lanes()?;
+        note_degraded(&self.session, &self.rule, &taking_part(&self.lanes)).await;
+        Ok(())
     }
 
     fn check_lanes(&self) -> Result<(), WriteError> {
@@ -294,10 +300,13 @@ impl ChunkWriter {
             incarnation: self.incarnation,
             begun: self.path.clock.monotonic(),
         };
+        let mut present = taking_part(&self.lanes);
         let met = sealing
             .receipts(self.lanes, trailer)
             .await
             .ok_or_else(|| self.path.not_enough_disks())?;
+        present.retain(|disk| met.missing.iter().all(|(_, missing)| missing != disk));
+        note_degraded(&self.session, &self.rule, &present).await;
         let length = u32::try_from(self.length).map_err(internal)?;
         Ok(wire::ExtentWrite {
             sha256: Bytes::copy_from_slice(&sha256.0),
@@ -459,6 +468,18 @@ async fn prepare(
     };
     let lanes = drawn.disks.iter().zip(outcomes).map(lane).collect();
     Prepared { lanes, stale, away }
+}
+
+fn taking_part(lanes: &[Lane]) -> Vec<DiskId> {
+    let open = lanes.iter().filter(|lane| lane.upload.is_some());
+    open.map(|lane| lane.disk).collect()
+}
+
+/// Marks the session if a chunk with shards on the `present` disks would not survive the loss of a node.
+async fn note_degraded(session: &Entered, rule: &AckRule, present: &[DiskId]) {
+    if rule.view.feature_level >= LEVEL_OF_ISOLATION && rule.depends_on_a_node(present) {
+        Box::pin(session.mark_degraded()).await;
+    }
 }
 
 fn could_be_met(path: &DataPath, rule: &AckRule, lanes: &[Lane]) -> bool {

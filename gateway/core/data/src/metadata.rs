@@ -221,6 +221,8 @@ queries! {
     status(GetStatus) -> Status: wire::StatusAnswer;
     /// Returns the protection of the data and the work that is left. A leader of 0.1.0 refuses this query.
     repair(GetRepair) -> Repair: wire::RepairAnswer;
+    /// Returns whether the cluster can do without a node. A leader of 0.2.0 refuses this query.
+    check_stop(CheckStop) -> Stop: wire::StopAnswer;
     /// Returns what another coding would mean, and the command that sets it.
     plan_coding(PlanCoding) -> CodingPlan: wire::CodingPlan;
     /// Returns a page of the rows of all chunks.

@@ -32,13 +32,14 @@ use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::{Clock, Entropy, TaskBoard, buggify, lock};
 use futures_util::FutureExt as _;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, OnceCell, oneshot};
 
 use self::unstoppable::Unstoppable;
 use crate::metadata::{Backoff, CommitError, Metadata};
 use crate::origin::{self, Origins};
 use crate::tuning;
 
+mod degraded;
 mod lease;
 mod moves;
 mod occupied;
@@ -65,6 +66,8 @@ struct Session {
     abandoned: AtomicBool,
     /// Whether the session accepts no further requests. The last guard to be dropped then ends it.
     retired: AtomicBool,
+    /// Set once the metadata knows that the session writes degraded chunks.
+    degraded: OnceCell<()>,
 }
 
 impl Session {
@@ -89,6 +92,7 @@ impl Session {
             held: AtomicU64::new(0),
             abandoned: AtomicBool::new(false),
             retired: AtomicBool::new(false),
+            degraded: OnceCell::new(),
         })
     }
 }
@@ -470,7 +474,7 @@ impl Sessions {
     fn retire_stale(&self, held: &mut Held) {
         let now = self.clock.monotonic();
         let stale = held.current.take_if(|session| {
-            now.saturating_sub(session.begun) >= Duration::from_secs(limits::SESSION_SECS)
+            now.saturating_sub(session.begun) >= session.lifetime()
                 || session.operations.load(Ordering::Relaxed) >= limits::SESSION_OUTCOMES_MAX / 2
                 || session.abandoned.load(Ordering::Acquire)
                 || buggify("session-rotated")

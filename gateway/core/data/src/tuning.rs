@@ -90,6 +90,8 @@ pub(crate) const PROVEN_TABLES: usize = 1 << 16;
 /// Attempts at one piece, each with a newer view or a newer chunk row.
 pub(crate) const READ_ATTEMPTS: u32 = 4;
 
+/// For how long a session with degraded chunks accepts new requests. No node may be stopped until it has ended.
+pub(crate) const DEGRADED_SESSION: Duration = Duration::from_secs(10);
 /// How often the gateway sends keep-alives for its open sessions.
 pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(15);
 

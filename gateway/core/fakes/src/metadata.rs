@@ -311,6 +311,12 @@ impl FakeMetadata {
             let due = query::due_chunks(self.store.view().as_ref()).unwrap();
             return Kind::Repair(repair(self.cluster(), &self.chunks(), &due));
         }
+        if matches!(asked, Asked::CheckStop(_)) {
+            return Kind::Stop(wire::StopAnswer {
+                verdict: wire::StopVerdict::No.into(),
+                reasons: vec!["The fake is a single server.".to_owned()],
+            });
+        }
         if matches!(asked, Asked::PlanCoding(_)) {
             return Kind::CodingPlan(wire::CodingPlan {
                 refusal: "the fake has no planner".to_owned(),

@@ -1,10 +1,12 @@
-//! `DELETE /v1/nodes/{id}`: removes a node from the cluster.
+//! `/v1/nodes/{id}`: says whether a node may be stopped, declares it lost, and removes it.
 
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
-use http::{Request, Response};
+use cairn_requests::json;
+use cairn_wire::metadata::StopVerdict;
+use http::{Request, Response, StatusCode};
 
 use super::{admit, cluster};
 use crate::api_error::ApiError;
@@ -19,6 +21,31 @@ pub(crate) async fn remove(
     admit(&gateway, request).await?;
     let cluster = gateway.service.cluster().remove_node(parse(&id)?).await?;
     Ok(cluster::answer(&cluster))
+}
+
+/// `GET /v1/nodes/{id}/ok-to-stop`
+pub(crate) async fn check_stop(
+    State(gateway): State<Arc<AdminState>>,
+    Path(id): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    admit(&gateway, request).await?;
+    let node = match id.as_str() {
+        "self" => gateway.node.get().copied().unwrap_or_default(),
+        id => parse(id)?,
+    };
+    let answer = gateway.service.cluster().check_stop(node).await?;
+    let verdict = match answer.verdict() {
+        StopVerdict::Yes => "yes",
+        StopVerdict::NotYet => "not-yet",
+        StopVerdict::No => "no",
+    };
+    let document = serde_json::json!({
+        "node": format!("{node:016x}"),
+        "verdict": verdict,
+        "reasons": answer.reasons,
+    });
+    Ok(json::answer(StatusCode::OK, &document))
 }
 
 pub(super) fn parse(id: &str) -> Result<u64, ApiError> {

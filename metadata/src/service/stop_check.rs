@@ -1,0 +1,127 @@
+//! Gathers the evidence for `CheckStop`. All of it is newer than the question.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cairn_maintenance::disk_health::DiskHealth;
+use cairn_maintenance::pace::{millis, within};
+use cairn_maintenance::placement::disk_id;
+use cairn_maintenance::repair::RepairReplica as _;
+use cairn_maintenance::replica::read_rows;
+use cairn_maintenance::stop_check::{self, FreshEvidence, StopFacts};
+use cairn_rpc::{MetadataError, MetadataService as _};
+use cairn_state::query;
+use cairn_store::View;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{Disk, Fitness, Health, RecordMoves, StopAnswer};
+use cairn_world::{FaultKind, lock};
+
+use super::Metadata;
+
+/// How long the answer waits for new reports. Nodes send one every two seconds.
+const REPORTS_WITHIN: Duration = Duration::from_secs(3);
+/// How long it then waits for the voters to store an entry.
+const STORED_WITHIN: Duration = Duration::from_secs(2);
+/// A process whose last heartbeat is older does not count as running.
+const HEARTBEAT_WITHIN: Duration = Duration::from_secs(2);
+const POLL: Duration = Duration::from_millis(50);
+
+impl Metadata {
+    /// Answers whether the cluster can do without `node`.
+    pub(super) async fn check_stop(
+        &self,
+        view: Box<dyn View>,
+        node: u64,
+    ) -> Result<StopAnswer, MetadataError> {
+        let asked_at = self.clock.monotonic();
+        let term = self.host.leadership().ok_or_else(|| self.not_leader())?;
+        let cluster = read_rows(self, move || query::cluster(view.as_ref())).await?;
+        if let Some(refusal) = stop_check::refuse_at_once(&cluster, node) {
+            return Ok(refusal);
+        }
+        self.await_reports(&cluster.disks, asked_at).await;
+        let current_voters = self.current_voters().await;
+        let mut evidence = self.evidence(asked_at, current_voters);
+        // A check marks its suspects before it ends, so the rows are read after the state of the checks.
+        let view = self.view_for(None).await?;
+        if self.host.leadership() != Some(term) {
+            return Err(self.not_leader());
+        }
+        let notes = lock(&self.repair_notes).clone();
+        let decide = move || {
+            evidence.degraded_sessions = query::degraded_sessions(view.as_ref())?;
+            let facts = StopFacts {
+                node,
+                cluster: &query::cluster(view.as_ref())?,
+                totals: &query::chunk_totals(view.as_ref())?,
+                notes: &notes,
+                evidence: &evidence,
+            };
+            Ok(facts.answer())
+        };
+        read_rows(self, decide).await
+    }
+
+    /// Waits for a report of each node that is not known to be silent.
+    async fn await_reports(&self, disks: &[Disk], asked_at: Duration) {
+        let health = self.health(disks);
+        let may_report = |member: &&Disk| {
+            let state = disk_id(&member.disk).and_then(|disk| health.get(&disk));
+            !matches!(state, Some(DiskHealth::Silent(_)))
+        };
+        let awaited = disks.iter().filter(may_report).map(|member| member.node);
+        let awaited: BTreeSet<u64> = awaited.collect();
+        while !self.reports.have_all_since(&awaited, asked_at)
+            && self.clock.monotonic() < asked_at + REPORTS_WITHIN
+        {
+            self.clock.sleep(POLL).await;
+        }
+    }
+
+    /// The voters that store a new entry in time. Heartbeats prove nothing, because a voter answers them without its disk.
+    async fn current_voters(&self) -> BTreeSet<u64> {
+        let deadline = self.clock.monotonic() + STORED_WITHIN;
+        let nothing = self.propose(0, 0, Command::RecordMoves(RecordMoves::default()));
+        let Some(Ok(_)) = within(self.clock.as_ref(), STORED_WITHIN, nothing).await else {
+            return BTreeSet::new();
+        };
+        let index = self.host.metrics().last_index.unwrap_or_default();
+        loop {
+            let mut voters = self.host.members().voters;
+            let all = voters.len();
+            voters.retain(|voter| self.host.is_current(voter.id, index));
+            if voters.len() == all || self.clock.monotonic() >= deadline {
+                return voters.iter().map(|voter| voter.id).collect();
+            }
+            self.clock.sleep(POLL).await;
+        }
+    }
+
+    fn evidence(&self, asked_at: Duration, mut current_voters: BTreeSet<u64>) -> FreshEvidence {
+        let voters = self.host.members().voters;
+        let voters: BTreeSet<u64> = voters.iter().map(|voter| voter.id).collect();
+        current_voters.retain(|voter| voters.contains(voter));
+        let (mut running, mut broken_links) = (BTreeSet::new(), Vec::new());
+        // The reports are read before the doubts, so that no report counts without its doubt.
+        let reports = self.reports.since(asked_at);
+        for process in self.health_reports.list(self.clock.as_ref()) {
+            if process.health.as_ref().map(Health::fitness) == Some(Fitness::Stopped) {
+                current_voters.remove(&process.node);
+            } else if process.silent_ms <= millis(HEARTBEAT_WITHIN) {
+                running.insert(process.node);
+            }
+            let faults = process.health.into_iter().flat_map(|health| health.faults);
+            let links = faults.filter(|fault| fault.kind == FaultKind::Link.name());
+            broken_links.extend(links.map(|fault| (process.node, fault.part)));
+        }
+        FreshEvidence {
+            reports,
+            unchecked: self.doubted_disks(),
+            voters,
+            current_voters,
+            running,
+            broken_links,
+            degraded_sessions: 0,
+        }
+    }
+}
