@@ -30,11 +30,7 @@ pub async fn rest(clock: &dyn Clock, pause: Duration, stop: &mut watch::Receiver
 }
 
 /// Awaits `call` for at most `limit`; `None` if it takes longer.
-pub async fn within<F: Future>(
-    clock: &dyn Clock,
-    limit: Duration,
-    call: F,
-) -> Option<F::Output> {
+pub async fn within<F: Future>(clock: &dyn Clock, limit: Duration, call: F) -> Option<F::Output> {
     tokio::select! {
         biased;
         done = call => Some(done),

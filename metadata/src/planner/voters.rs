@@ -3,6 +3,7 @@
 //! ```text
 //!   a metadata node that is no member  ──> learner ──(caught up, and chosen)──> voter
 //!   a voter in a zone with too many    ──> learner
+//!   a voter that has failed            ──> learner, before another node takes its vote
 //!   a member that is no metadata node  ──> removed; the leader hands over its leadership first
 //! ```
 //!
@@ -11,11 +12,12 @@
 //! Every step depends only on the current members and nodes, so a new leader needs no memory of the steps
 //! before.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_maintenance::leader_task::{LeaderTask, Runner, StepError};
+use cairn_maintenance::replica::Replica as _;
 use cairn_model::limits;
 use cairn_wire::metadata::{Node, Role};
 use tokio::sync::watch;
@@ -23,6 +25,9 @@ use tokio::sync::watch;
 use super::key_copies;
 use crate::raft::{Member, Members, MembershipError};
 use crate::service::Metadata;
+
+/// A voter that has not kept up for so long has failed.
+const FAILED_AFTER: Duration = Duration::from_millis(limits::NODE_SILENT_MS);
 
 /// A change of the Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,12 +138,50 @@ pub fn next_step(
     successor.map(|member| Step::HandOver(member.id))
 }
 
+/// Like [`next_step`], with the voters that do not keep up, and for how long. The function is pure.
+///
+/// Four voters of which one has failed survive no further failure, and the three others alone survive one. So a failed voter
+/// loses its vote if the number of voters is even, or before a promotion would make it even.
+fn next_step_despite(
+    lagging: &BTreeMap<u64, Duration>,
+    members: &Members,
+    nodes: &[Node],
+    me: u64,
+    stuck: &BTreeSet<u64>,
+) -> Option<Step> {
+    let step = next_step(members, nodes, me, stuck);
+    let is_odd = members.voters.len() % 2 == 1;
+    let promotes = matches!(step, Some(Step::Promote(_)));
+    if lagging.is_empty() || matches!(step, Some(Step::Add(_))) || promotes && !is_odd {
+        return step;
+    }
+    for (id, _) in lagging.iter().filter(|(_, time)| **time >= FAILED_AFTER) {
+        let may_vote = |node: &Node| node.node == *id && node.roles & Role::Metadata as u32 != 0;
+        if !nodes.iter().any(may_vote) {
+            return Some(Step::Remove(*id));
+        }
+        let (mut without, mut stuck) = (members.clone(), stuck.clone());
+        let failed = without.voters.extract_if(.., |voter| voter.id == *id);
+        without.learners.extend(failed);
+        stuck.insert(*id);
+        let has_successor = matches!(
+            next_step(&without, nodes, me, &stuck),
+            Some(Step::Promote(_))
+        );
+        if has_successor || !is_odd && without.voters.len() >= 3 {
+            return Some(Step::Demote(*id));
+        }
+    }
+    step.filter(|_| !promotes)
+}
+
 /// Keeps the members up to date while this replica leads, until `stop` turns true.
 pub async fn keep(metadata: Arc<Metadata>, stop: watch::Receiver<bool>) {
     let task = Voters {
         metadata: Arc::clone(&metadata),
         stuck: BTreeSet::new(),
         waiting: Vec::new(),
+        lagging_since: BTreeMap::new(),
     };
     Runner::new(metadata, task).run(stop).await;
 }
@@ -148,9 +191,24 @@ struct Voters {
     stuck: BTreeSet<u64>,
     /// The steps that wait for copies of the master key, which the log has named.
     waiting: Vec<Step>,
+    /// The voters that do not keep up, by the monotonic clock.
+    lagging_since: BTreeMap<u64, Duration>,
 }
 
 impl Voters {
+    /// The voters that do not keep up now, and for how long they have not.
+    fn lagging(&mut self, members: &Members) -> BTreeMap<u64, Duration> {
+        let (host, now) = (self.metadata.host(), self.metadata.clock().monotonic());
+        let before = std::mem::take(&mut self.lagging_since);
+        let mut lagging = BTreeMap::new();
+        for voter in members.voters.iter().filter(|one| !host.keeps_up(one.id)) {
+            let since = before.get(&voter.id).copied().unwrap_or(now);
+            self.lagging_since.insert(voter.id, since);
+            lagging.insert(voter.id, now.saturating_sub(since));
+        }
+        lagging
+    }
+
     /// Makes sure that the master key outlives a step. Returns false if the step has to wait.
     async fn is_key_safe(&mut self, step: &Step) -> bool {
         let Err(error) = key_copies::prepare(&self.metadata, step).await else {
@@ -176,6 +234,7 @@ impl LeaderTask for Voters {
     fn start_over(&mut self) {
         self.stuck.clear();
         self.waiting.clear();
+        self.lagging_since.clear();
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {
@@ -191,9 +250,11 @@ impl LeaderTask for Voters {
         let learners = members.learners.iter().map(|learner| learner.id);
         let mut stuck: BTreeSet<u64> = learners.filter(|id| !host.keeps_up(*id)).collect();
         stuck.extend(&self.stuck);
+        let lagging = self.lagging(&members);
         // A promotion that has just failed is tried again, and would bring back a vote that is taken now.
         let is_due = |step: &Step| !matches!(step, Step::Demote(_)) || self.stuck.is_empty();
-        let Some(step) = next_step(&members, &nodes, me, &stuck).filter(is_due) else {
+        let Some(step) = next_step_despite(&lagging, &members, &nodes, me, &stuck).filter(is_due)
+        else {
             self.stuck.clear();
             return Ok(Self::POLL);
         };
@@ -366,5 +427,52 @@ mod tests {
         assert_eq!(next(&now, &all), Some(Step::Promote(4)));
         now = members(&[1, 2, 3, 4], &[]);
         assert_eq!(next(&now, &all), Some(Step::Remove(3)));
+    }
+
+    /// The voters after each step, while the `failed` ones have not kept up for `secs`.
+    fn history(mut now: Members, all: &[Node], failed: &[u64], secs: u64) -> Vec<Vec<u64>> {
+        let stuck = failed.iter().copied().collect();
+        let mut history = Vec::new();
+        loop {
+            let mut voters: Vec<u64> = now.voters.iter().map(|voter| voter.id).collect();
+            let mut learners: Vec<u64> = now.learners.iter().map(|one| one.id).collect();
+            let lagging = failed.iter().filter(|id| voters.contains(id));
+            let lagging = lagging.map(|id| (*id, Duration::from_secs(secs))).collect();
+            match next_step_despite(&lagging, &now, all, 1, &stuck) {
+                Some(Step::Promote(id)) => voters.extend(learners.extract_if(.., |one| *one == id)),
+                Some(Step::Demote(id)) => learners.extend(voters.extract_if(.., |one| *one == id)),
+                Some(Step::Remove(id)) => voters.retain(|one| *one != id),
+                None => return history,
+                other => panic!("{other:?}"),
+            }
+            assert!(history.len() < 9, "the votes do not settle");
+            now = members(&voters, &learners);
+            history.push(voters);
+        }
+    }
+
+    #[test]
+    fn a_failed_voter_loses_its_vote_before_its_replacement_gets_one() {
+        let (joined, all) = (members(&[1, 2, 3], &[4]), nodes(&[1, 2, 3, 4], &[]));
+        let replaced = [vec![1, 2], vec![1, 2, 4]];
+        assert_eq!(history(joined.clone(), &all, &[3], 10), replaced);
+        assert!(history(joined.clone(), &all, &[3], 9).is_empty());
+        assert!(history(joined.clone(), &all, &[3, 4], 10).is_empty());
+        assert_eq!(
+            history(joined, &nodes(&[1, 2, 4], &[3]), &[3], 10),
+            replaced
+        );
+        let ids: Vec<u64> = (1..=8).collect();
+        let full = history(members(&ids[..7], &[8]), &nodes(&ids, &[]), &[3], 10);
+        assert_eq!(full.last().unwrap(), &[1, 2, 4, 5, 6, 7, 8]);
+    }
+
+    #[test]
+    fn a_failed_voter_without_a_replacement_votes_only_if_that_does_no_harm() {
+        let of = |voters: &[u64]| history(members(voters, &[]), &nodes(voters, &[]), &[2], 10);
+        assert_eq!(of(&[1, 2, 3, 4]), [[1, 3, 4]]);
+        for voters in [&[1, 2][..], &[1, 2, 3], &[1, 2, 3, 4, 5]] {
+            assert!(of(voters).is_empty(), "{voters:?}");
+        }
     }
 }

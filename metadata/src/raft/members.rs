@@ -166,9 +166,15 @@ impl RaftHost {
         self.change(&Step::Promote(id)).await
     }
 
-    /// Makes a voter a learner. Fails unless all other voters keep up, because the majority may need this vote.
+    /// Makes a voter a learner. If it keeps up, all other voters must too, because the majority may need this vote.
     pub(crate) async fn demote(&self, id: u64) -> Result<(), MembershipError> {
-        for voter in self.members().voters.iter().filter(|voter| voter.id != id) {
+        let is_of_use = self.keeps_up(id);
+        for voter in self
+            .members()
+            .voters
+            .iter()
+            .filter(|voter| is_of_use && voter.id != id)
+        {
             let entries = self.behind(voter.id)?;
             if entries > PROMOTE_LAG {
                 return Err(MembershipError::Behind {
