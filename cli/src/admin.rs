@@ -80,6 +80,9 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Node(NodeCommand::OkToStop { id, wait }) => {
             stopping::check(&client, id.as_deref(), wait)
         }
+        AdminCommand::Node(NodeCommand::Lost { id, force }) => {
+            cluster::lose_node(&client, &id, force)
+        }
         AdminCommand::Node(NodeCommand::Remove { id }) => cluster::remove_node(&client, &id),
         AdminCommand::Clock(ClockCommand::Show) => clock(&client, "GET", "/v1/clock"),
         AdminCommand::Clock(ClockCommand::Accept) => clock(&client, "POST", "/v1/clock/accept"),

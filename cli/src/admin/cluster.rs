@@ -234,6 +234,16 @@ pub(super) fn disk(client: &Client, command: &DiskCommand) -> Result<(), Fatal> 
     print(&answer)
 }
 
+/// Declares a node lost.
+pub(super) fn lose_node(client: &Client, id: &str, force: bool) -> Result<(), Fatal> {
+    let document = serde_json::json!({ "force": force }).to_string();
+    print(&client.call(
+        "POST",
+        &format!("/v1/nodes/{id}/lost"),
+        document.into_bytes(),
+    )?)
+}
+
 /// Removes a node.
 pub(super) fn remove_node(client: &Client, id: &str) -> Result<(), Fatal> {
     print(&client.call("DELETE", &format!("/v1/nodes/{id}"), Vec::new())?)
@@ -319,7 +329,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         lines.push(format!(
             "node {}\t{}\t{}\t{}\t{vote}\theard {received}\t{}",
             node.id,
-            node.roles.join("+"),
+            roles(node),
             or_dash(&node.address),
             or_dash(&node.zone),
             version(node.build.as_ref()),
@@ -331,6 +341,14 @@ fn lines(cluster: &Cluster) -> Vec<String> {
 
 fn fault_line(fault: &Fault) -> String {
     format!("WARNING: {}", printable(&fault.warning))
+}
+
+fn roles(node: &Node) -> String {
+    if node.roles.is_empty() {
+        "lost".to_owned()
+    } else {
+        node.roles.join("+")
+    }
 }
 
 /// Why deletion is frozen, if it is.

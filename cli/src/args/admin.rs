@@ -270,6 +270,15 @@ pub(crate) enum NodeCommand {
         #[arg(long)]
         wait: bool,
     },
+    /// Declare a node that does not run and all its disks permanently lost. The node loses its vote at once, and is removed
+    /// when its shards have been rebuilt. This cannot be undone
+    Lost {
+        /// Node ID, as shown by `cairn admin cluster`
+        id: String,
+        /// Declare the node lost even if some data cannot be read now, and may need its disks
+        #[arg(long)]
+        force: bool,
+    },
     /// Remove a node that has no disks left. The node can no longer connect to the cluster
     Remove {
         /// Node ID, as shown by `cairn admin cluster`

@@ -197,7 +197,8 @@ impl Members {
     /// The addresses in the rows of all members, including this process.
     pub(crate) fn all_addresses(&self) -> Vec<(NodeId, String)> {
         let called = |(id, node): (&NodeId, &Node)| {
-            (!node.address.is_empty()).then(|| (*id, node.address.clone()))
+            // A lost node has no roles, and its replacement may have its address.
+            (!node.address.is_empty() && node.roles != 0).then(|| (*id, node.address.clone()))
         };
         self.known().nodes.iter().filter_map(called).collect()
     }

@@ -82,6 +82,8 @@ pub struct NodeInfo {
     pub leads: bool,
     /// The time since its last report in milliseconds, if there was one.
     pub silent_ms: Option<u64>,
+    /// Whether it is silent, and another node that is not silent has its address.
+    pub is_replaced: bool,
     /// The program that it runs.
     pub build: BuildInfo,
 }
@@ -172,7 +174,9 @@ impl ClusterInfo {
         let coding = class.and_then(|class| class.coding.as_ref());
         let nodes = cluster.nodes.iter();
         let disks = cluster.disks.iter();
-        let nodes: Vec<_> = nodes.map(|node| NodeInfo::new(node, status)).collect();
+        let nodes: Vec<_> = nodes
+            .map(|node| NodeInfo::new(node, cluster, status))
+            .collect();
         let disks = disks.map(|disk| DiskInfo::new(disk, cluster, status));
         let disks: Vec<_> = disks.collect();
         let survival = class.and_then(|class| {
@@ -217,7 +221,7 @@ impl AuditInfo {
 }
 
 impl NodeInfo {
-    fn new(node: &wire::Node, status: &wire::StatusAnswer) -> Self {
+    fn new(node: &wire::Node, cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Self {
         let has = |role: wire::Role| node.roles & role as u32 != 0;
         let roles = [
             (wire::Role::Gateway, "gateway"),
@@ -226,7 +230,10 @@ impl NodeInfo {
         ];
         let roles = roles.into_iter().filter(|(role, _)| has(*role));
         let report = status.nodes.iter().find(|report| report.node == node.node);
+        let is_successor =
+            |other: &wire::Node| other.address == node.address && !is_silent(other, status);
         Self {
+            is_replaced: is_silent(node, status) && cluster.nodes.iter().any(is_successor),
             id: node.node,
             address: node.address.clone(),
             zone: node.zone.clone(),
@@ -290,6 +297,12 @@ pub(super) fn partitions_on(disk: &[u8], cluster: &wire::ClusterAnswer) -> usize
         slots.any(|slot| *slot == disk)
     };
     cluster.partitions.iter().filter(names).count()
+}
+
+/// Returns whether a node is known not to have reported for too long.
+pub(super) fn is_silent(node: &wire::Node, status: &wire::StatusAnswer) -> bool {
+    let report = status.nodes.iter().find(|report| report.node == node.node);
+    report.is_some_and(|report| u128::from(report.silent_ms) > tuning::NODE_SILENT.as_millis())
 }
 
 /// Returns the last report about a disk, and the node that sent it.

@@ -4,13 +4,14 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_model::DiskId;
+use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 
-use super::info::{is_ready, partitions_on, report_of};
+use super::info::{is_ready, is_silent, partitions_on, report_of};
 use super::{ClusterError, ClusterInfo, Obstacle};
-use crate::ClusterControl;
+use crate::{ClusterControl, tuning};
 
 /// How a disk leaves the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +19,13 @@ pub struct LeaveDisk {
     /// Whether the disk never comes back. Nothing is read from it any more.
     pub is_lost: bool,
     /// Whether the disk is given up although its node reports that it works.
+    pub force: bool,
+}
+
+/// How a node is declared lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LoseNode {
+    /// Whether the node is given up although some data cannot be read now.
     pub force: bool,
 }
 
@@ -99,8 +107,26 @@ impl ClusterControl<'_> {
         }
         let command = Command::RemoveNode(wire::RemoveNode { node });
         if self.is_refused_as_in_use(command).await? {
-            let disks = cluster.disks.iter().filter(|disk| disk.node == node);
-            return Err(Obstacle::NodeHasDisks(disks.count()).into());
+            return Err(use_of_node(node, &cluster, &self.read_status().await?).into());
+        }
+        Ok(self.cluster_info().await?)
+    }
+
+    /// Declares a node that does not run and all its disks lost. It loses its vote now, and is removed with its last disk.
+    ///
+    /// # Errors
+    /// An [`Obstacle`], `ServiceUnavailable`.
+    #[boxed]
+    pub async fn lose_node(&self, node: u64, lose: LoseNode) -> Result<ClusterInfo, ClusterError> {
+        let cluster = self.read_cluster().await?;
+        let repair = self.read_repair().await?.filter(|_| !lose.force);
+        let status = self.read_status().await?;
+        check_loss(node, &cluster, &status, repair.as_ref())?;
+        if self
+            .is_refused_as_in_use(Command::LoseNode(wire::LoseNode { node }))
+            .await?
+        {
+            return Err(Obstacle::LastWithMetadata.into());
         }
         Ok(self.cluster_info().await?)
     }
@@ -135,6 +161,70 @@ fn use_of_disk(disk: DiskId, cluster: &wire::ClusterAnswer) -> Obstacle {
     }
 }
 
+/// Returns what keeps a node from being removed.
+fn use_of_node(node: u64, cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Obstacle {
+    let all = cluster
+        .disks
+        .iter()
+        .filter(|disk| disk.node == node)
+        .count();
+    let row = cluster.nodes.iter().find(|row| row.node == node);
+    if row.is_some_and(is_lost) {
+        Obstacle::NodeIsLost(all)
+    } else if !has_usable_disks(node, cluster) {
+        Obstacle::NodeHasLostDisks(all)
+    } else if row.is_some_and(|row| is_silent(row, status)) {
+        Obstacle::SilentNodeHasDisks { node, disks: all }
+    } else {
+        Obstacle::NodeHasDisks(all)
+    }
+}
+
+/// Checks that a node may be declared lost. Without `repair`, unreadable data is no obstacle.
+fn check_loss(
+    node: u64,
+    cluster: &wire::ClusterAnswer,
+    status: &wire::StatusAnswer,
+    repair: Option<&wire::RepairAnswer>,
+) -> Result<(), Obstacle> {
+    let row = cluster.nodes.iter().find(|row| row.node == node);
+    let row = row.ok_or(Obstacle::NoSuchNode)?;
+    if is_lost(row) {
+        return Ok(());
+    }
+    let is_heard = |build: &wire::NodeBuild| {
+        build.node == node && u128::from(build.silent_ms) <= tuning::NODE_SILENT.as_millis()
+    };
+    // A replica that has just started lists no node as silent.
+    let has_disks = cluster.disks.iter().any(|disk| disk.node == node);
+    if status.builds.iter().any(is_heard) || has_disks && !is_silent(row, status) {
+        return Err(Obstacle::NodeRuns);
+    }
+    if cluster.feature_level < LEVEL_OF_ISOLATION {
+        return Err(Obstacle::NodeLossNeedsLevel);
+    }
+    let is_unreadable = |repair: &wire::RepairAnswer| {
+        let mut data = repair.protection.iter();
+        data.any(|data| data.spare < 0 && !data.is_lost)
+            || repair.counting && repair.least_spare.is_some_and(i32::is_negative)
+    };
+    if has_usable_disks(node, cluster) && repair.is_some_and(is_unreadable) {
+        return Err(Obstacle::DataMayNeedNode(node));
+    }
+    Ok(())
+}
+
+fn is_lost(row: &wire::Node) -> bool {
+    row.roles == wire::Role::None as u32
+}
+
+/// Returns whether a node has disks that are not lost.
+fn has_usable_disks(node: u64, cluster: &wire::ClusterAnswer) -> bool {
+    let is_lost = |disk: &Bytes| (cluster.leaving.iter()).any(|one| one.lost && one.disk == disk);
+    let mut disks = cluster.disks.iter();
+    disks.any(|disk| disk.node == node && !is_lost(&disk.disk))
+}
+
 /// Returns whether a node has the metadata and no other node does.
 fn is_last_with_metadata(cluster: &wire::ClusterAnswer, node: u64) -> bool {
     let has_metadata = |row: &&wire::Node| row.roles & wire::Role::Metadata as u32 != 0;
@@ -166,6 +256,63 @@ mod tests {
         );
         cluster.nodes.push(node(0x60, 6));
         assert!(!is_last_with_metadata(&cluster, 0x5e));
+    }
+
+    /// Four nodes with a disk each, of which the first has been silent for `silent_ms`.
+    fn store(silent_ms: u64) -> (wire::ClusterAnswer, wire::StatusAnswer) {
+        let (mut cluster, mut status) =
+            crate::survival::tests::store("node", &["a", "b", "c", "d"]);
+        cluster.feature_level = LEVEL_OF_ISOLATION;
+        if let Some(first) = status.nodes.first_mut() {
+            first.silent_ms = silent_ms;
+        }
+        (cluster, status)
+    }
+
+    #[test]
+    fn a_node_is_lost_only_if_it_is_silent_and_no_data_waits_for_it() {
+        let (cluster, mut status) = store(60_000);
+        let data = |spare, is_lost| wire::RepairAnswer {
+            protection: vec![wire::Protection {
+                spare,
+                is_lost,
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let check = |node, repair: Option<_>| check_loss(node, &cluster, &status, repair.as_ref());
+        assert_eq!(check(1, Some(data(0, false))), Ok(()));
+        assert_eq!(check(1, Some(data(-1, true))), Ok(()));
+        assert_eq!(
+            check(1, Some(data(-1, false))),
+            Err(Obstacle::DataMayNeedNode(1))
+        );
+        assert_eq!(check(2, None), Err(Obstacle::NodeRuns));
+        assert_eq!(check(9, None), Err(Obstacle::NoSuchNode));
+        status.nodes.remove(0);
+        assert_eq!(
+            check_loss(1, &cluster, &status, None),
+            Err(Obstacle::NodeRuns)
+        );
+    }
+
+    #[test]
+    fn the_advice_for_a_node_with_disks_fits_its_state() {
+        let (cluster, status) = store(0);
+        assert_eq!(use_of_node(1, &cluster, &status), Obstacle::NodeHasDisks(1));
+        let (mut cluster, status) = store(60_000);
+        let silent = Obstacle::SilentNodeHasDisks { node: 1, disks: 1 };
+        assert_eq!(use_of_node(1, &cluster, &status), silent);
+        cluster.leaving.push(wire::LeavingDisk {
+            disk: cluster.disks[0].disk.clone(),
+            lost: true,
+        });
+        assert_eq!(
+            use_of_node(1, &cluster, &status),
+            Obstacle::NodeHasLostDisks(1)
+        );
+        cluster.nodes[0].roles = 0;
+        assert_eq!(use_of_node(1, &cluster, &status), Obstacle::NodeIsLost(1));
     }
 
     #[test]

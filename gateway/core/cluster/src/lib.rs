@@ -4,7 +4,7 @@
 //!   info       nodes, disks and coding, with what the nodes reported last
 //!   build      which program a process runs
 //!   faults     the faulty parts that the processes report
-//!   leaving    removes disks and nodes
+//!   leaving    removes disks and nodes, and declares them lost
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
 //!   stopping   asks whether a node may be stopped
 //!   survival   what the cluster survives, and which parts are missing
@@ -55,7 +55,7 @@ pub use clock::ClockInfo;
 pub use codings::{CodingChange, PlannedCoding, awaited};
 pub use faults::FaultInfo;
 pub use info::{AuditInfo, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
-pub use leaving::LeaveDisk;
+pub use leaving::{LeaveDisk, LoseNode};
 pub use refusal::{ClusterError, Obstacle};
 pub use repair::{AwayInfo, MaintenanceInfo, REMEDIES, RepairInfo};
 pub use repair_settings::{BeginAfter, RepairChange, RepairDeadline, RepairRate};

@@ -6,6 +6,9 @@ use cairn_wire::metadata::Refusal;
 
 use crate::error;
 
+/// How to go on if unreadable data keeps a disk in the cluster.
+const UNREADABLE: &str = "One unreadable chunk is enough to keep a disk: `cairn admin lost` lists the objects to upload again or to delete.";
+
 /// Why a change of the cluster failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterError {
@@ -45,7 +48,7 @@ pub enum Obstacle {
     #[error(
         "The disk still has {0} of the cluster's partitions, which are moving to other disks. \
         Remove the disk when `cairn admin cluster` shows 0 partitions for it. \
-        Lost data can stop the move: `cairn admin lost` lists the objects to upload again or to delete."
+        {UNREADABLE}"
     )]
     DiskHasPartitions(usize),
     /// The disk has shards that other disks lack.
@@ -53,14 +56,53 @@ pub enum Obstacle {
         "The disk still has data that is being copied to other disks. Try again in a few minutes."
     )]
     DiskHasShards,
-    /// The node still has this number of disks.
+    /// The node runs, and still has this number of disks.
     #[error(
-        "The node still has {0} of the cluster's disks. First remove each of them with `cairn admin disk leave` and \
-        `cairn admin disk remove`, or with `cairn admin disk lost` if the node does not work any more. \
-        A lost disk goes away once its shards are rebuilt, which `cairn admin repair` shows. \
-        Lost data can stop that: `cairn admin lost` lists the objects to upload again or to delete."
+        "The node still has {0} of the cluster's disks. Drain each of them with `cairn admin disk leave`, and remove it \
+        with `cairn admin disk remove`. {UNREADABLE}"
     )]
     NodeHasDisks(usize),
+    /// The node does not answer, and has disks that are not lost.
+    #[error(
+        "The node still has {disks} of the cluster's disks, and does not answer. Start it and drain its disks. If it is \
+        gone for good, run `cairn admin node lost {node:016x}`, which cannot be undone."
+    )]
+    SilentNodeHasDisks {
+        /// The node.
+        node: u64,
+        /// The number of its disks.
+        disks: usize,
+    },
+    /// The node still has this number of disks, which are all lost.
+    #[error(
+        "The node still has {0} of the cluster's disks. They are lost, and go away once their shards are rebuilt, which \
+        `cairn admin repair` shows. Then repeat this command. {UNREADABLE}"
+    )]
+    NodeHasLostDisks(usize),
+    /// The node is lost, and still has this number of disks.
+    #[error(
+        "The node is lost, and is removed by itself once the shards of its {0} remaining disks are rebuilt, which \
+        `cairn admin repair` shows. {UNREADABLE}"
+    )]
+    NodeIsLost(usize),
+    /// The node is to be declared lost, but it may run.
+    #[error(
+        "The node runs, or has not been silent for ten seconds yet. A lost node and its disks can never be used again. \
+        Drain a node that works with `cairn admin disk leave`. Otherwise stop it, and repeat this command."
+    )]
+    NodeRuns,
+    /// The node is to be declared lost, while some data cannot be read.
+    #[error(
+        "Some data cannot be read now, as `cairn admin repair` shows, and may need the disks of this node. Try to bring \
+        the node or its disks back. `cairn admin node lost {0:016x} --force` gives that data up for good."
+    )]
+    DataMayNeedNode(u64),
+    /// The cluster is below the feature level of lost nodes.
+    #[error(
+        "Declaring a node lost needs feature level 21. Run `cairn admin disk lost` for each of its disks, and \
+        `cairn admin node remove` once they are no longer listed."
+    )]
+    NodeLossNeedsLevel,
     /// The node has no disks that a maintenance could concern.
     #[error(
         "The node has no disks, so it needs no maintenance: nothing is rebuilt while it is away."

@@ -187,6 +187,7 @@ impl NodeInfo {
     fn name(&self) -> String {
         match self.address.as_str() {
             "" => format!("node {:016x}", self.id),
+            address if self.is_replaced => format!("node {:016x} (replaced at {address})", self.id),
             address => address.to_owned(),
         }
     }

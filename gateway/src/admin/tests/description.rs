@@ -109,7 +109,7 @@ fn expected(operation: &Value) -> u16 {
         "witnessedCheckpoint" => 404,
         // Only a real leader plans tables.
         "setCoding" => 400,
-        "removeDisk" | "removeNode" => 409,
+        "removeDisk" | "removeNode" | "loseNode" => 409,
         // The cluster is no site.
         "siteToken" | "joinSites" | "checkJoin" | "removeSite" | "repairSite"
         | "bucketDifferences" => 409,

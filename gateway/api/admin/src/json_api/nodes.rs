@@ -5,12 +5,36 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use cairn_requests::json;
+use cairn_service::cluster::LoseNode;
 use cairn_wire::metadata::StopVerdict;
 use http::{Request, Response, StatusCode};
+use serde::Deserialize;
 
 use super::{admit, cluster};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
+
+/// The document that says how a node is declared lost.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LoseDocument {
+    #[serde(default)]
+    force: bool,
+}
+
+/// `POST /v1/nodes/{id}/lost`
+pub(crate) async fn lose(
+    State(gateway): State<Arc<AdminState>>,
+    Path(id): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let document = admit(&gateway, request).await?;
+    let LoseDocument { force } =
+        json::read(&document, "how it is lost").map_err(ApiError::invalid)?;
+    let control = gateway.service.cluster();
+    let cluster = control.lose_node(parse(&id)?, LoseNode { force }).await?;
+    Ok(cluster::answer(&cluster))
+}
 
 /// `DELETE /v1/nodes/{id}`
 pub(crate) async fn remove(

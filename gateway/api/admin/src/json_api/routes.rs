@@ -149,6 +149,7 @@ routes! {
     post "/v1/disks/{id}/stay" disks::stay;
     delete "/v1/disks/{id}" disks::remove;
     delete "/v1/nodes/{id}" nodes::remove;
+    post "/v1/nodes/{id}/lost" nodes::lose;
     get "/v1/nodes/{id}/ok-to-stop" nodes::check_stop;
     put "/v1/nodes/{id}/maintenance" repair::begin_maintenance;
     delete "/v1/nodes/{id}/maintenance" repair::end_maintenance;

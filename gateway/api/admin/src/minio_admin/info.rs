@@ -221,6 +221,7 @@ mod tests {
                 votes: true,
                 leads: false,
                 silent_ms: Some(100),
+                is_replaced: false,
                 build,
             };
             let shown = server(&node.address, Some(&node), Vec::new(), None);
