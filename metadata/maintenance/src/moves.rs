@@ -22,7 +22,6 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
     AbandonMove, BeginMove, ClusterAnswer, EndReleases, MoveUnderWay, Pool, RemoveDisk,
 };
-use cairn_wire::pools::STANDARD;
 
 use super::orders::Seats;
 pub use super::passes::{Pass, Progress};
@@ -220,14 +219,22 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
     plan
 }
 
-/// Whether a move takes a slot off a lost disk, in a partition that has too few other disks for an upload. Such a move must
-/// not wait for the end of others, which takes minutes even if there is nothing to copy.
+/// Whether a move takes a slot off a lost disk, in a partition that has too few other disks for an upload of some storage
+/// class. Such a move must not wait for the end of others, which takes minutes even if there is nothing to copy.
 fn unblocks_writes(seats: &Seats, step: &Move) -> bool {
     let is_blocked = || {
-        let coding = seats.pools.of_class(STANDARD)?.coding;
+        let pool = seats.pools.get(pool_of(step.partition))?;
+        let per_domain = pool.rule.as_ref()?.most_shards();
         let slots = seats.table.row(step.partition)?.slots.iter();
         let lost = slots.filter(|slot| seats.lost.contains(&slot.write_disk()));
-        Some(lost.count() > coding.shards() - coding.ack_shards())
+        let uses = pool.uses.iter().filter(|one| !one.is_given_up);
+        let codings = uses.filter_map(|one| Some(pool.coding_of(one)?.coding));
+        // With several shards in a domain, k must remain without any one domain.
+        let spare = codings.map(|coding| match per_domain {
+            1 => coding.shards() - coding.ack_shards(),
+            _ => coding.parity().saturating_sub(per_domain),
+        });
+        Some(lost.count() > spare.min()?)
     };
     seats.lost.contains(&step.from) && is_blocked() == Some(true)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_model::DiskId;
 use cairn_placement::{LossRule, Move, PlacementError};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
-use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Protection, Remedy, RepairAnswer};
+use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Pool, Protection, Remedy, RepairAnswer};
 
 use super::absence::AbsenceFacts;
 use super::moves::{self, Progress};
@@ -113,6 +113,7 @@ impl RepairFacts<'_> {
             now_ms: self.now_ms,
         };
         answer.away = absence.away_disks();
+        self.note_leftovers(&seats, &mut answer.away);
         let away = disks_of(&answer.away, |_| true);
         let releases = cluster.releases.iter().filter_map(|one| disk_id(&one.disk));
         answer.releasing_slots = count(releases.filter(|disk| !away.contains(disk)).count());
@@ -121,6 +122,26 @@ impl RepairFacts<'_> {
         self.add_data(&seats, &away, &notes, &mut answer);
         self.add_times(&notes, &mut answer);
         answer
+    }
+
+    /// Calls the lost disks emptied that only have slots of old codings without data. The tables of those codings stay for a
+    /// few minutes, until all uploads have ended that may know them.
+    fn note_leftovers(&self, seats: &Seats, away: &mut [AwayDisk]) {
+        if seats.lost.is_empty() || !self.cluster.is_indexed {
+            return;
+        }
+        let is_in_use = |pool: u8| {
+            !seats.pools.get(pool).is_some_and(Pool::is_given_up)
+                || self.totals.iter().any(|total| total.key.pool == pool)
+        };
+        let tables = seats.table.pools().filter(|(pool, _)| is_in_use(*pool));
+        let rows = tables.flat_map(|(_, table)| table.rows());
+        let needed: BTreeSet<DiskId> = rows.flat_map(|row| row.disks()).collect();
+        for one in away.iter_mut().filter(|one| one.lost) {
+            if disk_id(&one.disk).is_some_and(|disk| !needed.contains(&disk)) {
+                one.set_remedy(Remedy::Emptied);
+            }
+        }
     }
 
     /// Takes back the claim that data cannot be read, if that claim rests only on disks that have not had the time to
@@ -365,4 +386,38 @@ fn disks_of(away: &[AwayDisk], is_chosen: impl Fn(&&AwayDisk) -> bool) -> BTreeS
 
 fn count(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::moves::tests::{cluster, lose};
+
+    #[test]
+    fn a_lost_disk_stops_counting_when_no_data_has_its_coding() {
+        let mut cluster = cluster(1, 3);
+        cluster.is_indexed = true;
+        lose(&mut cluster, 3, true);
+        let remedy = |cluster: &ClusterAnswer, has_data: bool| {
+            let mut facts = RepairFacts {
+                cluster,
+                totals: &[],
+                least_spare_listed: None,
+                health: &HealthMap::new(),
+                recoding: &RecodingInputs::default(),
+                now: Duration::ZERO,
+                now_ms: 0,
+            };
+            let totals = facts.one_chunk_each();
+            if has_data {
+                facts.totals = &totals;
+            }
+            facts.answer(RepairNotes::default()).away[0].remedy()
+        };
+        assert_eq!(remedy(&cluster, false), Remedy::TooFewDomains);
+        cluster.pools = cluster.pool_set().all().to_vec();
+        cluster.pools[0].uses[0].is_given_up = true;
+        assert_ne!(remedy(&cluster, true), Remedy::Emptied);
+        assert_eq!(remedy(&cluster, false), Remedy::Emptied);
+    }
 }

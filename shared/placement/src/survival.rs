@@ -275,7 +275,7 @@ impl Survival {
 
     fn old_coding(&self, old: &OldCoding) -> String {
         let state = match usize::try_from(old.spare) {
-            Err(_) => "some of it cannot be read now".to_owned(),
+            Err(_) => "some of it cannot be read now, which keeps the recoding from ending. `cairn admin lost` lists the objects to upload again or to delete".to_owned(),
             Ok(0) => format!("does not survive the loss of {}", self.part.count(1)),
             Ok(spare) => format!("survives the loss of {}", self.part.count(spare)),
         };
@@ -365,7 +365,7 @@ impl Survival {
         let could_have_more = voters == 2 || (voters == 1 && self.parts > 1);
         could_have_more.then(|| {
             format!(
-                "{} no loss. Add metadata nodes until there are three: `cairn token DIR --roles storage+metadata` admits one",
+                "{} no loss. Add machines until three vote: `cairn token DIR --roles server` admits one. After a restore, run `cairn restore --rejoin DIR` on the former voters",
                 if voters == 1 { "one voter survives" } else { "two voters survive" }
             )
         })
@@ -566,7 +566,7 @@ mod tests {
         );
         assert_eq!(server(2, 2, 4).metadata(), None);
         let warned = |voters, missing: &[&str]| cluster(voters, missing).warnings().join("\n");
-        assert!(warned(2, &[]).contains("cairn token DIR --roles storage+metadata"));
+        assert!(warned(2, &[]).contains("cairn token DIR --roles server"));
         assert!(warned(1, &[]).starts_with("one voter survives no loss"));
         assert_eq!(warned(3, &[]), "");
         assert!(warned(3, &["n2"]).contains("if another one is lost"));

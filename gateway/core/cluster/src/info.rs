@@ -181,6 +181,8 @@ impl ClusterInfo {
         let disks: Vec<_> = disks.collect();
         let survival = class.and_then(|class| {
             let codings = codings::facts(cluster, &disks, repair.as_ref()).unwrap_or_default();
+            let mut disks = disks.clone();
+            disks.retain(|disk| !is_leftover(disk, repair.as_ref()));
             survival::of(class, &nodes, &disks, status, repair.as_ref(), codings)
         });
         let mut info = Self {
@@ -297,6 +299,12 @@ pub(super) fn partitions_on(disk: &[u8], cluster: &wire::ClusterAnswer) -> usize
         slots.any(|slot| *slot == disk)
     };
     cluster.partitions.iter().filter(names).count()
+}
+
+/// Returns whether a disk is lost, and no data depends on it any more.
+fn is_leftover(disk: &DiskInfo, repair: Option<&wire::RepairAnswer>) -> bool {
+    let mut away = repair.iter().flat_map(|repair| &repair.away);
+    away.any(|one| one.disk == disk.id && one.lost && one.remedy() == wire::Remedy::Emptied)
 }
 
 /// Returns whether a node is known not to have reported for too long.

@@ -72,7 +72,9 @@ impl<'a> DueChunk<'a> {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RewriteError {
     /// Too few shards are left to read it.
-    #[error("too few shards of the chunk can be read")]
+    #[error(
+        "too few shards of the chunk can be read: `cairn admin lost` lists the objects to upload again or to delete"
+    )]
     Lost,
     /// The chunk, or the coding of its class, is no longer the one that was read.
     #[error("a chunk has changed while it was written again")]

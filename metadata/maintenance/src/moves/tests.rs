@@ -392,4 +392,9 @@ fn no_limit_keeps_a_partition_from_taking_uploads_again() {
     let coding = cluster.classes[0].coding.as_mut().unwrap();
     (coding.data, coding.parity) = (1, 2);
     assert_eq!(begun(&cluster), []);
+    // Another storage class in the same pool needs all three.
+    let mut other = self::cluster(0, 3).classes.remove(0);
+    other.name = "COLD".to_owned();
+    cluster.classes.push(other);
+    assert_eq!(begun(&cluster).len(), 1_024);
 }
