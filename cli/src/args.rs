@@ -754,12 +754,16 @@ pub(crate) struct RestoreArgs {
     pub(crate) look: bool,
     #[command(flatten)]
     pub(crate) master_key: MasterKeyArgs,
+    /// Prepare another voter of the old cluster. It keeps its shards and sets its metadata aside. At its next start it
+    /// rebuilds its metadata from the restored voter, and votes again
+    #[arg(long, conflicts_with_all = ["generation", "backup", "clock_is_behind", "look", "disks_only", "join_again"])]
+    pub(crate) rejoin: bool,
     /// Convert another voter of the old cluster into a plain storage node. Its shards are kept and its metadata is
     /// moved aside
     #[arg(long, conflicts_with = "generation")]
     pub(crate) disks_only: bool,
-    /// Prepare a storage node or gateway that joined after the backup was taken. At its next start it rejoins with a
-    /// new token, keeping its identity and shards
+    /// Prepare a member that joined after the backup was taken. At its next start it rejoins with a new token, keeping its
+    /// identity and shards. A voter needs --rejoin first
     #[arg(long, conflicts_with_all = ["generation", "backup", "clock_is_behind", "look", "disks_only"])]
     pub(crate) join_again: bool,
 }

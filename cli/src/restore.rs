@@ -11,6 +11,14 @@ use crate::{Fatal, console};
 /// Runs the command on a directory that no process uses.
 pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     let dir = &args.dir;
+    if args.rejoin {
+        restore::rejoin(dir)?;
+        console::line(format_args!(
+            "{} gives up its metadata, and keeps its shards. Start it as before: it waits for the restored voter, rebuilds its metadata from there, and votes again.",
+            dir.display()
+        ));
+        return Ok(());
+    }
     if args.disks_only {
         restore::keep_disks_only(dir)?;
         console::line(format_args!(
@@ -42,6 +50,7 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     } else {
         Clock::MustBeRight
     };
+    crate::block_on(restore::refuse_beside_majority(dir))?;
     let (generation, key) = (args.generation, key.as_ref());
     let (end, absent_disks) = match &args.backup {
         Some(backup) => {
@@ -76,10 +85,10 @@ fn tell_next_steps(args: &RestoreArgs, end: LogPosition, has_key: bool) {
     }
     if is_member {
         console::line(
-            "Never start another voter of the old cluster again with its metadata: `cairn restore --disks-only DIR` makes a storage node of it.",
+            "Run `cairn restore --rejoin DIR` on each other voter before you start it. It keeps its shards, and votes again.",
         );
         console::line(
-            "Disks that joined after the backup may hold the only copies of shards, so do not empty them. Start a server with all its directories, and run `cairn restore --join-again DIR` on later storage nodes.",
+            "Disks that joined after the backup may hold the only copies of shards, so do not empty them. Start a server with all its directories, and run `cairn restore --join-again DIR` on members that joined later.",
         );
     } else if args.backup.is_some() {
         console::line(

@@ -115,7 +115,9 @@ pub use origin::SnapshotOrigin;
 pub(crate) use room::Room;
 pub use rows::{RunningHash, StateHash};
 pub use salvage::{Assessment, Condition, Damage, Loss, Remedy};
-pub use set_aside::{SET_ASIDE, give_up_files, is_rejoining, rejoins_after, take_back};
+pub use set_aside::{
+    SET_ASIDE, abandon_history, give_up_files, is_rejoining, rejoins_after, take_back,
+};
 pub use settings::RaftSettings;
 pub use transport::{RaftTransport, TransportError};
 pub use types::{EntryBytes, RaftNode, Reply, TypeConfig};

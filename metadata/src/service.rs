@@ -23,6 +23,7 @@ use cairn_state::query::{self, QueryError};
 use cairn_store::View;
 use cairn_wire::Codec as _;
 use cairn_wire::commands;
+use cairn_wire::control::History;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
@@ -268,6 +269,27 @@ impl Metadata {
             return None;
         }
         members_in(view.as_ref())
+    }
+
+    /// The generation that this replica has applied, and whether `node` keeps metadata in it.
+    #[must_use]
+    pub fn history(&self, node: NodeId) -> History {
+        let read = || {
+            let view = self.host.stale_view();
+            let nodes = members_in(view.as_ref())?.nodes;
+            let row = nodes.iter().find(|row| row.node == node.0);
+            Some(History {
+                generation: query::cluster_row(view.as_ref()).ok()??.generation,
+                keeps_metadata: row.is_some_and(|row| {
+                    row.roles & cairn_wire::metadata::Role::Metadata as u32 != 0
+                }),
+            })
+        };
+        // A replica that rejoins replays old entries.
+        if self.host.is_rejoining() {
+            return History::default();
+        }
+        read().unwrap_or_default()
     }
 
     /// Reads the nodes and disks with a linearizable read.

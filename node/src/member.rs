@@ -4,6 +4,7 @@
 //!   node_dir       the identity of the process on its own disk
 //!   joining        has the process checked, and exchanges a join token for a certificate
 //!   admission      answers a process that joins; only on voters
+//!   returning      stops a former voter after a restore, and gets it its role back
 //!   members        the nodes of the cluster, read from the metadata every second
 //!   addresses      finds members at new addresses, also without a quorum
 //!   registration   tells the cluster the address and the disks of a storage node
@@ -26,6 +27,7 @@ pub(crate) mod node_dir;
 mod peers;
 mod quic;
 mod registration;
+pub(crate) mod returning;
 pub mod timeouts;
 
 use std::net::SocketAddr;

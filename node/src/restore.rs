@@ -3,7 +3,8 @@
 //! ```text
 //!   restore_cluster   one voter's directory, or a copy ──> a cluster with this voter only, in the next generation
 //!   from_backup       the same, with the metadata of a backup instead of its own
-//!   keep_disks_only   the directories of the other voters ──> storage nodes, their metadata put aside
+//!   rejoin            the directories of the other voters ──> learners of the restored cluster at their next start
+//!   keep_disks_only   the same directories ──> storage nodes, their metadata put aside
 //!   join_again        a member that the backup does not know ──> asks to be admitted under its old identity
 //!   look              the end of a voter's log, to choose the voter that has the most
 //!   complete          a complete backup and empty directories ──> a new single server
@@ -11,6 +12,7 @@
 
 mod backup_target;
 pub mod complete;
+mod rejoin;
 mod salvage;
 
 use std::io::{self, BufReader};
@@ -39,6 +41,7 @@ use backup_target::BackupRows;
 
 pub use cairn_metadata::raft::LogPosition;
 pub(crate) use complete::refuse_unfinished;
+pub use rejoin::{refuse_beside_majority, rejoin};
 pub(crate) use salvage::highest_fence;
 pub use salvage::{Restored, Salvaged};
 
@@ -196,20 +199,22 @@ fn put_aside(dir: &Path) -> Result<(), Fatal> {
     master_key::put_aside(dir, &to)
 }
 
-/// Makes a stopped storage node or gateway ask for admission at its next start, with the identity and the disks that it
+/// Makes a stopped member ask for admission at its next start, with the identity and the disks that it
 /// has. It needs a join token for that: the restored rows cannot tell a later member from one that was removed.
 ///
 /// # Errors
-/// A directory that is not a member's, or is a voter's.
+/// A directory that is not a member's, or is that of a voter which has not given up its metadata.
 pub fn join_again(dir: &Path) -> Result<(), Fatal> {
     let refused = |why: &str| Fatal::new(dir.display(), why);
     file_permissions::check(&[dir.to_path_buf()])?;
     let mut node_dir = NodeDir::open(dir)?.ok_or_else(|| {
-        refused("it is not the first directory of a storage node or gateway. A server admits its directories at every start")
+        refused("it is not the first directory of a member of a cluster. A single server admits its directories at every start")
     })?;
-    if node_dir.profile.roles.has(Role::MetadataVoter) {
+    if node_dir.profile.roles.has(Role::MetadataVoter)
+        && !matches!(node_dir.state(), State::Returning | State::Asking)
+    {
         return Err(refused(
-            "its metadata belongs to the history before the restore: run `cairn restore --disks-only` first",
+            "its metadata belongs to the history before the restore: run `cairn restore --rejoin` first",
         ));
     }
     node_dir.advance(State::Asking)
@@ -377,7 +382,10 @@ impl<'a> Stopped<'a> {
                 .retain(|node| node.roles != NodeRole::None as u32);
             node_dir.keep_members(&members)?;
             // This makes it the newest among the copies of a server's identity.
-            node_dir.advance(node_dir.state())?;
+            node_dir.advance(match node_dir.state() {
+                State::Superseded | State::Returning => State::Member,
+                state @ (State::Founding | State::Asking | State::Joining | State::Member) => state,
+            })?;
         }
         Ok(Member { id, address })
     }
@@ -458,7 +466,7 @@ mod tests {
         assert!(error.contains("not the first directory"), "{error}");
         create_member(dir.path(), Role::MetadataVoter).unwrap();
         let error = join_again(dir.path()).unwrap_err().to_string();
-        assert!(error.contains("--disks-only"), "{error}");
+        assert!(error.contains("--rejoin"), "{error}");
     }
 
     #[test]

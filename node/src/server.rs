@@ -72,7 +72,7 @@ async fn run_until_stopped(mut settings: ServerSettings) -> Result<(), Fatal> {
     let membership = match found {
         // The wait for a token has no limit, and the first process of a container ignores signals without a handler.
         Some(found) => tokio::select! {
-            joined = found.join(&settings, master_key.as_ref(), &world) => Some(joined?),
+            joined = found.enter(&settings, master_key.as_ref(), &world) => Some(joined?),
             () = signals.insert(Signals::listen()?).until_stop(None) => return Ok(()),
         },
         None => None,

@@ -39,7 +39,7 @@ use crate::master_key;
 use crate::member::node_dir::{NodeAddresses, NodeDir, State};
 use crate::member::{
     ConsensusHandler, GROUP, LateDiskClients, Locator, Member, Members, Newcomer, Peers,
-    RaftClient, ReplicaHistory, VoterAdmission, World, join, register,
+    RaftClient, ReplicaHistory, VoterAdmission, World, join, register, returning,
 };
 use crate::metadata_keeper::{MetadataKeeper, Voter};
 use crate::settings::{BuildName, StorageNodeSettings};
@@ -73,7 +73,10 @@ async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fata
     file_permissions::check(&settings.dirs)?;
     FastDirs::check(&settings.fast_dirs, &settings.dirs)?;
     let node_dir = tokio::select! {
-        node_dir = node_dir(&settings, &world) => node_dir?,
+        node_dir = async {
+            let found = node_dir(&settings, &world).await?;
+            returning::resume(found, &settings.advertised, &world).await
+        } => node_dir?,
         () = signals.until_stop(None) => return Ok(()),
     };
     let profile = node_dir.profile.clone();
@@ -343,7 +346,13 @@ impl ClusterNode {
             Ok(())
         };
         let key = watch_key(own, world);
-        tokio::try_join!(keep, beside, key).map(drop)
+        let history = async {
+            match own {
+                Some(own) => Err(returning::until_superseded(&self.member, own, world).await),
+                None => Ok(()),
+            }
+        };
+        tokio::try_join!(keep, beside, key, history).map(drop)
     }
 
     /// Registers the address and the disks of this node if `members` do not contain them yet. Records that the node is

@@ -134,6 +134,19 @@ fn enter(phase: Phase, record: &mut Record, disk: &dyn Disk) -> io::Result<()> {
     record.save(disk)
 }
 
+/// Makes a stopped member give up its files, because another voter was restored. It also forgets the counters of the other
+/// members, which that history does not continue. The next start sets the files aside.
+///
+/// # Errors
+/// The member runs, or the disk failed.
+pub fn abandon_history(settings: &RaftSettings, disk: &dyn Disk) -> Result<(), OpenError> {
+    let _lock = journal::lock(disk, &settings.journal)?;
+    let mut record = Record::load(disk)?;
+    record.give_up();
+    record.others.clear();
+    Ok(record.save(disk)?)
+}
+
 /// Empties the directory of a member that has given up its files. Does nothing for any other member.
 pub(super) fn make_room(
     settings: &RaftSettings,

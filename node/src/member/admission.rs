@@ -10,11 +10,12 @@ use cairn_model::NodeId;
 use cairn_rpc::quic::join::{Admission, Applicant};
 use cairn_rpc::quic::{ClusterCa, PublicKey, Role, Roles};
 use cairn_rpc::{MetadataError, MetadataService};
-use cairn_wire::control::{Join, Joined, NotAdmitted};
+use cairn_wire::control::{History, Join, Joined, NotAdmitted};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{MembersAnswer, Node, Refusal, RegisterNode};
 
 use super::peers::{Peers, members_of};
+use super::returning;
 
 const OTHER_MASTER_KEY: &str = "this is not the master key of the cluster. Give --master-key-file or CAIRN_MASTER_KEY the key of the other members, or leave the key out if they are started without one";
 
@@ -86,6 +87,10 @@ impl VoterAdmission {
 
 #[async_trait]
 impl Admission for VoterAdmission {
+    fn history(&self, node: NodeId) -> History {
+        self.own.history(node)
+    }
+
     async fn admit(&self, join: Join) -> Result<Joined, NotAdmitted> {
         let node = join.node.unwrap_or_default();
         let key = <[u8; 32]>::try_from(node.public_key.as_ref());
@@ -96,6 +101,9 @@ impl Admission for VoterAdmission {
         let (Some(metadata), Some(peers)) = (self.metadata.get(), self.peers.get()) else {
             return Err(later("it is starting"));
         };
+        let granted =
+            returning::grant_token(metadata.as_ref(), &self.authority, &node, &join.secret);
+        granted.await.map_err(later)?;
         Self::register(metadata.as_ref(), &join.secret, node).await?;
         let certificate = self.authority.issue(id, PublicKey(key), roles);
         let certificate = certificate.map_err(later)?;

@@ -174,7 +174,7 @@ fn request(profile: &Profile, key: &NodeKey, address: &str, token: &JoinToken) -
     }
 }
 
-async fn ask(
+pub(super) async fn ask(
     mut node_dir: NodeDir,
     address: &str,
     token: &JoinToken,

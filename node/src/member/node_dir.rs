@@ -51,6 +51,10 @@ pub(crate) enum State {
     Joining,
     /// The process is a member.
     Member,
+    /// The process is a voter that has found the cluster restored without it. It does not start.
+    Superseded,
+    /// The process has given up its metadata after a restore, and has to ask for the metadata role.
+    Returning,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

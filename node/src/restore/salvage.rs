@@ -25,6 +25,7 @@ use cairn_world::real::{OsEntropy, RealClock, RealDisk};
 use super::{Clock, Stopped, behind};
 use crate::damaged_metadata::{self, FoundCopies, links};
 use crate::data_dirs::{self, METADATA, SHARDS, StoreGenerations};
+use crate::member::node_dir::{NodeDir, State};
 use crate::rollback::{CountedDisk, Rollback};
 use crate::{Fatal, identity};
 
@@ -89,7 +90,10 @@ impl Stopped<'_> {
         let Some((assessment, Finding { cause, loss })) = found else {
             drop(lock);
             // An old copy lacks the end of its history too.
-            let least = match copies.filter(|_| !was_rejoining) {
+            // A superseded voter may not have heard of the generation of the other restore.
+            let is_superseded =
+                self.node_dir.as_ref().map(NodeDir::state) == Some(State::Superseded);
+            let least = match copies.filter(|_| !was_rejoining && !is_superseded) {
                 Some(_) => highest_fence(&data).saturating_add(1),
                 None => unused_generation(&data),
             };

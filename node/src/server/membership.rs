@@ -20,7 +20,7 @@ use cairn_rpc::sockets;
 use super::OpenServer;
 use super::parts::Parts;
 use crate::member::node_dir::{NodeAddresses, NodeDir, Profile, State};
-use crate::member::{Newcomer, World, join};
+use crate::member::{Newcomer, World, join, returning};
 use crate::settings::{MachineSettings, ServerSettings};
 use crate::storage_node::founding::{self, TokenIssuer};
 use crate::{Fatal, identity, master_key, new_store, startup_calls};
@@ -63,8 +63,22 @@ impl Membership {
         }))
     }
 
+    /// Like [`Membership::join`]. A former voter of a restored cluster first gets its role back, or is refused.
+    pub(super) async fn enter(
+        mut self,
+        settings: &ServerSettings,
+        master_key: Option<&MasterKey>,
+        world: &World,
+    ) -> Result<Self, Fatal> {
+        if let Some(node_dir) = self.node_dir.take() {
+            let address = &self.addresses.advertised;
+            self.node_dir = Some(returning::resume(node_dir, address, world).await?);
+        }
+        self.join(settings, master_key, world).await
+    }
+
     /// Joins the cluster of the token, unless the server is a member or becomes the first node.
-    pub(super) async fn join(
+    async fn join(
         mut self,
         settings: &ServerSettings,
         master_key: Option<&MasterKey>,
