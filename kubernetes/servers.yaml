@@ -53,7 +53,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      # The hook preStop takes up to 240 seconds of these.
+      terminationGracePeriodSeconds: 300
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -94,6 +95,11 @@ spec:
             httpGet: {path: /health/ready, port: s3}
             periodSeconds: 5
             timeoutSeconds: 4
+          # The server that was restarted last may still lack shards. This is no readiness probe, because one missing server
+          # would take the others out of the service.
+          lifecycle:
+            preStop:
+              exec: {command: [timeout, "240", cairn, admin, --dir, /data/node, node, ok-to-stop, --wait]}
           # A namespace with a quota for processors or memory accepts only pods with requests.
           resources:
             requests: {cpu: 250m, memory: 512Mi}

@@ -777,7 +777,7 @@ pub(crate) struct HealthArgs {
     #[arg(long)]
     pub(crate) live: bool,
     /// Also check that the process accepts writes; by default, serving reads is enough. This check can pass while a
-    /// node is offline, so use `cairn admin cluster` to decide whether another node can be stopped
+    /// node is offline, so use `cairn admin node ok-to-stop` to decide whether another node can be stopped
     #[arg(long, conflicts_with = "live")]
     pub(crate) writes: bool,
     /// CA certificates for HTTPS (PEM). Defaults to the system's trusted certificates
