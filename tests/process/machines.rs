@@ -250,6 +250,61 @@ fn a_backup_from_before_the_cluster_is_restored_and_later_machines_join_again() 
     objects.must_be_there(&two.client, HANG_LIMIT, "after the restore");
 }
 
+/// Three machines with one directory each, and their servers once all of them vote.
+fn three_machines(sites: &mut Vec<Site>) -> Vec<Server<'_>> {
+    let mut first = Site::new(1);
+    first.advertise();
+    first.add_arguments(&["--failure-domain", "node"]);
+    let tokens = [(); 2].map(|()| {
+        let mut site = Site::new(1);
+        let token = site.home().join("token").display().to_string();
+        site.advertise();
+        site.add_arguments(&["--token-file", &token]);
+        first.add_arguments(&["--issue", &format!("server={token}")]);
+        site
+    });
+    sites.push(first);
+    sites.extend(tokens);
+    let servers: Vec<_> = sites.iter().map(Site::launch).collect();
+    for server in &servers {
+        server.wait_for_members(3, 3);
+    }
+    servers
+}
+
+#[test]
+fn after_a_restore_the_other_machines_stop_until_they_rejoin() {
+    let mut sites = Vec::new();
+    let mut servers = three_machines(&mut sites);
+    let objects = filled(&servers[0]);
+    must_run(&mut servers[0].admin(&["node", "ok-to-stop", "--wait"]));
+    servers.remove(0).stop();
+    let refusal = must_fail(&mut servers[0].admin(&["node", "ok-to-stop"]));
+    assert!(
+        refusal.contains("not ok to stop yet") || refusal.contains("ServiceUnavailable"),
+        "{refusal}"
+    );
+    drop(servers);
+
+    let [first, second, third] = sites.as_slice() else {
+        panic!("there are three machines");
+    };
+    must_run(&mut offline(first, &["restore"]));
+    let one = first.launch();
+    for site in [second, third] {
+        site.launch().wait_exit();
+        site.refuses("cairn restore --rejoin");
+        must_run(&mut offline(site, &["restore", "--rejoin"]));
+    }
+    let (two, three) = (second.launch(), third.launch());
+    three.wait_for_members(3, 3);
+    one.stop();
+    objects.must_be_there(&two.client, HANG_LIMIT, "without the restored machine");
+    let _one = first.launch();
+    three.stop();
+    two.wait_for_writes();
+}
+
 #[test]
 fn the_majority_survives_the_zone_with_the_most_machines() {
     let mut first = Site::new(1);
