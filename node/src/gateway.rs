@@ -72,7 +72,7 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     });
     let served = tokio::select! {
         served = port.serve(&gateway, certificate.as_ref(), signals) => served,
-        () = member.keep(None, async |_| locator.note_metadata()) => Ok(()),
+        () = member.keep(None, async |_| ()) => Ok(()),
         () = locator.keep() => Ok(()),
     };
     member.leave().await;

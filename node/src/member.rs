@@ -32,6 +32,7 @@ pub mod timeouts;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
@@ -71,6 +72,8 @@ pub(crate) struct Member {
     /// The clock for everything that clients notice.
     pub(crate) clock: Arc<ClusterClock>,
     endpoint: Arc<Endpoint>,
+    /// When the metadata last named the members, on the monotonic clock.
+    metadata_at: Arc<Mutex<Duration>>,
 }
 
 /// The clock, the randomness and the health of a process.
@@ -155,6 +158,7 @@ impl Member {
             links,
             clock,
             endpoint,
+            metadata_at: Arc::new(Mutex::new(world.clock.monotonic())),
         })
     }
 
@@ -175,6 +179,7 @@ impl Member {
         let refresh = async {
             loop {
                 if let Some(members) = self.peers.refresh(self.metadata.as_ref(), own).await {
+                    *lock(&self.metadata_at) = self.peers.clock.monotonic();
                     then(&members).await;
                 }
                 self.peers.clock.sleep(REFRESH_EVERY).await;

@@ -75,7 +75,7 @@ async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fata
     let node_dir = tokio::select! {
         node_dir = async {
             let found = node_dir(&settings, &world).await?;
-            returning::resume(found, &settings.advertised, &world).await
+            returning::resume(found, &settings.advertised, &settings.join.peers, &world).await
         } => node_dir?,
         () = signals.until_stop(None) => return Ok(()),
     };
@@ -360,7 +360,6 @@ impl ClusterNode {
     async fn register(&self, members: &MembersAnswer) {
         let disks = data_dirs::disks(&self.storage);
         let (metadata, node) = (self.member.metadata.as_ref(), self.member.node);
-        self.locator.note_metadata();
         let address = self.locator.address_to_register(members);
         register(metadata, members, node, address, &disks).await;
         let has_log = self.metadata.as_ref();

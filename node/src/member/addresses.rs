@@ -24,6 +24,7 @@ use cairn_wire::control::Announced;
 use cairn_wire::metadata::MembersAnswer;
 use cairn_world::{Fault, FaultKind, FaultSource, lock};
 use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 
 use super::Member;
 use super::peers::Peers;
@@ -69,8 +70,6 @@ impl AddressCheck {
 
 #[derive(Debug, Default)]
 struct Search {
-    /// When the metadata last answered, on the monotonic clock.
-    metadata_at: Duration,
     check: AddressCheck,
     /// The number of rounds in a row that have ended with [`AddressCheck::Unreached`].
     failed_rounds: u32,
@@ -82,6 +81,8 @@ struct Search {
 struct Network {
     endpoint: Arc<Endpoint>,
     peers: Peers,
+    /// When the metadata last answered, on the monotonic clock.
+    metadata_at: Arc<Mutex<Duration>>,
 }
 
 /// Looks for the other members, and answers those that look for this process.
@@ -108,19 +109,12 @@ impl Locator {
 
     /// Lets the locator call the other members.
     pub(crate) fn connect(&self, member: &Member) {
-        lock(&self.search).metadata_at = member.peers.clock.monotonic();
         // A process connects once, so `set` cannot fail.
         let _ = self.network.set(Network {
             endpoint: Arc::clone(&member.endpoint),
             peers: member.peers.clone(),
+            metadata_at: Arc::clone(&member.metadata_at),
         });
-    }
-
-    /// Notes that the metadata has answered, so its addresses count.
-    pub(crate) fn note_metadata(&self) {
-        if let Some(network) = self.network.get() {
-            lock(&self.search).metadata_at = network.peers.clock.monotonic();
-        }
     }
 
     /// The address that the row of this process should have: the advertised one, unless that is still to be confirmed.
@@ -161,7 +155,7 @@ impl Locator {
             {
                 network.update();
             }
-            let is_lost = now.saturating_sub(lock(&self.search).metadata_at) > SEARCH_AFTER;
+            let is_lost = now.saturating_sub(*lock(&network.metadata_at)) > SEARCH_AFTER;
             if is_lost || self.old_address().is_some() {
                 self.round(network).await;
             }
@@ -197,13 +191,22 @@ impl Locator {
     }
 
     async fn round(&self, network: &Network) {
-        let visits = futures_util::stream::iter(self.contacts(network))
-            .map(|address| self.visit(network, address))
-            .buffer_unordered(ADDRESSES_AT_ONCE);
-        let best = visits.collect::<Vec<_>>().await.into_iter().max();
+        let mut contacts = self.contacts(network).into_iter();
+        let (mut visits, mut best) = (FuturesUnordered::new(), AddressCheck::NoAnswer);
+        loop {
+            while visits.len() < ADDRESSES_AT_ONCE
+                && let Some(address) = contacts.next()
+            {
+                visits.push(self.visit(network, address));
+            }
+            match visits.next().await {
+                Some(check) => best = best.max(check),
+                None => break,
+            }
+        }
         {
             let mut search = lock(&self.search);
-            search.check = search.check.max(best.unwrap_or_default());
+            search.check = search.check.max(best);
             search.failed_rounds = match search.check {
                 AddressCheck::Unreached => search.failed_rounds.saturating_add(1),
                 _ => 0,

@@ -85,6 +85,7 @@ pub(crate) async fn running_majority(node_dir: &NodeDir, world: &World) -> Optio
 pub(crate) async fn resume(
     node_dir: NodeDir,
     address: &str,
+    peers: &[String],
     world: &World,
 ) -> Result<NodeDir, Fatal> {
     match node_dir.state() {
@@ -99,6 +100,7 @@ pub(crate) async fn resume(
         ))
     };
     let mut token = own_token(&node_dir)?;
+    token.addresses.extend_from_slice(peers);
     if token.addresses.is_empty() {
         return Err(refused(&"this node knows no other voter"));
     }

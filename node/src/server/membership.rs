@@ -71,8 +71,8 @@ impl Membership {
         world: &World,
     ) -> Result<Self, Fatal> {
         if let Some(node_dir) = self.node_dir.take() {
-            let address = &self.addresses.advertised;
-            self.node_dir = Some(returning::resume(node_dir, address, world).await?);
+            let (address, peers) = (&self.addresses.advertised, &settings.machine.join.peers);
+            self.node_dir = Some(returning::resume(node_dir, address, peers, world).await?);
         }
         self.join(settings, master_key, world).await
     }
