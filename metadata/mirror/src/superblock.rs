@@ -151,13 +151,15 @@ pub(super) fn complete(found: &[Found]) -> Result<Vec<usize>, MirrorError> {
     if let Some((other, _, _)) = blocks.iter().find(has_diverged) {
         return Err(MirrorError::Diverged(at.min(other) + 1, at.max(other) + 1));
     }
-    let named = blocks
-        .iter()
-        .filter(|(_, block, _)| newest.complete.contains(&block.own));
+    // After a crash, a disk may lack the first superblock that names it.
+    let is_named = |(_, one): &(usize, &Found)| {
+        let own = one.superblock.as_ref().map(|block| block.own);
+        own.is_some_and(|own| newest.complete.contains(&own))
+    };
     let (mut complete, mut is_any_here) = (Vec::new(), false);
-    for (at, _, has_log) in named {
+    for (at, one) in numbered().filter(is_named) {
         is_any_here = true;
-        complete.extend(has_log.then_some(*at));
+        complete.extend(one.has_log.then_some(at));
     }
     // The disks that should be complete may be here without a log: then the cluster's first start was interrupted. The
     // caller knows whether that is so.

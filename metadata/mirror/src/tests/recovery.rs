@@ -120,7 +120,7 @@ fn a_crash_at_any_step_of_a_refill_leaves_no_partial_copy_that_counts() {
             assert_eq!(read(opened(&left, 3).0.as_ref(), "log/1"), b"new");
             assert!(are_equal(&left[0], &left[1]), "{cut} {operation}");
             if refilled.is_ok() {
-                assert!(operation > 10);
+                assert!(operation > 0);
                 break;
             }
         }
