@@ -20,6 +20,7 @@ mod compression;
 mod contents;
 mod counters;
 mod digests_and_leases;
+mod due_chunks;
 mod export;
 mod growth;
 mod life;
