@@ -168,7 +168,11 @@ impl Standing {
             incarnation: theirs.and_then(|mark| mark.incarnation),
         };
         self.reports.insert(from, report);
-        if let Some(seen) = told.seen {
+        // The files of an earlier incarnation may be from before a restore, and know this member in the abandoned history.
+        let known = self.record.others.get(&from);
+        let is_replaced = (known.zip(theirs))
+            .is_some_and(|(known, theirs)| theirs.incarnation < known.incarnation);
+        if let Some(seen) = told.seen.filter(|_| !is_replaced) {
             self.compare(from, seen.into());
         }
         self.record.is_heard |= !self.record.runs.is_empty();

@@ -62,6 +62,19 @@ fn a_restart_counts_once_the_member_has_confirmed_the_record() {
 }
 
 #[test]
+fn a_member_that_is_put_back_to_before_a_restore_condemns_only_itself() {
+    let (mut one, mut two) = (member(1), member(2));
+    call(&mut one, &mut two);
+    let (mut restored, mut rejoined) = (member(3), member(4));
+    rejoined.record.incarnation = Some(incarnation(2, 4));
+    assert!(call(&mut rejoined, &mut restored));
+    let mut put_back = started(&one, 5);
+    assert!(!call(&mut put_back, &mut restored));
+    assert!(put_back.verdict.is_some());
+    assert_eq!(restored.verdict, None);
+}
+
+#[test]
 fn a_voter_that_is_silent_after_an_unconfirmed_call_does_not_count() {
     let (mut one, mut two) = (member(1), member(2));
     call(&mut one, &mut two);
