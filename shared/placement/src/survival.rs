@@ -294,7 +294,9 @@ impl Survival {
             self.until_then("Data cannot be read until they are back")
         };
         let advice = match self.part {
-            Part::Directory => "Mount them and start the server with all its directories",
+            Part::Directory => {
+                "Mount or repair them. The server needs a restart only if its command line lacks them"
+            }
             _ => "Start them again, or replace them",
         };
         Some(format!("missing: {names}. {advice}. {further}"))
@@ -378,7 +380,7 @@ impl Survival {
         let further = match left {
             // Only a majority can give the answers from which this warning is made, so it is not lost yet.
             None => {
-                "The others are no majority, so the cluster can stop at any moment. Start them again"
+                "The others are no majority, so writes fail or can fail at any moment. Start them again"
             }
             Some(0) => "The cluster stops if another one is lost",
             Some(_) => "The cluster continues without them",
