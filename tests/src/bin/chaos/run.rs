@@ -90,6 +90,15 @@ pub(crate) fn work(assignment: &Assignment) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// A remark for violations on a test machine that is too busy for the time limits of the rules.
+fn overload() -> Option<String> {
+    let averages = std::fs::read_to_string("/proc/loadavg").ok()?;
+    let load: f64 = averages.split(' ').next()?.parse().ok()?;
+    let cores = std::thread::available_parallelism().ok()?.get();
+    let remark = format!(" (the test machine is overloaded: load {load} on {cores} cores)");
+    (load > 4.0 * cores as f64).then_some(remark)
+}
+
 impl<'a> Run<'a> {
     fn new(assignment: &'a Assignment) -> Result<Self, String> {
         let mut rig = Rig::new(assignment)?;
@@ -194,6 +203,7 @@ impl<'a> Run<'a> {
 
     /// Reports a violation with the status of this moment. The step goes on.
     fn violate(&mut self, rule: Rule, what: &str) {
+        let what = format!("{what}{}", overload().unwrap_or_default());
         let status = self.status().map_or_else(|why| why, |status| status.text);
         self.tell(&format!("VIOLATION of {rule}: {what}\n{status}"));
         let line = format!("{} ({}): {rule}: {what}", self.place, self.step);

@@ -116,7 +116,8 @@ impl Run<'_> {
             if named.is_none() && run.status().is_ok_and(|status| status.names(part)) {
                 named = Some(run.since_change());
             }
-            if alerted.is_none() {
+            // An earlier condition may only be that of the election which the fault has caused.
+            if alerted.is_none() && (named.is_some() || run.since_change() > RECOVERY) {
                 let mut alerts = run.monitor.alerts()?.into_iter().flatten();
                 let alert = alerts.find(|alert| alert.duration <= ALERT_DELAY_MAX);
                 alerted = alert.map(|alert| (alert.name, run.since_change()));

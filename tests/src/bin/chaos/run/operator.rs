@@ -56,8 +56,9 @@ impl Run<'_> {
             }
         }
         if !has_coding {
-            self.require(Rule::Operator, "the coding is not set", DIAGNOSIS, |run| {
-                run.admin(&["coding", "set", "5+4", "--failure-domain", "node"])
+            self.require(Rule::Operator, "the coding is not set", HANG_LIMIT, |run| {
+                let command = ["coding", "set", "5+4", "--failure-domain", "node"];
+                run.rig.admin_within(DIAGNOSIS, 0, &command)
             })?;
         }
         self.require(
