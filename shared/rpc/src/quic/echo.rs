@@ -4,16 +4,16 @@
 //! calls would hang on an open connection. A new connection cannot be established on such a path, because its handshake
 //! has packets of that size, so closing the connection leads to a relay.
 
-use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_wire::control::{PathCall, path_call::Call};
 use cairn_wire::frame::FrameType;
-use cairn_world::Clock;
+use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use futures_util::FutureExt as _;
 use prost::Message as _;
+use quinn::Connection;
 
-use super::deadline::Deadline;
 use super::endpoint::Link;
 use super::frames::{FrameReader, FrameWriter};
 use super::tuning;
@@ -21,15 +21,35 @@ use super::tuning;
 /// Completes when a full packet has not come back in time. A connection without calls is not tested.
 pub(super) async fn until_stalled(link: &Link) {
     // Like the timers of QUIC, this concerns the real network.
-    let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
+    let clock = RealClock::new();
     let frames_sent = || link.connection.stats().frame_tx.stream;
     loop {
         let before = frames_sent();
         clock.sleep(tuning::ECHO_EVERY).await;
-        let deadline = Deadline::after(&clock, tuning::ECHO_TIMEOUT);
-        if frames_sent() != before && deadline.bound(echo(link)).await.is_none() {
+        if frames_sent() != before && times_out(&link.connection, echo(link)).await {
             return;
         }
+    }
+}
+
+/// Whether a test of the path to the peer of `connection` does not end in time.
+///
+/// An overloaded machine must not look like a broken path. The time is therefore counted in short sleeps, which a busy
+/// process stretches, and the limit grows with the round-trip time, which a busy peer raises.
+pub(super) async fn times_out(connection: &Connection, test: impl Future) -> bool {
+    const STEP: Duration = Duration::from_millis(50);
+    const ROUND_TRIPS: u32 = 10;
+    let waiting = async {
+        let (clock, mut waited) = (RealClock::new(), Duration::ZERO);
+        while waited < tuning::ECHO_TIMEOUT + ROUND_TRIPS * connection.rtt() {
+            clock.sleep(STEP).await;
+            waited += STEP;
+        }
+    };
+    tokio::select! {
+        biased;
+        _ = test => false,
+        () = waiting => true,
     }
 }
 

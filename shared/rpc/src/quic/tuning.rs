@@ -86,7 +86,7 @@ pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const DIRECT_RETRY: Duration = Duration::from_secs(1);
 /// The interval at which a connection that carries calls is tested with packets of full size.
 pub(crate) const ECHO_EVERY: Duration = Duration::from_secs(3);
-/// Timeout for that test. It exceeds [`IDLE_TIMEOUT`], so the test ends no connection that a stall would have spared.
+/// The shortest timeout for that test. It exceeds [`IDLE_TIMEOUT`], which ends the connection to a peer that is offline.
 pub(crate) const ECHO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most encrypted bytes that are received from a TCP connection at once: a frame of cells. They are still in the
 /// processor's cache when they are decrypted.

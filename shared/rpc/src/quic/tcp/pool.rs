@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use cairn_world::real::RealClock;
-use cairn_world::{Clock, lock};
+use cairn_world::{Clock as _, lock};
 use quinn::Connection;
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::super::deadline::Deadline;
+use super::super::echo;
 use super::super::endpoint::{LocalNode, NotConnected};
 use super::super::error::Close;
 use super::super::frames::{FrameReader, FrameWriter};
@@ -223,7 +224,7 @@ impl Connections {
 /// The next QUIC connection uses TCP only once a TCP connection has been established.
 async fn check(connections: Weak<Connections>) {
     // Like the timers of the kernel and of QUIC, this concerns the real network.
-    let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
+    let clock = RealClock::new();
     loop {
         clock.sleep(tuning::TCP_CHECK_EVERY).await;
         let Some(connections) = connections.upgrade() else {
@@ -237,8 +238,7 @@ async fn check(connections: Weak<Connections>) {
             }
             state.has_slow_call()
         };
-        let deadline = Deadline::after(&clock, tuning::ECHO_TIMEOUT);
-        if has_slow_call && deadline.bound(connections.connect()).await.is_none() {
+        if has_slow_call && echo::times_out(&connections.quic, connections.connect()).await {
             tracing::warn!(node = connections.peer.node.0, address = %connections.address,
                 "TCP packets no longer arrive, so the calls to this node are ended");
             Close::Stalled.close(&connections.quic);
