@@ -226,7 +226,7 @@ impl Metadata {
         // If the store cannot be read, the answer is incomplete. The store itself reports the error.
         let (read, known) = self.host.blocking(read).await.ok().unzip();
         let (work, change_log) = read.unzip();
-        let disks = known.unwrap_or_default().disks;
+        let MembersAnswer { nodes, disks } = known.unwrap_or_default();
         let metrics = self.host.metrics();
         let now = self.clock.monotonic();
         let cluster = self.cluster_applied().ok().flatten().unwrap_or_default();
@@ -234,6 +234,7 @@ impl Metadata {
         let voters = &mut members.voters;
         let unable = voters.extract_if(.., |voter| rejoining.contains(&voter.id));
         members.learners.extend(unable);
+        self.reports.forget_removed(&nodes, now);
         let reported = self.reports.answer(members, metrics.leader, &disks, now);
         StatusAnswer {
             rejoining: rejoining.into_iter().collect(),

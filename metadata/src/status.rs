@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_model::{DiskId, limits};
-use cairn_wire::metadata::{Disk, DiskCondition, DiskKind, DiskStatus, NodeStatus, StatusAnswer};
+use cairn_wire::metadata::{
+    Disk, DiskCondition, DiskKind, DiskStatus, Node, NodeStatus, StatusAnswer,
+};
 use cairn_world::lock;
 
 use crate::raft::{Member, Members};
@@ -86,6 +88,17 @@ impl Reports {
         if let Some(report) = self.all().get_mut(&node) {
             (report.at, report.has_stopped) = (now, true);
         }
+    }
+
+    /// Drops the reports of silent nodes that are not among the `members`, so that a removed node raises no alert. A single
+    /// server has no list of members.
+    pub(crate) fn forget_removed(&self, members: &[Node], now: Duration) {
+        if members.is_empty() {
+            return;
+        }
+        let members: BTreeSet<u64> = members.iter().map(|member| member.node).collect();
+        self.all()
+            .retain(|node, report| members.contains(node) || report.silent_for(now) < GRACE);
     }
 
     /// Whether all `nodes` have reported after `moment`.
@@ -330,6 +343,25 @@ mod tests {
         assert_eq!(only, left_out);
         locate(&mut one_of_two, &node, 2);
         assert!(one_of_two.directory.is_empty() && one_of_two.detail.ends_with("left out /d4"));
+    }
+
+    #[test]
+    fn a_removed_node_is_forgotten_once_it_is_silent() {
+        let reports = Reports::default();
+        for (node, secs) in [(1, 0), (2, 0), (3, 59)] {
+            reports.note(node, disk(1), Duration::from_secs(secs));
+        }
+        let listed = |members: &[Node]| {
+            reports.forget_removed(members, Duration::from_secs(60));
+            let nodes = answer(&reports, 60).nodes;
+            nodes.iter().map(|node| node.node).collect::<Vec<_>>()
+        };
+        assert_eq!(listed(&[]), [1, 2, 3]);
+        let member = Node {
+            node: 1,
+            ..Node::default()
+        };
+        assert_eq!(listed(&[member]), [1, 3]);
     }
 
     #[test]
