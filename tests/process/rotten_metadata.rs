@@ -208,7 +208,12 @@ fn a_table_that_is_lost_in_every_copy_leaves_the_commands_that_the_server_names(
     };
     must_advise(&doctor());
     must_advise(&must_fail(cairn().arg("restore").arg(first)));
-    let server = site.start();
+    // Depending on where the tables were split, the damaged block also has a row that the start needs.
+    let mut server = site.launch();
+    eventually("the server is ready or has ended", HANG_LIMIT, || {
+        let is_settled = server.exited().is_some() || server.health("ready") == Some(200);
+        is_settled.then_some(()).ok_or_else(String::new)
+    });
     drop(server.client.send(&put(&path(ROTTEN), b"new".to_vec())));
     assert!(!server.wait_exit().success());
     must_advise(&site.printed());
