@@ -24,10 +24,10 @@ pub(crate) struct Met {
 /// How a stored chunk compares with an upload of the same bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Redundancy {
-    /// It has all its shards.
-    Full,
-    /// It may lack shards, but an upload could be acknowledged with the others now.
+    /// It has all its shards, or an upload could be acknowledged with the others now.
     Sufficient,
+    /// Only the metadata can tell.
+    Unknown,
     /// No upload would be acknowledged now with the shards that it has on disks which answer.
     Insufficient,
 }
@@ -41,7 +41,7 @@ impl Redundancy {
 
     fn among(view: &Arc<View>, row: &wire::Chunk, is_silent: impl Fn(DiskId) -> bool) -> Self {
         if row.missing.is_empty() && !view.has_lost_disks() {
-            return Self::Full;
+            return Self::Sufficient;
         }
         let placed = || {
             let stored = PoolCoding::of(&row.incarnation, row.coding)?;
@@ -52,7 +52,7 @@ impl Redundancy {
         };
         // Only the metadata can judge a chunk whose pool is newer than the view.
         let Some((placement, partition)) = placed() else {
-            return Self::Sufficient;
+            return Self::Unknown;
         };
         let stays = |disk: DiskId| view.loss.disks.contains(&disk);
         let mut slots = partition.slots.iter().take(placement.coding.shards());
@@ -73,10 +73,10 @@ impl Redundancy {
             return Self::Insufficient;
         }
         // Only the metadata knows whether a chunk is older than the move of a slot away from a lost disk.
-        if lacks_shards || slots.any(|slot| !stays(slot.current)) {
-            return Self::Sufficient;
+        if slots.any(|slot| !stays(slot.current)) {
+            return Self::Unknown;
         }
-        Self::Full
+        Self::Sufficient
     }
 }
 
@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn six_shards_suffice_only_while_the_machine_of_the_others_is_away() {
-        assert_eq!(redundancy(0..0, 0..3), Redundancy::Full);
+        assert_eq!(redundancy(0..0, 0..3), Redundancy::Sufficient);
         assert_eq!(redundancy(0..1, 0..0), Redundancy::Sufficient);
         assert_eq!(redundancy(0..3, 0..3), Redundancy::Sufficient);
         for (lacking, silent) in [(0..3, 0..0), (0..3, 3..6), (0..1, 3..6), (2..4, 0..0)] {

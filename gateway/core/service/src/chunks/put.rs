@@ -97,7 +97,7 @@ impl Service {
         Ok(stored)
     }
 
-    /// Returns the row of a fit chunk with this length and all its shards. Its bytes need not be written again.
+    /// Returns the row of a chunk with this length that is protected as an upload would be. Its bytes need not be written again.
     #[boxed]
     async fn fit_chunk(
         &self,
@@ -110,7 +110,7 @@ impl Service {
         let is_fit = |row: &wire::Chunk| {
             u64::from(row.length) == length
                 && rows::is_fit(&view, row)
-                && Redundancy::of(&view, &self.path.nodes, row) == Redundancy::Full
+                && Redundancy::of(&view, &self.path.nodes, row) == Redundancy::Sufficient
         };
         Ok(rows.remove(&hash).filter(is_fit))
     }
