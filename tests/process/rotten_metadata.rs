@@ -85,15 +85,15 @@ fn a_voter_that_cannot_repair_its_store_is_rebuilt_without_a_restart() {
         site.join(&first);
         site
     });
-    let (_two, three) = (second.launch(), third.start());
+    let (two, three) = (second.launch(), third.start());
     three.wait_for_members(3, 3);
     three.wait_for_writes();
     fill_and_rot(&third, three);
 
     let three = third.start();
     break_log(&third);
-    // Another voter may answer in place of the damaged one.
-    let _ = observe(&three.client, &path(ROTTEN));
+    // A read may go to another voter, whereas every voter applies a write.
+    must_put(&two.client, &path(ROTTEN), &content(ROTTEN));
     third.wait_for_output("its repair has failed");
     third.wait_for_output("has rebuilt its metadata");
     three.wait_for_members(3, 3);
