@@ -105,6 +105,7 @@ const APT_BROKERS: &[(&str, &str)] = &[
 ];
 /// The same for [`Need::Chaos`].
 const APT_CHAOS: &[(&str, &str)] = &[
+    ("/usr/bin/bindfs", "bindfs"),
     ("/usr/sbin/haproxy", "haproxy"),
     ("/usr/sbin/mkfs.ext4", "e2fsprogs"),
 ];

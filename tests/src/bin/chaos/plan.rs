@@ -14,6 +14,8 @@ pub(crate) enum Kind {
     ShortStall,
     HungDisk,
     HungAtStart,
+    HungReads,
+    HungReadsAtStart,
     ReadOnlyDisk,
     ReadOnlyAtStart,
     DeadDisk,
@@ -36,13 +38,15 @@ pub(crate) enum Kind {
     Founding,
 }
 
-const KINDS: [(Kind, &str); 26] = [
+const KINDS: [(Kind, &str); 28] = [
     (Kind::Quiet, "quiet"),
     (Kind::FullDisk, "full-disk"),
     (Kind::SlowDisk, "slow-disk"),
     (Kind::ShortStall, "short-stall"),
     (Kind::HungDisk, "hung-disk"),
     (Kind::HungAtStart, "hung-at-start"),
+    (Kind::HungReads, "hung-reads"),
+    (Kind::HungReadsAtStart, "hung-reads-at-start"),
     (Kind::ReadOnlyDisk, "read-only-disk"),
     (Kind::ReadOnlyAtStart, "read-only-at-start"),
     (Kind::DeadDisk, "dead-disk"),
@@ -81,6 +85,15 @@ impl Kind {
         found.map_or("", |(_, name)| name)
     }
 
+    /// How the disks of the cluster must be mounted.
+    pub(crate) fn mount(self) -> Mount {
+        if matches!(self, Self::HungReads | Self::HungReadsAtStart) {
+            Mount::Forwarded
+        } else {
+            Mount::Direct
+        }
+    }
+
     /// Whether the step concerns one disk.
     fn has_disk(self) -> bool {
         (Self::FullDisk..=Self::DeadDisk).contains(&self)
@@ -96,6 +109,14 @@ impl Kind {
     fn has_machine(self) -> bool {
         (Self::FullDisk..=Self::ReplaceMachine).contains(&self) || self == Self::ExchangedDisks
     }
+}
+
+/// How a server reaches the file system of a disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Mount {
+    Direct,
+    /// Through FUSE, which can make reads hang, but hides `fallocate` and `O_DIRECT`.
+    Forwarded,
 }
 
 /// A machine, by its place in the metadata group.
@@ -219,8 +240,8 @@ pub(crate) fn steps(seed: u64, only: &[Kind], count: usize) -> Vec<Step> {
         kinds.sort_by_cached_key(|_| random.next_u64());
     }
     let mut kinds: Vec<Kind> = kinds.into_iter().cycle().take(count).collect();
-    // A founding needs a new cluster, and the first step has one anyway.
-    kinds.sort_by_key(|kind| *kind != Kind::Founding);
+    // A founding needs a new cluster, and the first step has one anyway. So does a change of the mounts.
+    kinds.sort_by_key(|kind| (*kind != Kind::Founding, kind.mount()));
     let draw = |kind| Step::draw(kind, &mut random);
     kinds.into_iter().map(draw).collect()
 }
@@ -235,7 +256,10 @@ mod tests {
     fn a_seed_decides_the_steps_and_more_steps_only_add_kinds() {
         assert_eq!(steps(1, &[], 4), steps(1, &[], 4));
         assert_ne!(steps(1, &[], 4), steps(2, &[], 4));
-        let kinds: BTreeSet<Kind> = steps(1, &[], 26).iter().map(|step| step.kind).collect();
+        let kinds: BTreeSet<Kind> = steps(1, &[], KINDS.len())
+            .iter()
+            .map(|step| step.kind)
+            .collect();
         assert_eq!(kinds.len(), KINDS.len());
     }
 
@@ -249,8 +273,9 @@ mod tests {
     #[test]
     fn a_founding_comes_first_and_only_lasting_faults_get_a_second() {
         for seed in 0..100 {
-            let steps = steps(seed, &[], 26);
+            let steps = steps(seed, &[], KINDS.len());
             assert_eq!(steps[0].kind, Kind::Founding);
+            assert!(steps.is_sorted_by_key(|step| step.kind.mount()));
             let mut passing = steps.iter().filter(|step| !step.kind.lasts());
             assert!(passing.all(|step| step.second == Second::Nothing));
         }

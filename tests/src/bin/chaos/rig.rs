@@ -1,6 +1,7 @@
 //! The machines of a cluster with their network, and the commands of an operator. Everything here ends with the sandbox.
 
 pub(crate) mod disk;
+mod forwarder;
 pub(crate) mod machine;
 pub(crate) mod services;
 
@@ -13,6 +14,7 @@ use cairn_compat_suite::Call;
 use cairn_tests::network::Network;
 use cairn_tests::server::give_credentials;
 
+use crate::plan::Mount;
 use crate::sandbox::{Assignment, HOME};
 use crate::status::Status;
 use machine::{Clock, Machine};
@@ -26,10 +28,11 @@ pub(crate) const STRANGER_HOST: u8 = HOSTS;
 const COMMAND_LIMIT: Duration = Duration::from_secs(20);
 
 /// Programs that a run needs, with their Debian packages.
-const TOOLS: [(&str, &str); 7] = [
+const TOOLS: [(&str, &str); 8] = [
     ("haproxy", "haproxy"),
     ("prometheus", "prometheus"),
     ("faketime", "faketime"),
+    ("bindfs", "bindfs"),
     ("ip", "iproute2"),
     ("nft", "nftables"),
     ("mkfs.ext4", "e2fsprogs"),
@@ -106,6 +109,8 @@ pub(crate) struct Rig {
     pub(crate) options: Vec<String>,
     /// The clock of new machines.
     pub(crate) clock: Clock,
+    /// How all disks are mounted.
+    pub(crate) mount: Mount,
     cairn: PathBuf,
     logs: PathBuf,
     /// The number of machines so far.
@@ -113,12 +118,13 @@ pub(crate) struct Rig {
 }
 
 impl Rig {
-    pub(crate) fn new(assignment: &Assignment) -> Result<Self, String> {
+    pub(crate) fn new(assignment: &Assignment, mount: Mount) -> Result<Self, String> {
         Ok(Self {
             network: Network::new(HOSTS + 1)?,
             machines: Vec::new(),
             options: Vec::new(),
             clock: Clock::Real,
+            mount,
             cairn: assignment.cairn.clone(),
             logs: assignment.logs.clone(),
             built: 0,

@@ -101,7 +101,9 @@ fn overload() -> Option<String> {
 
 impl<'a> Run<'a> {
     fn new(assignment: &'a Assignment) -> Result<Self, String> {
-        let mut rig = Rig::new(assignment)?;
+        let step = assignment.steps.get(assignment.first_step);
+        let step = *step.ok_or("there is no step")?;
+        let mut rig = Rig::new(assignment, step.kind.mount())?;
         let has = |kind| assignment.steps.iter().any(|step| step.kind == kind);
         if has(Kind::WrongClock) {
             rig.clock = Clock::Adjustable;
@@ -109,14 +111,13 @@ impl<'a> Run<'a> {
         if has(Kind::JoinWrongKey) {
             rig.options = vec!["--master-key-file".to_owned(), rig::master_key('1')?];
         }
-        let step = assignment.steps.get(assignment.first_step);
         Ok(Self {
             assignment,
             load: Load::new(services::start_balancer(&rig)?, assignment.seed),
             monitor: Monitor::new(assignment.alerts.as_deref())?,
             rig,
             place: String::new(),
-            step: *step.ok_or("there is no step")?,
+            step,
             random: Random::new(assignment.seed),
             changes: Vec::new(),
             reported_changes: 0,
@@ -130,8 +131,8 @@ impl<'a> Run<'a> {
         let Assignment { seed, steps, .. } = self.assignment;
         for (index, step) in steps.iter().enumerate().skip(self.assignment.first_step) {
             let is_first = index == self.assignment.first_step;
-            // Another founding needs another cluster.
-            if step.kind == Kind::Founding && !is_first {
+            // Another founding and other mounts need another cluster.
+            if (step.kind == Kind::Founding && !is_first) || step.kind.mount() != self.rig.mount {
                 return;
             }
             self.outcome.next_step = index + 1;
@@ -164,6 +165,8 @@ impl<'a> Run<'a> {
             Kind::ShortStall => self.short_stall(machine),
             Kind::HungDisk => self.hung_disk(machine),
             Kind::HungAtStart => self.hung_at_start(machine),
+            Kind::HungReads => self.hung_reads(machine),
+            Kind::HungReadsAtStart => self.hung_reads_at_start(machine),
             Kind::ReadOnlyDisk => self.read_only_disk(machine),
             Kind::ReadOnlyAtStart => self.read_only_at_start(machine),
             Kind::DeadDisk => self.dead_disk(machine),

@@ -96,7 +96,8 @@ pub(crate) fn keep(assignment: &str) -> Result<ExitCode, String> {
 
 fn thaw_all() {
     let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
+    let disks = mounts.lines().filter(|line| line.contains(" ext4 "));
+    let points = disks.filter_map(|line| line.split(' ').nth(1));
     for point in points.filter(|point| Path::new(point).starts_with(HOME)) {
         let _ = output(Command::new("fsfreeze").args(["--unfreeze", point]));
     }

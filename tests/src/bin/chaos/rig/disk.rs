@@ -4,13 +4,16 @@ use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
+use rustix::process::Signal;
 
+use super::forwarder::Forwarder;
 use super::output;
-use crate::plan::DiskRole;
+use crate::plan::{DiskRole, Mount};
 
 /// Well above the 512 MiB that a server always keeps free.
 const SIZE: u64 = 4 << 30;
@@ -21,9 +24,12 @@ const FILLER: &str = "another-program";
 
 #[derive(Debug, Clone)]
 pub(crate) struct Disk {
-    /// The mount point, which is the data directory.
+    /// The data directory.
     pub(crate) directory: String,
+    /// The mount point of ext4. Without a forwarder, it is the data directory.
+    ext4: String,
     image: String,
+    forwarder: Arc<Mutex<Option<Forwarder>>>,
 }
 
 /// Keeps a disk slow.
@@ -46,18 +52,31 @@ fn run(program: &str, words: &[&str]) -> Result<(), String> {
 
 impl Disk {
     /// Creates an empty file system, and mounts it.
-    pub(crate) fn new(directory: String) -> Result<Self, String> {
+    pub(crate) fn new(directory: String, mount: Mount) -> Result<Self, String> {
         let disk = Self {
+            ext4: match mount {
+                Mount::Direct => directory.clone(),
+                Mount::Forwarded => format!("{directory}.ext4"),
+            },
             image: format!("{directory}.img"),
+            forwarder: Arc::default(),
             directory,
         };
-        std::fs::create_dir_all(&disk.directory).map_err(|why| disk.error(&why))?;
-        let image = File::create(&disk.image).and_then(|image| image.set_len(SIZE));
-        image.map_err(|why| disk.error(&why))?;
-        let small = ["-q", "-m", "0", "-N", "4096", "-J", "size=4", &disk.image];
-        run("mkfs.ext4", &small)?;
-        disk.mount()?;
+        disk.format()?;
         Ok(disk)
+    }
+
+    fn format(&self) -> Result<(), String> {
+        std::fs::create_dir_all(&self.ext4).map_err(|why| self.error(&why))?;
+        let image = File::create(&self.image).and_then(|image| image.set_len(SIZE));
+        image.map_err(|why| self.error(&why))?;
+        let small = ["-q", "-m", "0", "-N", "4096", "-J", "size=4", &self.image];
+        run("mkfs.ext4", &small)?;
+        self.mount()
+    }
+
+    fn forwarder(&self) -> MutexGuard<'_, Option<Forwarder>> {
+        self.forwarder.lock().expect("no thread has panicked")
     }
 
     fn error(&self, why: &dyn std::fmt::Display) -> String {
@@ -66,18 +85,29 @@ impl Disk {
 
     fn mount(&self) -> Result<(), String> {
         let options = "loop,discard,errors=remount-ro";
-        run("mount", &["-o", options, &self.image, &self.directory])
+        run("mount", &["-o", options, &self.image, &self.ext4])?;
+        if self.ext4 != self.directory {
+            *self.forwarder() = Some(Forwarder::mount(&self.ext4, &self.directory)?);
+        }
+        Ok(())
+    }
+
+    fn unmount(&self) -> Result<(), String> {
+        if let Some(forwarder) = self.forwarder().take() {
+            forwarder.unmount()?;
+        }
+        run("umount", &[&self.ext4])
     }
 
     /// Runs `meanwhile` while the file system is not mounted. No server may use the disk.
     fn unmounted(&self, meanwhile: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
-        run("umount", &[&self.directory])?;
+        self.unmount()?;
         meanwhile()?;
         self.mount()
     }
 
     fn device(&self) -> Result<String, String> {
-        let found = output(Command::new("findmnt").args(["-no", "SOURCE", &self.directory]))?;
+        let found = output(Command::new("findmnt").args(["-no", "SOURCE", &self.ext4]))?;
         let device = found.trim().strip_prefix("/dev/");
         let device = device.filter(|name| name.starts_with("loop"));
         let device = device.ok_or_else(|| self.error(&"it is not on a loop device"))?;
@@ -86,7 +116,7 @@ impl Disk {
 
     /// What the server keeps on the disk.
     pub(crate) fn role(&self) -> DiskRole {
-        let metadata = Path::new(&self.directory).join("metadata");
+        let metadata = Path::new(&self.ext4).join("metadata");
         let mut entries = metadata.read_dir().into_iter().flatten().flatten();
         if entries.any(|entry| entry.file_name().to_string_lossy().starts_with("gen-")) {
             DiskRole::Metadata
@@ -99,7 +129,7 @@ impl Disk {
 
     /// Takes every free block, as another program would.
     pub(crate) fn fill(&self) -> Result<(), String> {
-        let filler = File::create(Path::new(&self.directory).join(FILLER));
+        let filler = File::create(Path::new(&self.ext4).join(FILLER));
         let filler = filler.map_err(|why| self.error(&why))?;
         match fallocate(&filler, FallocateFlags::empty(), 0, SIZE) {
             // ext4 keeps the blocks that it has found.
@@ -109,17 +139,33 @@ impl Disk {
     }
 
     pub(crate) fn free(&self) -> Result<(), String> {
-        let filler = Path::new(&self.directory).join(FILLER);
+        let filler = Path::new(&self.ext4).join(FILLER);
         std::fs::remove_file(filler).map_err(|why| self.error(&why))
     }
 
     /// Makes all writes wait. A process with such a write cannot even be killed until the disk is thawed.
     pub(crate) fn freeze(&self) -> Result<(), String> {
-        run("fsfreeze", &["--freeze", &self.directory])
+        run("fsfreeze", &["--freeze", &self.ext4])
     }
 
     pub(crate) fn thaw(&self) -> Result<(), String> {
-        run("fsfreeze", &["--unfreeze", &self.directory])
+        run("fsfreeze", &["--unfreeze", &self.ext4])
+    }
+
+    /// Makes all calls wait, including reads. Only a forwarded disk can do that.
+    pub(crate) fn disconnect(&self) -> Result<(), String> {
+        self.signal_forwarder(Signal::STOP)
+    }
+
+    pub(crate) fn reconnect(&self) -> Result<(), String> {
+        self.signal_forwarder(Signal::CONT)
+    }
+
+    fn signal_forwarder(&self, signal: Signal) -> Result<(), String> {
+        match &*self.forwarder() {
+            Some(forwarder) => forwarder.signal(signal),
+            None => Err(self.error(&"it is not forwarded")),
+        }
     }
 
     /// Makes writes take seconds.
@@ -148,7 +194,7 @@ impl Disk {
     /// Changes an option of the mounted file system, such as `ro`.
     pub(crate) fn set_option(&self, option: &str) -> Result<(), String> {
         let options = format!("remount,{option}");
-        run("mount", &["-o", &options, &self.directory])
+        run("mount", &["-o", &options, &self.ext4])
     }
 
     pub(crate) fn mount_again(&self) -> Result<(), String> {
@@ -164,21 +210,21 @@ impl Disk {
             .and_then(|image| image.set_len(0))
             .map_err(|why| self.error(&why))?;
         run("losetup", &["--set-capacity", &device])?;
-        forget_cached(Path::new(&self.directory));
+        forget_cached(Path::new(&self.ext4));
         Ok(())
     }
 
     /// Unmounts the disk and deletes its image.
     pub(crate) fn discard(&self) -> Result<(), String> {
-        run("umount", &[&self.directory])?;
+        self.unmount()?;
         std::fs::remove_file(&self.image).map_err(|why| self.error(&why))
     }
 
     /// Puts an empty disk in its place, and marks it as new.
     pub(crate) fn replace(&self) -> Result<(), String> {
         self.discard()?;
-        Self::new(self.directory.clone())?;
-        super::write(&Path::new(&self.directory).join("cairn-new-disk"), "")
+        self.format()?;
+        super::write(&Path::new(&self.ext4).join("cairn-new-disk"), "")
     }
 
     pub(crate) fn take_snapshot(&self) -> Result<(), String> {

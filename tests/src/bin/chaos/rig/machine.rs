@@ -74,7 +74,7 @@ fn faketime_library() -> Result<PathBuf, String> {
 
 impl Machine {
     pub(super) fn new(name: &str, host: u8, rig: &Rig) -> Result<Self, String> {
-        let disks = (1..=DISKS).map(|disk| Disk::new(format!("{HOME}/{name}/d{disk}")));
+        let disks = (1..=DISKS).map(|disk| Disk::new(format!("{HOME}/{name}/d{disk}"), rig.mount));
         let mut machine = Self {
             name: name.to_owned(),
             host,

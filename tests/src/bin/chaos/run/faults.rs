@@ -219,6 +219,28 @@ impl Run<'_> {
         self.live_with_hung(&target)
     }
 
+    fn live_with_hung_reads(&mut self, target: &Target) -> Done {
+        self.live_with(target.machine, &target.part(), |run, promise| {
+            run.change(promise, "the disk works again");
+            Ok(target.disk.reconnect()?)
+        })
+    }
+
+    pub(super) fn hung_reads(&mut self, machine: usize) -> Done {
+        let target = self.suspect_disk(machine)?;
+        self.change_disk(&target, "hangs, also for reads");
+        target.disk.disconnect()?;
+        self.live_with_hung_reads(&target)
+    }
+
+    pub(super) fn hung_reads_at_start(&mut self, machine: usize) -> Done {
+        let target = self.suspect_disk(machine)?;
+        self.stop(machine, self.step.stop, Promise::Everything)?;
+        target.disk.disconnect()?;
+        self.start_despite(&target, "hangs, also for reads")?;
+        self.live_with_hung_reads(&target)
+    }
+
     pub(super) fn read_only_at_start(&mut self, machine: usize) -> Done {
         let target = self.suspect_disk(machine)?;
         self.stop(machine, self.step.stop, Promise::Everything)?;
