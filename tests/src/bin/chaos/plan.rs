@@ -28,6 +28,7 @@ pub(crate) enum Kind {
     Backlog,
     DiskRollback,
     MachineRollback,
+    StalledQuorum,
     RollingRestart,
     ReplaceMachine,
     JoinWrongAddress,
@@ -38,7 +39,7 @@ pub(crate) enum Kind {
     Founding,
 }
 
-const KINDS: [(Kind, &str); 28] = [
+const KINDS: [(Kind, &str); 29] = [
     (Kind::Quiet, "quiet"),
     (Kind::FullDisk, "full-disk"),
     (Kind::SlowDisk, "slow-disk"),
@@ -59,6 +60,7 @@ const KINDS: [(Kind, &str); 28] = [
     (Kind::Backlog, "backlog"),
     (Kind::DiskRollback, "disk-rollback"),
     (Kind::MachineRollback, "machine-rollback"),
+    (Kind::StalledQuorum, "stalled-quorum"),
     (Kind::RollingRestart, "rolling-restart"),
     (Kind::ReplaceMachine, "replace-machine"),
     (Kind::JoinWrongAddress, "join-wrong-address"),

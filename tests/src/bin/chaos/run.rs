@@ -177,6 +177,7 @@ impl<'a> Run<'a> {
             Kind::Kill => self.kill(machine),
             Kind::Backlog => self.backlog(machine),
             Kind::DiskRollback | Kind::MachineRollback => self.rollback(machine),
+            Kind::StalledQuorum => self.stalled_quorum(machine),
             Kind::RollingRestart => self.rolling_restart(machine),
             Kind::ReplaceMachine => self.replace_machine(machine),
             Kind::JoinWrongAddress | Kind::JoinWrongKey | Kind::JoinWrongClock => self.wrong_join(),

@@ -13,6 +13,8 @@ use crate::status::{Part, Status};
 
 /// A fault lasts at least this long, so that there are requests after the time for recovery.
 const FAULT_TIME: Duration = Duration::from_secs(45);
+/// A warning or an alert that is gone by this time may only be that of the election which the fault has caused.
+const SETTLED: Duration = Duration::from_secs(40);
 /// An alert that fires later than this, in seconds, does not tell anybody about a fault in time.
 const ALERT_DELAY_MAX: f64 = 300.0;
 /// Conditions such as a rate of errors look back in time. When they have outlasted a healthy status for this long,
@@ -136,6 +138,30 @@ impl Run<'_> {
             Some((alert, time)) => self.tell(&format!("  {alert} holds after {time:.0?}")),
             None => {
                 let what = format!("after {DIAGNOSIS:?}, no alert condition holds for {part:?}");
+                self.violate(Rule::Diagnosis, &what);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the condition of one alert holds after a fault that has just begun, and that it does not pass.
+    pub(super) fn until_alert(&mut self, name: &str) -> Done {
+        let mut since = None;
+        let held = self.wait(DIAGNOSIS.saturating_sub(self.since_change()), |run| {
+            let mut alerts = run.monitor.alerts()?.into_iter().flatten();
+            if !alerts.any(|alert| alert.name == name) {
+                since = None;
+                return Ok(Err(String::new()));
+            }
+            let since = *since.get_or_insert(run.since_change());
+            Ok((run.since_change() > SETTLED)
+                .then_some(since)
+                .ok_or_else(String::new))
+        })?;
+        match held {
+            Ok(time) => self.tell(&format!("  {name} holds after {time:.0?}")),
+            Err(_) => {
+                let what = format!("after {DIAGNOSIS:?}, the condition of {name} does not hold");
                 self.violate(Rule::Diagnosis, &what);
             }
         }

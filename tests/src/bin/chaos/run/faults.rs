@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Done, Run};
-use crate::plan::{DiskRole, Kind, Second, Stop};
+use crate::plan::{DiskRole, Kind, Role, Second, Stop};
 use crate::rig::MACHINES;
 use crate::rig::disk::Disk;
 use crate::rules::{DIAGNOSIS, Promise, RECOVERY, Rule};
@@ -378,6 +378,31 @@ impl Run<'_> {
         self.tell(&format!("  rolled back: {names}"));
         self.start(machine, Promise::Everything)?;
         self.until_ready(machine)
+    }
+
+    /// All disks of two voters hang. Their processes still answer heartbeats, but nothing can commit.
+    pub(super) fn stalled_quorum(&mut self, first: usize) -> Done {
+        let leader = self.machine_with(Role::Leader)?;
+        let second = match self.step.role {
+            Role::Leader => self.other_than(first),
+            Role::Follower => (0..MACHINES)
+                .find(|machine| ![first, leader].contains(machine))
+                .ok_or_else(|| "there is no second follower".to_owned())?,
+        };
+        self.suspect(first)?;
+        self.suspects.push(second);
+        let disks = [first, second].map(|machine| self.rig.machine(machine).disks.clone());
+        let what = format!(
+            "all disks of {} and {} hang",
+            self.name(first),
+            self.name(second)
+        );
+        self.change(Promise::Nothing, &what);
+        disks.iter().flatten().try_for_each(Disk::freeze)?;
+        self.until_alert("CairnWithoutLeader")?;
+        self.endure()?;
+        self.change(Promise::Everything, "the disks work again");
+        Ok(disks.iter().flatten().try_for_each(Disk::thaw)?)
     }
 
     /// Stops another machine at the first moment after a fault at which the status allows it.
