@@ -9,8 +9,6 @@ pub(crate) const RECOVERY: Duration = Duration::from_secs(30);
 pub(crate) const DIAGNOSIS: Duration = Duration::from_mins(2);
 /// A rolling restart may add this much to a request.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
-/// Late failures are no outage if they all begin within this time, and requests have succeeded for as long before.
-const BLIP: Duration = Duration::from_secs(5);
 
 /// The rules that a run checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,24 +96,17 @@ pub(crate) fn outage(changes: &[Change], requests: &[Request]) -> Option<String>
             (one.has_failed && one.ended < end) || one.ended.min(end) > one.begun + RECOVERY
         };
         let is_late = |one: &&Request| one.begun > change.at + RECOVERY;
-        let covered = requests.iter().filter(is_covered);
-        let bad = covered.clone().filter(is_bad);
-        let late = bad.clone().filter(is_late);
-        let first = late.clone().map(|one| one.begun).min()?;
-        let last = late.clone().max_by_key(|one| one.begun)?;
-        let is_continued = bad
-            .clone()
-            .any(|one| one.begun < first && one.begun + BLIP > first);
-        (is_continued || last.begun > first + BLIP).then(|| {
-            format!(
-                "{} of {} requests failed or hung later than {RECOVERY:?} after the change. The last began after {:.0?} and took {:.1?}: {}",
-                late.count(),
-                covered.filter(is_late).count(),
-                last.begun.saturating_sub(change.at),
-                last.took(),
-                last.story
-            )
-        })
+        let late = requests.iter().filter(is_covered).filter(is_late);
+        let bad = late.clone().filter(is_bad);
+        let last = bad.clone().max_by_key(|one| one.begun)?;
+        Some(format!(
+            "{} of {} requests failed or hung later than {RECOVERY:?} after the change. The last began after {:.0?} and took {:.1?}: {}",
+            bad.count(),
+            late.count(),
+            last.begun.saturating_sub(change.at),
+            last.took(),
+            last.story
+        ))
     })
 }
 
@@ -225,12 +216,10 @@ mod tests {
     }
 
     #[test]
-    fn a_blip_is_no_outage_but_repeated_failures_and_hangs_are() {
+    fn one_late_request_that_fails_or_hangs_is_an_outage() {
         let one = changes(&[(0, Promise::Everything)]);
-        let blip = writes(50..53, 0, true);
-        assert_eq!(outage(&one, &blip), None);
-        assert!(outage(&one, &[blip, writes(70..71, 0, true)].concat()).is_some());
-        assert!(outage(&one, &writes(40..50, 31, false)).is_some());
+        assert!(outage(&one, &writes(50..51, 0, true)).is_some());
+        assert!(outage(&one, &writes(40..41, 31, false)).is_some());
         assert_eq!(outage(&one, &writes(0..30, 60, false)), None);
     }
 

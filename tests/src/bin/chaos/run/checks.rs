@@ -17,6 +17,8 @@ const FAULT_TIME: Duration = Duration::from_secs(45);
 const SETTLED: Duration = Duration::from_secs(40);
 /// An alert that fires later than this, in seconds, does not tell anybody about a fault in time.
 const ALERT_DELAY_MAX: f64 = 300.0;
+/// The condition of this alert holds for minutes after a few failed requests, and names no part.
+const ERROR_RATE: &str = "CairnServerErrors";
 /// Conditions such as a rate of errors look back in time. When they have outlasted a healthy status for this long,
 /// Prometheus forgets its samples.
 const ALERT_MEMORY: Duration = Duration::from_secs(10);
@@ -110,21 +112,25 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Checks that the status names a part that has just failed, and that an alert condition holds.
+    /// Checks that the status names a part that has just failed, and that an alert condition holds. Both must hold
+    /// together after the cluster has settled.
     pub(super) fn until_diagnosed(&mut self, part: &Part) -> Done {
-        let (mut named, mut alerted) = (None, None);
+        // Each has the time since which it has held without a break.
+        let (mut named, mut alerted) = (None, None::<(String, Duration)>);
         let limit = DIAGNOSIS.saturating_sub(self.since_change());
         let _ = self.wait(limit, |run| {
-            if named.is_none() && run.status().is_ok_and(|status| status.names(part)) {
-                named = Some(run.since_change());
-            }
-            // An earlier condition may only be that of the election which the fault has caused.
-            if alerted.is_none() && (named.is_some() || run.since_change() > RECOVERY) {
-                let mut alerts = run.monitor.alerts()?.into_iter().flatten();
-                let alert = alerts.find(|alert| alert.duration <= ALERT_DELAY_MAX);
-                alerted = alert.map(|alert| (alert.name, run.since_change()));
-            }
-            let is_diagnosed = named.is_some() && alerted.is_some();
+            let is_named = run.status().is_ok_and(|status| status.names(part));
+            let now = run.since_change();
+            named = is_named.then_some(named.unwrap_or(now));
+            let alerts = run.monitor.alerts()?.into_iter().flatten();
+            let timely = alerts.filter(|alert| alert.duration <= ALERT_DELAY_MAX);
+            let names = timely
+                .map(|alert| alert.name)
+                .filter(|name| name != ERROR_RATE);
+            let names = Vec::from_iter(names).join(", ");
+            let since = alerted.take().map_or(now, |(_, since)| since);
+            alerted = (!names.is_empty()).then_some((names, since));
+            let is_diagnosed = is_named && alerted.is_some() && now > SETTLED;
             Ok(is_diagnosed.then_some(()).ok_or_else(String::new))
         })?;
         match named {
@@ -135,7 +141,7 @@ impl Run<'_> {
             }
         }
         match alerted {
-            Some((alert, time)) => self.tell(&format!("  {alert} holds after {time:.0?}")),
+            Some((names, time)) => self.tell(&format!("  alerts hold after {time:.0?}: {names}")),
             None => {
                 let what = format!("after {DIAGNOSIS:?}, no alert condition holds for {part:?}");
                 self.violate(Rule::Diagnosis, &what);
