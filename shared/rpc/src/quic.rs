@@ -30,6 +30,7 @@ mod hello;
 pub mod identity;
 pub mod join;
 mod metadata;
+mod not_accepted;
 mod paths;
 mod peer;
 mod pool;

@@ -20,6 +20,7 @@ use super::dispatch::{Bounds, Dispatcher, Server};
 use super::error::Close;
 use super::hello::{self, Agreed, Versions};
 use super::identity::{Membership, Peer};
+use super::not_accepted::NotAccepted;
 use super::paths::Paths;
 use super::peer::RemotePeer;
 use super::relay::PathHandler;
@@ -323,7 +324,7 @@ async fn accept(
             let from = sockets::canonical(incoming.remote_address());
             let welcomed = match port.take(incoming) {
                 Ok(connecting) => deadline.bound(welcome(tcp_port, connecting, &local)).await,
-                Err(error) => Some(Err(NotConnected(error.to_string()))),
+                Err(error) => Some(Err(error.into())),
             };
             drop(guess);
             match welcomed {
@@ -336,10 +337,8 @@ async fn accept(
                 Some(Ok(Client::Joiner(connection))) => {
                     admit(connection, &port, local, server, joins).await
                 }
-                Some(Err(NotConnected(why))) => {
-                    tracing::info!(%from, why, "a connection was refused")
-                }
-                None => tracing::info!(%from, "a connection attempt timed out"),
+                Some(Err(why)) => why.log("QUIC", from),
+                None => NotAccepted::TimedOut.log("QUIC", from),
             }
         });
     }
@@ -377,12 +376,11 @@ pub(super) async fn welcome(
     tcp_port: u16,
     connecting: Connecting,
     local: &LocalNode,
-) -> Result<Client, NotConnected> {
-    let failed = |why: &dyn std::fmt::Display| NotConnected(why.to_string());
-    let connection = connecting.await.map_err(|error| failed(&error))?;
+) -> Result<Client, NotAccepted> {
+    let connection = connecting.await?;
     let close = |close: Close| {
         close.close(&connection);
-        failed(&close.reason())
+        NotAccepted::Refused(close.reason().to_owned())
     };
     if join::is_join(&connection) {
         return Ok(Client::Joiner(connection));
@@ -392,14 +390,12 @@ pub(super) async fn welcome(
         .ok_or_else(|| close(Close::NotMember))?;
     let (theirs, mut answer) = hello::accepting(&connection)
         .await
-        .map_err(|_| close(Close::Hello))?;
+        .inspect_err(|_| Close::Hello.close(&connection))?;
     let me = local.identity.me();
     let agreed = hello::negotiate(&theirs, &peer, me.cluster, local.versions).map_err(close)?;
     let mut ours = hello::hello(&me, local.versions);
     ours.tcp_port = tcp_port.into();
-    hello::say(&mut answer, ours)
-        .await
-        .map_err(|error| failed(&error))?;
+    hello::say(&mut answer, ours).await?;
     transport::welcome(&connection);
     Ok(Client::Member(Link {
         connection,

@@ -11,7 +11,9 @@ use tokio::task::JoinSet;
 
 use super::super::deadline::Deadline;
 use super::super::dispatch::Server;
-use super::super::endpoint::{LocalNode, NotConnected};
+use super::super::endpoint::LocalNode;
+use super::super::error::Close;
+use super::super::not_accepted::NotAccepted;
 use super::super::streams::Lifeline;
 use super::super::{hello, tuning};
 use super::{TcpPort, beside, directions, handshake, padded, prepared};
@@ -83,8 +85,8 @@ impl Listener {
             let (local, server) = (Arc::clone(&local), Arc::clone(&server));
             connections.spawn(async move {
                 let _place = place;
-                if let Err(NotConnected(why)) = serve(tcp, &local, &server).await {
-                    tracing::info!(%from, why, "a TCP connection was refused");
+                if let Err(why) = serve(tcp, &local, &server).await {
+                    why.log("TCP", from);
                 }
             });
         }
@@ -92,34 +94,29 @@ impl Listener {
 }
 
 /// Serves one connection until it ends.
-async fn serve(tcp: TcpStream, local: &LocalNode, server: &Server) -> Result<(), NotConnected> {
-    let failed = |why: &dyn std::fmt::Display| NotConnected(why.to_string());
+async fn serve(tcp: TcpStream, local: &LocalNode, server: &Server) -> Result<(), NotAccepted> {
+    let refused = |close: Close| NotAccepted::Refused(close.reason().to_owned());
     let handshake = async {
-        let mut tcp = prepared(tcp).map_err(|error| failed(&error))?;
-        let tls = ServerConnection::new(local.identity.tcp_server());
-        let tls = tls.map_err(|error| failed(&error))?;
-        let shaken = handshake::complete(&mut tcp, tls.into()).await;
-        let (peer, keys) = shaken.map_err(|error| failed(&error))?;
+        let mut tcp = prepared(tcp)?;
+        let tls = ServerConnection::new(local.identity.tcp_server()).map_err(io::Error::other)?;
+        let (peer, keys) = handshake::complete(&mut tcp, tls.into()).await?;
         let peer = peer
             .filter(|peer| local.members.admits(peer))
-            .ok_or_else(|| failed(&"not a member of this cluster"))?;
+            .ok_or_else(|| refused(Close::NotMember))?;
         let (mut reader, mut writer) = directions(tcp, keys, Lifeline::default());
-        let theirs = hello::hear(&mut reader).await;
-        let theirs = theirs.map_err(|error| failed(&error))?;
+        let theirs = hello::hear(&mut reader).await?;
         let cluster = local.identity.me().cluster;
-        let agreed = hello::negotiate(&theirs, &peer, cluster, local.versions)
-            .map_err(|close| failed(&close.reason()))?;
+        let agreed = hello::negotiate(&theirs, &peer, cluster, local.versions).map_err(refused)?;
         if !theirs.padding.is_empty() {
             let ours = padded(hello::hello(&local.identity.me(), local.versions));
-            let said = hello::say(&mut writer, ours).await;
-            said.map_err(|error| failed(&error))?;
+            hello::say(&mut writer, ours).await?;
         }
         let reader = server.limited(reader.of_version(agreed.version));
-        Ok((peer, agreed, reader, writer.of_version(agreed.version)))
+        Ok::<_, NotAccepted>((peer, agreed, reader, writer.of_version(agreed.version)))
     };
     let deadline = Deadline::after(&local.clock, tuning::CONNECT_TIMEOUT);
-    let late = || Err(failed(&"the handshake timed out"));
-    let (peer, agreed, reader, writer) = deadline.bound(handshake).await.unwrap_or_else(late)?;
+    let shaken = deadline.bound(handshake).await;
+    let (peer, agreed, reader, writer) = shaken.ok_or(NotAccepted::TimedOut)??;
     let is_member = || local.members.admits(&peer);
     let calls = async {
         let mut connection = Some((reader, writer));
