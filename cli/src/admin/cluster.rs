@@ -185,8 +185,9 @@ pub(super) fn show_json(client: &Client) -> Result<(), Fatal> {
 /// What to do if the other voters may have a majority.
 const CUT_OFF: &str = "it can neither read nor write. The other servers may still work, so ask each of them. Start the \
                        voters that are down, or repair the network. If the addresses of the members have changed, restart \
-                       this process with `--peer HOST:PORT`, the new address of any other member. If no server has a \
-                       majority, see docs/runbooks/lost-quorum.md";
+                       this process with `--peer HOST:PORT`, the new address of any other member. If this node was \
+                       declared lost or removed, its log says how to continue. If no server has a majority, see \
+                       docs/runbooks/lost-quorum.md";
 
 /// What to do without a majority of the voters.
 const LOST: &str = "nothing can be read or written. Start the voters that do not answer. If they cannot come back, only \

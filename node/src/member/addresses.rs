@@ -11,6 +11,9 @@
 //!
 //! Both sides then call each other at the addresses that worked, until the metadata has newer ones. An address is only a
 //! hint, because every connection checks the key of the member.
+//!
+//! A node that was declared lost or removed finds out in the same calls, because the members refuse it. It says so and
+//! keeps calling, since a voter that is behind or was put back also refuses members that it does not know yet.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -19,7 +22,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cairn_model::{NodeId, limits};
-use cairn_rpc::quic::{AddressSink, Endpoint};
+use cairn_rpc::quic::{AddressSink, Endpoint, Identified};
 use cairn_wire::control::Announced;
 use cairn_wire::metadata::MembersAnswer;
 use cairn_world::{Fault, FaultKind, FaultSource, lock};
@@ -28,6 +31,7 @@ use futures_util::stream::FuturesUnordered;
 
 use super::Member;
 use super::peers::Peers;
+use crate::files;
 
 /// The pause between two rounds of calls.
 const ROUND_EVERY: Duration = Duration::from_secs(2);
@@ -51,6 +55,8 @@ const FAULT_AFTER_ROUNDS: u32 = 2;
 enum AddressCheck {
     #[default]
     NoAnswer,
+    /// Those that answer do not count this process as a member.
+    Refused,
     /// Only members of 0.2.0 or older have answered.
     Unsupported,
     Unreached,
@@ -61,11 +67,17 @@ impl AddressCheck {
     /// Whether a new address may be committed. A process that has the metadata without any other member has nobody to ask.
     fn allows_move(self, reaches_others: bool) -> bool {
         match self {
-            Self::NoAnswer => !reaches_others,
+            Self::NoAnswer | Self::Refused => !reaches_others,
             Self::Unreached => false,
             Self::Unsupported | Self::Reached => true,
         }
     }
+}
+
+/// Whether more members have refused this process than have accepted it. Two removed nodes may accept each other.
+fn is_refused(answers: &[AddressCheck]) -> bool {
+    let count = |is_counted: fn(&&AddressCheck) -> bool| answers.iter().filter(is_counted).count();
+    count(|check| **check == AddressCheck::Refused) > count(|check| **check > AddressCheck::Refused)
 }
 
 #[derive(Debug, Default)]
@@ -83,6 +95,8 @@ struct Network {
     peers: Peers,
     /// When the metadata last answered, on the monotonic clock.
     metadata_at: Arc<Mutex<Duration>>,
+    /// The data directory with the identity of this process, as a word of a command.
+    dir: String,
 }
 
 /// Looks for the other members, and answers those that look for this process.
@@ -114,6 +128,7 @@ impl Locator {
             endpoint: Arc::clone(&member.endpoint),
             peers: member.peers.clone(),
             metadata_at: Arc::clone(&member.metadata_at),
+            dir: member.node_dir(|node_dir| files::pasteable(node_dir.data_dir())),
         });
     }
 
@@ -146,6 +161,7 @@ impl Locator {
         };
         let clock = network.peers.clock.as_ref();
         let mut advised_at = clock.monotonic();
+        let mut refused_rounds = 0_u32;
         loop {
             let now = clock.monotonic();
             if network
@@ -156,10 +172,27 @@ impl Locator {
                 network.update();
             }
             let is_lost = now.saturating_sub(*lock(&network.metadata_at)) > SEARCH_AFTER;
-            if is_lost || self.old_address().is_some() {
-                self.round(network).await;
-            }
-            if !is_lost || network.reaches_others() || network.peers.members.addresses().is_empty()
+            let answers = if is_lost || self.old_address().is_some() {
+                self.round(network).await
+            } else {
+                Vec::new()
+            };
+            refused_rounds = if is_lost && is_refused(&answers) {
+                refused_rounds.saturating_add(1)
+            } else {
+                0
+            };
+            if refused_rounds > 0 {
+                let is_due = now.saturating_sub(advised_at) >= ADVISE_EVERY;
+                if refused_rounds == FAULT_AFTER_ROUNDS
+                    || (refused_rounds > FAULT_AFTER_ROUNDS && is_due)
+                {
+                    advised_at = now;
+                    network.explain_refusal();
+                }
+            } else if !is_lost
+                || network.reaches_others()
+                || network.peers.members.addresses().is_empty()
             {
                 advised_at = now;
             } else if now.saturating_sub(advised_at) >= ADVISE_EVERY {
@@ -190,9 +223,10 @@ impl Locator {
         contacts
     }
 
-    async fn round(&self, network: &Network) {
+    /// Calls all contacts, and returns what each of them has said.
+    async fn round(&self, network: &Network) -> Vec<AddressCheck> {
         let mut contacts = self.contacts(network).into_iter();
-        let (mut visits, mut best) = (FuturesUnordered::new(), AddressCheck::NoAnswer);
+        let (mut visits, mut answers) = (FuturesUnordered::new(), Vec::new());
         loop {
             while visits.len() < ADDRESSES_AT_ONCE
                 && let Some(address) = contacts.next()
@@ -200,19 +234,19 @@ impl Locator {
                 visits.push(self.visit(network, address));
             }
             match visits.next().await {
-                Some(check) => best = best.max(check),
+                Some(check) => answers.push(check),
                 None => break,
             }
         }
         {
             let mut search = lock(&self.search);
-            search.check = search.check.max(best);
+            search.check = answers.iter().copied().fold(search.check, Ord::max);
             search.failed_rounds = match search.check {
                 AddressCheck::Unreached => search.failed_rounds.saturating_add(1),
                 _ => 0,
             };
             if search.failed_rounds != FAULT_AFTER_ROUNDS {
-                return;
+                return answers;
             }
         }
         for fault in self.faults() {
@@ -223,13 +257,15 @@ impl Locator {
                 fault.remedy
             );
         }
+        answers
     }
 
     /// Announces this process to whichever member listens at `address`.
     async fn visit(&self, network: &Network, address: String) -> AddressCheck {
         let node = match network.endpoint.identify(&address).await {
-            Ok(node) if node != network.peers.members.me() => node,
-            Ok(_own) => return AddressCheck::NoAnswer,
+            Ok(Identified::Accepts(node)) if node != network.peers.members.me() => node,
+            Ok(Identified::Refuses(_)) => return AddressCheck::Refused,
+            Ok(Identified::Accepts(_own)) => return AddressCheck::NoAnswer,
             Err(why) => {
                 tracing::debug!(address, why, "no member answers at this address");
                 return AddressCheck::NoAnswer;
@@ -265,6 +301,15 @@ impl Locator {
 }
 
 impl Network {
+    /// The row of a lost node is deleted with its last disk, so no member can tell which of the causes it was.
+    fn explain_refusal(&self) {
+        tracing::error!(
+            "the other members refuse node {:016x}, because it was declared lost or removed. It serves nothing, and the cluster does not use its data. Stop it. To use this machine again, wait until `cairn admin repair` on a member prints no warning, empty the data directories, and join with a new token: see docs/runbooks/failed-machine.md. But if the cluster was restored from a backup that is older than this node, keep the directories, run `cairn restore --join-again {}`, and start the node with a new token",
+            self.peers.members.me().0,
+            self.dir
+        );
+    }
+
     fn reaches_others(&self) -> bool {
         let mut others = self.peers.members.addresses().into_iter();
         others.any(|(node, _)| self.peers.network.is_reachable(node))
@@ -356,5 +401,14 @@ mod tests {
         assert!(!allowed(&[Unreached], false));
         assert!(!allowed(&[NoAnswer], true));
         assert!(allowed(&[], false));
+    }
+
+    #[test]
+    fn a_process_counts_as_refused_unless_as_many_members_accept_it() {
+        use AddressCheck::{NoAnswer, Reached, Refused, Unsupported};
+        assert!(is_refused(&[Refused, NoAnswer]));
+        assert!(is_refused(&[Refused, Reached, Refused]));
+        assert!(!is_refused(&[Refused, Unsupported]));
+        assert!(!is_refused(&[NoAnswer, NoAnswer]));
     }
 }

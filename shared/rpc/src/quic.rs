@@ -49,7 +49,7 @@ mod transport;
 mod tuning;
 mod tunnel;
 
-pub use announce::AddressSink;
+pub use announce::{AddressSink, Identified};
 pub use dispatch::{Abort, Dispatcher, Handler, ServerCall};
 pub use endpoint::{Endpoint, LocalNode};
 pub use error::{CallError, Refusal, StreamError};

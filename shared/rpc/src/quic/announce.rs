@@ -13,6 +13,7 @@ use cairn_model::{NodeId, limits};
 use cairn_wire::control::{Announce, Announced, Control, control::Body};
 use cairn_wire::frame::FrameType;
 use prost::Message as _;
+use quinn::ConnectionError;
 
 use super::deadline::Deadline;
 use super::dispatch::{Abort, ServerCall};
@@ -73,13 +74,22 @@ impl RemotePeer {
     }
 }
 
+/// A member that listens at an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Identified {
+    /// It accepts the calls of this process.
+    Accepts(NodeId),
+    /// It has proven its key, and says that this process is not a member.
+    Refuses(NodeId),
+}
+
 impl Endpoint {
     /// Finds out which member listens at `name` (host:port).
     ///
     /// # Errors
     /// Why no member was reached there.
     #[boxed]
-    pub async fn identify(&self, name: &str) -> Result<NodeId, String> {
+    pub async fn identify(&self, name: &str) -> Result<Identified, String> {
         let dialer = self.dialer();
         let own = self.local_addr().map_err(|error| error.to_string())?;
         let clock = &dialer.local.clock;
@@ -93,7 +103,7 @@ impl Endpoint {
     }
 }
 
-async fn member_at(dialer: &Dialer, address: SocketAddr) -> Result<NodeId, String> {
+async fn member_at(dialer: &Dialer, address: SocketAddr) -> Result<Identified, String> {
     let local = &dialer.local;
     let me = local.identity.me();
     // Every member that listens is a storage node.
@@ -108,7 +118,12 @@ async fn member_at(dialer: &Dialer, address: SocketAddr) -> Result<NodeId, Strin
         return Err("its key belongs to no member".to_owned());
     };
     let greeted = hello::connecting(&connection, hello::hello(&me, local.versions)).await;
+    if let Some(ConnectionError::ApplicationClosed(close)) = connection.close_reason()
+        && close.error_code == Close::NotMember.code()
+    {
+        return Ok(Identified::Refuses(peer.node));
+    }
     Close::Ending.close(&connection);
     greeted.map_err(|error| error.to_string())?;
-    Ok(peer.node)
+    Ok(Identified::Accepts(peer.node))
 }

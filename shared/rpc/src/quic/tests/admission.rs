@@ -132,6 +132,18 @@ async fn a_removed_member_is_refused_on_its_open_connection() {
 }
 
 #[tokio::test]
+async fn a_removed_member_learns_that_it_is_refused() {
+    let cluster = Cluster::new(1);
+    let (_server, address) = cluster.server(heartbeats());
+    let (caller, address) = (cluster.caller(&[Role::Gateway]), address.to_string());
+    let found = caller.identify(&address).await;
+    assert_eq!(found, Ok(Identified::Accepts(SERVER)));
+    cluster.members.remove(CALLER);
+    let found = caller.identify(&address).await;
+    assert_eq!(found, Ok(Identified::Refuses(SERVER)));
+}
+
+#[tokio::test]
 async fn refuses_another_application_protocol() {
     let cluster = Cluster::new(1);
     let (_server, address) = cluster.server(heartbeats());
