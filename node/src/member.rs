@@ -54,7 +54,6 @@ pub use clients::DiskClients;
 pub(crate) use clients::LateDiskClients;
 pub(crate) use joining::{Newcomer, join};
 pub use members::Members;
-pub(crate) use members::ReplicaHistory;
 pub(crate) use peers::members_of;
 pub use peers::{MemberStore, PeerNetwork, Peers, REFRESH_EVERY};
 pub(crate) use quic::{ConsensusHandler, GROUP, QuicNetwork, RaftClient};

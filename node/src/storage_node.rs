@@ -39,7 +39,7 @@ use crate::master_key;
 use crate::member::node_dir::{NodeAddresses, NodeDir, State};
 use crate::member::{
     ConsensusHandler, GROUP, LateDiskClients, Locator, Member, Members, Newcomer, Peers,
-    RaftClient, ReplicaHistory, VoterAdmission, World, join, register, returning,
+    RaftClient, VoterAdmission, World, join, register, returning,
 };
 use crate::metadata_keeper::{MetadataKeeper, Voter};
 use crate::settings::{BuildName, StorageNodeSettings};
@@ -272,7 +272,7 @@ impl ClusterNode {
         let (group, peers) = (Arc::default(), Arc::default());
         let mut dispatcher = shards(&storage, &disks, world);
         if let Some(metadata) = &metadata {
-            members.follow(ReplicaHistory::of(metadata.host()));
+            metadata.host().seal_counters();
             dispatcher = voter(dispatcher, metadata, &node_dir, &group, &peers)?;
         }
         let address = port.addresses.advertised;

@@ -132,3 +132,50 @@ fn a_first_machine_that_is_put_back_to_before_the_joins_votes_again() {
     objects.write(&one.client, &LENGTHS);
     objects.must_be_there(&one.client, HANG_LIMIT, "after the rollback");
 }
+
+#[test]
+#[ignore = "long: three servers"]
+fn a_machine_that_is_put_back_to_just_after_a_restore_votes_again() {
+    let mut first = Site::new(1);
+    first.advertise();
+    first.add_arguments(&["--failure-domain", "node"]);
+    let one = first.launch();
+    let [second, third] = [1, 1].map(|directories| {
+        let mut site = Site::new(directories);
+        site.join(&first);
+        site
+    });
+    let (two, three) = (second.launch(), third.start());
+    three.wait_for_members(3, 3);
+    must_run(&mut one.admin(&["node", "ok-to-stop", "--wait"]));
+    one.stop();
+    two.kill_nine();
+    three.kill_nine();
+    must_run(&mut offline(&first, &["restore"]));
+    let saved = first.home().join("saved");
+    copy(&first.directories[0], &saved);
+
+    // The former voters know the first machine from the abandoned history, which proves no rollback.
+    let one = first.launch();
+    for site in [&second, &third] {
+        site.launch().wait_exit();
+        must_run(&mut offline(site, &["restore", "--rejoin"]));
+    }
+    let (two, three) = (second.launch(), third.launch());
+    three.wait_for_members(3, 3);
+    three.wait_for_writes();
+    let mut objects = Objects::new(&three.client, "later");
+    objects.write(&three.client, &LENGTHS);
+
+    one.stop();
+    copy(&saved, &first.directories[0]);
+    first.clear_output();
+    let one = first.launch();
+    first.wait_for_output("the metadata went back in time");
+    first.wait_for_output("has rebuilt its metadata");
+    one.wait_for_members(3, 3);
+    two.kill_nine();
+    one.wait_for_writes();
+    objects.write(&one.client, &LENGTHS);
+    objects.must_be_there(&one.client, HANG_LIMIT, "after the rollback");
+}

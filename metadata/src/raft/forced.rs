@@ -85,7 +85,8 @@ pub fn become_only_voter(
     let voted = state.vote.map_or(0, |vote| vote.term);
     let entries = entries_behind(last, voted, alone, payload)?;
     let end = entries.last().map_or(last, |entry| entry.position);
-    Record::reset(disk.as_ref()).map_err(|error| JournalError::Failed(error.to_string()))?;
+    Record::reset(disk.as_ref(), entropy)
+        .map_err(|error| JournalError::Failed(error.to_string()))?;
     durably(|done| {
         let vote = Vote {
             term: end.term,

@@ -96,16 +96,6 @@ impl RaftHost {
         Members { voters, learners }
     }
 
-    /// Whether the group has had no other member, as far as the files of this member know. The first membership is at the
-    /// start of the log, and each change and each restore writes a later one.
-    #[must_use]
-    pub fn has_always_been_alone(&self) -> bool {
-        let stored = self.membership();
-        stored.membership().nodes().count() == 1
-            && self.is_alone()
-            && stored.log_id().as_ref().is_some_and(|id| id.index <= 1)
-    }
-
     pub(super) fn membership(&self) -> RaftMembership {
         use openraft::async_runtime::watch::WatchReceiver;
         let watch = self.inner.raft.metrics();

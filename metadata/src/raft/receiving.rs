@@ -7,7 +7,7 @@ use cairn_model::planted::{Bug, planted};
 use super::errors::ReadError;
 use super::host::RaftHost;
 use super::messages::{self, Answer, Call, CallMessage, Empty, Leader, Malformed};
-use super::standing::progress_of_vote;
+use super::standing::{Mark, progress_of_vote};
 use super::types::vote_out;
 
 /// Why a call was refused.
@@ -76,13 +76,10 @@ impl RaftHost {
         let is_stranger = || self.membership().membership().get_node(&from).is_none();
         let told = message.standing.unwrap_or_default();
         if self.is_alone() && is_stranger() && !self.is_rejoining() {
-            // A group without former members is known only to members that these files have not seen yet.
-            if told.seen.is_none() || !self.has_always_been_alone() {
+            let proves_rollback = |seen| self.standing().hear_stranger(from, Mark::from(seen));
+            if !told.seen.is_some_and(proves_rollback) {
                 return Ok(());
             }
-            self.standing().condemn(format!(
-                "the metadata went back in time: it is from before node {from:016x} joined"
-            ));
         }
         let to = told.to.map(Into::into);
         let mut standing = self.standing();

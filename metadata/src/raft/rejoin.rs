@@ -15,7 +15,9 @@
 use cairn_model::format_version::LEVEL_OF_ROLLBACK_COUNTERS;
 use cairn_state::query;
 use cairn_store::View;
+use cairn_wire::raft as wire;
 use cairn_world::{Clock, Disk, Entropy, lock};
+use prost::Message as _;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, MutexGuard};
@@ -27,7 +29,7 @@ use super::host::{RaftHost, Resources, WeakHost};
 use super::opening::{self, Opened};
 use super::set_aside::{self, SET_ASIDE};
 use super::settings::RaftSettings;
-use super::standing::{self, Phase, Record, Run, Standing};
+use super::standing::{self, Phase, Record, Run, Secret, Standing};
 use super::types::Incarnation;
 use super::{Applied, ApplyError, Committed, StateMachine};
 
@@ -128,6 +130,7 @@ pub(super) async fn run(host: WeakHost, clock: Arc<dyn Clock>, heartbeat: Durati
             }
             return;
         }
+        host.prepare_counter();
         let mut stored = host.enter_next_phase(&mut saved).await;
         if stored.is_ok() && clock.monotonic() >= save_from {
             stored = host.save_standing(&mut saved).await;
@@ -164,6 +167,41 @@ impl RaftHost {
     /// neither votes nor acknowledges under its present incarnation. The cluster must have feature level 20.
     pub fn rejoin(&self, cause: String) {
         self.latest().standing().condemn(cause);
+    }
+
+    /// Lets this member seal its counters. A member that others may join needs that while it is still alone, so that a
+    /// copy from that time can verify the seals. Other members begin by themselves.
+    pub fn seal_counters(&self) {
+        let record = &mut self.standing().record;
+        if record.secret.is_none() {
+            record.secret = Some(Secret::draw(self.entropy()));
+        }
+    }
+
+    fn prepare_counter(&self) {
+        if self.standing().record.runs.is_empty() {
+            return;
+        }
+        self.seal_counters();
+        // The only voter makes progress unheard. A copy that continued this run would overtake the marks of later members.
+        if self.is_alone() {
+            self.standing().record.is_heard = true;
+        }
+    }
+
+    /// The counter that this member has recorded for `member`, to be shown to [`RaftHost::is_outdated_by`].
+    #[must_use]
+    pub fn counter_of(&self, member: u64) -> Option<Vec<u8>> {
+        let mark = self.standing().record.others.get(&member).copied();
+        mark.map(|mark| wire::Mark::from(mark).encode_to_vec())
+    }
+
+    /// Whether `counter` proves that this member went back in time, and that `node` is a member of a later time. The member
+    /// then rejoins. `node` needs no certificate, and no removed member holds such a counter.
+    #[must_use]
+    pub fn is_outdated_by(&self, node: u64, counter: &[u8]) -> bool {
+        let seen = wire::Mark::decode(counter);
+        seen.is_ok_and(|seen| self.latest().standing().hear_stranger(node, seen.into()))
     }
 
     /// Whether the other voters that can vote are a majority. Otherwise this member is more useful with damaged files.
@@ -244,6 +282,7 @@ impl RaftHost {
             }
             Phase::CatchingUp if self.has_applied_admission(record.incarnation) => {
                 record.phase = Phase::InUse;
+                record.witness = None;
             }
             Phase::InUse | Phase::Unusable | Phase::Moving | Phase::Waiting | Phase::CatchingUp => {
                 return Ok(());
@@ -261,6 +300,7 @@ impl RaftHost {
         (own.phase, own.incarnation) = (saved.phase, saved.incarnation);
         own.runs.clone_from(&saved.runs);
         if has_caught_up {
+            own.witness = None;
             self.inner.raft.runtime_config().elect(true);
             tracing::warn!(
                 "this member has rebuilt its metadata from the other voters. Its old metadata in {} can be deleted",

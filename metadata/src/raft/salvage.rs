@@ -346,7 +346,7 @@ impl Assessment {
             committed: Some(end),
             ..self.intact_log()
         };
-        Record::reset(self.disk.as_ref())?;
+        Record::reset(self.disk.as_ref(), entropy)?;
         self.continue_with(log, entropy).map(|()| end)
     }
 

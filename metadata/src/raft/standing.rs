@@ -12,6 +12,9 @@
 //! So a member that was put back can never catch up with a recorded mark, however often it starts and however much it
 //! writes. Only the member itself gives that verdict, because a recorded mark is always one of its past, whereas a
 //! message may be late. The others just refuse a new run until the member has confirmed that the run continues their record.
+//!
+//! A member that was put back may not know the members that hold its mark, and cannot tell them from removed ones by their
+//! certificates. So it seals each mark that it sends, and believes an unknown node only if the seal is its own.
 
 mod record;
 
@@ -25,7 +28,7 @@ use super::settings::REPORT_VALID;
 use super::types::Incarnation;
 use crate::journal::{JournalState, Vote};
 
-pub(super) use record::{Mark, Phase, Record, Run};
+pub(super) use record::{Mark, Phase, Record, Run, Secret};
 
 /// The progress that a vote stands for: above the entries of all earlier leaders, and below those of its own.
 pub(super) fn progress_of_vote(vote: Vote) -> LogPosition {
@@ -135,14 +138,39 @@ impl Standing {
                 progress: self.progress,
                 ..*self.record.runs.last()?
             },
+            seal: 0,
         })
+    }
+
+    fn sealed(&self, mark: Mark, holder: u64) -> Mark {
+        let secret = self.record.secret;
+        let seal = secret.map_or(0, |secret| secret.seal(mark, holder));
+        Mark { seal, ..mark }
+    }
+
+    /// Takes note of a mark from a node that may be no member. Returns whether the mark proves that the files went back in
+    /// time, in which case they are condemned. The same proof holds until the rejoin has ended, and no other proof does,
+    /// because empty files continue no mark at all.
+    pub(super) fn hear_stranger(&mut self, from: u64, seen: Mark) -> bool {
+        if seen.seal == 0 || self.sealed(seen, from) != seen {
+            return false;
+        }
+        if self.is_rejoining() {
+            return self.record.witness == Some(seen.seal);
+        }
+        if (self.own_mark()).is_some_and(|own| self.continues(&own, &seen)) {
+            return false;
+        }
+        self.went_back(from);
+        self.record.witness = Some(seen.seal);
+        true
     }
 
     /// The part of a message for `member`. `to` is the incarnation that a call is for.
     pub(super) fn tell(&self, member: u64, to: Option<Incarnation>) -> wire::Standing {
         let is_waiting = self.record.phase == Phase::Waiting;
         wire::Standing {
-            own: self.own_mark().map(Into::into),
+            own: self.own_mark().map(|own| self.sealed(own, member).into()),
             seen: self.record.others.get(&member).copied().map(Into::into),
             continues: self.continued.get(&member).copied().map(Into::into),
             to: to.map(Into::into),
@@ -176,13 +204,18 @@ impl Standing {
             self.compare(from, seen.into());
         }
         self.record.is_heard |= !self.record.runs.is_empty();
+        let confirmed = told.continues.map(Mark::from);
         let newest = match (self.record.others.get(&from).copied(), theirs) {
             (None, None) => return Ok(()),
             (None, Some(theirs)) => theirs,
             (Some(known), Some(theirs)) if known.is_same_run(&theirs) => {
                 std::cmp::max_by_key(known, theirs, |mark| mark.run.progress)
             }
-            (Some(known), Some(theirs)) if told.continues.map(Mark::from) == Some(known) => theirs,
+            (Some(known), Some(theirs))
+                if confirmed.is_some_and(|mark| mark.is_same_count(&known)) =>
+            {
+                theirs
+            }
             (Some(_), _) => {
                 // A stale member learns of its rollback from the answer, and is then silent while it replaces its files.
                 let is_rejoining = true;
@@ -203,9 +236,7 @@ impl Standing {
     /// Compares the files with the mark that member `from` has recorded for them.
     fn compare(&mut self, from: u64, seen: Mark) {
         let Some(own) = self.own_mark().filter(|own| self.continues(own, &seen)) else {
-            self.condemn(format!(
-                "the metadata went back in time: node {from:016x} has seen a later state of it"
-            ));
+            self.went_back(from);
             return;
         };
         if own.is_same_run(&seen) {
@@ -213,6 +244,12 @@ impl Standing {
         } else {
             self.continued.insert(from, seen);
         }
+    }
+
+    fn went_back(&mut self, witness: u64) {
+        self.condemn(format!(
+            "the metadata went back in time: node {witness:016x} has seen a later state of it"
+        ));
     }
 
     fn continues(&self, own: &Mark, seen: &Mark) -> bool {

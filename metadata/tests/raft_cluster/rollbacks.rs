@@ -386,6 +386,46 @@ fn of_two_voters_the_stale_one_never_helps_to_elect() {
 }
 
 #[test]
+fn a_copy_from_when_a_removal_had_left_one_voter_rejoins() {
+    run(async {
+        let mut scene = Scene::new(33, 3).await;
+        let left = scene.cluster.leader().unwrap();
+        let removed: Vec<u64> = (1..=3).filter(|id| *id != left).collect();
+        for id in &removed {
+            scene.host(left).remove(*id).await.unwrap();
+        }
+        scene.copy(left, CopyOf::Stopped).await;
+        scene.wait(EXCHANGE_MS).await;
+        for id in removed {
+            let counter = scene.host(id).counter_of(left).unwrap();
+            assert!(!scene.host(left).is_outdated_by(id, &counter));
+            scene.stop(id).await;
+            scene.cluster.machines.remove(&id);
+        }
+        // This start begins a run that no member hears of before the copy.
+        scene.copy(left, CopyOf::Stopped).await;
+        scene.wait(EXCHANGE_MS).await;
+        let copy = scene.copy(left, CopyOf::Running).await;
+        assert!(!scene.host(left).is_rejoining());
+        for id in [4, 5] {
+            scene.add(id).await;
+            scene.host(left).add_learner(member(id)).await.unwrap();
+            scene.wait(500).await;
+            scene.host(left).promote(id).await.unwrap();
+        }
+        scene.write().await;
+        scene.wait(EXCHANGE_MS).await;
+        scene.put_back(left, &copy).await;
+        scene.isolate(left);
+        scene.cluster.start(left).await;
+        scene.wait(EXCHANGE_MS).await;
+        assert!(scene.host(left).is_leader());
+        scene.cluster.exchange.mend();
+        scene.until_rejoined(left, "the only voter").await;
+    });
+}
+
+#[test]
 fn a_learner_and_a_founder_that_went_back_rejoin() {
     run(async {
         let mut scene = Scene::new(32, 1).await;

@@ -10,7 +10,7 @@ use cairn_model::NodeId;
 use cairn_rpc::quic::join::{Admission, Applicant};
 use cairn_rpc::quic::{ClusterCa, PublicKey, Role, Roles};
 use cairn_rpc::{MetadataError, MetadataService};
-use cairn_wire::control::{History, Join, Joined, NotAdmitted};
+use cairn_wire::control::{AskHistory, History, Join, Joined, NotAdmitted};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{MembersAnswer, Node, Refusal, RegisterNode};
 
@@ -87,8 +87,15 @@ impl VoterAdmission {
 
 #[async_trait]
 impl Admission for VoterAdmission {
-    fn history(&self, node: NodeId) -> History {
-        self.own.history(node)
+    fn history(&self, asked: AskHistory) -> History {
+        // The stored members are as old as the metadata. One later voter is enough to learn the others from.
+        if let (Some(row), Some(peers)) = (asked.row, self.peers.get())
+            && row.node == asked.node
+            && self.own.host().is_outdated_by(asked.node, &asked.seen)
+        {
+            peers.learn(&peers.members().with_row(row));
+        }
+        self.own.history(NodeId(asked.node))
     }
 
     async fn admit(&self, join: Join) -> Result<Joined, NotAdmitted> {

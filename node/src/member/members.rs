@@ -1,11 +1,9 @@
 //! The members of the cluster as one process knows them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
-use cairn_metadata::raft::RaftHost;
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::quic::join::JoinToken;
 use cairn_rpc::quic::{Membership, Peer, Role, Roles};
@@ -17,8 +15,6 @@ use cairn_world::{lock, read_lock, write_lock};
 pub struct Members {
     me: NodeId,
     known: RwLock<Known>,
-    /// Whether a voter's certificate is enough. See [`Members::follow`].
-    admits_later_voters: AtomicBool,
     found: Mutex<BTreeMap<NodeId, FoundAddress>>,
 }
 
@@ -39,27 +35,6 @@ struct Known {
     disks: BTreeMap<DiskId, NodeId>,
 }
 
-/// What the metadata replica of a process knows about other replicas.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReplicaHistory {
-    AlwaysAlone,
-    /// The replica has given up its files.
-    Rejoining,
-    Shared,
-}
-
-impl ReplicaHistory {
-    pub(crate) fn of(host: &RaftHost) -> Self {
-        if host.is_rejoining() {
-            Self::Rejoining
-        } else if host.has_always_been_alone() {
-            Self::AlwaysAlone
-        } else {
-            Self::Shared
-        }
-    }
-}
-
 fn has_role(node: &Node, role: Role) -> bool {
     Roles::of_bits(node.roles).is_some_and(|roles| roles.has(role))
 }
@@ -71,7 +46,6 @@ impl Members {
         let known = Self {
             me,
             known: RwLock::default(),
-            admits_later_voters: AtomicBool::new(false),
             found: Mutex::default(),
         };
         known.learn(members);
@@ -127,18 +101,17 @@ impl Members {
         true
     }
 
-    /// Decides whether voters are admitted that the list does not name.
-    ///
-    /// Only voters get a voter's certificate or the key that signs certificates. If the replica of this process has always
-    /// been alone, such a caller therefore cannot be a removed member. The caller has joined after a copy to which this
-    /// machine was put back, and has to get through until the replica is rebuilt.
-    pub(crate) fn follow(&self, own: ReplicaHistory) {
-        let admits = match own {
-            ReplicaHistory::AlwaysAlone => true,
-            ReplicaHistory::Rejoining => self.voters() == [self.me],
-            ReplicaHistory::Shared => false,
-        };
-        self.admits_later_voters.store(admits, Ordering::Relaxed);
+    /// The row of this process.
+    pub(crate) fn own_row(&self) -> Option<Node> {
+        self.known().nodes.get(&self.me).cloned()
+    }
+
+    /// The known members, with `row` added or in place of the node's older row.
+    pub(crate) fn with_row(&self, row: Node) -> MembersAnswer {
+        let mut answer = self.known().answer.clone();
+        answer.nodes.retain(|node| node.node != row.node);
+        answer.nodes.push(row);
+        answer
     }
 
     /// Adds to `answer` the nodes that were known until now and still have a vote.
@@ -242,16 +215,10 @@ impl Members {
 
 impl Membership for Members {
     fn admits(&self, peer: &Peer) -> bool {
-        match self.known().nodes.get(&peer.node) {
-            Some(node) => {
-                node.public_key == peer.key.0.as_slice()
-                    && Roles::of_bits(node.roles).is_some_and(|roles| peer.roles.within(roles))
-            }
-            None => {
-                peer.roles.has(Role::MetadataVoter)
-                    && self.admits_later_voters.load(Ordering::Relaxed)
-            }
-        }
+        self.known().nodes.get(&peer.node).is_some_and(|node| {
+            node.public_key == peer.key.0.as_slice()
+                && Roles::of_bits(node.roles).is_some_and(|roles| peer.roles.within(roles))
+        })
     }
 }
 
@@ -357,26 +324,6 @@ mod tests {
         members.nodes.retain(|node| node.node != 2);
         assert!(known.learn(members));
         assert!(!known.admits(&peer(2, 2, &[Role::StorageNode])));
-    }
-
-    #[test]
-    fn only_a_replica_without_former_members_admits_an_unknown_voter() {
-        let known = example();
-        let admits_voter = |own| {
-            known.follow(own);
-            assert!(!known.admits(&peer(4, 4, &[Role::StorageNode, Role::Gateway])));
-            assert!(!known.admits(&peer(2, 2, &[Role::MetadataVoter])));
-            known.admits(&peer(4, 4, &[Role::MetadataVoter]))
-        };
-        assert!(admits_voter(ReplicaHistory::AlwaysAlone));
-        assert!(admits_voter(ReplicaHistory::Rejoining));
-        assert!(!admits_voter(ReplicaHistory::Shared));
-        let mut members = known.known().answer.clone();
-        members
-            .nodes
-            .push(node(5, &[Role::MetadataVoter], "five:5"));
-        known.learn(members);
-        assert!(!admits_voter(ReplicaHistory::Rejoining));
     }
 
     #[test]

@@ -17,7 +17,7 @@ use cairn_wire::metadata::{DiskStatus, GetMembers, MembersAnswer, Query};
 use cairn_world::{Clock, lock};
 
 use super::clients::{DiskClients, ReplicaClients};
-use super::members::{Members, ReplicaHistory};
+use super::members::Members;
 
 /// Interval at which a node reports the state of its disks to the voters.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
@@ -133,8 +133,6 @@ impl Peers {
         metadata: &dyn MetadataService,
         own: Option<&Metadata>,
     ) -> Option<MembersAnswer> {
-        // A replica that finishes its rejoin during the query must learn the members before it stops admitting them.
-        let history = own.map(|own| ReplicaHistory::of(own.host()));
         let answer = members_of(metadata).await;
         let answer = answer.inspect_err(|error| {
             tracing::debug!(%error, "the members could not be read");
@@ -147,8 +145,6 @@ impl Peers {
             let votes = |node| voters.iter().any(|voter| voter.id == node);
             self.learn(&self.members.with_voters(&members, votes));
         }
-        self.members
-            .follow(history.unwrap_or(ReplicaHistory::Shared));
         answer
     }
 

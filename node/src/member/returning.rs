@@ -20,7 +20,7 @@ use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_rpc::MetadataService;
 use cairn_rpc::quic::ClusterCa;
 use cairn_rpc::quic::join::{JoinToken, ask_history};
-use cairn_wire::control::History;
+use cairn_wire::control::{AskHistory, History};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Node, PutJoinToken, Role};
 use futures_util::StreamExt as _;
@@ -62,7 +62,11 @@ fn own_token(node_dir: &NodeDir) -> Result<JoinToken, Fatal> {
 /// Asks the voters in `token`. A voter that does not answer has the generation 0.
 async fn histories(token: &JoinToken, me: NodeId, world: &World) -> Vec<(String, History)> {
     let asked = token.addresses.iter().map(|address| async move {
-        let history = ask_history(address, token, me, &world.clock).await;
+        let question = AskHistory {
+            node: me.0,
+            ..AskHistory::default()
+        };
+        let history = ask_history(address, token, question, &world.clock).await;
         (address.clone(), history.unwrap_or_default())
     });
     join_all(asked).await
@@ -149,10 +153,10 @@ pub(super) async fn grant_token(
 }
 
 /// Returns only when another voter has turned out to be restored without this one. Until then the two histories would both
-/// serve clients.
+/// serve clients. The question also tells a voter that refuses this one if it was put back to an earlier time.
 pub(crate) async fn until_superseded(member: &Member, own: &Metadata, world: &World) -> Fatal {
     let me = member.node;
-    let Ok(mut token) = member.node_dir(|node_dir| own_token(node_dir)) else {
+    let Ok(token) = member.node_dir(|node_dir| own_token(node_dir)) else {
         return std::future::pending().await;
     };
     let mut has_asked = false;
@@ -162,22 +166,27 @@ pub(crate) async fn until_superseded(member: &Member, own: &Metadata, world: &Wo
         let is_doubted = |node: &NodeId| !has_asked || !member.peers.network.is_reachable(*node);
         let addresses = members.addresses().into_iter();
         let doubted = addresses.filter(|(node, _)| voters.contains(node) && is_doubted(node));
-        token.addresses = doubted.map(|(_, address)| address).collect();
+        let ask = |(node, address): (NodeId, String)| {
+            let question = AskHistory {
+                node: me.0,
+                seen: own.host().counter_of(node.0).unwrap_or_default().into(),
+                row: members.own_row(),
+            };
+            let token = &token;
+            async move {
+                let told = ask_history(&address, token, question, &world.clock).await;
+                (address, told)
+            }
+        };
         // The first answer must not wait for a voter that is offline.
-        let token = &token;
-        let mut asked: FuturesUnordered<_> =
-            (token.addresses.iter())
-                .map(|address| async move {
-                    (address, ask_history(address, token, me, &world.clock).await)
-                })
-                .collect();
+        let mut asked: FuturesUnordered<_> = doubted.map(ask).collect();
         while let Some((address, told)) = asked.next().await {
             if told.is_some_and(|told| supersedes(told, own.history(me))) {
                 return member.node_dir(|node_dir| {
                     if let Err(error) = node_dir.advance(State::Superseded) {
                         tracing::error!(%error, "this node could not record that it must not start again");
                     }
-                    superseded(node_dir.data_dir(), address)
+                    superseded(node_dir.data_dir(), &address)
                 });
             }
         }

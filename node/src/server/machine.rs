@@ -63,8 +63,8 @@ pub(super) async fn serve(
         (Err(error), Some(root)) => return Err(root.origin.explain(error, directories.first()?)),
         (node, _) => node?,
     };
-    // A snapshot from before the other voters joined needs no majority, and would acknowledge writes that they never see.
-    let is_alone = |own: &Arc<Metadata>| own.host().has_always_been_alone();
+    // A snapshot from a time without other voters needs no majority, and would acknowledge writes that they never see.
+    let is_alone = |own: &Arc<Metadata>| own.host().is_alone();
     if is_restart && services.metadata.as_ref().is_some_and(is_alone) {
         tracing::info!(
             "this server is the only voter, and waits briefly for voters that joined later"

@@ -1,10 +1,11 @@
 //! The file `standing`: a member's incarnation and recent runs, and the counters of the other members.
 
+use cairn_digest::Sha256;
 use cairn_wire::raft as wire;
-use cairn_world::Disk;
+use cairn_world::{Disk, Entropy};
 use prost::Message;
 use std::collections::BTreeMap;
-use std::io;
+use std::{fmt, io};
 
 use crate::journal::LogPosition;
 use crate::journal::two_slot::TwoSlot;
@@ -33,9 +34,41 @@ pub(in crate::raft) struct Run {
 pub(in crate::raft) struct Mark {
     pub(in crate::raft) incarnation: Option<Incarnation>,
     pub(in crate::raft) run: Run,
+    /// See [`Secret::seal`]. It is 0 if the member has no secret, or if an older release has passed the mark on.
+    pub(in crate::raft) seal: u64,
+}
+
+/// The key with which a member seals its counters. It stays in the member's files, and a restore replaces it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::raft) struct Secret([u8; 32]);
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Secret")
+    }
+}
+
+impl Secret {
+    pub(in crate::raft) fn draw(entropy: &dyn Entropy) -> Self {
+        let mut bytes = [0; 32];
+        entropy.fill(&mut bytes);
+        Self(bytes)
+    }
+
+    /// The MAC of a mark that is sent to `holder`. The digest is truncated, so it cannot be extended.
+    pub(super) fn seal(&self, mark: Mark, holder: u64) -> u64 {
+        let unsealed = wire::Mark::from(Mark { seal: 0, ..mark }).encode_to_vec();
+        let digest = Sha256::of([&self.0[..], &holder.to_be_bytes(), &unsealed].concat());
+        let [b0, b1, b2, b3, b4, b5, b6, b7, ..] = digest;
+        u64::from_le_bytes([b0, b1, b2, b3, b4, b5, b6, b7]).max(1)
+    }
 }
 
 impl Mark {
+    pub(super) fn is_same_count(&self, other: &Self) -> bool {
+        self.incarnation == other.incarnation && self.run == other.run
+    }
+
     pub(super) fn is_same_run(&self, other: &Self) -> bool {
         self.incarnation == other.incarnation && self.run.token == other.run.token
     }
@@ -48,6 +81,7 @@ impl From<Mark> for wire::Mark {
             run: mark.run.number,
             token: mark.run.token,
             progress: mark.run.progress.map(Into::into),
+            seal: mark.seal,
         }
     }
 }
@@ -61,6 +95,7 @@ impl From<wire::Mark> for Mark {
                 token: message.token,
                 progress: message.progress.as_ref().map(Into::into),
             },
+            seal: message.seal,
         }
     }
 }
@@ -91,6 +126,9 @@ pub(in crate::raft) struct Record {
     /// Whether another member may know the current run.
     pub(in crate::raft) is_heard: bool,
     pub(in crate::raft) others: BTreeMap<u64, Mark>,
+    pub(in crate::raft) secret: Option<Secret>,
+    /// The seal of the mark with which an unknown member has proven a rollback, until the rejoin has ended.
+    pub(in crate::raft) witness: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -105,6 +143,10 @@ struct RecordMessage {
     is_heard: bool,
     #[prost(btree_map = "fixed64, message", tag = "5")]
     others: BTreeMap<u64, wire::Mark>,
+    #[prost(bytes = "vec", tag = "6")]
+    secret: Vec<u8>,
+    #[prost(fixed64, optional, tag = "7")]
+    witness: Option<u64>,
 }
 
 impl Record {
@@ -123,12 +165,17 @@ impl Record {
         }
     }
 
-    /// Forgets everything, because the member begins a history of its own.
-    pub(in crate::raft) fn reset(disk: &dyn Disk) -> io::Result<()> {
+    /// Forgets everything, because the member begins a history of its own. The seals of the abandoned history
+    /// become invalid.
+    pub(in crate::raft) fn reset(disk: &dyn Disk, entropy: &dyn Entropy) -> io::Result<()> {
         if Self::load(disk)? == Self::default() {
             return Ok(());
         }
-        Self::default().save(disk)
+        let record = Self {
+            secret: Some(Secret::draw(entropy)),
+            ..Self::default()
+        };
+        record.save(disk)
     }
 
     /// Begins a run after a start that found the journal at `found`. A run that no member has heard of continues instead,
@@ -187,6 +234,7 @@ impl Record {
             wire::Mark::from(Mark {
                 incarnation: None,
                 run: *run,
+                seal: 0,
             })
         };
         let others = self.others.iter();
@@ -196,6 +244,10 @@ impl Record {
             runs: self.runs.iter().map(run).collect(),
             is_heard: self.is_heard,
             others: others.map(|(id, mark)| (*id, (*mark).into())).collect(),
+            secret: self
+                .secret
+                .map_or_else(Vec::new, |secret| secret.0.to_vec()),
+            witness: self.witness,
         };
         message.encode_to_vec()
     }
@@ -211,6 +263,8 @@ impl Record {
             runs: runs.map(|run| Mark::from(run).run).collect(),
             is_heard: message.is_heard,
             others: others.map(|(id, mark)| (id, mark.into())).collect(),
+            secret: message.secret.try_into().ok().map(Secret),
+            witness: message.witness,
         })
     }
 }

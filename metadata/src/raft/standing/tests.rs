@@ -1,4 +1,4 @@
-use cairn_world::sim::SimDisk;
+use cairn_world::sim::{SimDisk, SimEntropy};
 
 use super::record::{OTHERS_KEPT, RUNS_KEPT};
 use super::*;
@@ -28,6 +28,7 @@ fn member(token: u64) -> Standing {
     };
     let record = Record {
         runs: vec![run],
+        secret: Some(Secret::draw(&SimEntropy::new(token))),
         ..Record::default()
     };
     Standing::new(record, Some(at(1, 10)), token)
@@ -128,6 +129,61 @@ fn files_from_before_the_counters_are_outdated() {
     assert!(two.hear(3, &of_older_build, NOW).is_ok());
 }
 
+fn mark_for(member: &Standing, holder: u64) -> Mark {
+    member.tell(holder, None).own.expect("it has a run").into()
+}
+
+#[test]
+fn an_unknown_node_proves_a_rollback_only_with_a_later_mark_that_was_sent_to_it() {
+    let mut one = member(1);
+    one.record.is_heard = true;
+    let of_removed = mark_for(&one, 2);
+    let mut copy = started(&one, 3);
+    one.advance(at(1, 20));
+    let of_later = mark_for(&one, 3);
+    copy.advance(at(2, 30));
+    let mut inflated = of_removed;
+    inflated.run.progress = Some(at(9, 9));
+    let unsealed = Mark {
+        seal: 0,
+        ..of_later
+    };
+    let of_other_history = mark_for(&member(7), 2);
+    for mark in [of_removed, inflated, unsealed, of_later, of_other_history] {
+        assert!(!copy.hear_stranger(2, mark), "{mark:?}");
+    }
+    assert!(!one.hear_stranger(3, of_later));
+    assert_eq!((&copy.verdict, &one.verdict), (&None, &None));
+    assert!(copy.hear_stranger(3, of_later));
+    assert!(copy.verdict.is_some());
+
+    copy.record.give_up();
+    let mut emptied = started(&copy, 4);
+    assert!(!emptied.hear_stranger(2, of_removed));
+    assert!(emptied.hear_stranger(3, of_later));
+}
+
+#[test]
+fn a_restore_replaces_the_secret() {
+    let (disk, one) = (SimDisk::new(1), member(1));
+    one.record.save(&disk).unwrap();
+    Record::reset(&disk, &SimEntropy::new(9)).unwrap();
+    let mut restored = Standing::new(Record::load(&disk).unwrap(), None, 2);
+    assert!(restored.record.secret.is_some());
+    assert!(!restored.hear_stranger(2, mark_for(&one, 2)));
+}
+
+#[test]
+fn a_confirmation_counts_without_its_seal() {
+    let (mut one, mut two) = (member(1), member(2));
+    call(&mut one, &mut two);
+    let mut one = started(&one, 3);
+    call(&mut one, &mut two);
+    let mut of_older_release = one.tell(2, None);
+    of_older_release.continues.as_mut().unwrap().seal = 0;
+    assert_eq!(two.hear(1, &of_older_release, NOW), Ok(()));
+}
+
 #[test]
 fn only_a_later_leader_ends_an_incarnation() {
     let mut one = member(1);
@@ -172,6 +228,7 @@ fn the_longest_record_fits_its_file() {
             token: 1,
             progress: Some(far),
         },
+        seal: 1,
     };
     let record = Record {
         phase: Phase::CatchingUp,
@@ -179,6 +236,8 @@ fn the_longest_record_fits_its_file() {
         runs: vec![mark.run; RUNS_KEPT],
         is_heard: true,
         others: (1..100).map(|member| (member, mark)).collect(),
+        secret: Some(Secret::draw(&SimEntropy::new(1))),
+        witness: Some(1),
     };
     let record = record.trimmed(|member| member == 99);
     assert_eq!(record.others.len(), OTHERS_KEPT);

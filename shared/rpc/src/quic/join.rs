@@ -27,9 +27,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_model::{NodeId, format_version};
+use cairn_model::format_version;
 use cairn_wire::control::{
-    CheckJoin, Control, History, Join, JoinChecked, Joined, NotAdmitted, control::Body,
+    AskHistory, CheckJoin, Control, History, Join, JoinChecked, Joined, NotAdmitted, control::Body,
 };
 use cairn_wire::frame::FrameType;
 use cairn_world::Clock;
@@ -69,8 +69,8 @@ pub trait Admission: Send + Sync + fmt::Debug {
     /// The reason for a refusal. `later` may only be set if nothing was decided.
     async fn admit(&self, join: Join) -> Result<Joined, NotAdmitted>;
 
-    /// The generation of this voter, and whether a node keeps metadata in it.
-    fn history(&self, _node: NodeId) -> History {
+    /// The generation of this voter, and whether the asking node keeps metadata in it. The caller has no certificate.
+    fn history(&self, _asked: AskHistory) -> History {
         History::default()
     }
 
@@ -358,7 +358,7 @@ async fn answer(
     let answered = match request {
         Body::Join(join) => answer_join(connection, admission, join).await,
         Body::CheckJoin(check) => answer_check(connection, admission, check, port, clock).await,
-        Body::AskHistory(asked) => Ok(Body::History(admission.history(NodeId(asked.node)))),
+        Body::AskHistory(asked) => Ok(Body::History(admission.history(asked))),
         _ => {
             let why = "the first message was not a request to join";
             return Err(StreamError::Malformed(why.to_owned()));

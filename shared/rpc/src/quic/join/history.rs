@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_model::{NodeId, format_version};
+use cairn_model::format_version;
 use cairn_wire::control::{AskHistory, Control, History, control::Body};
 use cairn_wire::frame::FrameType;
 use cairn_world::Clock;
@@ -20,13 +20,13 @@ use crate::quic::frames::{FrameReader, FrameWriter};
 use crate::quic::tuning;
 use crate::sockets;
 
-/// Asks the voter at `address` for its generation, and whether `node` keeps metadata in it. `token` only serves to verify
+/// Asks the voter at `address` for its generation, and whether the caller keeps metadata in it. `token` only serves to verify
 /// the voter. Returns `None` if the voter does not answer, or runs an older release.
 #[boxed]
 pub async fn ask_history(
     address: &str,
     token: &JoinToken,
-    node: NodeId,
+    question: AskHistory,
     clock: &Arc<dyn Clock>,
 ) -> Option<History> {
     let ask = async {
@@ -34,8 +34,7 @@ pub async fn ask_history(
         let connecting = sockets::connect_any(found.ok()?, clock.as_ref(), |to| connect(to, token));
         let member = connecting.await.ok()?;
         let (send, recv) = member.connection.open_bi().await.ok()?;
-        let question = Body::AskHistory(AskHistory { node: node.0 });
-        say(send, question).await.ok()?;
+        say(send, Body::AskHistory(question)).await.ok()?;
         let answer = hear(FrameReader::new(recv, format_version::WIRE_OLDEST)).await;
         Close::Ending.close(&member.connection);
         member.port.quic.wait_idle().await;
