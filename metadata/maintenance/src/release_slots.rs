@@ -7,6 +7,9 @@
 //!
 //! [`super::strays`] decides about each shard. A disk is walked when a slot has left it, when it joins or returns, in each
 //! term and once a day. So the walk also finds what moves below feature level 12 have left behind.
+//!
+//! The releases in the table do not show every disk that a slot has left. A release is ended at once if another slot of its
+//! partition has to move to that disk, and a row has room for only some. The task therefore also compares the tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,6 +17,7 @@ use std::time::Duration;
 
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{DiskId, Incarnation, limits};
+use cairn_placement::PoolTables;
 use cairn_rpc::{MetadataError, ShardError, ShardFound, ShardRelease, ShardRoutes};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
@@ -30,6 +34,7 @@ use super::DISK_TIMEOUT;
 use super::leader_task::{LeaderTask, StepError};
 use super::orders::Seats;
 use super::pace::within;
+use super::placement::disk_id;
 use super::repair::RepairReplica;
 use super::strays::{self, SlotId, StrayShards, StrayVerdict};
 use crate::replica::UNEXPECTED_ANSWER;
@@ -83,6 +88,10 @@ pub(super) struct ReleaseSlots {
     clock: Arc<dyn Clock>,
     walks: BTreeMap<DiskId, Walk>,
     walked: BTreeMap<DiskId, Walked>,
+    /// The tables of the last step.
+    table: Option<PoolTables>,
+    /// The epoch of the newest row in which a slot has left each disk.
+    left: BTreeMap<DiskId, u64>,
 }
 
 impl LeaderTask for ReleaseSlots {
@@ -93,6 +102,8 @@ impl LeaderTask for ReleaseSlots {
     fn start_over(&mut self) {
         self.walks.clear();
         self.walked.clear();
+        self.table = None;
+        self.left.clear();
     }
 
     fn obstacle(&self) -> Option<String> {
@@ -163,6 +174,8 @@ impl ReleaseSlots {
             clock,
             walks: BTreeMap::new(),
             walked: BTreeMap::new(),
+            table: None,
+            left: BTreeMap::new(),
         }
     }
 
@@ -171,13 +184,17 @@ impl ReleaseSlots {
         let present: BTreeSet<DiskId> = &seats.staying & &seats.reachable;
         self.walks.retain(|disk, _| present.contains(disk));
         self.walked.retain(|disk, _| present.contains(disk));
-        let mut newest: BTreeMap<&[u8], u64> = BTreeMap::new();
-        for release in &cluster.releases {
-            let epoch = newest.entry(&release.disk).or_default();
-            *epoch = release.epoch.max(*epoch);
+        let before = self.table.replace(seats.table.clone());
+        let departures = (before.iter()).flat_map(|before| strays::departures(before, seats));
+        let releases = cluster.releases.iter();
+        let releases = releases.filter_map(|one| Some((disk_id(&one.disk)?, one.epoch)));
+        for (disk, epoch) in departures.chain(releases) {
+            let newest = self.left.entry(disk).or_default();
+            *newest = epoch.max(*newest);
         }
+        self.left.retain(|disk, _| present.contains(disk));
         for disk in present {
-            let newest = newest.get(disk.0.as_slice());
+            let newest = self.left.get(&disk);
             let is_due = self.walked.get(&disk).is_none_or(|walked| {
                 now >= walked.due || newest.is_some_and(|epoch| *epoch > walked.epoch)
             });

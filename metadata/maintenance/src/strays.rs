@@ -16,6 +16,7 @@ use bytes::Bytes;
 use cairn_model::incarnation::pool_of;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation};
+use cairn_placement::PoolTables;
 use cairn_rpc::{DiskSlots, ReleasedShard, ShardFound};
 use cairn_wire::metadata::{Chunk, MissingShard, MissingShards, SessionsAnswer, SlotRelease};
 
@@ -43,6 +44,23 @@ pub(super) fn slots_of(seats: &Seats, disk: DiskId) -> Option<DiskSlots> {
             (!is_dropped).then_some(slot)
         }),
     )
+}
+
+/// The disks that a slot has left since the tables were `before`, each with the present epoch of that partition.
+pub(super) fn departures(before: &PoolTables, seats: &Seats) -> Vec<(DiskId, u64)> {
+    let mut departures = Vec::new();
+    for (partition, old) in before.rows() {
+        let row = seats.table.row(partition);
+        let Some(row) = row.filter(|row| row.epoch != old.epoch) else {
+            continue;
+        };
+        for (old, slot) in old.slots.iter().zip(&row.slots) {
+            let has_left = |disk: &DiskId| slot.read_disks().all(|own| own != *disk);
+            let left = old.read_disks().filter(has_left);
+            departures.extend(left.map(|disk| (disk, row.epoch)));
+        }
+    }
+    departures
 }
 
 fn is_released(seats: &Seats, partition: u32, slot: u8, disk: DiskId) -> bool {

@@ -2,6 +2,7 @@
 
 use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_rpc::{DiskSlots, ReleasedShard, ShardRelease, StrayPage};
+use cairn_wire::metadata::EndReleases;
 
 use super::growth::{raise_level, stored, stored_at};
 use super::*;
@@ -67,8 +68,15 @@ impl ShardRelease for Nodes {
 
 /// Lets a new leader release what it can.
 async fn release(fake: &Arc<Fake>, clock: &SimClock) {
+    run(&mut new_task(fake, clock), clock).await;
+}
+
+fn new_task(fake: &Arc<Fake>, clock: &SimClock) -> ReleaseSlots {
     let nodes = Arc::new(Nodes(Arc::clone(fake)));
-    let mut task = ReleaseSlots::new(Arc::clone(fake) as _, nodes, Arc::new(clock.clone()));
+    ReleaseSlots::new(Arc::clone(fake) as _, nodes, Arc::new(clock.clone()))
+}
+
+async fn run(task: &mut ReleaseSlots, clock: &SimClock) {
     for _ in 0..100 {
         clock.advance(task.step().await.unwrap());
     }
@@ -103,6 +111,23 @@ async fn the_old_disk_is_emptied_after_the_cut_over_and_not_before() {
     settle(&mut fake.repair(&clock), &clock).await;
     assert_eq!(fake.answer(&clock).releasing_slots, 4);
     release(&fake, &clock).await;
+    assert_eq!((held_by(&fake, 2).len(), releases(&fake)), (0, 0));
+    assert_eq!(fake.whole(1..=16), 16);
+}
+
+/// The planner ends a release at once if another slot has to move to its disk.
+#[tokio::test]
+async fn a_disk_is_emptied_although_its_releases_have_ended_between_two_steps() {
+    let clock = SimClock::new();
+    let fake = stored(16);
+    let mut task = new_task(&fake, &clock);
+    run(&mut task, &clock).await;
+    drain(&fake, &clock).await;
+    let ended = fake.with(|state| view(state)).releases;
+    assert_eq!((held_by(&fake, 2).len(), ended.len()), (16, 4));
+    let end = Command::EndReleases(EndReleases { releases: ended });
+    fake.with(|state| state.done(end));
+    run(&mut task, &clock).await;
     assert_eq!((held_by(&fake, 2).len(), releases(&fake)), (0, 0));
     assert_eq!(fake.whole(1..=16), 16);
 }
