@@ -63,6 +63,15 @@ impl RepairNotes {
     }
 }
 
+/// The disks whose nodes have found that segments are missing or unreadable.
+#[derive(Debug, Default)]
+pub struct DisksWithLosses {
+    /// It is not known yet which chunks lack a shard on these.
+    pub unchecked: BTreeSet<DiskId>,
+    /// The chunks that lack a shard on these are suspect.
+    pub checked: BTreeSet<DiskId>,
+}
+
 /// All that the state of the repair follows from.
 #[derive(Debug)]
 pub struct RepairFacts<'a> {
@@ -74,6 +83,8 @@ pub struct RepairFacts<'a> {
     pub least_spare_listed: Option<u8>,
     /// The state of the disks.
     pub health: &'a HealthMap,
+    /// The disks that work, but have lost shards.
+    pub losses: &'a DisksWithLosses,
     /// The chunks that are due, and the present capacity of the disks.
     pub recoding: &'a RecodingInputs,
     /// The monotonic clock.
@@ -177,13 +188,17 @@ impl RepairFacts<'_> {
         let moving = moves::under_way(self.cluster, seats).into_iter();
         let copied = moving.map(|one| ((one.partition, one.slot), notes.progress.copied(&one)));
         let sizes = SlotSizes::new(self.totals);
+        // Such a disk is like one that has gone back in time: it lacks shards that no row lists as missing.
+        let mut rollbacks = RolledBack::of(self.cluster);
+        rollbacks.stale.extend(&self.losses.unchecked);
+        rollbacks.rechecked.extend(&self.losses.checked);
         let facts = ProtectionFacts {
             seats,
             away,
             emptying: &disks_of(&answer.away, |one| one.remedy() == Remedy::Emptying),
             copied: &copied.collect(),
             sizes: &sizes,
-            rollbacks: &RolledBack::of(self.cluster),
+            rollbacks: &rollbacks,
         };
         if answer.counting {
             let by_table = facts.assess(&self.one_chunk_each()).least_spare;
@@ -358,6 +373,9 @@ impl RepairFacts<'_> {
         for disk in RolledBack::of(self.cluster).stale.iter().take(DISKS_NAMED) {
             all.push(format!("Disk {disk} has gone back in time. Its shards do not count until it has been rechecked."));
         }
+        for disk in self.losses.unchecked.difference(away).take(DISKS_NAMED) {
+            all.push(format!("Disk {disk} has missing or unreadable segments. Its shards do not count until it has been checked."));
+        }
         if self.cluster.frozen_since != 0 {
             all.push(
                 "Nothing is balanced or released until the check after the restore has ended."
@@ -404,6 +422,7 @@ mod tests {
                 totals: &[],
                 least_spare_listed: None,
                 health: &HealthMap::new(),
+                losses: &DisksWithLosses::default(),
                 recoding: &RecodingInputs::default(),
                 now: Duration::ZERO,
                 now_ms: 0,

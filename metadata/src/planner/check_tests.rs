@@ -14,11 +14,15 @@ use cairn_maintenance::recheck_disks::RecheckDisks;
 use cairn_maintenance::unfreeze_deletion::UnfreezeDeletion;
 use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_CHECK_POSITIONS, LEVEL_OF_GROWTH};
 use cairn_model::{ChunkId, Incarnation, limits};
+use cairn_rpc::MetadataService as _;
 use cairn_state::keyspace::check::CheckKey;
 use cairn_state::keyspace::condemned::CondemnedKey;
 use cairn_state::keyspace::missing::RepairKey;
 use cairn_state::testing::{State, begin, end};
-use cairn_wire::metadata::CheckKind;
+use cairn_wire::doubt::Doubt;
+use cairn_wire::metadata::answer::Answer as Kind;
+use cairn_wire::metadata::query::Query as Asked;
+use cairn_wire::metadata::{CheckKind, GetRepair, Query};
 
 use rig::CheckRig;
 
@@ -91,6 +95,15 @@ impl CheckRig {
             .map(|check| check.done as usize)
     }
 
+    /// The chunks that the status shows without their full protection.
+    async fn degraded(&self) -> u64 {
+        let query = Some(Asked::GetRepair(GetRepair {}));
+        match self.metadata.query(Query { query }).await.unwrap().answer {
+            Some(Kind::Repair(answer)) => answer.degraded_chunks,
+            other => panic!("{other:?}"),
+        }
+    }
+
     /// The task after its audit, at the beginning of its walk.
     async fn audited(&self) -> UnfreezeDeletion {
         let mut task = self.unfreeze();
@@ -110,6 +123,19 @@ impl CheckRig {
         );
         assert!(rows < 1.7 && shards < 1.5);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_has_lost_segments_is_no_protection_until_it_is_checked() {
+    let rig = CheckRig::new(8, FEATURE_LEVEL).await;
+    rig.report([0, Doubt::Precaution.number(7), 0]);
+    assert_eq!(rig.degraded().await, 0);
+    rig.disks.lose(2, rig.chunks[3]);
+    rig.report([0, Doubt::Loss.number(8), 0]);
+    assert_eq!(rig.degraded().await, 8);
+    finish(&mut rig.recheck()).await;
+    rig.report([0, Doubt::Loss.number(8), 0]);
+    assert_eq!(rig.degraded().await, 1);
 }
 
 #[tokio::test(start_paused = true)]

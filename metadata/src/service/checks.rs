@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_maintenance::check_ledger::CheckPositions;
 use cairn_maintenance::repair::RepairReplica as _;
+use cairn_maintenance::repair_state::DisksWithLosses;
 use cairn_maintenance::replica::{Replica as _, read_positions};
 use cairn_model::DiskId;
+use cairn_wire::doubt::Doubt;
 use cairn_wire::metadata::{CheckKind, CheckProgress, TaskState};
 use cairn_world::lock;
 use cairn_world::task_board::TaskRecord;
@@ -52,6 +54,21 @@ impl Metadata {
         let staying = self.staying_disks().unwrap_or_default();
         disks.retain(|disk, _| staying.contains(disk));
         disks
+    }
+
+    /// The disks that were in doubt because of a loss. After a clean restart, a node repeats its number only once it has
+    /// read the metadata, so the positions count too.
+    pub(super) fn disks_with_losses(&self) -> DisksWithLosses {
+        let positions = self.positions(CheckKind::Disk).into_iter();
+        let stored = positions.filter_map(|(disk, position)| Some((disk?, position.basis)));
+        let lossy = stored
+            .chain(self.doubts())
+            .filter(|(_, number)| Doubt::of(*number) == Some(Doubt::Loss));
+        let running = self.unchecked_disks();
+        let (unchecked, checked) = lossy
+            .map(|(disk, _)| disk)
+            .partition(|disk| running.contains_key(disk));
+        DisksWithLosses { unchecked, checked }
     }
 
     /// The disks in doubt that have not passed both checks: the first one, and that for the uploads which were open.

@@ -84,6 +84,7 @@ impl Metadata {
         };
         let rows = read_rows(self, read).await?;
         let health = self.proven_health(&rows.cluster.disks).await;
+        let losses = self.disks_with_losses();
         let recoding = self.recoding_inputs(rows.due);
         let facts = RepairFacts {
             recoding: &recoding,
@@ -91,6 +92,7 @@ impl Metadata {
             totals: &rows.totals,
             least_spare_listed: rows.least_spare_listed,
             health: &health,
+            losses: &losses,
             now: self.clock.monotonic(),
             now_ms: self.clock.wall(),
         };

@@ -15,6 +15,7 @@ mod codec;
 mod coding;
 pub mod commands;
 pub mod commits;
+pub mod doubt;
 pub mod frame;
 pub mod jobs;
 pub mod listing;

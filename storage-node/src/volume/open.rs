@@ -98,7 +98,8 @@ impl Volume {
         // The leader checks a disk once for each number. The sequence alone would not do, because two losses
         // can leave the same contents.
         let doubt = if found.may_lack_shards && origin == Origin::Used {
-            (found.next_sequence ^ entropy.next_u64()).max(1)
+            let random = found.next_sequence ^ entropy.next_u64();
+            found.doubt().number(random)
         } else {
             0
         };

@@ -22,6 +22,7 @@ use std::sync::Arc;
 use cairn_model::DiskId;
 use cairn_store::StoreError;
 use cairn_store::access::is_damage;
+use cairn_wire::doubt::Doubt;
 use cairn_world::{Access, Disk, DiskFile, OpenMode};
 
 use super::files::{self, Files};
@@ -44,10 +45,23 @@ pub(super) struct Recovered {
     /// Whether the index was not that of a clean stop with all segments. A scan misses records with a
     /// damaged header or trailer, and cannot know of segments that are gone.
     pub(super) may_lack_shards: bool,
+    /// Whether the index named records that the segments no longer have.
+    has_lost_records: bool,
     has_cancelled_tombstones: bool,
     /// Segments that were written to while records were compared. Their files stay open until they
     /// are synced.
     rewritten: BTreeMap<u64, Arc<dyn DiskFile>>,
+}
+
+impl Recovered {
+    /// Why the disk has to be checked, if it may lack shards.
+    pub(super) fn doubt(&self) -> Doubt {
+        if self.has_lost_records || self.has_unreadable {
+            Doubt::Loss
+        } else {
+            Doubt::Precaution
+        }
+    }
 }
 
 /// Whether an older copy of the directory was written over it. The newer segments that are left have tombstones for the
@@ -77,6 +91,8 @@ const MIXED: IndexProblem = IndexProblem::Wrong("the directory has older and new
 enum IndexProblem {
     /// The index is damaged, belongs to another disk, or contradicts the directory.
     Wrong(&'static str),
+    /// The index names records that the segments no longer have.
+    Loss(&'static str),
     /// The disk failed or the index cannot be accessed. Rebuilding the index would not help.
     Fatal(OpenError),
 }
@@ -121,14 +137,18 @@ pub(super) fn recover(
         salts: BTreeMap::new(),
     };
     match recovery.with_index() {
-        Err(IndexProblem::Wrong(why)) => {
+        Err(problem @ (IndexProblem::Wrong(why) | IndexProblem::Loss(why))) => {
             tracing::warn!(disk = %id, why, "the index is rebuilt from the segments");
             recovery.rescue_salts();
             index.clear()?;
-            recovery.with_index().map_err(|distrust| match distrust {
+            let mut found = recovery.with_index().map_err(|distrust| match distrust {
                 IndexProblem::Fatal(error) => error,
-                IndexProblem::Wrong(why) => OpenError::Index(StoreError::Failed(why.to_owned())),
-            })
+                IndexProblem::Wrong(why) | IndexProblem::Loss(why) => {
+                    OpenError::Index(StoreError::Failed(why.to_owned()))
+                }
+            })?;
+            found.has_lost_records = matches!(problem, IndexProblem::Loss(_));
+            Ok(found)
         }
         Err(IndexProblem::Fatal(error)) => Err(error),
         Ok(recovered) => Ok(recovered),
@@ -206,9 +226,7 @@ impl Recovery<'_> {
     /// Checks that a sealed segment still has its file, with the length that it was sealed with.
     fn check_file(&self, number: u64, row: &SegmentRow) -> Result<(), IndexProblem> {
         if self.numbers.binary_search(&number).is_err() {
-            return Err(IndexProblem::Wrong(
-                "it names a segment that does not exist",
-            ));
+            return Err(IndexProblem::Loss("it names a segment that does not exist"));
         }
         let file = self
             .disk
@@ -216,8 +234,8 @@ impl Recovery<'_> {
         // A file that cannot be accessed is reported when it is read.
         let units = file.and_then(|file| file.len()).map(|len| len / UNIT_U64);
         match units.map(|units| units.cmp(&row.units.into())) {
-            Ok(Ordering::Less) => Err(IndexProblem::Wrong("a segment was cut short")),
-            Ok(Ordering::Greater) => Err(IndexProblem::Wrong(
+            Ok(Ordering::Less) => Err(IndexProblem::Loss("a segment was cut short")),
+            Ok(Ordering::Greater) => Err(IndexProblem::Loss(
                 "a segment is a copy from before it was sealed",
             )),
             Ok(Ordering::Equal) | Err(_) => Ok(()),

@@ -133,6 +133,10 @@ pub(super) fn fail_shards(cluster: &Cluster, id: u64, random: &mut SeededRng) ->
         FaultOn::SyncDir,
     ];
     let on = random.pick(&on).copied().unwrap_or(FaultOn::Read);
+    if matches!(on, FaultOn::Read) {
+        // A recovery leaves out the records that it cannot read, and the leader learns that only from the next report.
+        cluster.network.truth().note_damage(id);
+    }
     let mut fault = Fault::new(on).nth(1 + random.below(20));
     if random.chance(1, 2) {
         fault = fault.lasting();

@@ -20,7 +20,7 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{Chunk, ClusterAnswer, GetChunkRows, GetRepair, Query, RepairAnswer};
 
-use super::{DiskTruth, Holding, is_lost, pools, row_of, slot_disks};
+use super::{DiskTruth, Holding, ReplicaProgress, is_lost, pools, row_of, slot_disks};
 use crate::network::Network;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -28,6 +28,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 const LOOK_AT_MOVES_EVERY: Duration = Duration::from_secs(10);
 /// A leader must know that a disk is away after this time. The second is for the drift of its clock.
 const DETECTION: Duration = Duration::from_millis(limits::NODE_SILENT_MS + 1_000);
+/// A leader reads its rows, and then waits at least this long if a disk has yet to report for the first time.
+const HELD_BACK: Duration = Duration::from_millis(50);
 
 /// Checks the answers of the leader for as long as the future is polled.
 pub(crate) async fn watch(network: Network) {
@@ -58,12 +60,17 @@ pub(crate) async fn watch(network: Network) {
 }
 
 async fn look(network: Network, id: u64, leader: Arc<Metadata>) {
+    let truth = network.truth();
+    let (asked_at, asked_in) = (truth.time.elapsed(), ReplicaProgress::of(&leader));
     let query = Some(Asked::GetRepair(GetRepair {}));
     let answer = leader.query(Query { query }).await.ok();
     let Some(Kind::Repair(answer)) = answer.and_then(|answer| answer.answer) else {
         return;
     };
-    // Nothing has been awaited since the leader read its rows, so this is the same state.
+    if truth.time.elapsed() - asked_at >= HELD_BACK && ReplicaProgress::of(&leader) != asked_in {
+        return;
+    }
+    // Nothing has changed since the leader read its rows.
     let view = leader.host().stale_view();
     let (Ok(cluster), Some(chunks)) = (query::cluster(view.as_ref()), live_chunks(view.as_ref()))
     else {
@@ -73,7 +80,6 @@ async fn look(network: Network, id: u64, leader: Arc<Metadata>) {
     if cluster.frozen_since != 0 {
         return;
     }
-    let truth = network.truth();
     let holdings = truth.holdings(&network.running(), &cluster);
     let present = truth.present_disks(id, &cluster).into_iter();
     let holding = |disk: &Bytes| holdings.get(disk).cloned().unwrap_or(Holding::Unknown);

@@ -97,6 +97,7 @@ impl Fake {
             totals: &query::chunk_totals(&*state).unwrap(),
             least_spare_listed: query::least_spare_listed(&*state).unwrap(),
             health: &self.health(&[]),
+            losses: &Default::default(),
             recoding: &Default::default(),
             now: clock.monotonic(),
             now_ms: state.now_ms,

@@ -183,6 +183,31 @@ fn only_a_rebuilt_index_is_in_doubt() {
 }
 
 #[test]
+fn a_disk_that_has_lost_records_says_so_and_one_that_has_only_crashed_does_not() {
+    use cairn_wire::doubt::Doubt;
+
+    let doubt = |rig: Rig| Doubt::of(rig.node.report().first().unwrap().doubt);
+    let stored = || {
+        let (rig, name) = (Rig::new(1), Name::new(1, SMALL));
+        rig.put(name).unwrap();
+        let (file, at, _len) = rig.place(name);
+        (rig, file, at)
+    };
+    assert_eq!(doubt(stored().0.crash(1, 0)), Some(Doubt::Precaution));
+    assert_eq!(doubt(stored().0.lose_index()), Some(Doubt::Precaution));
+
+    let (rig, file, at) = stored();
+    let unreadable = Fault::new(FaultOn::Read).named(file).within(at..at + 1);
+    rig.sim.inject(unreadable.lasting());
+    assert_eq!(doubt(rig.lose_index()), Some(Doubt::Loss));
+
+    let (rig, file, _at) = stored();
+    let rig = rig.restart();
+    cairn_world::Disk::remove(&rig.sim, &file).unwrap();
+    assert_eq!(doubt(rig.restart()), Some(Doubt::Loss));
+}
+
+#[test]
 fn a_disk_whose_segments_are_gone_is_in_doubt_each_time() {
     let mut rig = Rig::new(1);
     let mut doubts = vec![0];

@@ -65,7 +65,7 @@ fn live(index: &Index, found: &mut Recovered) -> Result<(), IndexProblem> {
     })?;
     // The disk would go on listing such records, so no check would miss them.
     if is_cut {
-        return Err(IndexProblem::Wrong(
+        return Err(IndexProblem::Loss(
             "it names a record after the end of its segment",
         ));
     }
@@ -77,7 +77,7 @@ fn live(index: &Index, found: &mut Recovered) -> Result<(), IndexProblem> {
             Some(segment) => segment.live = units,
             None if found.ledger.unreadable.contains(&number) => {}
             None => {
-                return Err(IndexProblem::Wrong(
+                return Err(IndexProblem::Loss(
                     "it names a record in a segment that does not exist",
                 ));
             }

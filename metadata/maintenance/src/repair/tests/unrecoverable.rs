@@ -175,6 +175,7 @@ fn disks_that_have_not_reported_since_a_restart_are_no_outage() {
             totals: &fake.with(|state| query::chunk_totals(&*state).unwrap()),
             least_spare_listed: None,
             health: &health,
+            losses: &Default::default(),
             recoding: &Default::default(),
             now: waited,
             now_ms: 0,
