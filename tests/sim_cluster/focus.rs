@@ -5,6 +5,7 @@ use cairn_model::planted::Bug;
 use cairn_tests::simulated::workload::Kind as Call;
 
 use crate::faults::Kind;
+use crate::promises::Loss;
 
 /// What a run always includes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,6 +47,8 @@ pub(crate) struct Focus {
     pub(crate) checks: bool,
     /// Three machines with several disks, whose coding changes at the start and in the storms.
     pub(crate) codings: bool,
+    /// The losses that the status allows, and no other test.
+    pub(crate) promises: &'static [Loss],
 }
 
 impl Focus {
@@ -69,6 +72,7 @@ impl Focus {
         moves: false,
         checks: false,
         codings: false,
+        promises: &[],
     };
 
     /// Moves, releases and automatic repair, under changing leaders.
@@ -306,6 +310,14 @@ impl Focus {
             Bug::PoolDroppedEarly | Bug::TooManyShardsInDomain | Bug::RecodedBeforeDurable => {
                 Self::CODINGS
             }
+            Bug::StatusIgnoresRepair => Self {
+                promises: &[Loss::Machines; 3],
+                ..Self::NONE
+            },
+            Bug::StopIgnoresDisks => Self {
+                promises: &[Loss::Stop; 3],
+                ..Self::NONE
+            },
             Bug::IndexLacksChunk | Bug::CheckSkipsRange => Self {
                 checks: true,
                 ..Self::NONE

@@ -33,7 +33,7 @@ const QUESTIONS: u32 = 90;
 
 /// What the status is asked for.
 #[derive(Clone, Copy, Debug)]
-enum Loss {
+pub(crate) enum Loss {
     /// As many machines as the data survives.
     Machines,
     /// As many disks as the least protected data survives.
@@ -43,6 +43,8 @@ enum Loss {
 }
 
 impl Loss {
+    pub(crate) const ALL: &[Self] = &[Self::Machines, Self::Disks, Self::Stop];
+
     fn name(self) -> &'static str {
         match self {
             Self::Machines => "machines lost as the status allowed",
@@ -51,8 +53,6 @@ impl Loss {
         }
     }
 }
-
-const LOSSES: [Loss; 3] = [Loss::Machines, Loss::Disks, Loss::Stop];
 
 /// Whether the run of this seed begins with the test.
 pub(crate) const fn is_drawn(seed: u64) -> bool {
@@ -71,6 +71,7 @@ pub(crate) async fn phase(
     cluster: &mut Cluster,
     transport: &Arc<dyn Transport>,
     seed: u64,
+    losses: &[Loss],
 ) -> Result<Vec<String>, String> {
     cluster.until_level().await?;
     observe::until_mended(cluster).await?;
@@ -80,7 +81,7 @@ pub(crate) async fn phase(
         random: SeededRng::new(seed ^ 0x9807),
         objects: SentObjects::begin(transport, BUCKET).await?,
     };
-    for loss in LOSSES {
+    for loss in losses.iter().copied() {
         trial.degrade().await?;
         if let Some(lost) = trial.lose(loss).await {
             trial.cluster.network.truth().count(loss.name(), 1);
@@ -138,8 +139,23 @@ impl Trial<'_> {
         }
         if self.random.chance(3, 4) {
             self.cluster.start(away).await?;
+            // Until the status has noticed the return, it allows too little to be wrong about the missing shards.
+            if self.random.chance(3, 4) {
+                self.until_nothing_is_missing().await;
+            }
         }
         Ok(())
+    }
+
+    async fn until_nothing_is_missing(&self) {
+        for _ in 0..QUESTIONS {
+            let status = self.get("v1/cluster").await.unwrap_or_default();
+            let missing = status.pointer("/survival/missing");
+            if missing.and_then(Value::as_array).is_some_and(Vec::is_empty) {
+                return;
+            }
+            tokio::time::sleep(TICK / 10).await;
+        }
     }
 
     /// Loses parts at the first moment at which the status allows that. Returns their description.

@@ -22,6 +22,7 @@ use crate::faults::Faults;
 use crate::focus::Focus;
 use crate::jobs::Rare;
 use crate::options::Options;
+use crate::promises::Loss;
 use crate::trace::Trace;
 use crate::{
     codings, late, look, lost_segments, observe, outlived, promises, receipts, replication,
@@ -178,6 +179,10 @@ async fn drive(
         gateways: Arc::clone(&cluster.gateways),
         time: cluster.time,
     });
+    if let losses @ [_, ..] = stage.focus.promises {
+        stage.note(promises::phase(cluster, &transport, options.seed, losses).await?);
+        return Ok(());
+    }
     if has_round_trip {
         *faults.counts.entry("round trip").or_default() += 1;
         stage.note(round_trip::phase(cluster, &transport, options.seed).await?);
@@ -193,7 +198,7 @@ async fn drive(
         }
     }
     if has_storms && promises::is_drawn(options.seed) {
-        stage.note(promises::phase(cluster, &transport, options.seed).await?);
+        stage.note(promises::phase(cluster, &transport, options.seed, Loss::ALL).await?);
         if stage.has_violations() {
             return Ok(());
         }
@@ -203,7 +208,7 @@ async fn drive(
         // The hunt for a planted bug does without this.
         if options.codings && !stage.has_violations() {
             codings::set_advised(cluster).await?;
-            stage.note(promises::phase(cluster, &transport, options.seed).await?);
+            stage.note(promises::phase(cluster, &transport, options.seed, Loss::ALL).await?);
         }
         if options.rounds == 0 || stage.has_violations() {
             return Ok(());

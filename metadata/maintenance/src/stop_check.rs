@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::format_version::LEVEL_OF_ISOLATION;
+use cairn_model::planted::{Bug, planted};
 use cairn_model::{Coding, DiskId, limits};
 use cairn_placement::{PartitionRow, Slot};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey};
@@ -147,7 +148,9 @@ impl<'a> StopFacts<'a> {
             let why = "The partition table cannot be read.";
             objections.passing.push(why.to_owned());
         }
-        if let Some(seats) = seats.filter(|_| !disks.own.is_empty()) {
+        if let Some(seats) =
+            seats.filter(|_| !disks.own.is_empty() && !planted(Bug::StopIgnoresDisks))
+        {
             let before = objections.passing.len();
             self.check_data(&seats, &disks, &mut objections);
             for class in active_classes(&seats) {

@@ -172,6 +172,10 @@ bugs! {
     ReleaseBeforeCutOver = "release-before-cut-over",
     /// The state claims full protection for a slot of a lost disk as soon as its move has begun.
     ProtectionClaimedEarly = "protection-claimed-early",
+    /// The status counts the machines that are missing, and not the shards that wait for their repair.
+    StatusIgnoresRepair = "status-ignores-repair",
+    /// `ok-to-stop` considers only the voters and the gateways.
+    StopIgnoresDisks = "stop-ignores-disks",
     /// The table of an old coding is dropped although chunks still need it.
     PoolDroppedEarly = "pool-dropped-early",
     /// A failure domain gets one shard of a chunk more than its pool allows.

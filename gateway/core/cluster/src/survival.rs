@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::limits;
+use cairn_model::planted::{Bug, planted};
 use cairn_placement::survival::{CodingFacts, Part, PendingRepair, Rollbacks, Survival, Voters};
 use cairn_wire::metadata as wire;
 use cairn_world::FaultKind;
@@ -42,7 +43,8 @@ pub(super) fn of(
     // Nothing is read from a lost disk, even if its node still reports it.
     let is_lost = |disk: &&DiskInfo| disk.leaving == Some(Leaving::Lost);
     let is_missing = |disk: &&DiskInfo| is_away(disk) || is_lost(disk);
-    let work = status.work.unwrap_or_default();
+    let counts_repair = !planted(Bug::StatusIgnoresRepair);
+    let work = status.work.filter(|_| counts_repair).unwrap_or_default();
     let missing: Vec<&DiskInfo> = disks.iter().copied().filter(is_missing).collect();
     let emptied = repair.iter().flat_map(|repair| &repair.away);
     let emptied = emptied.filter(|away| away.remedy() == wire::Remedy::Emptied);
@@ -70,7 +72,8 @@ pub(super) fn of(
             lost_disks: disks.iter().copied().filter(is_lost).count(),
             chunks: repairable(work.owed, repair),
             least_spare: work.least_spare.and_then(|spare| spare.try_into().ok()),
-            counted_spare: repair.and_then(|repair| counted_spare(repair, &missing)),
+            counted_spare: (repair.filter(|_| counts_repair))
+                .and_then(|repair| counted_spare(repair, &missing)),
             failed_directories,
         },
         rollbacks,
