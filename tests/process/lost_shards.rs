@@ -119,25 +119,46 @@ fn two_copies_that_are_damaged_in_different_stripes_are_not_lost() {
     });
 }
 
+/// The node looks for its open segments once a second. Until then a write can go into a removed file, and is lost like
+/// the writes before it.
 #[test]
-fn a_disk_takes_no_writes_after_its_open_segments_were_removed() {
+fn removed_open_segments_get_no_more_writes_and_their_loss_is_named() {
     let site = Site::new(1);
     let server = site.start();
     make_bucket(&server.client, "shards");
-    must_put(&server.client, "shards/before", &[1; 10_000]);
+    let keys = [("before", 1), ("meanwhile", 2), ("after", 3)];
+    let put = |(key, byte): (&str, u8)| {
+        must_put(&server.client, &format!("shards/{key}"), &[byte; 10_000]);
+    };
+    put(keys[0]);
     for file in damage::segments(&site.directories[0]) {
         std::fs::remove_file(file).unwrap();
     }
-    eventually("the disk fails", HANG_LIMIT, || {
-        match server.health("writes") {
-            Some(503) => Ok(()),
-            other => Err(format!("{other:?}")),
+    put(keys[1]);
+    site.wait_for_output("finding an open segment");
+    put(keys[2]);
+    server.kill_nine();
+
+    let server = site.start();
+    let mut lost = Vec::new();
+    for (key, byte) in keys {
+        let get = Call::new("GET", &format!("shards/{key}"));
+        let got = s3::send_when_available(&server.client, &get);
+        if got.status == 200 {
+            assert!(got.body == [byte; 10_000], "{key}");
+        } else {
+            assert!(got.text().contains("DataLost"), "{key}: {}", got.text());
+            lost.push(key);
         }
+    }
+    assert!(lost.contains(&"before") && !lost.contains(&"after"));
+    eventually("the lost objects are listed", HANG_LIMIT, || {
+        let listed = server.admin(&["lost"]).output().unwrap().stdout;
+        let listed = String::from_utf8(listed).unwrap();
+        let is_listed = |key| listed.contains(&format!("shards\t{key}\t"));
+        let is_right = (keys.iter()).all(|(key, _)| is_listed(*key) == lost.contains(key));
+        if is_right { Ok(()) } else { Err(listed) }
     });
-    let refused = server
-        .client
-        .send(&s3::put("shards/after", vec![2; 10_000]));
-    assert_eq!(refused.unwrap().status, 503);
 }
 
 #[test]
