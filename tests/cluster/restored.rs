@@ -160,12 +160,18 @@ fn until_thawed(client: &Client) {
     });
 }
 
+/// Runs the command until it succeeds. It fails during an election, which a busy machine can cause at any time.
 fn admin(client: &Client, words: &[&str]) -> String {
     let mut command = Command::new(binary::cairn());
     let endpoint = format!("http://{}", client.authority());
     command.args(["admin", "--endpoint", &endpoint]).args(words);
     give_credentials(&mut command);
-    let output = command.output().expect("cairn starts");
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    eventually(&words.join(" "), HANG_LIMIT, || {
+        let output = command.output().expect("cairn starts");
+        if output.status.success() {
+            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        } else {
+            Err(format!("{output:?}"))
+        }
+    })
 }

@@ -58,7 +58,7 @@ impl Objects {
     pub fn delete(&mut self, client: &Client) {
         for (key, _) in std::mem::take(&mut self.contents) {
             let call = cairn_compat_suite::Call::new("DELETE", &self.path(&key));
-            let response = client.send(&call).expect("the server answers");
+            let response = s3::send_when_available(client, &call);
             assert_eq!(response.status, 204, "{}", response.text());
         }
     }

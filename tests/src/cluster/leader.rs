@@ -24,6 +24,7 @@ struct Answer {
 struct NodeAnswer {
     address: String,
     leads: bool,
+    votes: bool,
 }
 
 impl Cluster {
@@ -51,6 +52,18 @@ impl Cluster {
     /// The gateway does not report it.
     pub fn feature_level(&self) -> Result<u32, String> {
         self.described().map(|answer| answer.feature_level)
+    }
+
+    /// Waits until all voters have their votes. A new cluster accepts writes while its first node is the only voter.
+    pub(super) fn wait_for_votes(&self) {
+        eventually("all voters vote", HANG_LIMIT, || {
+            let nodes = self.described()?.nodes;
+            if nodes.iter().filter(|node| node.votes).count() == self.voters().len() {
+                Ok(())
+            } else {
+                Err(format!("{nodes:?}"))
+            }
+        });
     }
 
     fn described(&self) -> Result<Answer, String> {

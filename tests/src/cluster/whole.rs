@@ -19,7 +19,7 @@ const LAST_SHARD: Duration = Duration::from_secs(2);
 const IN_A_ROW: u32 = 2;
 
 impl Cluster {
-    /// Waits until a new object stores a shard on every node, through every gateway.
+    /// Waits until all voters vote, and a new object stores a shard on every node, through every gateway.
     ///
     /// # Panics
     /// A node stores no shard within [`HANG_LIMIT`].
@@ -27,6 +27,7 @@ impl Cluster {
         for index in 0..self.gateways.len() {
             self.wait_ready(index);
         }
+        self.wait_for_votes();
         let mut row = 0;
         eventually("every node stores its shards", HANG_LIMIT, || {
             let taken = self
