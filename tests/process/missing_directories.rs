@@ -1,26 +1,26 @@
 //! A server says what it survives and which of its directories are missing.
 
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::{HANG_LIMIT, eventually};
+use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::server::Site;
-use cairn_tests::tools::must_run;
 
 #[test]
 fn a_server_names_its_missing_directories() {
     let mut site = Site::new(4);
     let server = site.start();
     let whole = "2+2: survives the loss of any 2 of 4 directories";
-    let said = must_run(&mut server.admin(&["cluster"]));
-    assert!(said.contains(whole), "{said}");
-    assert!(!said.contains("missing:"), "{said}");
+    server.wait_for_status("nothing is missing", |said| {
+        said.contains(whole) && !said.contains("missing:")
+    });
     server.stop();
 
     let missing = site.directories.pop().expect("the directory exists");
     let missing = missing.canonicalize().expect("the directory exists");
     let server = site.start();
     let warning = format!("WARNING: missing: {}.", missing.display());
-    let said = must_run(&mut server.admin(&["cluster"]));
-    assert!(said.contains(whole) && said.contains(&warning), "{said}");
+    server.wait_for_status("the directory is named", |said| {
+        said.contains(whole) && said.contains(&warning)
+    });
     server.stop();
     let printed = site.printed();
     assert!(
@@ -41,18 +41,12 @@ fn a_directory_that_is_mounted_after_the_start_is_named_and_then_taken_in() {
 
     let server = site.start();
     let name = last.canonicalize().unwrap().display().to_string();
-    let until = |what: &str, holds: &dyn Fn(&str) -> bool| {
-        eventually(what, HANG_LIMIT, || {
-            let said = must_run(&mut server.admin(&["cluster"]));
-            holds(&said).then_some(()).ok_or(said)
-        });
-    };
-    until("the directory is named", &|said| {
+    server.wait_for_status("the directory is named", |said| {
         let is_its_disk = |line: &str| line.contains("\tfailed\t") && line.contains(&name);
         said.contains(&format!("shard disk {name}: ")) && said.lines().any(is_its_disk)
     });
     std::fs::rename(&away, last).unwrap();
-    until("the directory is in use", &|said| {
+    server.wait_for_status("the directory is in use", |said| {
         said.matches("\tready\t").count() == 4 && !said.contains("shard disk")
     });
     objects.write(&server.client, &[300_000]);

@@ -11,7 +11,8 @@ use cairn_tests::tools::{must_fail, must_run};
 use serde_json::Value;
 
 const OBJECTS: usize = 48;
-const LENGTH: usize = 200_000;
+/// At the lowest rate the repair takes more than two minutes, in which the test looks at it.
+const LENGTH: usize = 800_000;
 /// Each look at the state starts a process.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 

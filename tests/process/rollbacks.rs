@@ -70,12 +70,10 @@ fn a_directory_that_went_back_is_named_and_repaired() {
 
     let server = site.start();
     let named = format!("gone back in time: {}.", second.display());
-    assert!(site.printed().contains(&named), "{}", site.printed());
-    assert!(site.printed().contains("Now it survives no loss"));
-    eventually("the disk is repaired", HANG_LIMIT, || {
-        let status = must_run(&mut server.admin(&["cluster"]));
-        let is_over = !status.contains("stale") && !status.contains("Now it survives");
-        is_over.then_some(()).ok_or(status)
+    site.wait_for_output(&named);
+    site.wait_for_output("Now it survives no loss");
+    server.wait_for_status("the disk is repaired", |status| {
+        !status.contains("stale") && !status.contains("Now it survives")
     });
     server.stop();
     fs::remove_dir_all(first).unwrap();
@@ -175,14 +173,9 @@ fn a_cluster_with_older_metadata_freezes_deletion_until_it_is_restored() {
     swap(&metadata, &saved);
 
     let server = site.start();
-    let wait_for = |server: &Server<'_>, is_frozen| {
-        eventually("deletion is frozen or not", HANG_LIMIT, || {
-            let status = must_run(&mut server.admin(&["cluster"]));
-            if status.contains("deletion\tfrozen") == is_frozen {
-                Ok(status)
-            } else {
-                Err(status)
-            }
+    let wait_for = |server: &Server<'_>, is_frozen: bool| {
+        server.wait_for_status("deletion is frozen or not", |status| {
+            status.contains("deletion\tfrozen") == is_frozen
         })
     };
     let status = wait_for(&server, true);

@@ -125,20 +125,16 @@ fn health_and_status_show_a_damaged_row_that_cannot_be_repaired() {
     break_log(&site);
     observe(&server.client, &path(ROTTEN)).expect_err("the damaged row must be unreadable");
     site.wait_for_output("its repair has failed");
-    let status = server
-        .admin(&["cluster"])
-        .output()
-        .expect("the program starts");
-    let status = String::from_utf8_lossy(&status.stdout);
-    assert!(
-        status.contains("WARNING: some metadata cannot be read"),
-        "{status}"
-    );
-    let health = server
-        .client
-        .send(&Call::new("GET", "health").signing(Signing::None));
-    let health = health.expect("the server answers").text();
-    assert!(health.contains("some metadata cannot be read"), "{health}");
+    // The server reuses the result of a health check for a moment.
+    eventually("both name the damage", HANG_LIMIT, || {
+        let status = server.admin(&["cluster"]).output().unwrap().stdout;
+        let status = String::from_utf8(status).unwrap();
+        let call = Call::new("GET", "health").signing(Signing::None);
+        let health = server.client.send(&call).unwrap().text();
+        let is_named = status.contains("WARNING: some metadata cannot be read")
+            && health.contains("some metadata cannot be read");
+        is_named.then_some(()).ok_or(status + &health)
+    });
 }
 
 /// Flips a bit in the first row with this ETag, in every file of a folder.
@@ -210,11 +206,10 @@ fn a_table_that_is_lost_in_every_copy_leaves_the_commands_that_the_server_names(
     must_advise(&must_fail(cairn().arg("restore").arg(first)));
     // Depending on where the tables were split, the damaged block also has a row that the start needs.
     let mut server = site.launch();
-    eventually("the server is ready or has ended", HANG_LIMIT, || {
-        let is_settled = server.exited().is_some() || server.health("ready") == Some(200);
-        is_settled.then_some(()).ok_or_else(String::new)
+    eventually("a write or the start ends the server", HANG_LIMIT, || {
+        drop(server.client.send(&put(&path(ROTTEN), b"new".to_vec())));
+        server.exited().ok_or_else(|| site.printed())
     });
-    drop(server.client.send(&put(&path(ROTTEN), b"new".to_vec())));
     assert!(!server.wait_exit().success());
     must_advise(&site.printed());
     for _ in 0..2 {

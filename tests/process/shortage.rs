@@ -67,13 +67,13 @@ fn a_server_outlasts_a_file_system_that_another_program_has_filled() {
     let other = occupy(disk.path(), 0);
     std::thread::sleep(PAST_A_CHECKPOINT);
     objects.must_be_there(&server.client, HANG_LIMIT, "on the full disk");
-    let status = |call: Call| server.client.send(&call).unwrap().status;
+    let status = |call: Call| s3::send_when_available(&server.client, &call).status;
+    server.wait_for_status("the full disk is noticed", |state| {
+        state.contains("all new objects are refused") && !state.contains("missing")
+    });
     assert_eq!(status(s3::put("other/new", vec![1; 100])), 507);
     assert_eq!(status(Call::new("DELETE", "other/small")), 204);
     wait_for_writes(&server, 503);
-    let state = must_run(&mut server.admin(&["cluster"]));
-    assert!(state.contains("all new objects are refused"), "{state}");
-    assert!(!state.contains("missing"), "{state}");
     let target = home.path().join("backup");
     let backup = |action| {
         let mut command = Command::new(binary::cairn());

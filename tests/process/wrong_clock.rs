@@ -46,8 +46,9 @@ fn the_second_of_two_servers_serves_with_a_wrong_clock_and_is_named() {
     wait_for(&one, "health", &["degraded", "a part is faulty"]);
     two.wait_for_writes();
     must_put(&two.client, "first/key", b"signed with the right time");
-    let shown = must_run(&mut two.admin(&["cluster"]));
-    let named = shown.matches("system clock: it is 20m ahead of the time of the voters");
-    assert_eq!(named.count(), 1, "{shown}");
+    two.wait_for_status("one clock is named", |shown| {
+        let named = shown.matches("system clock: it is 20m ahead of the time of the voters");
+        named.count() == 1
+    });
     wait_for(&two, "metrics", &["cairn_fault{", r#"kind="clock""#]);
 }

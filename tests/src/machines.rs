@@ -98,6 +98,23 @@ impl Server<'_> {
         })
     }
 
+    /// Waits until the output of `cairn admin cluster` meets a condition, and returns it. A busy machine can fail the
+    /// command, or add a warning for a moment.
+    ///
+    /// # Panics
+    /// The output never meets the condition.
+    pub fn wait_for_status(&self, what: &str, is_met: impl Fn(&str) -> bool) -> String {
+        eventually(what, HANG_LIMIT, || {
+            let told = output(&mut self.admin(&["cluster"]))?;
+            let status = String::from_utf8_lossy(&told).into_owned();
+            if is_met(&status) {
+                Ok(status)
+            } else {
+                Err(status)
+            }
+        })
+    }
+
     /// Waits until the server accepts writes.
     pub fn wait_for_writes(&self) {
         eventually("writes are accepted", HANG_LIMIT, || {
