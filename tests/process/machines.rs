@@ -250,8 +250,8 @@ fn a_backup_from_before_the_cluster_is_restored_and_later_machines_join_again() 
     objects.must_be_there(&two.client, HANG_LIMIT, "after the restore");
 }
 
-/// Three machines with one directory each, and their servers once all of them vote.
-fn three_machines(sites: &mut Vec<Site>) -> Vec<Server<'_>> {
+/// Three machines with one directory each.
+fn three_sites() -> Vec<Site> {
     let mut first = Site::new(1);
     first.advertise();
     first.add_arguments(&["--failure-domain", "node"]);
@@ -263,8 +263,11 @@ fn three_machines(sites: &mut Vec<Site>) -> Vec<Server<'_>> {
         first.add_arguments(&["--issue", &format!("server={token}")]);
         site
     });
-    sites.push(first);
-    sites.extend(tokens);
+    std::iter::once(first).chain(tokens).collect()
+}
+
+/// Starts three machines, and returns their servers once all of them vote.
+fn three_machines(sites: &[Site]) -> Vec<Server<'_>> {
     let servers: Vec<_> = sites.iter().map(Site::launch).collect();
     for server in &servers {
         server.wait_for_members(3, 3);
@@ -274,8 +277,8 @@ fn three_machines(sites: &mut Vec<Site>) -> Vec<Server<'_>> {
 
 #[test]
 fn after_a_restore_the_other_machines_stop_until_they_rejoin() {
-    let mut sites = Vec::new();
-    let mut servers = three_machines(&mut sites);
+    let sites = three_sites();
+    let mut servers = three_machines(&sites);
     let objects = filled(&servers[0]);
     must_run(&mut servers[0].admin(&["node", "ok-to-stop", "--wait"]));
     servers.remove(0).stop();
@@ -303,6 +306,28 @@ fn after_a_restore_the_other_machines_stop_until_they_rejoin() {
     let _one = first.launch();
     three.stop();
     two.wait_for_writes();
+}
+
+#[test]
+#[ignore = "long: waits until a node may be declared lost; the rpc tests of admission and `not_accepted` check the rules"]
+fn a_restarted_machine_is_not_refused_and_a_lost_one_is_told_why() {
+    let sites = three_sites();
+    let mut servers = three_machines(&sites);
+    filled(&servers[0]);
+    sites.iter().for_each(Site::clear_output);
+    servers.remove(2).stop();
+    let three = sites[2].start();
+    three.wait_for_members(3, 3);
+    three.stop();
+    for printed in sites.iter().map(Site::printed) {
+        assert!(!printed.contains("connection was refused"), "{printed}");
+    }
+
+    let id = sites[2].node_id();
+    servers[0].declare_lost(&id);
+    let _three = sites[2].launch();
+    let printed = sites[2].wait_for_output(&format!("node {id}, because it was declared lost"));
+    assert!(printed.contains("failed-machine.md"), "{printed}");
 }
 
 #[test]

@@ -60,6 +60,21 @@ impl Site {
         eventually("a token is made", HANG_LIMIT, || output(&mut command));
     }
 
+    /// The ID of this member.
+    ///
+    /// # Panics
+    /// Its first directory has no identity.
+    #[must_use]
+    pub fn node_id(&self) -> String {
+        let first = self.directories.first().expect("the directory exists");
+        let identity = std::fs::read_to_string(first.join("cluster/node.toml"));
+        let identity = identity.expect("the identity is readable");
+        let id = identity
+            .lines()
+            .find_map(|line| line.strip_prefix("node = "));
+        id.expect("it has an ID").trim_matches('"').to_owned()
+    }
+
     /// Empties a directory of the stopped server, like a disk that has died.
     ///
     /// # Panics
@@ -113,6 +128,13 @@ impl Server<'_> {
                 Err(status)
             }
         })
+    }
+
+    /// Declares a stopped member lost, as soon as it has been silent for long enough.
+    pub fn declare_lost(&self, node: &str) {
+        eventually("the node is declared lost", HANG_LIMIT, || {
+            output(&mut self.admin(&["node", "lost", node]))
+        });
     }
 
     /// Waits until the server accepts writes.
