@@ -26,15 +26,16 @@ impl FaultInfo {
     pub(super) fn all(members: &[wire::Node], status: &wire::StatusAnswer) -> Vec<Self> {
         let mut all = Vec::new();
         for process in &status.health {
-            let member = members.iter().find(|member| member.node == process.node);
             let faults = process.health.iter().flat_map(|health| &health.faults);
-            all.extend(faults.map(|fault| Self::new(process.node, member, fault)));
+            all.extend(faults.map(|fault| Self::new(process.node, members, fault)));
         }
         all.sort_by(|one, other| (&one.address, one.node).cmp(&(&other.address, other.node)));
         all
     }
 
-    fn new(node: u64, member: Option<&wire::Node>, fault: &wire::Fault) -> Self {
+    fn new(node: u64, members: &[wire::Node], fault: &wire::Fault) -> Self {
+        let member = members.iter().find(|member| member.node == node);
+        let has_address = |member: &wire::Node| member.address == fault.part;
         let machine = match member {
             None => String::new(),
             Some(member) if member.address.is_empty() => format!("node {node:016x}: "),
@@ -42,7 +43,10 @@ impl FaultInfo {
         };
         let subject = match fault.kind.as_str() {
             "clock" | "resource" => fault.part.clone(),
-            "link" => format!("link to {}", fault.part),
+            "link" if member.is_some_and(has_address) => "incoming calls".to_owned(),
+            "link" if members.iter().any(has_address) => format!("link to {}", fault.part),
+            // An address that is not committed yet can be that of the process or of a peer.
+            "link" => format!("address {}", fault.part),
             kind => format!("{} {}", kind.replace('-', " "), fault.part),
         };
         let address = member.map(|member| member.address.clone());
@@ -63,11 +67,12 @@ mod tests {
     use super::*;
 
     fn warning(address: Option<&str>, kind: &str, part: &str) -> String {
-        let member = address.map(|address| wire::Node {
-            node: 7,
+        let member = |node, address: &str| wire::Node {
+            node,
             address: address.to_owned(),
             ..Default::default()
-        });
+        };
+        let members = address.map(|address| vec![member(7, address), member(8, "m1:9100")]);
         let fault = wire::Fault {
             kind: kind.to_owned(),
             part: part.to_owned(),
@@ -85,7 +90,9 @@ mod tests {
             }],
             ..Default::default()
         };
-        FaultInfo::all(member.as_slice(), &status).remove(0).warning
+        FaultInfo::all(&members.unwrap_or_default(), &status)
+            .remove(0)
+            .warning
     }
 
     #[test]
@@ -101,6 +108,18 @@ mod tests {
         assert_eq!(
             warning(None, "resource", "file descriptors"),
             "file descriptors: it hangs. Check it"
+        );
+    }
+
+    #[test]
+    fn a_node_that_nobody_can_call_has_no_link_to_itself() {
+        assert_eq!(
+            warning(Some("m2:9100"), "link", "m2:9100"),
+            "m2:9100: incoming calls: it hangs. Check it"
+        );
+        assert_eq!(
+            warning(Some("m2:9100"), "link", "new:9100"),
+            "m2:9100: address new:9100: it hangs. Check it"
         );
     }
 }
