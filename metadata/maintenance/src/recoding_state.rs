@@ -27,7 +27,7 @@ pub(super) fn stored_as(total: &ChunkTotal) -> Option<PoolCoding> {
 }
 
 /// Where some chunks have to go. `None` if they stay.
-pub(super) fn destination(pools: &PoolSet<'_>, total: &ChunkTotal) -> Option<PoolCoding> {
+fn destination(pools: &PoolSet<'_>, total: &ChunkTotal) -> Option<PoolCoding> {
     let stored = stored_as(total)?;
     let wanted = pools.of_class(pools.strongest(&pools.classes_of(stored, &[])))?;
     (!stored.satisfies(wanted)).then_some(wanted)

@@ -23,7 +23,6 @@ use cairn_wire::metadata::{
 use super::orders::Seats;
 use super::placement::disk_id;
 use super::protection::{ProtectionFacts, RolledBack};
-use super::recoding_state;
 use super::repair_state::{self, RepairNotes};
 use super::slot_sizes::SlotSizes;
 
@@ -260,28 +259,22 @@ impl<'a> StopFacts<'a> {
             let why = "The check after the restore has not ended, so shards may be anywhere.";
             return objections.passing.push(why.to_owned());
         }
-        let (mut endangered, mut unprotected) = (0_u64, BTreeSet::new());
+        // These chunks are never a lasting objection. Either they wait for a repair or for another coding, or a storage
+        // class still writes their coding, and `ActiveClass::check` names the class to change.
+        let mut endangered = 0_u64;
         for total in self.readable_totals(seats, disks) {
             let key = &total.key;
             let shards = usize::from(key.data) + usize::from(key.parity);
             let row = seats.table.row(key.partition);
             let slots = row.and_then(|row| row.slots.get(..shards));
             let slots = slots.unwrap_or_default();
-            if total.row.chunks == 0 || disks.keeps_readable(key, slots) {
-                continue;
-            }
-            endangered += total.row.chunks;
-            let is_recoded = recoding_state::destination(&seats.pools, &total).is_some();
-            if disks.holds_for_good(slots) > usize::from(key.parity) && !is_recoded {
-                unprotected.insert(format!("{}+{}", key.data, key.parity));
+            if !disks.keeps_readable(key, slots) {
+                endangered += total.row.chunks;
             }
         }
-        objections.lasting.extend(unprotected.iter().map(|coding| {
-            format!("Data with the coding {coding} cannot be read without the node, which has more of its shards than there is parity. {WAY_OUT}")
-        }));
         if endangered > 0 {
             objections.passing.push(format!(
-                "Chunks that may be unreadable without the node: {endangered}. `cairn admin repair` shows the progress of their repair."
+                "Chunks that may be unreadable without the node: {endangered}. `cairn admin repair` shows the progress of their repair or re-encoding."
             ));
         }
     }
@@ -399,7 +392,7 @@ impl ActiveClass<'_> {
         let holds_too_many = |slots| disks.holds_for_good(slots) > coding.parity();
         if self.slots(coding).any(holds_too_many) {
             return objections.lasting.push(format!(
-                "The storage class {name} puts more shards of a chunk on the node than its coding {coding} has parity. {WAY_OUT}"
+                "The storage class {name} puts more shards of a chunk on the node than its coding {coding} has parity, so objects that are written in this class cannot be read without the node. {WAY_OUT}"
             ));
         }
         if !disks.is_draining && !writes_with(&is_other) {

@@ -269,7 +269,7 @@ fn a_drain_or_a_recoding_is_worth_waiting_for() {
         store.add_class(1, 0, &[34]);
         store.totals.push(total(1, 1, 0, 0));
     };
-    expect(No, "coding 1+0 cannot be read", unprotected);
+    expect(No, "COLD puts more shards", unprotected);
     expect(NotYet, "without the node: 7", |store| {
         unprotected(store);
         store.cluster.pools[1].uses[0].is_given_up = true;
@@ -278,4 +278,14 @@ fn a_drain_or_a_recoding_is_worth_waiting_for() {
         unprotected(store);
         (31..=34).for_each(|disk| lose(&mut store.cluster, disk, false));
     });
+}
+
+/// The coding of a chunk that is due is still in use, so only the class that uses it can keep the node from stopping.
+#[test]
+fn stored_chunks_are_no_lasting_reason_beside_the_class_that_writes_their_coding() {
+    let mut store = Store::new(3);
+    store.add_class(1, 0, &[34]);
+    let without_chunks = store.ask(3);
+    store.totals.push(total(1, 1, 0, 0));
+    assert_eq!(store.ask(3), without_chunks);
 }
