@@ -223,6 +223,37 @@ async fn existing_objects_get_the_first_coding_of_their_class() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn versions_that_only_a_snapshot_shows_get_the_first_coding_of_their_class() {
+    let mut store = Store::with_one_coding().await;
+    for key in ["a", "d"] {
+        store.change_class(key).await;
+    }
+    let gateway = &store.gateway;
+    let bucket = gateway.access(BUCKET).await.bucket().id;
+    gateway
+        .metadata
+        .run(Command::PutVersioning(wire::PutVersioning {
+            bucket,
+            versioning: wire::Versioning::Enabled.into(),
+            ..Default::default()
+        }));
+    let snapshot = wire::CreateBucketSnapshot {
+        bucket,
+        name: "monday".to_owned(),
+        ..Default::default()
+    };
+    gateway
+        .metadata
+        .run(Command::CreateBucketSnapshot(snapshot));
+    gateway.delete(BUCKET, "a", None).await;
+    gateway.put(BUCKET, "d", "newer").await;
+    store.give_first_coding();
+    store.start();
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(store.safe().len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_chunk_that_a_weaker_class_has_replaced_gets_its_coding_back() {
     let mut store = Store::new().await;
     store.change_class("a").await;
