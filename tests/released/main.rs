@@ -24,6 +24,7 @@ mod due_chunks;
 mod export;
 mod growth;
 mod life;
+mod members;
 mod offered;
 mod pools;
 mod receipts;
