@@ -1,30 +1,31 @@
-//! The evidence about a disk: its unfinished operations, and how long its recent ones took.
+//! The evidence about a disk: its unfinished operations, and the seconds in which it has stalled.
 //!
-//! Only operations that happen anyway are observed, so an idle disk is neither written nor woken. The age of an
-//! operation counts calls of [`Activity::tick`] instead of time. A process or a machine that was paused therefore does
-//! not blame its disks.
+//! The age of an operation counts calls of [`Activity::tick`] instead of time. A process or a machine that was paused
+//! therefore does not blame its disks.
 
+mod stalls;
 mod watched_disk;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_world::{Clock, lock};
 
+pub(crate) use stalls::Stalls;
 pub(crate) use watched_disk::WatchedDisk;
 
 /// The interval between two calls of [`Activity::tick`].
 pub(crate) const TICK: Duration = Duration::from_secs(1);
-/// An operation that takes this long is slow. A hard disk needs a fifth of it while all its threads are busy.
-pub(crate) const SLOW: Duration = Duration::from_secs(1);
-/// The number of recent operations of one kind whose median is the latency.
-const SAMPLES: usize = 5;
-/// How long a latency counts without another operation. Gateways try a late disk once a minute.
-const SAMPLES_KEPT: Duration = Duration::from_secs(90);
+/// A tick that comes this long after the last one shows that the whole process was held up.
+const TICK_LATE: Duration = Duration::from_millis(1_500);
+/// A transfer that takes less time may have come from a cache, and does not show that the device works.
+const TRANSFER_MIN: Duration = Duration::from_millis(2);
+/// A disk that completes this many transfers between two ticks is busy. A hard disk completes at least 30.
+const TRANSFERS_OF_BUSY: u64 = 8;
 
 /// The kinds of operations.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Read,
     Write,
@@ -45,19 +46,6 @@ impl Operation {
             Self::Index => "lookup or update of the index",
         }
     }
-
-    /// Whether all operations of this kind do a bounded amount of work, so that disks can be compared by them.
-    fn is_comparable(self) -> bool {
-        matches!(self, Self::Read | Self::Write | Self::Sync)
-    }
-}
-
-/// How long the operations of one kind take.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Latency {
-    pub(crate) median: Duration,
-    /// For how long completed operations have kept the median at [`SLOW`] or more.
-    pub(crate) slow_for: Duration,
 }
 
 /// What is known about a disk at one moment.
@@ -65,8 +53,9 @@ pub(crate) struct Latency {
 pub(crate) struct Evidence {
     /// The oldest unfinished operation and its age.
     pub(crate) oldest: Option<(Operation, Duration)>,
-    /// The kinds of operations that have completed lately.
-    pub(crate) latencies: BTreeMap<Operation, Latency>,
+    /// The number of operations that have ever begun.
+    pub(crate) begun: u64,
+    pub(crate) stalls: Stalls,
 }
 
 impl Evidence {
@@ -76,34 +65,22 @@ impl Evidence {
     }
 }
 
-#[derive(Debug, Default)]
-struct Samples {
-    durations: VecDeque<Duration>,
-    last_at: Duration,
-    slow_since: Option<Duration>,
+/// The transfers that the device has completed in less than a tick, since the last tick.
+#[derive(Clone, Copy, Debug, Default)]
+struct Transfers {
+    reads: u64,
+    writes: u64,
 }
 
-impl Samples {
-    fn add(&mut self, began: Duration, now: Duration) {
-        if began > self.last_at + SAMPLES_KEPT {
-            *self = Self::default();
-        }
-        if self.durations.len() == SAMPLES {
-            self.durations.pop_front();
-        }
-        self.durations.push_back(now.saturating_sub(began));
-        self.last_at = now;
-        let slow = self.durations.iter().filter(|took| **took >= SLOW).count();
-        self.slow_since = (slow > SAMPLES / 2).then(|| self.slow_since.unwrap_or(now));
-    }
-
-    fn latency(&self) -> Latency {
-        let mut sorted = Vec::from(self.durations.clone());
-        sorted.sort_unstable();
-        let slow_since = self.slow_since.unwrap_or(self.last_at);
-        Latency {
-            median: sorted.get(sorted.len() / 2).copied().unwrap_or_default(),
-            slow_for: self.last_at.saturating_sub(slow_since),
+impl Transfers {
+    /// Whether an operation that waits shows a stall, and not merely a long queue.
+    fn leave_stalled(self, waiting: Operation) -> bool {
+        match waiting {
+            Operation::Read => self.reads + self.writes < TRANSFERS_OF_BUSY,
+            // A frozen file system still serves reads.
+            Operation::Write | Operation::Sync | Operation::File => self.writes < TRANSFERS_OF_BUSY,
+            // The index may be on another disk, and its operations have no bounded size.
+            Operation::Index => false,
         }
     }
 }
@@ -111,10 +88,14 @@ impl Samples {
 #[derive(Debug, Default)]
 struct State {
     ticks: u32,
+    ticked_at: Duration,
+    /// The tick in which the last stalled operation has ended. Those that still wait are in another stall then.
+    stall_ended: u32,
     begun: u64,
     /// The unfinished operations in the order of their beginnings, each with its tick.
     running: BTreeMap<u64, (Operation, u32)>,
-    samples: BTreeMap<Operation, Samples>,
+    transfers: Transfers,
+    stalls: Stalls,
 }
 
 /// The operations of one disk.
@@ -159,38 +140,50 @@ impl Activity {
         work()
     }
 
-    /// Makes all unfinished operations older by [`TICK`].
+    /// Makes all unfinished operations older by [`TICK`], and records whether the disk has stalled since the last call.
     pub(crate) fn tick(&self) {
+        let now = self.clock.monotonic();
         let mut state = lock(&self.state);
         state.ticks = state.ticks.wrapping_add(1);
+        let is_punctual = now.saturating_sub(state.ticked_at) < TICK_LATE;
+        state.ticked_at = now;
+        let transfers = std::mem::take(&mut state.transfers);
+        let mut running = state.running.values();
+        let age = running
+            .find(|(operation, _)| is_punctual && transfers.leave_stalled(*operation))
+            .map_or(0, |(_, tick)| state.ticks.wrapping_sub(*tick));
+        let stall = state.ticks.wrapping_sub(state.stall_ended);
+        state.stalls.add_second(age.min(stall.saturating_add(1)));
     }
 
     pub(crate) fn evidence(&self) -> Evidence {
-        let now = self.clock.monotonic();
         let state = lock(&self.state);
         let aged = |(operation, tick): &(Operation, u32)| {
             (*operation, TICK * state.ticks.wrapping_sub(*tick))
         };
-        let samples = state.samples.iter();
-        let recent = samples.filter(|(_, samples)| now < samples.last_at + SAMPLES_KEPT);
         Evidence {
             oldest: state.running.values().next().map(aged),
-            latencies: recent
-                .map(|(operation, samples)| (*operation, samples.latency()))
-                .collect(),
+            begun: state.begun,
+            stalls: state.stalls.clone(),
         }
     }
 }
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        let now = self.activity.clock.monotonic();
+        let took = self.activity.clock.monotonic().saturating_sub(self.began);
         let mut state = lock(&self.activity.state);
-        if let Some((operation, _)) = state.running.remove(&self.number)
-            && operation.is_comparable()
-        {
-            let samples = state.samples.entry(operation).or_default();
-            samples.add(self.began, now);
+        let ended = state.running.remove(&self.number);
+        if ended.is_some_and(|(_, tick)| state.ticks.wrapping_sub(tick) > 1) {
+            state.stall_ended = state.ticks;
+        }
+        if !(TRANSFER_MIN..TICK).contains(&took) {
+            return;
+        }
+        match ended {
+            Some((Operation::Read, _)) => state.transfers.reads += 1,
+            Some((Operation::Write, _)) => state.transfers.writes += 1,
+            Some((Operation::Sync | Operation::File | Operation::Index, _)) | None => {}
         }
     }
 }

@@ -12,13 +12,14 @@ mod reopen;
 mod repair;
 mod report;
 mod share;
+mod slowness;
 mod threads;
 mod timing;
 mod upload;
 mod watch;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU16, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::time::Duration;
 
@@ -89,6 +90,8 @@ struct OpenDisk {
     /// `None` with [`Drive::Inline`].
     threads: Option<DiskThreads>,
     timing: OnceLock<InlineTiming>,
+    /// Whether an operation was waiting at the last review.
+    is_waiting: AtomicBool,
 }
 
 /// What a process knows about its directories, besides the state of the open disks.
@@ -418,6 +421,7 @@ impl OpenDisk {
             maintenance,
             threads,
             timing: OnceLock::new(),
+            is_waiting: AtomicBool::new(false),
         })
     }
 
@@ -574,8 +578,11 @@ impl ShardService for StorageNode {
 
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
         let disk = self.disk_to_read(&read)?;
-        // This saves popular objects the way to a reader thread and back.
-        let (found, rest) = match disk.volume.read_now(&read) {
+        // This saves popular objects the way to a reader thread and back. Such a read may start the kernel's read-ahead,
+        // which blocks when the queue of a stalled device is full.
+        let may_read_now = !disk.is_waiting.load(Ordering::Relaxed);
+        let cached = may_read_now.then(|| disk.volume.read_now(&read));
+        let (found, rest) = match cached.flatten() {
             Some((found, None)) => return Ok(found),
             Some((found, Some(rest))) => (Some(found), rest),
             None => (None, read),

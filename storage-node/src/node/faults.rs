@@ -27,7 +27,10 @@ fn of_open_disk(report: &DiskReport) -> Option<Fault> {
     let directory = report.directory.as_str();
     let directory = directory.strip_suffix("/shards").unwrap_or(directory);
     let (problem, remedy) = match (&report.state, report.filled_with) {
-        (DiskState::Ready, None) => return None,
+        (DiskState::Ready, None) => (
+            format!("{}. Its data can still be read", report.slowness.as_ref()?),
+            "Check the disk and the kernel log, and whether the disk is overloaded".to_owned(),
+        ),
         (DiskState::Ready, Some(others)) => (
             format!(
                 "other files take {} of its {} MiB, so it takes no new shards once its open segments are full. Its data can still be read",

@@ -107,7 +107,7 @@ impl StorageNode {
             };
             activity.tick();
             // The caller gives up on a disk only while another one works.
-            let delay = Delay::of(&activity.evidence(), &[&Evidence::default()]);
+            let delay = Delay::hang(&activity.evidence(), &[&Evidence::default()]);
             left_out.is_hung = delay.is_some();
             left_out.why = delay.map_or_else(|| "it is being opened".to_owned(), Delay::describe);
         }

@@ -8,16 +8,15 @@
 
 use std::time::Duration;
 
-use crate::activity::{Evidence, Operation, SLOW};
+use super::slowness::{Pace, Slowness, StallShare};
+use crate::activity::{Evidence, Operation, Stalls};
 
 /// A disk hangs if an operation is unfinished for this long. A sleeping hard disk wakes up in half of that time.
 const HUNG_AFTER: Duration = Duration::from_secs(30);
-/// The same for the only disk of a machine, and while most of the others are slow too.
+/// The same for the only disk of a machine, and while most of the others stall too.
 const HUNG_AFTER_UNCOMPARED: Duration = Duration::from_secs(60);
-/// For how long slow operations must have completed. One stall delays many of them, but they all end at once.
-const SLOW_FOR: Duration = Duration::from_secs(30);
-/// A slow disk takes this many times as long as the others.
-const SLOWER_BY: u32 = 8;
+/// Another disk is well if it has stalled for fewer seconds than this during such a hang.
+const STALLED_OF_WELL: usize = 4;
 /// The pause before a disk returns from its second fault. It doubles with each further fault.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 /// The longest pause. Each such time without a fault also makes up for one earlier fault.
@@ -28,35 +27,24 @@ pub(super) const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 pub(super) enum Delay {
     /// An operation has been unfinished for this long.
     Hung(Operation, Duration),
-    /// Operations of one kind take this long.
-    Slow(Operation, Duration),
+    /// It stalls again and again.
+    Slow(StallShare),
 }
 
 impl Delay {
-    /// Judges a disk. `others` are the comparable disks of its machine.
-    pub(super) fn of(own: &Evidence, others: &[&Evidence]) -> Option<Self> {
-        let is_quick = |other: &&&Evidence| {
-            let mut latencies = other.latencies.values();
-            other.waited() < HUNG_AFTER / SLOWER_BY && latencies.all(|one| one.median < SLOW)
+    /// Finds out whether a disk hangs. `others` are the comparable disks of its machine.
+    pub(super) fn hang(own: &Evidence, others: &[&Evidence]) -> Option<Self> {
+        let during = usize::try_from(HUNG_AFTER.as_secs()).unwrap_or(Stalls::KEPT);
+        let is_well = |other: &&&Evidence| {
+            other.waited() < HUNG_AFTER / 8 && other.stalls.seconds_in(during) < STALLED_OF_WELL
         };
-        let limit = if 2 * others.iter().filter(is_quick).count() > others.len() {
+        let limit = if 2 * others.iter().filter(is_well).count() > others.len() {
             HUNG_AFTER
         } else {
             HUNG_AFTER_UNCOMPARED
         };
-        if let Some((operation, age)) = own.oldest
-            && age >= limit
-        {
-            return Some(Self::Hung(operation, age));
-        }
-        own.latencies.iter().find_map(|(operation, latency)| {
-            let of_others = others.iter().filter_map(|one| one.latencies.get(operation));
-            let mut medians: Vec<Duration> = of_others.map(|one| one.median).collect();
-            medians.sort_unstable();
-            let usual = *medians.get(medians.len() / 2)?;
-            (latency.slow_for >= SLOW_FOR && latency.median >= usual * SLOWER_BY)
-                .then_some(Self::Slow(*operation, latency.median))
-        })
+        let (operation, age) = own.oldest?;
+        (age >= limit).then_some(Self::Hung(operation, age))
     }
 
     pub(super) fn describe(self) -> String {
@@ -66,11 +54,9 @@ impl Delay {
                 operation.name(),
                 age.as_secs()
             ),
-            Self::Slow(operation, took) => format!(
-                "it is much slower than the other disks of its machine: a {} takes {:.1} s",
-                operation.name(),
-                took.as_secs_f32()
-            ),
+            Self::Slow(StallShare { stalled, of }) => {
+                format!("it is slow: it has stalled for {stalled} of the last {of} s")
+            }
         }
     }
 }
@@ -88,6 +74,9 @@ enum Standing {
 #[derive(Debug, Default)]
 pub(super) struct Isolation {
     standing: Standing,
+    slowness: Slowness,
+    /// Set while a disk is slow that cannot be compared. The load may be the cause, so the disk is only named.
+    pub(super) warning: Option<Delay>,
     faults: u32,
     /// When the disk was last known to be faulty.
     faulty_at: Duration,
@@ -113,8 +102,26 @@ impl Isolation {
         (PAUSE_MIN * 2_u32.saturating_pow(doublings)).min(PAUSE_MAX)
     }
 
+    /// Judges the disk after another second. `others` are the comparable disks of its machine.
+    pub(super) fn review(&mut self, own: &Evidence, others: &[&Evidence], now: Duration) -> Pace {
+        let stalls: Vec<&Stalls> = others.iter().map(|other| &other.stalls).collect();
+        let pace = self.slowness.judge(&own.stalls, &stalls);
+        let mut slow = match pace {
+            Pace::Slow(share) => Some(Delay::Slow(share)),
+            Pace::Normal | Pace::Suspect => None,
+        };
+        self.warning = slow.take_if(|_| others.is_empty());
+        self.update(Delay::hang(own, others).or(slow), now);
+        pace
+    }
+
+    /// Whether the last review has found that the disk hangs.
+    pub(super) fn is_hung(&self) -> bool {
+        matches!(self.standing, Standing::Delayed(Delay::Hung(..)))
+    }
+
     /// Takes the latest verdict.
-    pub(super) fn update(&mut self, delay: Option<Delay>, now: Duration) {
+    fn update(&mut self, delay: Option<Delay>, now: Duration) {
         if delay.is_some() && self.standing == Standing::Working {
             self.note_fault(now);
         }
@@ -157,28 +164,30 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    /// The evidence about a disk whose syncs have taken these times, one after another.
-    fn after_syncs(millis: impl IntoIterator<Item = u64>) -> Evidence {
-        let clock = SimClock::new();
-        let activity = Activity::new(&(Arc::new(clock.clone()) as Arc<dyn Clock>));
-        for took in millis.into_iter().map(Duration::from_millis) {
-            activity.during(Operation::Sync, || clock.advance(took));
+    /// The evidence about a disk after each second, while all its syncs take four seconds.
+    fn stalling(seconds: usize) -> Vec<Evidence> {
+        let activity = Activity::new(&(Arc::new(SimClock::new()) as Arc<dyn Clock>));
+        let mut all = Vec::new();
+        while all.len() < seconds {
+            let _running = activity.begin(Operation::Sync);
+            for _ in 0..4 {
+                activity.tick();
+                all.push(activity.evidence());
+            }
         }
-        activity.evidence()
+        all
     }
 
     #[test]
-    fn a_disk_is_slow_only_for_long_and_beside_much_quicker_ones() {
-        let [quick, busy, slow] = [10, 900, 2_000].map(|took| after_syncs([took; 50]));
-        let verdict = Delay::of(&slow, &[&quick, &quick, &slow]);
-        assert_eq!(verdict, Some(Delay::Slow(Operation::Sync, secs(2))));
-        assert_eq!(Delay::of(&busy, &[&quick]), None, "a busy hard disk");
-        assert_eq!(Delay::of(&slow, &[&busy, &busy]), None, "a slow machine");
-        assert_eq!(Delay::of(&slow, &[&Evidence::default()]), None);
-        let stalls = after_syncs([25_000, 10, 10, 25_000, 10, 10, 25_000]);
-        assert_eq!(Delay::of(&stalls, &[&quick]), None, "single stalls");
-        let recovered = after_syncs([2_000; 50].into_iter().chain([10; 3]));
-        assert_eq!(Delay::of(&recovered, &[&quick]), None);
+    fn a_slow_disk_is_isolated_only_beside_better_ones() {
+        let (mut compared, mut alone) = (Isolation::default(), Isolation::default());
+        for own in stalling(80) {
+            compared.review(&own, &[&Evidence::default()], secs(0));
+            alone.review(&own, &[], secs(0));
+        }
+        assert!(compared.reason(secs(0)).unwrap().contains("it is slow"));
+        assert!(compared.warning.is_none());
+        assert!(alone.reason(secs(0)).is_none() && alone.warning.is_some());
     }
 
     #[test]
@@ -187,10 +196,10 @@ mod tests {
             oldest: Some((Operation::Write, secs(age))),
             ..Evidence::default()
         };
-        let hangs = |age, others: &[&Evidence]| Delay::of(&waiting(age), others).is_some();
+        let hangs = |age, others: &[&Evidence]| Delay::hang(&waiting(age), others).is_some();
         let idle = Evidence::default();
         assert!(!hangs(29, &[&idle]) && hangs(30, &[&idle]));
-        for others in [&[][..], &[&waiting(20)], &[&after_syncs([2_000; 5])]] {
+        for others in [&[][..], &[&waiting(20)], &[&stalling(9)[8]]] {
             assert!(!hangs(59, others) && hangs(60, others));
         }
     }

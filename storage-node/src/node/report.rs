@@ -4,6 +4,7 @@
 use cairn_model::DiskId;
 use cairn_world::lock;
 
+use super::isolation::Delay;
 use super::reopen::{DiskSlot, SlotState};
 use super::{OpenDisk, StorageNode};
 use crate::background::ScrubReport;
@@ -52,6 +53,8 @@ pub struct DiskReport {
     pub filled_with: Option<u64>,
     /// The state of the disk.
     pub state: DiskState,
+    /// How a ready disk stalls, if it is slow but has no other disks to be compared with.
+    pub slowness: Option<String>,
     /// The disk durably refuses writes of generations before this one.
     pub fenced: u16,
     /// Not 0 if the disk was opened after a crash, with a segment missing, or is stale, so that shards may be
@@ -94,6 +97,7 @@ impl OpenDisk {
             used: room.live,
             filled_with: volume.filled_with(device),
             state,
+            slowness: None,
             fenced: volume.fenced(),
             // This comes before the doubt, which the comparison may raise.
             is_unconfirmed: volume.check_deletion().is_err(),
@@ -147,7 +151,12 @@ impl StorageNode {
             let state = slot.state();
             match &state {
                 SlotState::Open(disk) => {
-                    disk.report(slot.disk_state(&state), &self.device_of(disk))
+                    let report = disk.report(slot.disk_state(&state), &self.device_of(disk));
+                    let warning = lock(&slot.isolation).warning;
+                    DiskReport {
+                        slowness: warning.map(Delay::describe),
+                        ..report
+                    }
                 }
                 SlotState::Closed(report) => DiskReport::clone(report),
             }

@@ -23,6 +23,8 @@ pub(super) struct DiskThreads {
     volume: Arc<Volume>,
     committing: Arc<AtomicBool>,
     maintaining: Arc<Signal>,
+    /// Whether the background thread probes the disk.
+    probing: Arc<AtomicBool>,
     committer: Mutex<Option<JoinHandle<()>>>,
     maintainer: Mutex<Option<JoinHandle<()>>>,
 }
@@ -66,6 +68,7 @@ impl DiskThreads {
             volume: Arc::clone(volume),
             committing: Arc::new(AtomicBool::new(true)),
             maintaining: Arc::default(),
+            probing: Arc::default(),
             committer: Mutex::default(),
             maintainer: Mutex::default(),
         };
@@ -76,11 +79,17 @@ impl DiskThreads {
         keep(&threads.committer, committer);
         let (maintained, maintenance) = (Arc::clone(volume), Arc::clone(maintenance));
         let signal = Arc::clone(&threads.maintaining);
+        let probing = Arc::clone(&threads.probing);
         let maintainer = std::thread::Builder::new()
             .name("cairn-maintain".to_owned())
-            .spawn(move || run_maintenance(&maintained, &maintenance, &signal))?;
+            .spawn(move || run_maintenance(&maintained, &maintenance, &signal, &probing))?;
         keep(&threads.maintainer, maintainer);
         Ok(threads)
+    }
+
+    /// Begins or ends to write to the disk once a second, which shows whether it stalls.
+    pub(super) fn set_probing(&self, is_probing: bool) {
+        self.probing.store(is_probing, Ordering::Relaxed);
     }
 
     /// Ends background work and finishes queued reads and writes. The committer continues to run.
@@ -127,7 +136,12 @@ fn commit(volume: &Volume, go_on: &AtomicBool) {
 
 /// Runs background steps with pauses between them. Foreground work has priority, but only for a
 /// bounded time.
-fn run_maintenance(volume: &Volume, maintenance: &Maintenance, signal: &Signal) {
+fn run_maintenance(
+    volume: &Volume,
+    maintenance: &Maintenance,
+    signal: &Signal,
+    probing: &AtomicBool,
+) {
     let settings = &volume.settings;
     let mut pause = settings.maintenance_pause;
     let mut until_look = ROOM_PAUSE;
@@ -137,6 +151,10 @@ fn run_maintenance(volume: &Volume, maintenance: &Maintenance, signal: &Signal) 
         if until_look.is_zero() {
             volume.measure_space();
             volume.check_open_segments();
+            if probing.load(Ordering::Relaxed) && volume.fault().is_none() {
+                // Only its duration matters. The writes of clients find out whether the disk is full or has failed.
+                let _ = Volume::check_writable(volume.disk());
+            }
             until_look = ROOM_PAUSE;
         }
         // On a full disk, clients wait for the space that this work frees.

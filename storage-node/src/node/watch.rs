@@ -4,11 +4,14 @@
 //! disk that is away. Its calls are refused only where all threads that could serve them are stuck. A frozen file
 //! system thus still serves reads, and a slow disk still serves what no other disk can.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
 use cairn_wire::metadata::DiskKind;
 use cairn_world::lock;
 
-use super::isolation::Delay;
 use super::reopen::DiskSlot;
+use super::slowness::Pace;
 use super::{OpenDisk, StorageNode};
 use crate::activity::{Evidence, TICK};
 use crate::settings::Drive;
@@ -35,26 +38,39 @@ impl StorageNode {
             (kinds.get(&slot.id()).copied(), slot.activity.evidence())
         };
         let all: Vec<_> = slots.iter().map(|slot| look(slot)).collect();
+        // A disk that has failed does nothing, which says nothing about its machine.
+        let working: Vec<_> = slots.iter().map(|slot| slot.working_disk()).collect();
+        let mut needs_probes = false;
         for (place, (slot, (kind, own))) in slots.iter().zip(&all).enumerate() {
             let mut others: Vec<&Evidence> = Vec::new();
-            for (other_place, (other_kind, other)) in all.iter().enumerate() {
+            for (other_place, ((other_kind, other), disk)) in all.iter().zip(&working).enumerate() {
                 let is_faster_kind = *other_kind == Some(DiskKind::Ssd) && kind != other_kind;
-                if other_place != place && !is_faster_kind {
+                if other_place != place && !is_faster_kind && disk.is_some() {
                     others.push(other);
                 }
             }
-            slot.take_verdict(Delay::of(own, &others));
+            needs_probes |= slot.review(own, &others) != Pace::Normal;
+        }
+        for disk in working.iter().flatten() {
+            if let Some(threads) = &disk.threads {
+                threads.set_probing(needs_probes);
+            }
         }
     }
 }
 
 impl DiskSlot {
-    fn take_verdict(&self, delay: Option<Delay>) {
+    fn working_disk(&self) -> Option<Arc<OpenDisk>> {
+        let disk = self.open_disk().ok()?;
+        disk.volume.fault().is_none().then_some(disk)
+    }
+
+    fn review(&self, own: &Evidence, others: &[&Evidence]) -> Pace {
         let now = self.clock.monotonic();
         let mut isolation = lock(&self.isolation);
         let before = isolation.reason(now);
-        isolation.update(delay, now);
-        let after = isolation.reason(now);
+        let pace = isolation.review(own, others, now);
+        let (after, is_hung) = (isolation.reason(now), isolation.is_hung());
         drop(isolation);
         let (disk, directory) = (self.id(), self.directory.as_str());
         match (before, after) {
@@ -63,8 +79,11 @@ impl DiskSlot {
             _ => {}
         }
         if let Ok(disk) = self.open_disk() {
-            disk.shed_calls(matches!(delay, Some(Delay::Hung(..))));
+            let is_waiting = own.waited() > TICK;
+            disk.is_waiting.store(is_waiting, Ordering::Relaxed);
+            disk.shed_calls(is_hung);
         }
+        pace
     }
 }
 

@@ -26,7 +26,7 @@ use crate::thread_pool::Workers;
 use crate::tuning::UNIT;
 
 const LOCK: &str = "lock";
-/// The file among the segments with which a failed disk is tested.
+/// The file among the segments with which a failed or stalling disk is tested.
 const PROBE: &str = "probe";
 
 /// Why a disk cannot be used.
