@@ -307,6 +307,7 @@ impl Gateway {
         tokio::join!(
             self.inner.service.sessions.keep(tasks),
             self.inner.service.path.views.keep(tasks),
+            self.inner.service.path.follow_unresponsive_disks(),
             self.inner.service.identities.keep_uses(tasks),
             self.inner.service.identities.keep_limits(tasks),
             self.keep_jobs(),

@@ -47,6 +47,7 @@ pub mod stored_form;
 pub mod takeover;
 mod traced_shards;
 pub mod tuning;
+mod unresponsive;
 pub mod view;
 pub mod writer;
 

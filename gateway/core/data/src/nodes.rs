@@ -84,6 +84,8 @@ pub struct Nodes {
     down: Mutex<BTreeMap<DiskId, Down>>,
     /// By disk, how many times in a row it was late, and when that was last recorded.
     late: Mutex<BTreeMap<DiskId, (u32, Duration)>>,
+    /// The disks that hang or are slow according to their nodes.
+    unresponsive: Mutex<BTreeSet<DiskId>>,
     /// When each disk last accepted cells.
     accepted: Mutex<BTreeMap<DiskId, Duration>>,
     latencies: Mutex<BTreeMap<DiskId, ReadLatency>>,
@@ -97,6 +99,7 @@ impl Nodes {
             clock,
             down: Mutex::default(),
             late: Mutex::default(),
+            unresponsive: Mutex::default(),
             accepted: Mutex::default(),
             latencies: Mutex::default(),
             hedges: HedgeBudget::default(),
@@ -182,7 +185,8 @@ impl Nodes {
         self.routes.is_reachable(disk) && !self.down().get(&disk).is_some_and(fails)
     }
 
-    /// Returns the disks that can be written to. Disks that are always late are included only if `include_late` is set.
+    /// Returns the disks that can be written to. Disks that are always late or unresponsive are included only if
+    /// `include_late` is set.
     pub fn writable(&self, include_late: bool) -> BTreeSet<DiskId> {
         let down = self.down();
         let fails = |disk: &DiskId| {
@@ -193,7 +197,30 @@ impl Nodes {
         let is_up = |disk: &DiskId| {
             self.routes.is_reachable(*disk) && !fails(disk) && !buggify("disk-passed-over")
         };
-        self.routes.disks().into_iter().filter(is_up).collect()
+        let mut disks: BTreeSet<DiskId> = self.routes.disks().into_iter().filter(is_up).collect();
+        if !include_late {
+            let unresponsive = lock(&self.unresponsive);
+            disks.retain(|disk| !unresponsive.contains(disk));
+        }
+        disks
+    }
+
+    /// Returns whether the status may change the list of unresponsive disks.
+    pub(crate) fn suspects_a_disk(&self) -> bool {
+        let now = self.clock.monotonic();
+        let is_recent = |down: &Down| {
+            down.is_write && !down.failure.is_full() && now < down.until + tuning::DISK_DOWN_MAX
+        };
+        let has_failure = self.down().values().any(is_recent);
+        has_failure || !lock(&self.unresponsive).is_empty()
+    }
+
+    /// Replaces the disks that hang or are slow according to their nodes. Those that have recovered are used at once.
+    pub(crate) fn set_unresponsive(&self, disks: BTreeSet<DiskId>) {
+        let before = std::mem::replace(&mut *lock(&self.unresponsive), disks.clone());
+        for recovered in before.difference(&disks) {
+            self.sealed_in_time(*recovered);
+        }
     }
 
     /// Records that a write to the disk failed. `begun` is when it began, on the monotonic clock.

@@ -31,6 +31,8 @@ pub(crate) const RELEASE_LOOK: Duration = Duration::from_millis(500);
 pub(crate) const DISK_DOWN: Duration = Duration::from_secs(2);
 /// Longest time for which writes avoid a failing disk.
 pub(crate) const DISK_DOWN_MAX: Duration = Duration::from_secs(60);
+/// How often the status is read while a disk may be unresponsive. Nodes report their disks at this interval.
+pub(crate) const DISK_STATUS_EVERY: Duration = Duration::from_secs(2);
 /// Incarnations drawn in search of a partition with all disks available.
 pub(crate) const INCARNATION_DRAWS: u32 = 32;
 /// Rounds of prepare calls for one chunk.

@@ -158,6 +158,27 @@ async fn a_disk_that_is_always_late_is_good_enough_where_another_is_away() {
 }
 
 #[tokio::test]
+async fn a_disk_that_its_node_reports_as_slow_is_tried_again_only_if_it_is_needed() {
+    let (rig, passing) = with_one_always_late().await;
+    let nodes = &rig.path.nodes;
+    assert!(nodes.suspects_a_disk());
+    nodes.set_unresponsive([cairn_fakes::FakeDisks::id(2)].into());
+    for _ in 0..3 {
+        rig.clock.advance(tuning::DISK_DOWN_MAX);
+        let (took, missing) = cost(&rig, 100_000).await;
+        assert!(took < LATE && missing == 1, "{took:?}, {missing} missing");
+    }
+    rig.disks.fault(3, DiskFault::Away);
+    let (took, missing) = cost(&rig, 100_000).await;
+    assert!(took >= LATE && missing == 1, "{took:?}, {missing} missing");
+    rig.disks.heal();
+    nodes.set_unresponsive([].into());
+    let slow = cairn_fakes::FakeDisks::id(2);
+    assert!(nodes.writable(false).contains(&slow));
+    passing.abort();
+}
+
+#[tokio::test]
 async fn if_all_disks_are_slow_no_shard_is_missing() {
     let rig = Rig::new(4, 2, 6).await;
     let passing = rig.let_time_pass_by(Duration::from_millis(10));
