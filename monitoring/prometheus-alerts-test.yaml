@@ -243,7 +243,7 @@ tests:
           - exp_labels: {severity: critical, job: cairn, node: 2a, disk: d1}
             exp_annotations:
               summary: The disk d1 is unavailable.
-              description: The disk has failed, or its node is offline. `cairn admin cluster` shows the state of all disks.
+              description: The disk has failed, hangs or is slow, or its node is offline. `cairn admin cluster` shows the state of all disks.
               runbook: docs/runbooks/failed-disk.md
 
   - name: requests fail
@@ -280,7 +280,7 @@ tests:
           - exp_labels: {severity: critical, job: cairn, node: 2a, disk: d1}
             exp_annotations:
               summary: The disk /srv/cairn of the node 10.0.0.7:9100 is unavailable.
-              description: The disk has failed, or its node is offline. `cairn admin cluster` shows the state of all disks.
+              description: The disk has failed, hangs or is slow, or its node is offline. `cairn admin cluster` shows the state of all disks.
               runbook: docs/runbooks/failed-disk.md
       - eval_time: 5m
         alertname: CairnNodeSilent

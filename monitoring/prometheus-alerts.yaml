@@ -60,7 +60,7 @@ groups:
             {{- or .Labels.directory $labels.disk }} {{ with .Labels.address }}of the node {{ . }} {{ end }}
             {{- else }}{{ $labels.disk }} {{ end -}}
             is unavailable.
-          description: The disk has failed, or its node is offline. `cairn admin cluster` shows the state of all disks.
+          description: The disk has failed, hangs or is slow, or its node is offline. `cairn admin cluster` shows the state of all disks.
           runbook: docs/runbooks/failed-disk.md
 
       - alert: CairnPartFaulty

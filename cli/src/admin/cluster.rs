@@ -108,6 +108,8 @@ struct Disk {
     partitions: u64,
     leaving: Option<String>,
     ready: Option<bool>,
+    /// `unresponsive` if the disk hangs or is slow.
+    condition: Option<String>,
     /// `stale` if the disk has gone back in time, and `ahead` if the metadata has.
     rollback: Option<String>,
     free: Option<u64>,
@@ -428,6 +430,9 @@ fn disk_line(cluster: &Cluster, disk: &Disk) -> String {
     let state = match (disk.leaving.as_deref(), disk.ready) {
         (Some(leaving), _) => leaving.to_owned(),
         (None, Some(true)) => disk.rollback.as_deref().unwrap_or("ready").to_owned(),
+        (None, Some(false)) if disk.condition.as_deref() == Some("unresponsive") => {
+            "unresponsive".to_owned()
+        }
         (None, Some(false)) => "failed".to_owned(),
         (None, None) => silent.map_or_else(
             || "not heard of".to_owned(),
@@ -460,6 +465,16 @@ fn or_dash(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_disk_that_hangs_has_not_failed() {
+        let answer = r#"{"cluster":"c1","coding":"4+2","failure_domain":"node","feature_level":2,"partitions":1024,"moving":0,"nodes":[],
+            "disks":[{"id":"d1","node":"5e","partitions":7,"ready":false,"condition":"unresponsive"},
+                     {"id":"d2","node":"5e","partitions":7,"ready":false}]}"#;
+        let cluster: Cluster = serde_json::from_str(answer).unwrap();
+        assert!(disk_line(&cluster, &cluster.disks[0]).contains("\tunresponsive\t"));
+        assert!(disk_line(&cluster, &cluster.disks[1]).contains("\tfailed\t"));
+    }
 
     #[test]
     fn unknown_values_are_shown_as_a_dash() {

@@ -90,6 +90,7 @@ const NODES = [
 
 const state = (disk) => {
   if (disk.leaving) return h('span', { class: 'badge warn' }, disk.leaving)
+  if (disk.ready === false && disk.condition === 'unresponsive') return h('span', { class: 'badge bad' }, 'unresponsive')
   return disk.ready ? h('span', { class: 'badge good' }, 'ready') : h('span', { class: 'badge bad' }, disk.ready === false ? 'failed' : 'offline')
 }
 

@@ -25,7 +25,7 @@ const ofDisk = (disk, cluster) => {
     const remedy = away ? `Now ${away.explanation}. If the disk has failed permanently, declare it lost.`
       : 'If the disk comes back, no action is needed. If it has failed permanently, declare it lost to rebuild its shards on other disks.'
     return {
-      title: `Disk failed or offline: ${place(disk, cluster)}`,
+      title: `Disk ${disk.ready === false && disk.condition === 'unresponsive' ? 'hung or slow' : 'failed or offline'}: ${place(disk, cluster)}`,
       text: `${disk.detail ?? 'Its node is not reporting on it.'} ${remedy}`,
       command: `cairn admin disk lost ${disk.id}`,
       isBad: true,

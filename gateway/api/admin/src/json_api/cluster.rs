@@ -9,7 +9,7 @@ use cairn_service::cluster::{
     AuditInfo, BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, FaultInfo, Leaving,
     NodeInfo, ReportInfo, Survival,
 };
-use cairn_wire::metadata::Rollback;
+use cairn_wire::metadata::{DiskCondition, Rollback};
 use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
 
@@ -158,6 +158,12 @@ fn render_disk(disk: &DiskInfo) -> Value {
             Leaving::Lost => "lost",
         }),
         "ready": disk.is_ready,
+        "condition": report.and_then(|report| match report.condition {
+            DiskCondition::Unresponsive => Some("unresponsive"),
+            DiskCondition::Filled => Some("filled"),
+            DiskCondition::LeftOut => Some("left-out"),
+            DiskCondition::Normal => None,
+        }),
         "rollback": match disk.rollback {
             Rollback::Stale => Some("stale"),
             Rollback::Ahead => Some("ahead"),
