@@ -41,12 +41,17 @@ impl Signals {
     /// Returns at SIGTERM or SIGINT. At SIGHUP, it reads the certificate again.
     #[boxed]
     pub async fn until_stop(&mut self, certificate: Option<&Certificate>) {
-        loop {
-            tokio::select! {
-                _ = self.terminate.recv() => break,
-                _ = self.interrupt.recv() => break,
-                _ = self.hangup.recv() => reload(certificate).await,
+        // The files of the certificate may be on a disk that hangs, which must not delay a stop.
+        let reloads = async {
+            loop {
+                self.hangup.recv().await;
+                reload(certificate).await;
             }
+        };
+        tokio::select! {
+            _ = self.terminate.recv() => {}
+            _ = self.interrupt.recv() => {}
+            () = reloads => {}
         }
         self.stop.send_replace(true);
     }

@@ -228,9 +228,18 @@ impl DiskSlot {
             Ok(closed)
         };
         let hangs = async {
-            while self.activity.evidence().waited() < STOP_PATIENCE {
+            // Not every call is recorded, so a disk also hangs if no further operation begins.
+            let (mut last, mut unchanged) = (self.activity.evidence(), Duration::ZERO);
+            while last.waited().max(unchanged) < STOP_PATIENCE {
                 self.clock.sleep(TICK).await;
                 self.activity.tick();
+                let next = self.activity.evidence();
+                unchanged = if next.begun == last.begun {
+                    unchanged + TICK
+                } else {
+                    Duration::ZERO
+                };
+                last = next;
             }
         };
         tokio::select! {

@@ -3,6 +3,8 @@
 //! The file of a segment stays open until the segment is sealed. With buffered I/O this is
 //! necessary: if no handle is open, the kernel may forget that a write has failed. Of the other
 //! files a bounded number stays open.
+//!
+//! Async code looks for open files. Closing a file can wait for the disk, so no file is closed under the lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -149,22 +151,25 @@ impl Files {
         if open.refused.remove(&number) {
             tracing::info!(segment = number, "a segment is accessible again");
         }
-        open.files.insert(number, (tick, Arc::clone(file)));
+        let replaced = open.files.insert(number, (tick, Arc::clone(file)));
+        let mut evicted = None;
         if open.files.len() > self.sealed_max {
             let oldest = open.files.iter().min_by_key(|(_, (used, _))| *used);
             if let Some(oldest) = oldest.map(|(number, _)| *number) {
-                open.files.remove(&oldest);
+                evicted = open.files.remove(&oldest);
             }
         }
+        drop(open);
+        drop((replaced, evicted));
     }
 
     /// Closes and removes a segment's file. This is durable after a sync of [`DIR`].
     pub(crate) fn remove(&self, number: u64) -> io::Result<()> {
         let mut open = self.open();
-        open.written.remove(&number);
-        open.files.remove(&number);
+        let handles = (open.written.remove(&number), open.files.remove(&number));
         open.refused.remove(&number);
         drop(open);
+        drop(handles);
         self.disk.remove(&name(number))
     }
 }
