@@ -64,6 +64,19 @@ pub(crate) fn responds(dir: &Path) -> bool {
     !is_hung(dir) && on_each(&[dir.to_path_buf()], probe, |_| true) == [Some(())]
 }
 
+/// Finds the directories that have begun to hang during a long step of the start, for [`is_hung`].
+pub(crate) fn recheck(dirs: &[PathBuf]) {
+    if dirs.len() > 1 {
+        on_each_responding(dirs, probe);
+    }
+}
+
+/// Runs `work` for the directories that are not known to hang, and waits until it has ended for at least one of them.
+pub(crate) fn on_each_responding(dirs: &[PathBuf], work: impl Fn(&Path) + Clone + Send + 'static) {
+    let dirs: Vec<PathBuf> = dirs.iter().filter(|dir| !is_hung(dir)).cloned().collect();
+    on_each(&dirs, work, |answers| answers.contains(&Some(())));
+}
+
 /// Whether a call that the start has given up on still waits for this directory. This does no I/O.
 pub(crate) fn is_hung(dir: &Path) -> bool {
     let all = lock(&LEFT_BEHIND);
@@ -184,6 +197,9 @@ mod tests {
         let answers = on_each_in_steps(&dirs, step, work, |answers| answers[0].is_some());
         assert_eq!(answers, [Some(true), None]);
         assert_eq!(dirs.each_ref().map(|dir| is_hung(dir)), [false, true]);
+        let (sender, used) = channel();
+        on_each_responding(&dirs, move |dir| sender.send(dir.to_path_buf()).unwrap());
+        assert_eq!(used.try_iter().collect::<Vec<_>>(), dirs[..1]);
         thaw.wait();
         while is_hung(&dirs[1]) {
             std::thread::sleep(step);

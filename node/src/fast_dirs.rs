@@ -12,6 +12,8 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use cairn_metadata::mirror;
 use cairn_metadata::raft::RaftSettings;
@@ -27,6 +29,8 @@ use crate::{Fatal, data_dirs, dir_probe, file_permissions, files, new_store};
 pub(crate) const OWNER: &str = "cairn-owner";
 const STARTS: &str = "cairn-starts";
 const NOTE: &str = "cairn-fast-dirs";
+/// How often a missing `--index-dir` is looked for.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 struct ChoiceNote {
@@ -60,6 +64,8 @@ pub(crate) struct FastDirs {
     pub(crate) metadata: FastDir,
     pub(crate) index: FastDir,
     note: ChoiceNote,
+    /// The mark of this process.
+    owner: String,
     /// The directories that are new, or whose mark is lost.
     unmarked: Vec<PathBuf>,
 }
@@ -179,6 +185,7 @@ impl FastDirs {
             metadata,
             index,
             note,
+            owner,
             unmarked,
         })
     }
@@ -197,9 +204,24 @@ impl FastDirs {
     /// Names an `--index-dir` that this start goes without, for as long as the caller keeps the result.
     pub(crate) fn watch_index(&self, health: &HealthBoard) -> Option<Arc<MissingIndexDir>> {
         let chosen = self.note.index.clone();
-        let missing = Arc::new(MissingIndexDir(
-            chosen.filter(|_| self.index.current.is_none())?,
-        ));
+        let missing = Arc::new(MissingIndexDir {
+            dir: chosen.filter(|_| self.index.current.is_none())?,
+            is_back: AtomicBool::new(false),
+        });
+        let (watched, owner) = (Arc::downgrade(&missing), self.owner.clone());
+        let look = move || {
+            while let Some(missing) = watched.upgrade() {
+                let is_back = owner_of(&missing.dir).as_ref() == Some(&owner);
+                missing.is_back.store(is_back, Ordering::Relaxed);
+                drop(missing);
+                std::thread::sleep(LOOK_EVERY);
+            }
+        };
+        // The directory may hang, so it gets a thread of its own.
+        let thread = std::thread::Builder::new().name("cairn-probe".to_owned());
+        if let Err(error) = thread.spawn(look) {
+            tracing::warn!(%error, "the status will not show when --index-dir is back");
+        }
         health.watch(&missing);
         Some(missing)
     }
@@ -210,7 +232,7 @@ impl FastDirs {
             return;
         }
         let mut is_everywhere = true;
-        for dir in &directories.paths {
+        for dir in &directories.responding().paths {
             let note = ChoiceNote {
                 written_in: identity::place(dir),
                 ..self.note.clone()
@@ -240,15 +262,27 @@ impl FastDirs {
 
 /// An `--index-dir` that was missing at the start. The indexes move only at a start.
 #[derive(Debug)]
-pub(crate) struct MissingIndexDir(PathBuf);
+pub(crate) struct MissingIndexDir {
+    dir: PathBuf,
+    is_back: AtomicBool,
+}
 
 impl FaultSource for MissingIndexDir {
     fn faults(&self) -> Vec<Fault> {
+        let (state, remedy) = if self.is_back.load(Ordering::Relaxed) {
+            let remedy = "Restart when it is convenient, which moves the indexes back";
+            ("is back, but was missing at the start", remedy.to_owned())
+        } else {
+            let remedy = format!("Mount the disk and restart. {}", new_disk_advice(&self.dir));
+            ("was missing at the start", remedy)
+        };
         vec![Fault {
             kind: FaultKind::ShardDisk,
-            part: self.0.display().to_string(),
-            problem: "this --index-dir was missing at the start, so the shard indexes are in the data directories, which may be slower. No data is lost".to_owned(),
-            remedy: format!("Mount the disk and restart. {}", new_disk_advice(&self.0)),
+            part: self.dir.display().to_string(),
+            problem: format!(
+                "this --index-dir {state}, so the shard indexes are in the data directories, which may be slower. No data is lost"
+            ),
+            remedy,
         }]
     }
 }

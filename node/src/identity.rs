@@ -81,6 +81,17 @@ impl Directories {
         self
     }
 
+    /// Leaves out the directories that the start has found to hang since they were opened.
+    pub(crate) fn responding(&self) -> Self {
+        let paths = self.paths.iter().cloned();
+        let (hung, paths) = paths.partition(|dir| dir_probe::is_hung(dir));
+        let rest = Self {
+            paths,
+            ..self.clone()
+        };
+        rest.with_hung(hung)
+    }
+
     /// The number of directories on the command line.
     pub(crate) fn count(&self) -> usize {
         self.paths.len() + self.left_out.len()

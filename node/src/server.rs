@@ -17,6 +17,7 @@ mod survival;
 
 pub(crate) use parts::lost;
 
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -78,11 +79,7 @@ async fn run_until_stopped(mut settings: ServerSettings) -> Result<(), Fatal> {
         None => None,
     };
     let member = membership.as_ref().and_then(|one| one.node_dir.as_ref());
-    let directories = match member.map(|member| &member.profile) {
-        Some(profile) => Directories::of_machine(&settings.dirs, profile.cluster.0, profile.node)?,
-        None => Directories::open(&settings.dirs, world.entropy.as_ref())?,
-    }
-    .with_hung(hung);
+    let directories = open_directories(&mut settings, member, &world)?.with_hung(hung);
     let certificate = certificate::asked(
         &settings.serve,
         port.address,
@@ -93,6 +90,7 @@ async fn run_until_stopped(mut settings: ServerSettings) -> Result<(), Fatal> {
     budget.limit_gateway(&mut s3);
     let (services, parts) =
         parts::open(&directories, &settings, member, budget, master_key, &world).await?;
+    let directories = directories.responding();
     let root = match (&parts, member) {
         (Some(parts), None) => {
             let root = prepare(parts, &directories, &settings, bootstrap.as_ref(), &world).await;
@@ -125,6 +123,21 @@ async fn run_until_stopped(mut settings: ServerSettings) -> Result<(), Fatal> {
             "it has neither metadata nor a cluster",
         )),
     }
+}
+
+/// Opens the data directories. `member` is the identity of the server in a cluster.
+fn open_directories(
+    settings: &mut ServerSettings,
+    member: Option<&node_dir::NodeDir>,
+    world: &World,
+) -> Result<Directories, Fatal> {
+    let Some(member) = member else {
+        return Directories::open(&settings.dirs, world.entropy.as_ref());
+    };
+    // A directory may have begun to hang while the server waited for the other members.
+    let hung = dir_probe::take_out_hung(&mut settings.dirs, Needed::Any);
+    let (cluster, node) = (member.profile.cluster.0, member.profile.node);
+    Ok(Directories::of_machine(&settings.dirs, cluster, node)?.with_hung(hung))
 }
 
 /// Checks the options of the gateway, and adds the secrets from their files.
@@ -176,9 +189,8 @@ impl ClientSide {
         let settings = &server.settings;
         let certificate = self.certificate.as_ref();
         let url = endpoint::local(self.port.address, certificate.is_some());
-        for dir in &server.directories.paths {
-            endpoint::note(dir, &url);
-        }
+        let note = move |dir: &Path| endpoint::note(dir, &url);
+        dir_probe::on_each_responding(&server.directories.paths, note);
         (settings.notify)(&Notice::ServerReady {
             address: self.port.address,
             domains: &settings.serve.gateway.domains,

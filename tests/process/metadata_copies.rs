@@ -42,6 +42,7 @@ fn a_missing_fast_disk_is_named_and_used_again_when_it_is_back() {
     rename(&aside, &fast);
     site.wait_for_output("this voter continues with the metadata");
     wait_for_status(&server, "--metadata-dir", false);
+    wait_for_status(&server, "this --index-dir is back", true);
     objects.write(&server.client, &LENGTHS);
     server.kill_nine();
     let copy = site.directories[0].join("metadata");

@@ -17,6 +17,7 @@ use cairn_storage_node::{
     VolumeIdentity, retry_pause,
 };
 use cairn_store::LsmSettings;
+use cairn_wire::metadata::DiskKind;
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk as _, is_shortage};
 
@@ -88,9 +89,12 @@ pub(crate) fn storage_node(
     });
     let attempts = dirs.start(found)?;
     let errors = dirs.await_first_attempts(&node, &attempts);
+    // Opening the disks can take hours.
+    dir_probe::recheck(&directories.paths);
+    let responding = directories.responding().paths;
     if node.disk_ids().is_empty() {
         let raft = RaftSettings::new(cluster, id.0);
-        let has_metadata = has_log(&fast.with_metadata(&directories.paths), &raft);
+        let has_metadata = has_log(&fast.with_metadata(&responding), &raft);
         let in_use = OpenError::InUse.to_string();
         let ends =
             |error: &Fatal| !has_metadata || is_shortage(error) || error.0.ends_with(&in_use);
@@ -101,7 +105,7 @@ pub(crate) fn storage_node(
             "going on without any shards: only listings and objects of up to 4 KiB can be read. Correct the cause. If the shards are lost, move the folders {SHARDS} and {INDEX} away, restart, and declare the old disk lost"
         );
     }
-    if node.disk_ids().len() == dirs.all.len() {
+    if node.disk_ids().len() == dirs.all.len() && responding == directories.paths {
         index_dirs::remove_unused(&fast.index, &directories.paths);
     }
     node.set_notes(dirs.notes(&node));
@@ -286,8 +290,12 @@ impl ShardDirs {
             Some((status.disk?, dir.as_path()))
         });
         let ready: Vec<(DiskId, &Path)> = ready.collect();
-        let device = |dir: &Path| std::fs::metadata(dir).ok().map(|found| found.dev());
-        let devices: Vec<_> = ready.iter().map(|(_, dir)| device(dir)).collect();
+        let open: Vec<PathBuf> = ready.iter().map(|(_, dir)| dir.to_path_buf()).collect();
+        let found = dir_probe::on_each(&open, device_of, |_| true);
+        let (devices, kinds): (Vec<_>, Vec<_>) = found
+            .into_iter()
+            .map(|found| found.flatten().unzip())
+            .unzip();
         let shared = ready
             .iter()
             .zip(&devices)
@@ -297,7 +305,6 @@ impl ShardDirs {
                 let (major, minor) = (rustix::fs::major(number), rustix::fs::minor(number));
                 (on_it > 1).then(|| (*disk, format!("{major}:{minor}")))
             });
-        let open: Vec<PathBuf> = ready.iter().map(|(_, dir)| dir.to_path_buf()).collect();
         let directories = self.directories.clone();
         // This also reads the directories of earlier starts. The operator may have dropped one because it hangs.
         let missing = dir_probe::unless_hung(move || {
@@ -307,12 +314,22 @@ impl ShardDirs {
         DirectoryNotes {
             kinds: ready
                 .iter()
-                .map(|(disk, dir)| (*disk, crate::disk_kind::detect(dir)))
+                .zip(kinds)
+                .map(|((disk, _), kind)| (*disk, kind.unwrap_or(DiskKind::Unknown)))
                 .collect(),
             shared: shared.collect(),
             missing: missing.map(|dir| dir.display().to_string()).collect(),
         }
     }
+}
+
+/// The number and the kind of the device under a directory.
+fn device_of(dir: &Path) -> Option<(u64, DiskKind)> {
+    if dir_probe::is_hung(dir) {
+        return None;
+    }
+    let number = std::fs::metadata(dir).ok()?.dev();
+    Some((number, crate::disk_kind::detect(dir)))
 }
 
 /// Opens the segments in a data directory. Returns the disk and the size of its file system.

@@ -23,7 +23,7 @@ use crate::member::node_dir::{NodeAddresses, NodeDir, Profile, State};
 use crate::member::{Newcomer, World, join, returning};
 use crate::settings::{MachineSettings, ServerSettings};
 use crate::storage_node::founding::{self, TokenIssuer};
-use crate::{Fatal, identity, master_key, new_store, startup_calls};
+use crate::{Fatal, dir_probe, identity, master_key, new_store, startup_calls};
 
 /// How long the first node waits for the feature level. After a restore, older gateways get half a minute to call.
 const LEVEL_WITHIN: Duration = Duration::from_secs(120);
@@ -147,6 +147,9 @@ impl Membership {
         parts: Option<&Parts>,
     ) -> Result<NodeDir, Fatal> {
         let mut node_dir = match self.node_dir {
+            Some(found) if dir_probe::is_hung(found.data_dir()) => {
+                NodeDir::newest(&server.directories.paths)?.unwrap_or(found)
+            }
             Some(node_dir) => node_dir,
             None => draw(server)?,
         };

@@ -27,7 +27,7 @@ use crate::member::{RaftClient, World};
 use crate::metadata_keeper::{MetadataKeeper, Voter, others_can_rebuild};
 use crate::settings::ServerSettings;
 use crate::storage_node::LocalServices;
-use crate::{Fatal, Notify, data_dirs, master_key, restore, rollback};
+use crate::{Fatal, Notify, data_dirs, dir_probe, master_key, restore, rollback};
 
 /// Interval at which the metrics of the metadata's copies are updated.
 const COPIES_EVERY: Duration = Duration::from_secs(1);
@@ -73,6 +73,12 @@ pub(super) async fn open(
         raft: RaftClient::default(),
         budget,
     };
+    let responding = directories.responding();
+    if member.is_none() && responding != *directories {
+        // The directory that hangs may have had the only current copy of the metadata.
+        check_for_rollback(&responding, &fast)?;
+    }
+    let directories = &responding;
     if member.is_some_and(|member| !member.profile.roles.has(Role::MetadataVoter)) {
         restore::put_copies_aside(&fast.with_metadata(&directories.paths));
         fast.remember(directories);
@@ -80,8 +86,9 @@ pub(super) async fn open(
     }
     let (voter, host, dirs) =
         open_replica(directories, &fast, server, member, &services, world).await?;
+    dir_probe::recheck(&directories.paths);
     fast.remember(directories);
-    if data_dirs::restore_identities(directories, &host) {
+    if data_dirs::restore_identities(&directories.responding(), &host) {
         data_dirs::close(None, services.storage).await?;
         services.storage = open_disks()?;
     }
@@ -206,7 +213,9 @@ impl Parts {
 
     /// The weights of the disks, now that the metadata has taken its room.
     pub(super) fn weights(&self) -> DiskWeights {
-        self.node.measure_room();
+        let node = Arc::clone(&self.node);
+        // If a disk hangs, the measurements of a second ago do.
+        dir_probe::unless_hung(move || node.measure_room());
         let reports = self.node.report().into_iter();
         DiskWeights::new(reports.map(|report| (report.disk, report.usable)))
     }
