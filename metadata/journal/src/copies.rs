@@ -322,6 +322,14 @@ pub fn mend(disks: &[Arc<dyn Disk>], settings: &JournalSettings) -> Result<(), J
     for (at, disk) in disks.iter().enumerate() {
         let path = disk.path(&settings.dir);
         let completed = copies.complete(at, disk.as_ref(), &needed, &settings.dir);
+        if completed.is_err()
+            && let Some(replica) = copies.replicas.get(at)
+        {
+            // Otherwise the page cache could make this copy look complete. If this fails too, so will its reads.
+            for (file, _) in replica.files.values() {
+                let _ = file.forget_cached();
+            }
+        }
         let mended = completed.map_err(|error| JournalError::failed("write a group", &error));
         let mended = mended.and_then(|lacked_groups| {
             let Some(lap) = copies.noted_lap else {

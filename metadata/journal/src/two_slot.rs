@@ -80,6 +80,8 @@ impl TwoSlot {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             other => other?,
         };
+        // After a failed sync, the page cache may have a value that the disk lacks.
+        file.forget_cached()?;
         let mut newest: Option<(u64, Vec<u8>)> = None;
         let mut has_invalid_slot = false;
         for slot in 0..2 {

@@ -41,6 +41,16 @@ pub(super) fn open(disk: &dyn Disk, file: &str) -> io::Result<std::sync::Arc<dyn
     disk.open(file, OpenMode::Existing, Access::Buffered)
 }
 
+/// Makes later reads of the files that are written in place show what the disk has. After a failed sync, even by an earlier
+/// process, the page cache can have bytes that no later sync writes. Errors are reported when the files are read.
+pub(super) fn forget_cached(disk: &dyn Disk, folders: &Folders) {
+    for folder in ["", folders.log.as_str()] {
+        for name in files(disk, folder).unwrap_or_default() {
+            let _ = open(disk, &name).and_then(|file| file.forget_cached());
+        }
+    }
+}
+
 /// Whether two disks hold the same files. Snapshots never change, so their names and lengths are compared only.
 pub(super) fn are_equal(one: &dyn Disk, other: &dyn Disk, folders: &Folders) -> io::Result<bool> {
     for folder in folders.all() {
@@ -92,8 +102,12 @@ pub(super) fn copy(
             // A failure matters only once the disk is full.
             let _ = to.overwrite_in_place(folder);
         }
-        for old in files(to, folder)?.difference(&names) {
-            to.remove(old)?;
+        // A disk that has failed may show a log whose bytes or names are only in a cache, so that log is written again.
+        let may_keep = was_complete || folder == folders.snapshots;
+        for old in files(to, folder)? {
+            if !may_keep || !names.contains(&old) {
+                to.remove(&old)?;
+            }
         }
         let before = match (was_complete, folder == folders.snapshots) {
             (true, true) => Before::EqualIfSameLength,
@@ -155,6 +169,8 @@ fn copy_file(from: &dyn DiskFile, disk: &dyn Disk, name: &str, known: Before) ->
     if known == Before::EqualIfSameLength && len == before {
         return Ok(());
     }
+    // Equal bytes are not written, so they must be on the disk.
+    to.forget_cached()?;
     if before > len {
         to.set_len(len)?;
     } else if before < len {

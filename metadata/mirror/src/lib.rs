@@ -172,6 +172,11 @@ pub fn open(
     let mut held = locked(disks, &folders)?;
     let (found, readable) = read_superblocks(disks, &folders)?;
     let complete = superblock::complete(&found)?;
+    if disks.len() > 1 {
+        for disk in complete.iter().filter_map(|at| disks.get(*at)) {
+            copying::forget_cached(disk.as_ref(), &folders);
+        }
+    }
     if complete.is_empty() && readable.len() < disks.len() {
         // The unreadable disk may have the only log, and a new cluster must not take its place.
         return Err(io::Error::other("a directory of the metadata cannot be read").into());

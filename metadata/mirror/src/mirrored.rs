@@ -325,6 +325,12 @@ impl DiskFile for MirroredFile {
         self.replicas.wait(self.lane)
     }
 
+    fn forget_cached(&self) -> io::Result<()> {
+        // A replica whose sync has failed is not part of the mirror any more.
+        let file = self.open_file()?.file;
+        self.replicas.first.run(|_| file.forget_cached())
+    }
+
     fn len(&self) -> io::Result<u64> {
         let file = self.open_file()?.file;
         self.replicas.first.run(|_| file.len())

@@ -5,6 +5,7 @@ use cairn_world::{Access, DiskFile, OpenMode};
 
 use super::*;
 
+mod failed_syncs;
 mod recovery;
 
 fn folders() -> Folders {

@@ -1,4 +1,4 @@
-use cairn_world::sim::{SimDisk, SimEntropy};
+use cairn_world::sim::{Fault, FaultOn, SimDisk, SimEntropy};
 
 use super::*;
 use crate::{Driver, Journal, LogEntry, LogPosition};
@@ -52,4 +52,20 @@ fn without_its_later_segments_an_unpacked_journal_is_the_older_copy() {
     assert!(Journal::open(Arc::clone(&disk), settings(), &SimEntropy::new(9)).is_err());
     remove_later_segments(&disk, &settings()).unwrap();
     assert_eq!(append(&disk, 0..0), Some(19));
+}
+
+#[test]
+fn a_copy_whose_repair_could_not_be_synced_does_not_look_repaired() {
+    let good = SimDisk::new(1);
+    append(&(Arc::new(good.clone()) as Arc<dyn Disk>), 0..5);
+    let (bad, name) = (good.after_kill(), "journal/segment-000001");
+    bad.poke(name, 2 * BLOCK as u64, &[0; SECTOR]).unwrap();
+    bad.inject(Fault::new(FaultOn::Sync).named(name));
+    let disks = [good, bad.clone()].map(|disk| Arc::new(disk) as Arc<dyn Disk>);
+    mend(&disks, &settings()).unwrap();
+    let opened = Journal::open(Arc::new(bad.after_kill()), settings(), &SimEntropy::new(9));
+    assert!(matches!(opened, Err(JournalError::Damaged { .. })));
+    mend(&disks, &settings()).unwrap();
+    let after_crash: Arc<dyn Disk> = Arc::new(bad.after_crash(1));
+    assert_eq!(append(&after_crash, 0..0), Some(4));
 }

@@ -81,3 +81,16 @@ fn one_bad_byte_loses_at_most_the_newest_value() {
         assert!(found == b"new" || found == b"old", "byte {at}: {found:?}");
     }
 }
+
+#[test]
+fn a_value_whose_sync_has_failed_is_not_read_from_the_cache() {
+    use cairn_world::sim::{Fault, FaultOn};
+    let disk = SimDisk::new(1);
+    let mut slots = TwoSlot::create(&disk, "value", KIND, b"old").unwrap();
+    disk.inject(Fault::new(FaultOn::Sync));
+    slots.write(b"new").unwrap_err();
+    let read = open(&disk);
+    for seed in 0..20 {
+        assert_eq!(open(&disk.after_crash(seed)), read, "{seed}");
+    }
+}
