@@ -34,6 +34,7 @@
 //! | [`rejoin`], [`set_aside`], [`fence`] | rebuild a member with unusable files from the other voters |
 //! | [`agreement`], [`clocks`], [`stall`] | compare the voters' states and clocks, and detect a leader that hangs |
 //! | [`vitals`], [`suspension`] | notice a stalled disk and stalled commits, and replace a host whose disk has failed |
+//! | [`lateness`] | tells a slow disk from a busy one |
 //! | [`renewal`] | replaces all files of this member, so that old values leave no trace |
 //! | [`master_key`] | passes the master key between members |
 //! | [`room`], [`levels`] | the members' free disk space and feature levels |
@@ -60,6 +61,7 @@ mod healing;
 mod host;
 mod housekeeping;
 mod last_time;
+mod lateness;
 mod levels;
 mod log_storage;
 mod lost_rows;
@@ -106,6 +108,7 @@ pub use forced::{become_only_voter, look_at_all_logs, look_at_log};
 pub use generations::{FormerGeneration, StoreFactory, generation_number};
 pub use host::RaftHost;
 pub use last_time::last_time;
+pub use lateness::Lateness;
 pub use log_storage::LogStorage;
 pub(crate) use master_key::LeaderVote;
 pub use members::Members;
@@ -121,6 +124,7 @@ pub use set_aside::{
 pub use settings::RaftSettings;
 pub use transport::{RaftTransport, TransportError};
 pub use types::{EntryBytes, RaftNode, Reply, TypeConfig};
+pub use vitals::Impairment;
 
 use bytes::Bytes;
 use cairn_store::{Batch, View};

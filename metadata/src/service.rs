@@ -313,6 +313,11 @@ impl Metadata {
         if reads_stale(asked) {
             return Ok(self.host.stale_view());
         }
+        // A backup stays with one voter.
+        let is_movable = asked.is_some_and(|asked| !matches!(asked, Asked::GetBackup(_)));
+        if is_movable && self.host.is_slow_follower() {
+            return Err(self.not_leader());
+        }
         self.host.read().await.map_err(|error| match error {
             ReadError::NotLeader { leader } => MetadataError::NotLeader {
                 leader: leader.map(|member| member.id),
@@ -458,7 +463,8 @@ impl MetadataService for Metadata {
             return Err(MetadataError::Unavailable(why.into()));
         }
         let is_status = matches!(query.query, Some(Asked::GetStatus(_)));
-        if self.host.is_out_of_service() && !(is_status && self.host.is_alone()) {
+        let is_refused = self.host.is_out_of_service() && !(is_status && self.host.is_alone());
+        if is_refused || self.host.is_unreadable() {
             let why = "the replica has stopped, or its disk is stalled";
             return Err(MetadataError::Unavailable(why.into()));
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cairn_world::Disk;
 
+use super::replica::Lane;
 use super::replicas::Replicas;
 use super::{MirrorError, refill};
 
@@ -66,6 +67,25 @@ impl Copies {
     #[must_use]
     pub fn oldest_operation(&self) -> Option<u64> {
         self.replicas.first.oldest_operation()
+    }
+
+    /// The number of the unfinished operation on the log of a complete copy. Commits wait for it.
+    #[must_use]
+    pub fn log_operation(&self, place: usize) -> Option<u64> {
+        if place == self.source {
+            return self.replicas.first.log_operation();
+        }
+        let replica = self.replicas.at(place).filter(|one| one.has_copy())?;
+        replica.writer(Lane::Log).operation()
+    }
+
+    /// Treats a disk beside the one that is read as if it hung: no sync waits for it any more.
+    pub fn leave_out(&self, place: usize, why: &str) {
+        if let Some(replica) = self.replicas.at(place) {
+            for lane in Lane::BOTH {
+                replica.writer(lane).time_out(why);
+            }
+        }
     }
 
     /// Makes the next start read another disk, if there is one. The caller has seen errors in other files on the first one.

@@ -37,9 +37,10 @@ const fn is_answer(kind: io::ErrorKind) -> bool {
 /// Carries out an operation on the first disk. If the disk fails, the superblocks leave it out.
 fn watched<T>(
     replicas: &Replicas,
+    lane: Lane,
     operation: impl FnOnce(&dyn Disk) -> io::Result<T>,
 ) -> io::Result<T> {
-    let done = replicas.first.run(operation);
+    let done = replicas.first.run_in(lane, operation);
     if let Err(error) = &done
         && !is_answer(error.kind())
         && !is_shortage(error)
@@ -90,7 +91,7 @@ impl Disk for Mirrored {
         let lane = self.replicas.lane(name);
         let _changing = changing(&self.replicas, lane);
         let open = OpenFile {
-            file: watched(&self.replicas, |disk| disk.open(name, mode, access))?,
+            file: watched(&self.replicas, lane, |disk| disk.open(name, mode, access))?,
             name: self.copied(name).map(str::to_owned),
             access,
             lane,
@@ -122,9 +123,10 @@ impl Disk for Mirrored {
     }
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {
-        watched(&self.replicas, |disk| disk.create_dir(dir))?;
+        let lane = self.replicas.lane(dir);
+        watched(&self.replicas, lane, |disk| disk.create_dir(dir))?;
         self.send(dir, |disk, dir| disk.create_dir(dir));
-        self.replicas.wait(self.replicas.lane(dir))
+        self.replicas.wait(lane)
     }
 
     fn overwrite_in_place(&self, dir: &str) -> io::Result<()> {
@@ -137,10 +139,11 @@ impl Disk for Mirrored {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        let _changing = changing(&self.replicas, self.replicas.lane(name));
+        let lane = self.replicas.lane(name);
+        let _changing = changing(&self.replicas, lane);
         // Any one of the disks may have lost the file.
         let is_missing = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-        let removed = watched(&self.replicas, |disk| disk.remove(name));
+        let removed = watched(&self.replicas, lane, |disk| disk.remove(name));
         if removed.as_ref().err().is_none_or(is_missing) {
             self.replicas.first.note_moved(name, None);
             self.note(name);
@@ -155,7 +158,7 @@ impl Disk for Mirrored {
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let (lane, next) = (self.replicas.lane(from), self.replicas.lane(to));
         let _changing = changing(&self.replicas, lane);
-        watched(&self.replicas, |disk| disk.rename(from, to))?;
+        watched(&self.replicas, lane, |disk| disk.rename(from, to))?;
         self.replicas.first.note_moved(to, None);
         self.replicas.first.note_moved(from, self.copied(to));
         self.note(from);
@@ -174,8 +177,9 @@ impl Disk for Mirrored {
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
         self.send(dir, |disk, dir| disk.sync_dir(dir));
-        watched(&self.replicas, |disk| disk.sync_dir(dir))?;
-        self.replicas.wait(self.replicas.lane(dir))
+        let lane = self.replicas.lane(dir);
+        watched(&self.replicas, lane, |disk| disk.sync_dir(dir))?;
+        self.replicas.wait(lane)
     }
 
     fn space(&self) -> io::Result<Space> {
@@ -278,7 +282,7 @@ impl MirroredFile {
     ) -> io::Result<()> {
         let _changing = changing(&self.replicas, self.lane);
         let open = self.open_file()?;
-        let done = watched(&self.replicas, |_| act(open.file.as_ref()));
+        let done = watched(&self.replicas, self.lane, |_| act(open.file.as_ref()));
         if let Some(name) = &self.open_file()?.name {
             (self.replicas).note(self.lane, |changes| changes.note_file(name));
         }
@@ -289,7 +293,7 @@ impl MirroredFile {
 impl DiskFile for MirroredFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let file = self.open_file()?.file;
-        watched(&self.replicas, |_| file.read_at(buf, offset))
+        watched(&self.replicas, self.lane, |_| file.read_at(buf, offset))
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
@@ -308,7 +312,9 @@ impl DiskFile for MirroredFile {
                 file.write_at(copy.as_slice().get(..len).unwrap_or_default(), offset)
             });
         }
-        let done = watched(&self.replicas, |_| open.file.write_at(bytes, offset));
+        let done = watched(&self.replicas, self.lane, |_| {
+            open.file.write_at(bytes, offset)
+        });
         // Another thread may have renamed the file meanwhile.
         if let Some(name) = &self.open_file()?.name {
             self.replicas.note(self.lane, |changes| {
@@ -321,7 +327,7 @@ impl DiskFile for MirroredFile {
     fn sync(&self) -> io::Result<()> {
         let open = self.open_file()?;
         self.send(&open, 0, |file| file.sync());
-        watched(&self.replicas, |_| open.file.sync())?;
+        watched(&self.replicas, self.lane, |_| open.file.sync())?;
         self.replicas.wait(self.lane)
     }
 

@@ -2,7 +2,7 @@
 //!
 //! All handles of the disk are kept here. So a closed mirror can let go of the disk while its callers still exist.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -36,7 +36,7 @@ pub(super) struct Handles {
 #[derive(Debug, Default)]
 struct Operations {
     begun: u64,
-    running: BTreeSet<u64>,
+    running: BTreeMap<u64, Lane>,
     is_closed: bool,
 }
 
@@ -73,6 +73,15 @@ impl Source {
         &self,
         operation: impl FnOnce(&dyn Disk) -> io::Result<T>,
     ) -> io::Result<T> {
+        self.run_in(Lane::Files, operation)
+    }
+
+    /// Like [`Source::run`], for an operation on a file of this lane.
+    pub(super) fn run_in<T>(
+        &self,
+        lane: Lane,
+        operation: impl FnOnce(&dyn Disk) -> io::Result<T>,
+    ) -> io::Result<T> {
         let number = {
             let mut operations = lock(&self.operations);
             if operations.is_closed {
@@ -80,7 +89,7 @@ impl Source {
             }
             operations.begun += 1;
             let number = operations.begun;
-            operations.running.insert(number);
+            operations.running.insert(number, lane);
             number
         };
         let disk = self.disk().ok_or_else(closed);
@@ -91,7 +100,14 @@ impl Source {
 
     /// The number of the oldest operation in progress.
     pub(super) fn oldest_operation(&self) -> Option<u64> {
-        lock(&self.operations).running.first().copied()
+        lock(&self.operations).running.keys().next().copied()
+    }
+
+    /// The number of the oldest operation in progress on the log.
+    pub(super) fn log_operation(&self) -> Option<u64> {
+        let operations = lock(&self.operations);
+        let mut running = operations.running.iter();
+        running.find_map(|(number, lane)| (*lane == Lane::Log).then_some(*number))
     }
 
     pub(super) fn check_open(&self) -> io::Result<()> {

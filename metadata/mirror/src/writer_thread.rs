@@ -114,6 +114,18 @@ impl WriterThread {
         self.shared.queue().has_timed_out
     }
 
+    /// The number of the job in progress.
+    pub(super) fn operation(&self) -> Option<u64> {
+        let queue = self.shared.queue();
+        (queue.done < queue.sent).then_some(queue.done)
+    }
+
+    /// Ends all waits as if the job in progress had taken too long.
+    pub(super) fn time_out(&self, why: &str) {
+        self.shared.queue().has_timed_out = true;
+        self.fail(why);
+    }
+
     /// Drops the queued jobs, and takes no further ones.
     pub(super) fn fail(&self, why: &str) {
         let mut queue = self.shared.queue();

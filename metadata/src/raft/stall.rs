@@ -4,33 +4,54 @@
 //! no proposal, and no other leader is elected because its heartbeats still arrive. So it asks another voter to lead,
 //! and sends clients there until it applies entries again. It cannot rely on openraft to learn of the new leader,
 //! because openraft may wait for the disk too.
+//!
+//! A leader that has fallen behind the other voters again and again is slow, and does the same at its next short stall.
 
 use std::time::Duration;
 
 use super::host::{RaftHost, WeakHost};
+use super::lateness::Lateness;
 
 /// How often the leader is checked.
 const EVERY: Duration = Duration::from_secs(1);
 /// How long a leader may apply none of the committed entries before it counts as hanging.
 const STALL_MAX: Duration = Duration::from_secs(5);
 
-/// The last applied entry of a leader that is behind, and since when it is the last one.
-#[derive(Debug, Default)]
-struct Stall(Option<(u64, Duration)>);
+#[derive(Debug)]
+struct Stall {
+    /// The last applied entry of a leader that is behind, and since when it is the last one.
+    behind: Option<(u64, Duration)>,
+    lateness: Lateness,
+}
 
 impl Stall {
+    fn new() -> Self {
+        Self {
+            behind: None,
+            lateness: Lateness::behind_others(),
+        }
+    }
+
+    fn note_keeping_up(&mut self) {
+        self.behind = None;
+        self.lateness.observe(None);
+    }
+
     /// Whether the leader hangs: it has applied no entry after `applied` for too long, though a majority of the
     /// `voters` has later entries. `matched` has the last entry of every other voter.
     fn hangs(&mut self, applied: u64, voters: usize, matched: &[u64], now: Duration) -> bool {
         let ahead = matched.iter().filter(|index| **index > applied).count();
         if ahead <= voters / 2 {
-            self.0 = None;
+            self.note_keeping_up();
             return false;
         }
-        match self.0 {
-            Some((seen, since)) if seen == applied => now.saturating_sub(since) > STALL_MAX,
+        self.lateness.observe(Some(applied));
+        match self.behind {
+            Some((seen, since)) if seen == applied => {
+                self.lateness.is_slow() || now.saturating_sub(since) > STALL_MAX
+            }
             _ => {
-                self.0 = Some((applied, now));
+                self.behind = Some((applied, now));
                 false
             }
         }
@@ -39,7 +60,7 @@ impl Stall {
 
 /// The task that checks this member while it leads, for as long as the host exists.
 pub(super) async fn watch(host: WeakHost) {
-    let mut stall = Stall::default();
+    let mut stall = Stall::new();
     loop {
         let Some(running) = host.get().filter(|running| !running.is_stopped()) else {
             return;
@@ -48,7 +69,7 @@ pub(super) async fn watch(host: WeakHost) {
         if let (true, Some(successor)) = (running.set_successor(successor), successor) {
             tracing::error!(
                 successor,
-                "this leader applies no entries any more, its disk may hang: another voter is to lead"
+                "this leader applies no entries any more, its disk may hang or be slow: another voter is to lead"
             );
             let _ = running.hand_over(successor).await;
         }
@@ -66,7 +87,7 @@ fn find_successor(host: &RaftHost, stall: &mut Stall) -> Option<u64> {
     let me = host.inner.settings.node_id;
     let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
     let Some(replication) = &metrics.replication else {
-        *stall = Stall::default();
+        stall.note_keeping_up();
         return None;
     };
     let others = voters.iter().filter(|voter| **voter != me);
@@ -91,7 +112,7 @@ mod tests {
     #[test]
     fn a_leader_that_applies_no_committed_entry_hangs() {
         let second = Duration::from_secs(1);
-        let mut stall = Stall::default();
+        let mut stall = Stall::new();
         let mut hangs = |applied, voters, matched: &[u64], at| {
             stall.hangs(applied, voters, matched, at * second)
         };
@@ -103,5 +124,18 @@ mod tests {
         assert!(!hangs(8, 3, &[9, 9], 21), "it is behind only since now");
         assert!(!hangs(8, 5, &[9, 9], 40));
         assert!(!hangs(8, 1, &[], 60), "there is no other voter");
+    }
+
+    #[test]
+    fn a_leader_that_falls_behind_again_and_again_gives_way_unless_all_voters_are_slow() {
+        for (lead, first) in [(1, Some(10)), (0, None)] {
+            let mut stall = Stall::new();
+            let found = (0..100_u64).find(|&round| {
+                let applied = round / 4;
+                let now = Duration::from_secs(round);
+                stall.hangs(applied, 3, &[applied + lead; 2], now)
+            });
+            assert_eq!(found, first);
+        }
     }
 }

@@ -1,13 +1,14 @@
-//! Notices that the own disk takes no entries, or that the group commits none. A full leader hands over its leadership.
+//! Notices that the own disk takes no entries, or that the group commits none. A leader that is full or cannot read
+//! hands over its leadership.
 //!
 //! The evidence is work that waits, and the answers to heartbeats, so an idle store writes nothing for it. Durations are
 //! counted in rounds: a machine that was paused has waited for one round only.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, RwLock};
 use std::time::Duration;
 
-use cairn_world::lock;
+use cairn_world::{lock, read_lock, write_lock};
 
 use super::host::{RaftHost, WeakHost};
 use super::settings::REPORT_VALID;
@@ -22,11 +23,26 @@ const SETTLE_ROUNDS: u32 = 2;
 /// Rounds between two attempts to hand over the leadership. The successor may pass it back for a reason of its own.
 const HAND_OVER_ROUNDS: u32 = 15;
 
+/// What the owner of a member's disk has found, beyond what the journal shows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Impairment {
+    /// Nothing.
+    #[default]
+    None,
+    /// Commits wait for the disk again and again, so a follower would make its readers wait too.
+    Slow,
+    /// A read of an earlier host has not returned. It may block a task that a leader needs.
+    Blocked,
+    /// A read of the store does not return.
+    Unreadable,
+}
+
 /// What the last round has found.
 #[derive(Debug, Default)]
 pub(super) struct Vitals {
     is_disk_stalled: AtomicBool,
     are_commits_stalled: AtomicBool,
+    impairment: RwLock<Impairment>,
     /// The term in which this member has led for some rounds.
     settled_term: Mutex<Option<u64>>,
     /// When a leader last called.
@@ -83,7 +99,7 @@ pub(super) async fn watch(host: WeakHost) {
         };
         running.measure_room().await;
         rounds.observe(&running);
-        rounds.hand_over_if_full(&running);
+        rounds.hand_over_if_unfit(&running);
         let sleep = running.inner.clock.sleep(ROUND);
         drop(running);
         sleep.await;
@@ -119,9 +135,18 @@ impl Rounds {
     }
 
     /// A leader applies an entry only after it has stored it, so every commit would wait once its disk is full.
-    fn hand_over_if_full(&mut self, host: &RaftHost) {
+    fn hand_over_if_unfit(&mut self, host: &RaftHost) {
         self.until_hand_over = self.until_hand_over.saturating_sub(1);
         if self.until_hand_over > 0 || !host.is_leader() {
+            return;
+        }
+        if matches!(
+            host.impairment(),
+            Impairment::Blocked | Impairment::Unreadable
+        ) {
+            self.until_hand_over = HAND_OVER_ROUNDS;
+            let host = host.clone();
+            tokio::spawn(async move { host.step_down(&|_| true).await });
             return;
         }
         let Some(successor) = host.roomier_voter(self.last_successor) else {
@@ -136,10 +161,29 @@ impl Rounds {
 }
 
 impl RaftHost {
-    /// Whether the journal has stored nothing for ten seconds although changes wait, because its disk hangs or is full.
+    /// Tells the member what is wrong with its disk.
+    pub fn set_impairment(&self, impairment: Impairment) {
+        *write_lock(&self.inner.vitals.impairment) = impairment;
+    }
+
+    fn impairment(&self) -> Impairment {
+        *read_lock(&self.inner.vitals.impairment)
+    }
+
+    pub(crate) fn is_unreadable(&self) -> bool {
+        self.impairment() == Impairment::Unreadable
+    }
+
+    /// Whether readers should ask the leader, because this member lags.
+    pub(crate) fn is_slow_follower(&self) -> bool {
+        self.impairment() == Impairment::Slow && !self.is_leader() && !self.is_alone()
+    }
+
+    /// Whether the journal has stored nothing for ten seconds although changes wait, because its disk hangs or is full, or
+    /// whether the store cannot be read.
     #[must_use]
     pub fn is_disk_stalled(&self) -> bool {
-        self.inner.vitals.is_disk_stalled.load(Ordering::Relaxed)
+        self.inner.vitals.is_disk_stalled.load(Ordering::Relaxed) || self.is_unreadable()
     }
 
     /// Whether no entry can be committed, as far as this member knows: entries have waited for ten seconds, or for about

@@ -200,3 +200,36 @@ fn a_disk_that_is_opened_alone_outranks_the_current_copy_only_after_its_claim() 
         assert_eq!(read(disk.as_ref(), "log/1"), expected);
     }
 }
+
+#[test]
+fn a_sync_that_waits_for_a_slow_disk_ends_when_that_disk_is_left_out() {
+    let all = disks(2);
+    let mirror = open_mirror(&all, 2, 1).unwrap();
+    let (disk, copies) = (mirror.disk.as_ref(), mirror.copies());
+    disk.create_dir("log").unwrap();
+    write(disk, "log/1", b"old").unwrap();
+    let (resume, waits) = std::sync::mpsc::channel::<()>();
+    let slow = mirror.replicas.at(1).unwrap();
+    let (begun, has_begun) = std::sync::mpsc::channel();
+    let job = move |_: &mut writer_thread::Files| {
+        begun.send(()).unwrap();
+        waits.recv().map_err(io::Error::other)
+    };
+    slow.writer(replica::Lane::Log).send(0, Box::new(job));
+    has_begun.recv().unwrap();
+    assert!(copies.log_operation(0).is_none() && copies.log_operation(1).is_some());
+    std::thread::scope(|scope| {
+        scope.spawn(|| write(disk, "log/1", b"new").unwrap());
+        copies.leave_out(1, "slow");
+    });
+    assert_eq!(copies.state(1), CopyState::Failed("slow".to_owned()));
+    let both: Vec<Arc<dyn Disk>> = crashed(&all, 1)
+        .into_iter()
+        .map(|disk| Arc::new(disk) as _)
+        .collect();
+    assert_eq!(complete_copies(&both, &folders()).unwrap(), [0]);
+    resume.send(()).unwrap();
+    while !copies.release(1) {}
+    refill(&copies, &all, 1, 2).unwrap();
+    assert_eq!(read(&all[1], "log/1"), b"new");
+}
