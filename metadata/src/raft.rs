@@ -21,6 +21,7 @@
 //! | [`log_storage`], [`applier`] | the journal and the state machine behind openraft's traits |
 //! | [`commit`], [`stores`] | turn applied entries into batches, and write them |
 //! | [`proposals`], [`reads`] | propose entries, confirm linearizable reads |
+//! | [`readers`] | chooses the thread on which a query reads the store |
 //! | [`housekeeping`] | syncs the store, builds snapshots, purges the log |
 //! | [`checkpoints`] | says when a checkpoint is due |
 //! | [`scrubbing`], [`healing`] | verify the tables and the journal, and repair them while the member runs |
@@ -74,6 +75,7 @@ mod offline;
 mod opening;
 mod origin;
 mod proposals;
+mod readers;
 mod reads;
 mod rebuild;
 mod receiving;
@@ -115,6 +117,7 @@ pub use members::Members;
 pub use new_voter::NewVoter;
 pub use offline::OfflineRows;
 pub use origin::SnapshotOrigin;
+pub(crate) use readers::ReadKind;
 pub(crate) use room::Room;
 pub use rows::{RunningHash, StateHash};
 pub use salvage::{Assessment, Condition, Damage, Loss, Remedy};

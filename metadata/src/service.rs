@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_digest::Salts;
 use cairn_maintenance::level::Level;
 use cairn_maintenance::repair::RepairReplica as _;
@@ -40,7 +41,7 @@ use crate::health::HealthReports;
 use crate::journal::LogPosition;
 use crate::keys::Keys;
 use crate::raft::{
-    Applied, ApplyError, Committed, ProposeError, RaftHost, RaftMetrics, ReadError, Room,
+    Applied, ApplyError, Committed, ProposeError, RaftHost, RaftMetrics, ReadError, ReadKind, Room,
     StateMachine,
 };
 use crate::sessions::Sessions;
@@ -57,6 +58,8 @@ pub use joins::JoinOutlook;
 
 /// The id of the Raft group. There is only one so far.
 pub(crate) const GROUP: u32 = 1;
+
+const OUT_OF_SERVICE: &str = "the replica has stopped, or its disk is stalled";
 
 /// The state machine of the metadata, for the Raft host.
 #[derive(Debug, Default)]
@@ -261,15 +264,16 @@ impl Metadata {
 
     /// The nodes and disks, as far as this replica has applied them. A voter needs them before there is a leader to
     /// ask. `None` if they cannot be read, or while the replica replays an old part of the log.
-    #[must_use]
-    pub fn members_applied(&self) -> Option<MembersAnswer> {
+    #[boxed]
+    pub async fn members_applied(&self) -> Option<MembersAnswer> {
         let host = self.host();
         // The view comes first, because the store of a stopped host may be empty.
         let view = host.stale_view();
-        if host.is_rejoining() || host.is_stopped() {
+        if host.is_rejoining() || host.is_stopped() || host.is_unreadable() {
             return None;
         }
-        members_in(view.as_ref())
+        let read = move || members_in(view.as_ref());
+        host.read_rows(ReadKind::Other, read).await?
     }
 
     /// The generation that this replica has applied, and whether `node` keeps metadata in it.
@@ -327,6 +331,24 @@ impl Metadata {
         })
     }
 
+    async fn answer_from(
+        &self,
+        view: Box<dyn View>,
+        query: Query,
+    ) -> Result<Answer, MetadataError> {
+        let kind = read_kind(query.query.as_ref());
+        let read = move || query::answer(view.as_ref(), query);
+        let Some(answer) = self.host.read_rows(kind, read).await else {
+            return Err(MetadataError::Unavailable(OUT_OF_SERVICE.into()));
+        };
+        if let Err(QueryError::Store(error)) = &answer
+            && !is_shortage(error)
+        {
+            self.host.doubt_store().await;
+        }
+        answer.map_err(query_error)
+    }
+
     /// Whether this replica has recorded an outcome of the command.
     fn is_carried_out(&self, session: u64, operation: u64) -> bool {
         let outcome = OutcomeKey { session, operation }.encode();
@@ -382,6 +404,23 @@ fn propose_error(error: ProposeError) -> MetadataError {
         ProposeError::Unavailable => MetadataError::Unavailable("no quorum".into()),
         ProposeError::Unknown => MetadataError::Unknown,
         ProposeError::Stopped => MetadataError::Unavailable("the replica has stopped".into()),
+    }
+}
+
+fn read_kind(asked: Option<&Asked>) -> ReadKind {
+    match asked {
+        Some(
+            Asked::GetUser(_)
+            | Asked::GetAccount(_)
+            | Asked::GetBucket(_)
+            | Asked::GetObject(_)
+            | Asked::FindObject(_)
+            | Asked::FindVersion(_)
+            | Asked::GetPages(_)
+            | Asked::GetChunks(_)
+            | Asked::GetUpload(_),
+        ) => ReadKind::Lookup,
+        _ => ReadKind::Other,
     }
 }
 
@@ -465,8 +504,7 @@ impl MetadataService for Metadata {
         let is_status = matches!(query.query, Some(Asked::GetStatus(_)));
         let is_refused = self.host.is_out_of_service() && !(is_status && self.host.is_alone());
         if is_refused || self.host.is_unreadable() {
-            let why = "the replica has stopped, or its disk is stalled";
-            return Err(MetadataError::Unavailable(why.into()));
+            return Err(MetadataError::Unavailable(OUT_OF_SERVICE.into()));
         }
         if is_status {
             let answer = Some(Kind::Status(self.status().await));
@@ -506,14 +544,7 @@ impl MetadataService for Metadata {
             ));
             return Ok(Answer { answer });
         }
-        let answer = query::answer(view.as_ref(), query);
-        drop(view);
-        if let Err(QueryError::Store(error)) = &answer
-            && !is_shortage(error)
-        {
-            self.host.doubt_store().await;
-        }
-        answer.map_err(query_error)
+        self.answer_from(view, query).await
     }
 
     async fn keep_alive(&self, sessions: &[u64], level: u32) -> Result<(), MetadataError> {

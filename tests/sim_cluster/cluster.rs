@@ -227,7 +227,7 @@ impl Cluster {
                 done(founder, command).await?;
             }
         }
-        let members = founder.members_applied().ok_or("no members")?;
+        let members = founder.members_applied().await.ok_or("no members")?;
         self.peers.learn(&members);
         for machine in self.machines.values() {
             *machine.members.lock().unwrap() = members.clone();

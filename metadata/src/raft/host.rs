@@ -27,6 +27,7 @@ use super::log_storage::LogStorage;
 use super::lost_rows;
 use super::network::Network;
 use super::opening::Opened;
+use super::readers::Readers;
 use super::reads::Reads;
 use super::rejoin;
 use super::room::{Others, Own};
@@ -63,6 +64,7 @@ pub(super) struct Inner {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) settings: RaftSettings,
     pub(super) reads: Reads,
+    pub(super) readers: Readers,
     pub(super) transfers: Transfers,
     pub(super) waiting: WaitingRequests,
     pub(super) peers: Arc<Peers>,
@@ -200,6 +202,7 @@ impl RaftHost {
             clock,
             settings,
             reads,
+            readers: Readers::new(),
             transfers: Transfers::default(),
             waiting: WaitingRequests::default(),
             peers,

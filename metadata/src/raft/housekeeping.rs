@@ -131,7 +131,9 @@ impl Housekeeper {
         let is_checkpoint = self.stores.makes_checkpoints();
         let grown = is_checkpoint.then_some(segments - schedule.segments);
         let is_aged = is_checkpoint && self.checkpoint_is_aged(schedule);
-        if !is_aged && !self.snapshot_is_due(grown) && !self.frees_space(schedule).await {
+        let is_short = self.is_short_of_room().await;
+        let is_due = is_aged || self.snapshot_is_due(grown, is_short);
+        if !is_due && !self.frees_space(schedule, is_short).await {
             return;
         }
         let stores = self.stores.clone();
@@ -174,9 +176,8 @@ impl Housekeeper {
 
     /// Removes a replaced store. Returns whether a new checkpoint would displace a file of rows, or a checkpoint with much that
     /// the store has dropped, or would shorten the log on a full disk.
-    async fn frees_space(&self, schedule: &mut Schedule) -> bool {
+    async fn frees_space(&self, schedule: &mut Schedule, is_short: bool) -> bool {
         let now = self.clock.monotonic();
-        let is_short = self.is_short_of_room();
         let pause = if is_short {
             COMPARE_SHORT_SPACE_EVERY
         } else {
@@ -213,15 +214,15 @@ impl Housekeeper {
     }
 
     /// Whether clients may wait for space. Then every purged segment counts.
-    fn is_short_of_room(&self) -> bool {
-        !self
-            .stores
-            .shelf
-            .has_room(self.settings.keep_free + self.stores.snapshot_expected())
+    async fn is_short_of_room(&self) -> bool {
+        let shelf = self.stores.shelf.clone();
+        let needed = self.settings.keep_free + self.stores.snapshot_expected();
+        let measure = move || Ok(!shelf.has_room(needed));
+        blocking(self.stores.inline, measure).await.unwrap_or(false)
     }
 
     /// `grown` has the new segments of the log if snapshots are checkpoints.
-    fn snapshot_is_due(&self, grown: Option<usize>) -> bool {
+    fn snapshot_is_due(&self, grown: Option<usize>, is_short: bool) -> bool {
         let Some(applied) = self.stores.applied() else {
             return false;
         };
@@ -255,7 +256,7 @@ impl Housekeeper {
         let worth = newest.map_or(0, |snapshot| {
             2 * snapshot.len() / self.settings.journal.segment_len
         });
-        let worth = if self.is_short_of_room() {
+        let worth = if is_short {
             0
         } else {
             usize::try_from(worth).unwrap_or(usize::MAX)

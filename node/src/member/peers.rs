@@ -138,8 +138,11 @@ impl Peers {
             tracing::debug!(%error, "the members could not be read");
         });
         let answer = answer.ok();
-        let applied = || own?.members_applied();
-        if let Some(members) = answer.clone().or_else(applied) {
+        let known = match own {
+            Some(own) if answer.is_none() => own.members_applied().await,
+            _ => answer.clone(),
+        };
+        if let Some(members) = known {
             let voters = own.map(|own| own.host().members().voters);
             let voters = voters.unwrap_or_default();
             let votes = |node| voters.iter().any(|voter| voter.id == node);
