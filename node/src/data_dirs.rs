@@ -11,6 +11,7 @@
 mod index_dirs;
 mod metadata_dirs;
 mod shard_dirs;
+mod table_reads;
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -43,6 +44,7 @@ pub(crate) use metadata_dirs::{
     MetadataDirs, OpenMirror, folders, has_log, has_metadata, metadata_in, remove_stores, stores_in,
 };
 pub(crate) use shard_dirs::storage_node;
+pub(crate) use table_reads::TableReads;
 
 /// Subdirectory for metadata: journal, ordered stores, snapshots.
 pub(crate) const METADATA: &str = "metadata";
@@ -175,6 +177,7 @@ pub(crate) async fn raft_host<T: RaftTransport>(
     let stores = Arc::new(StoreGenerations {
         dir: place.source.join(METADATA),
         budget,
+        reads: place.mirror().reads,
     });
     let machine = Box::new(Machine);
     let (clock, entropy) = (Arc::clone(&world.clock), Arc::clone(&world.entropy));
@@ -223,13 +226,14 @@ fn made(dir: &Path) -> Result<&Path, Fatal> {
 pub(crate) struct StoreGenerations {
     pub(crate) dir: PathBuf,
     budget: ProcessBudget,
+    reads: Arc<TableReads>,
 }
 
 impl StoreGenerations {
     /// The stores in `dir`, for a command that works without a server.
     pub(crate) fn offline(dir: PathBuf) -> Self {
-        let budget = ProcessBudget::offline();
-        Self { dir, budget }
+        let (budget, reads) = (ProcessBudget::offline(), Arc::default());
+        Self { dir, budget, reads }
     }
 
     fn settings(&self) -> LsmSettings {
@@ -242,10 +246,8 @@ impl StoreGenerations {
 
 impl StoreFactory for StoreGenerations {
     fn open(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        Ok(Arc::new(LsmStore::open(
-            self.dir.join(name),
-            self.settings(),
-        )?))
+        let store = LsmStore::open(self.dir.join(name), self.settings())?;
+        Ok(self.reads.watch(store))
     }
 
     fn import(
@@ -259,7 +261,7 @@ impl StoreFactory for StoreGenerations {
             is_trusted: former.is_trusted,
         };
         let store = LsmStore::import(&self.dir.join(name), self.settings(), image, former)?;
-        Ok(Arc::new(store))
+        Ok(self.reads.watch(store))
     }
 
     fn existing(&self) -> Vec<String> {

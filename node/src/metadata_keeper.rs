@@ -4,31 +4,36 @@
 //! |---|---|---|
 //! | has lost its copy, or was missing | it works again | it gets a copy, unless enough others have one |
 //! | is read | errors, or an operation that does not end | the voter continues from another copy, or waits for this one |
-//! | is read | it is full, or `--metadata-dir` is back | a voter with little metadata moves to a copy with room |
+//! | is read | it is full or slow, or `--metadata-dir` is back | a voter with little metadata moves to a copy with room |
+//! | has another copy | it is slow | it loses the copy until it is quick again ([`pace`]) |
+//! | has the last complete copy | it has failed for a while | the other voters rebuild the metadata ([`reopening`]) |
 //!
 //! The keeper itself never touches a disk: see [`place`]. [`voter`] opens the metadata, and [`faults`] has the texts.
 
 mod faults;
+mod pace;
 mod place;
+mod reopening;
 mod voter;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_metadata::keys::Keys;
 use cairn_metadata::mirror::CopyState;
-use cairn_metadata::raft::RaftHost;
+use cairn_metadata::raft::{Impairment, RaftHost};
 use cairn_model::limits;
 use cairn_world::{Clock, Fault, FaultSource, Space, lock};
+use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::Fatal;
 use crate::data_dirs::{self, MetadataDirs, OpenMirror};
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
-use place::{Place, PlaceKind, Refill, on_thread};
-use voter::ReopenError;
+use place::{Place, PlaceKind, Probed, Refill, on_thread};
+use reopening::Departure;
 pub(crate) use voter::{Voter, others_can_rebuild};
 
 /// Durations of faults are counted in rounds, so that a pause of the whole machine is none.
@@ -43,8 +48,6 @@ const MOVE_ROUNDS: u32 = 10;
 const PROBE_WITHIN: Duration = Duration::from_secs(3);
 /// How long a move waits for an orderly stop.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
-/// The longest pause between two attempts to open the metadata again.
-const REOPEN_PAUSE_MAX: Duration = Duration::from_secs(16);
 /// A voter that works moves only if it has at most this much metadata, because it serves nothing while it copies its rows.
 const MOVE_LEN_MAX: u64 = 2 * limits::GIB;
 
@@ -105,18 +108,41 @@ impl MetadataKeeper {
     }
 
     /// Does the work for as long as the future is polled. Returns after a failure that no other disk would help with.
-    pub(crate) async fn run(&self) -> Fatal {
+    pub(crate) async fn run(self: &Arc<Self>) -> Fatal {
+        let (keeper, runtime) = (Arc::clone(self), Handle::current());
+        let (_until_dropped, dropped) = oneshot::channel::<()>();
+        // A disk that hangs can block every thread of the process's runtime, and its timers with them.
+        let failure = on_thread(move || {
+            let own = Builder::new_current_thread().enable_time().build().ok()?;
+            let failure = own.block_on(async {
+                tokio::select! {
+                    biased;
+                    _ = dropped => None,
+                    failure = keeper.keep(runtime) => Some(failure),
+                }
+            });
+            own.shutdown_background();
+            failure
+        });
+        let failure = failure.await.ok().flatten();
+        failure.unwrap_or_else(|| Fatal::new("metadata", "no thread could be started to watch it"))
+    }
+
+    async fn keep(&self, runtime: Handle) -> Fatal {
         let place = |(dir, kind): &(PathBuf, PlaceKind)| {
             Place::new(dir.clone(), *kind, Arc::clone(&self.directories))
         };
         let mut rounds = Rounds {
             keeper: self,
+            runtime,
             places: self.dirs.iter().map(place).collect(),
-            operation: None,
-            hanging: 0,
+            hanging: Unfinished::default(),
+            reading: Unfinished::default(),
+            admission: Unfinished::default(),
             full: 0,
             until_move: MOVE_ROUNDS,
             claiming: None,
+            given_up: Vec::new(),
         };
         loop {
             if let Err(failure) = rounds.round().await {
@@ -126,6 +152,14 @@ impl MetadataKeeper {
             }
             self.clock().sleep(ROUND).await;
         }
+    }
+
+    /// Whether a directory has room for a store of `len` bytes and for the next checkpoint. Otherwise the voter would soon move
+    /// again.
+    fn has_room(&self, probed: &Probed, len: u64) -> bool {
+        let Space { total, free } = probed.space;
+        let reserve = data_dirs::settings(total, self.voter.keep_free).metadata_room(total);
+        free >= 2 * (reserve + len)
     }
 
     fn host(&self) -> &RaftHost {
@@ -149,48 +183,119 @@ impl MetadataKeeper {
     }
 }
 
+/// The rounds for which something has been unfinished.
+#[derive(Debug, Default)]
+struct Unfinished {
+    number: Option<u64>,
+    rounds: u32,
+}
+
+impl Unfinished {
+    /// Notes the number of what is unfinished now, and returns the rounds.
+    fn observe(&mut self, number: Option<u64>) -> u32 {
+        let is_same = std::mem::replace(&mut self.number, number) == number && number.is_some();
+        self.rounds = count(self.rounds, is_same);
+        self.rounds
+    }
+}
+
+fn count(rounds: u32, holds: bool) -> u32 {
+    if holds { rounds.saturating_add(1) } else { 0 }
+}
+
 /// What the keeper remembers from one round to the next.
 struct Rounds<'a> {
     keeper: &'a MetadataKeeper,
+    /// The runtime of the process.
+    runtime: Handle,
     places: Vec<Place>,
-    /// The oldest unfinished operation in the directory that is read.
-    operation: Option<u64>,
-    /// The rounds for which that operation has been unfinished.
-    hanging: u32,
-    /// The rounds for which that directory has lacked space.
+    /// The oldest operation of the mirror in the directory that is read.
+    hanging: Unfinished,
+    /// The oldest read of the tables there.
+    reading: Unfinished,
+    /// The wait of a rejoin for a majority of the other voters.
+    admission: Unfinished,
+    /// The rounds for which the directory that is read has lacked space.
     full: u32,
     until_move: u32,
     claiming: Option<oneshot::Receiver<std::io::Result<()>>>,
+    /// The complete copies that a rejoin in progress is to replace, because none of them worked.
+    given_up: Vec<PathBuf>,
 }
 
 impl Rounds<'_> {
     async fn round(&mut self) -> Result<(), Fatal> {
         let (host, mirror) = (self.keeper.host(), self.keeper.mirror());
-        let operation = mirror.copies.oldest_operation();
-        let is_same = std::mem::replace(&mut self.operation, operation) == operation;
-        let count = |rounds: u32, holds: bool| if holds { rounds.saturating_add(1) } else { 0 };
-        self.hanging = count(self.hanging, is_same && operation.is_some());
-        self.full = count(self.full, host.lacks_room());
-        if let Some(cause) = self.failure(&mirror).await? {
-            return self.reopen(&cause, None).await;
+        self.hanging.observe(mirror.copies.oldest_operation());
+        self.reading.observe(mirror.reads.oldest());
+        if self.hanging.number.or(self.reading.number).is_some() {
+            // The blocked thread may be the one that was to poll the sockets and timers. A new task wakes another thread.
+            drop(self.runtime.spawn(async {}));
         }
-        if self.hanging >= FAULT_ROUNDS {
-            // If the other disks hang too, the cause is not this disk.
-            let others = self.probe(&self.other_copies(&mirror)).await;
-            if !others.is_empty() && mirror.copies.oldest_operation() == operation {
-                return self.reopen("the disk does not respond", None).await;
+        self.full = count(self.full, host.lacks_room());
+        self.watch_pace(&mirror);
+        host.set_impairment(self.impairment(&mirror));
+        if let Some(cause) = self.failure(&mirror).await? {
+            return self.reopen(&cause, Departure::Failure).await;
+        }
+        if self.hung_rounds() >= FAULT_ROUNDS {
+            if self.has_way_out(&mirror).await {
+                return self
+                    .reopen("the disk does not respond", Departure::Failure)
+                    .await;
             }
-        } else if let Some((target, cause)) = self.better_place(&mirror).await {
-            self.keeper.within(STOP_WITHIN, host.shutdown()).await;
-            return self.reopen(cause, Some(target)).await;
+        } else if let Some((departure, cause)) = self.better_place(&mirror).await {
+            if matches!(departure, Departure::Move(_)) {
+                self.keeper.within(STOP_WITHIN, host.shutdown()).await;
+            }
+            return self.reopen(cause, departure).await;
+        }
+        if self.can_return().await {
+            let cause = "no majority has admitted this member, and its own metadata is back";
+            return self.reopen(cause, Departure::Return).await;
         }
         if mirror.is_provisional {
             self.claim(&mirror);
         } else {
+            self.given_up.clear();
             self.refill();
         }
         *lock(&self.keeper.faults) = faults::of_running(self);
         Ok(())
+    }
+
+    /// The rounds for which an operation in the directory that is read has been unfinished.
+    fn hung_rounds(&self) -> u32 {
+        self.hanging.rounds.max(self.reading.rounds)
+    }
+
+    fn impairment(&self, mirror: &OpenMirror) -> Impairment {
+        let is_slow =
+            |place: &Place| place.pace.is_slow() && mirror.state(&place.dir) == CopyState::Complete;
+        if self.reading.rounds >= FAULT_ROUNDS {
+            Impairment::Unreadable
+        } else if self.places.iter().any(Place::blocks_a_read) {
+            Impairment::Blocked
+        } else if self.places.iter().any(is_slow) {
+            Impairment::Slow
+        } else {
+            Impairment::None
+        }
+    }
+
+    /// Whether the directory that is read still hangs while the voter could continue in another one. If the other disks hang
+    /// too, the cause is not this disk.
+    async fn has_way_out(&mut self, mirror: &OpenMirror) -> bool {
+        let (host, mut complete) = (self.keeper.host(), self.other_copies(mirror));
+        let mut has_other = !self.probe(&complete).await.is_empty();
+        if !has_other && !mirror.is_provisional && reopening::has_other_voters(host) {
+            complete.push(mirror.source.clone());
+            has_other = self.spare(&complete, host.stored_len()).await.is_some();
+        }
+        let lasts = |seen: &Unfinished, now| seen.rounds >= FAULT_ROUNDS && seen.number == now;
+        has_other
+            && (lasts(&self.hanging, mirror.copies.oldest_operation())
+                || lasts(&self.reading, mirror.reads.oldest()))
     }
 
     /// How the directory that is read has failed. Returns an error if the voter has failed on a disk that works.
@@ -221,8 +326,8 @@ impl Rounds<'_> {
         others.cloned().collect()
     }
 
-    /// Those of `dirs` that take writes, with their space, in the order in which they are preferred.
-    async fn probe(&mut self, dirs: &[PathBuf]) -> Vec<(PathBuf, Space)> {
+    /// Those of `dirs` that take writes, in the order in which they are preferred.
+    async fn probe(&mut self, dirs: &[PathBuf]) -> Vec<(PathBuf, Probed)> {
         let keeper = self.keeper;
         let places = self.places.iter_mut();
         let mut asked: Vec<&mut Place> = places.filter(|one| dirs.contains(&one.dir)).collect();
@@ -232,18 +337,24 @@ impl Rounds<'_> {
         let mut working = Vec::new();
         for place in asked {
             let left = deadline.saturating_sub(keeper.clock().monotonic());
-            if let Some(Some(space)) = keeper.within(left, place.probed()).await {
-                working.push((place.dir.clone(), space));
+            if let Some(Some(probed)) = keeper.within(left, place.probed()).await {
+                working.push((place.dir.clone(), probed));
             }
         }
         working
     }
 
     /// A complete copy that a working voter should read instead, and why.
-    async fn better_place(&mut self, mirror: &OpenMirror) -> Option<(PathBuf, &'static str)> {
+    async fn better_place(&mut self, mirror: &OpenMirror) -> Option<(Departure, &'static str)> {
         self.until_move = self.until_move.saturating_sub(1);
         let (host, mut dirs) = (self.keeper.host(), self.other_copies(mirror));
-        let cause = if self.full >= FULL_ROUNDS {
+        let slow = || self.places.iter().filter(|place| place.pace.is_slow());
+        dirs.retain(|dir| slow().all(|place| place.dir != *dir));
+        let laggard = self.laggard(mirror);
+        let lags = laggard.is_some() && laggard == mirror.place(&mirror.source);
+        let cause = if lags {
+            pace::SLOW
+        } else if self.full >= FULL_ROUNDS {
             "the disk is nearly full"
         } else {
             let fast = self.places.iter().find(|one| one.kind == PlaceKind::Fast);
@@ -255,88 +366,14 @@ impl Rounds<'_> {
             return None;
         }
         self.until_move = MOVE_ROUNDS;
-        let keep_free = self.keeper.voter.keep_free;
-        // The directory needs room for a store and for the next checkpoint, or the voter would soon move again.
-        let has_room = |(_, space): &(PathBuf, Space)| {
-            let reserve = data_dirs::settings(space.total, keep_free).metadata_room(space.total);
-            space.free >= 2 * (reserve + len)
+        let mut working = self.probe(&dirs).await.into_iter();
+        let (target, _) = working.find(|(_, probed)| self.keeper.has_room(probed, len))?;
+        let departure = if lags {
+            Departure::Slowness(target)
+        } else {
+            Departure::Move(target)
         };
-        let (target, _) = self.probe(&dirs).await.into_iter().find(has_room)?;
-        Some((target, cause))
-    }
-
-    /// Stops the voter, and opens it again as soon as a complete copy works. `target` is the copy to read, if the voter
-    /// moves by choice.
-    async fn reopen(&mut self, cause: &str, target: Option<PathBuf>) -> Result<(), Fatal> {
-        let keeper = self.keeper;
-        let (host, old) = (keeper.host(), keeper.mirror());
-        tracing::error!(dir = %old.source.display(), cause, "this voter stops using its metadata here, and continues from a complete copy that works");
-        let is_alone = host.is_alone();
-        host.suspend(format!("{}: {cause}", old.source.display()));
-        let mut complete = old.close();
-        self.retire(&old, Some(host));
-        // The directory that has failed is the last resort.
-        let (mut avoided_until, now) = (Duration::ZERO, keeper.clock().monotonic());
-        if let Some(place) = self.place(&old.source).filter(|_| target.is_none()) {
-            avoided_until = place.note_loss(cause.to_owned(), now);
-            avoided_until = avoided_until.min(now + REOPEN_PAUSE_MAX);
-        }
-        let (mut obstacle, mut pause) = (None, ROUND);
-        loop {
-            // A rejoin may have started another host meanwhile.
-            keeper.host().suspend(cause.to_owned());
-            let mut dirs = complete.clone();
-            dirs.retain(|dir| *dir != old.source || keeper.clock().monotonic() >= avoided_until);
-            let working = self.probe(&dirs).await.into_iter();
-            let mut working: Vec<PathBuf> = working.map(|(dir, _)| dir).collect();
-            working.sort_by_key(|dir| Some(dir) != target.as_ref());
-            working.truncate(limits::METADATA_COPIES);
-            if !working.is_empty() {
-                match keeper.voter.reopen(working, old.is_provisional).await {
-                    Ok((next, mirror)) => {
-                        self.resume(next, mirror);
-                        return Ok(());
-                    }
-                    Err(ReopenError::ForGood(failure)) => return Err(failure),
-                    Err(ReopenError::ForNow(error, opened)) => {
-                        tracing::error!(%error, "the metadata could not be opened again, it will be tried again");
-                        if let Some(opened) = opened {
-                            complete = opened.close();
-                            self.retire(&opened, None);
-                        }
-                        obstacle = Some(error);
-                    }
-                }
-            }
-            let fault = faults::suspended(&old.source, cause, obstacle.as_ref(), is_alone);
-            *lock(&keeper.faults) = vec![fault];
-            keeper.clock().sleep(pause).await;
-            // A look at the disks is cheap, whereas a failed attempt may have read all of the metadata.
-            if obstacle.is_some() {
-                pause = REOPEN_PAUSE_MAX.min(2 * pause);
-            }
-        }
-    }
-
-    fn place(&mut self, dir: &Path) -> Option<&mut Place> {
-        self.places.iter_mut().find(|place| place.dir == dir)
-    }
-
-    /// Makes every directory wait until a closed mirror and its host have let go of it.
-    fn retire(&mut self, mirror: &OpenMirror, host: Option<&RaftHost>) {
-        for place in &mut self.places {
-            place.retire(mirror, host);
-        }
-        self.claiming = None;
-    }
-
-    fn resume(&mut self, next: RaftHost, mirror: OpenMirror) {
-        tracing::warn!(dir = %mirror.source.display(), "this voter continues with the metadata in this directory");
-        *lock(&self.keeper.mirror) = mirror;
-        self.keeper.host.continue_with(next);
-        (self.operation, self.hanging, self.full) = (None, 0, 0);
-        self.until_move = MOVE_ROUNDS;
-        lock(&self.keeper.faults).clear();
+        Some((departure, cause))
     }
 
     /// Lets metadata that the other voters have rebuilt outrank the copies that were missing.

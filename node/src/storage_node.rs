@@ -118,7 +118,7 @@ async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fata
     let served = tokio::select! {
         served = async { tokio::try_join!(node.serve(&world), start) } => served.map(drop),
         () = signals.until_stop(None) => Ok(()),
-        never = keep_metadata(services.keeper.as_deref()) => match never {},
+        never = keep_metadata(services.keeper.as_ref()) => match never {},
     };
     tracing::info!("stopping");
     let closed = node.close(stop, tasks, &world).await;
@@ -127,7 +127,7 @@ async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fata
 }
 
 /// Keeps the metadata of a voter on disks that work. The node serves its shards even after the voter has failed for good.
-async fn keep_metadata(keeper: Option<&MetadataKeeper>) -> Infallible {
+async fn keep_metadata(keeper: Option<&Arc<MetadataKeeper>>) -> Infallible {
     if let Some(keeper) = keeper {
         let failure = keeper.run().await;
         tracing::error!(%failure, "this node does not vote until it is restarted");

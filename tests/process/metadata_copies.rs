@@ -88,3 +88,35 @@ fn a_member_without_metadata_rebuilds_it_from_the_others() {
     objects.write(&two.client, &LENGTHS);
     objects.must_be_there(&two.client, HANG_LIMIT, "after the rebuild");
 }
+
+#[test]
+#[ignore = "long: three servers, and half a minute of waiting; cairn-mirror::tests::recovery and raft_cluster::rollbacks have the rules"]
+fn a_running_member_that_loses_its_last_copy_rebuilds_it_from_the_others() {
+    let mut first = Site::new(1);
+    first.advertise();
+    first.add_arguments(&["--failure-domain", "node"]);
+    let one = first.launch();
+    let [second, third] = [1, 1].map(|directories| {
+        let mut site = Site::new(directories);
+        site.join(&first);
+        site
+    });
+    let (two, three) = (second.launch(), third.start());
+    three.wait_for_members(3, 3);
+    three.wait_for_writes();
+    let mut objects = Objects::new(&three.client, "kept");
+    objects.write(&three.client, &LENGTHS);
+    let folder = second.directories[0].join("metadata");
+    rename(&folder, &second.home().join("lost"));
+    // The voter notices the loss when it next writes a table. The file keeps it from creating new tables there.
+    std::fs::write(&folder, "").unwrap();
+    objects.write(&three.client, &LENGTHS);
+    second.wait_for_output("this voter stops using its metadata");
+    std::fs::remove_file(&folder).unwrap();
+    second.wait_for_output("has rebuilt its metadata");
+    three.wait_for_members(3, 3);
+    one.kill_nine();
+    two.wait_for_writes();
+    objects.write(&two.client, &LENGTHS);
+    objects.must_be_there(&two.client, HANG_LIMIT, "after the rebuild");
+}

@@ -97,6 +97,8 @@ pub(super) fn refill(
     if space.free < copying::needed(from.as_ref(), to, folders)? + spare {
         return Err(io::Error::from(io::ErrorKind::StorageFull).into());
     }
+    // The disk that is read may have hung meanwhile, and another mirror may use this disk now.
+    replicas.first.check_open()?;
     prepare()?;
     to.create_dir(&folders.snapshots)?;
     to.create_dir(&folders.log)?;

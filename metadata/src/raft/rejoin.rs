@@ -221,6 +221,12 @@ impl RaftHost {
         self.standing().is_rejoining()
     }
 
+    /// Whether this member has given up its files, and no majority has given it a new incarnation yet.
+    #[must_use]
+    pub fn awaits_admission(&self) -> bool {
+        self.standing().record.phase == Phase::Waiting
+    }
+
     /// The members that cannot vote because they rebuild their metadata, as far as this one knows.
     #[must_use]
     pub fn rejoining_members(&self) -> BTreeSet<u64> {

@@ -17,7 +17,7 @@ use cairn_model::limits;
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Entropy, is_shortage, lock};
 
-use super::{METADATA, made};
+use super::{METADATA, TableReads, made};
 use crate::damaged_metadata::{self, FoundCopies, StoredFacts};
 use crate::fast_dirs::FastDirs;
 use crate::master_key::{self, KeyDirs};
@@ -31,6 +31,8 @@ pub(crate) struct OpenMirror {
     pub(crate) places: Vec<PathBuf>,
     /// The directory that is read.
     pub(crate) source: PathBuf,
+    /// The reads of the store in that directory.
+    pub(crate) reads: Arc<TableReads>,
     /// Whether the superblocks still name copies that are missing, because the other voters have not replaced them yet.
     pub(crate) is_provisional: bool,
 }
@@ -196,6 +198,7 @@ impl MetadataDirs {
             copies: opened.copies(),
             places: dirs.clone(),
             source: source.clone(),
+            reads: Arc::default(),
             is_provisional: false,
         };
         Ok(Self {

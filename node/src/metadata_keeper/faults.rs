@@ -29,18 +29,21 @@ fn fault(dir: &Path, problem: String, remedy: String) -> Fault {
 /// The fault of a voter that cannot store entries in `dir`, and has no other copy to continue from.
 fn out_of_service(dir: &Path, cause: &str, is_alone: bool) -> Fault {
     let (effect, if_lost) = if is_alone {
-        ("nothing can be written", "which names the way to continue")
+        (
+            "nothing can be written",
+            "restart the server without it, which names the way to continue",
+        )
     } else {
         (
             "this voter does not count",
-            "and the other voters rebuild its metadata",
+            "two or more other voters rebuild the metadata in another directory of this server. If no directory works and has room, replace the disk and restart the server",
         )
     };
     fault(
         dir,
         format!("{effect}, because no other directory has a usable copy of the metadata: {cause}"),
         format!(
-            "{CHECK_DISK}: the metadata is used again as soon as the disk works. If it is lost for good, restart the server without it, {if_lost}"
+            "{CHECK_DISK}: the metadata is used again as soon as the disk works. If it is lost for good, {if_lost}"
         ),
     )
 }
@@ -72,9 +75,12 @@ pub(super) fn of_running(rounds: &Rounds<'_>) -> Vec<Fault> {
     let is_large = keeper.host().stored_len() > MOVE_LEN_MAX;
     for place in rounds.places.iter().filter(|one| one.dir != mirror.source) {
         let state = mirror.state(&place.dir);
-        if place.kind == PlaceKind::Fast && state == CopyState::Complete {
+        let is_lost = place.pace.lags() || rounds.given_up.contains(&place.dir);
+        if place.pace.is_slow() && state == CopyState::Complete {
+            faults.push(slow(&place.dir));
+        } else if place.kind == PlaceKind::Fast && state == CopyState::Complete {
             faults.push(not_read(place, &mirror.source, is_large));
-        } else if place.rounds_without_copy >= NAMED_ROUNDS {
+        } else if is_lost || place.rounds_without_copy >= NAMED_ROUNDS {
             faults.extend(without_copy(place, &state, copies, wanted));
         }
     }
@@ -83,12 +89,14 @@ pub(super) fn of_running(rounds: &Rounds<'_>) -> Vec<Fault> {
 
 fn of_source(rounds: &Rounds<'_>, mirror: &OpenMirror) -> Option<Fault> {
     let (host, dir) = (rounds.keeper.host(), &mirror.source);
-    if rounds.hanging >= FAULT_ROUNDS {
-        let cause = format!("an operation has not completed for {} s", rounds.hanging);
+    let seconds = rounds.hung_rounds();
+    if seconds >= FAULT_ROUNDS {
+        let cause = format!("an operation has not completed for {seconds} s");
         return Some(out_of_service(dir, &cause, host.is_alone()));
     }
     if rounds.full < NAMED_ROUNDS {
-        return None;
+        let place = rounds.places.iter().find(|place| place.dir == *dir)?;
+        return place.pace.is_slow().then(|| slow(dir));
     }
     let effect = match (host.is_alone(), host.is_disk_stalled()) {
         (true, false) => "uploads may be rejected",
@@ -99,6 +107,13 @@ fn of_source(rounds: &Rounds<'_>, mirror: &OpenMirror) -> Option<Fault> {
     let remedy = "Free some space on this file system. No restart is needed";
     let problem = format!("the disk is nearly full, so {effect}");
     Some(fault(dir, problem, remedy.to_owned()))
+}
+
+/// The fault of a slow directory whose copy the server cannot do without.
+fn slow(dir: &Path) -> Fault {
+    let problem = "the disk is slow, so this server's changes of the metadata often wait for seconds. No data is lost";
+    let remedy = format!("{CHECK_DISK}, and take other load off this disk. No restart is needed");
+    fault(dir, problem.to_owned(), remedy)
 }
 
 /// The fault of a `--metadata-dir` that has a copy, but is not read.

@@ -1,22 +1,24 @@
 //! One directory that may hold a copy of the metadata.
 //!
-//! Its disk may hang for ever, so all work on it runs on threads of its own, at most one probe and one refill at a time.
+//! Its disk may hang for ever, so all work on it runs on threads of its own, at most one of each kind at a time.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_metadata::journal::is_journal_file;
 use cairn_metadata::keys::Keys;
 use cairn_metadata::mirror::{Copies, CopyState, MirrorError};
-use cairn_metadata::raft::RaftHost;
+use cairn_metadata::raft::{RaftHost, RaftSettings};
 use cairn_world::{Disk, Space};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use super::pace::Pace;
 use crate::credentials::{Credentials, Origin};
-use crate::data_dirs::{self, METADATA, OpenMirror};
+use crate::data_dirs::{self, METADATA, OpenMirror, TableReads};
 use crate::identity::{self, Directories};
-use crate::{fast_dirs, files, master_key};
+use crate::{dir_probe, fast_dirs, files, master_key};
 
 /// How long after its beginning the result of a probe counts.
 const PROBE_VALID: Duration = Duration::from_secs(30);
@@ -67,13 +69,21 @@ impl From<MirrorError> for Obstacle {
     }
 }
 
+/// A directory that works.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Probed {
+    pub(super) space: Space,
+    /// False only if the journal is known to be gone.
+    pub(super) has_log: bool,
+}
+
 /// The former use of a directory by a mirror that is closed.
 #[derive(Clone)]
 struct Retired {
     copies: Copies,
     place: usize,
-    /// The host that had its store here.
-    host: Option<RaftHost>,
+    /// The host that had its store here, and the reads of that store.
+    host: Option<(RaftHost, Arc<TableReads>)>,
 }
 
 /// What a thread needs to open the directory.
@@ -86,23 +96,33 @@ struct Opener {
 }
 
 impl Opener {
+    /// Closes the files of earlier mirrors. Returns false while an earlier write can still arrive.
+    fn release(&self) -> bool {
+        let folder = self.dir.join(METADATA);
+        let is_open = |store: &String| files::is_locked(&folder.join(store).join("lock"));
+        let has_store_open = |(host, _): &(RaftHost, Arc<TableReads>)| {
+            !host.is_released() || data_dirs::stores_in(&folder).iter().any(is_open)
+        };
+        self.retired.iter().all(|old| {
+            old.copies.release(old.place) && !old.host.as_ref().is_some_and(has_store_open)
+        })
+    }
+
+    fn probe(&self) -> Option<Probed> {
+        let disk = self.open().ok()?;
+        let has_log = match disk.list(&RaftSettings::new([0; 16], 0).journal.dir) {
+            Ok(names) => names.iter().any(|name| is_journal_file(name)),
+            Err(error) => error.kind() != io::ErrorKind::NotFound,
+        };
+        let space = disk.space().ok()?;
+        Some(Probed { space, has_log })
+    }
+
     /// Opens the folder of the metadata if the directory is ours and takes writes, and no earlier write can still arrive.
     fn open(&self) -> Result<Arc<dyn Disk>, Obstacle> {
         let failed = |error: &dyn std::fmt::Display| Obstacle::Failed(error.to_string());
-        let folder = self.dir.join(METADATA);
-        for Retired {
-            copies,
-            place,
-            host,
-        } in &self.retired
-        {
-            let is_open = |store: &String| files::is_locked(&folder.join(store).join("lock"));
-            let has_store_open = |host: &RaftHost| {
-                !host.is_released() || data_dirs::stores_in(&folder).iter().any(is_open)
-            };
-            if !copies.release(*place) || host.as_ref().is_some_and(has_store_open) {
-                return Err(failed(&"an earlier operation has not completed"));
-            }
+        if !self.release() {
+            return Err(failed(&"an earlier operation has not completed"));
         }
         let is_ours = match self.kind {
             PlaceKind::Fast => fast_dirs::is_marked_for(&self.dir, &self.owner),
@@ -188,9 +208,12 @@ pub(super) struct Place {
     pub(super) kind: PlaceKind,
     owner: Arc<Directories>,
     retired: Vec<Retired>,
-    probe: Option<oneshot::Receiver<Option<Space>>>,
+    probe: Option<oneshot::Receiver<Option<Probed>>>,
     probe_valid_until: Duration,
     refill: Option<oneshot::Receiver<Result<(), Obstacle>>>,
+    test_write: Option<oneshot::Receiver<()>>,
+    test_writes: u64,
+    pub(super) pace: Pace,
     backoff: Backoff,
     had_copy: bool,
     pub(super) obstacle: Option<Obstacle>,
@@ -208,6 +231,9 @@ impl Place {
             probe: None,
             probe_valid_until: Duration::ZERO,
             refill: None,
+            test_write: None,
+            test_writes: 0,
+            pace: Pace::new(),
             backoff: Backoff::default(),
             had_copy: false,
             obstacle: None,
@@ -232,18 +258,43 @@ impl Place {
         let last = self.probe.as_mut().map(oneshot::Receiver::try_recv);
         if !matches!(last, Some(Err(TryRecvError::Empty))) {
             let opener = self.opener();
-            self.probe = Some(on_thread(move || opener.open().ok()?.space().ok()));
+            self.probe = Some(on_thread(move || opener.probe()));
             self.probe_valid_until = now + PROBE_VALID;
         }
     }
 
-    /// Waits for the test. Returns the space of a directory that works.
-    pub(super) async fn probed(&mut self) -> Option<Space> {
+    /// Waits for the test. Returns `None` unless the directory works.
+    pub(super) async fn probed(&mut self) -> Option<Probed> {
         let probed = self.probe.as_mut()?.await;
         self.probe = None;
-        let space = probed.ok()??;
+        let probed = probed.ok()??;
         self.retired.clear();
-        Some(space)
+        Some(probed)
+    }
+
+    /// Begins a small write to a directory without a copy, unless the last one is unfinished. Returns the number of the write.
+    pub(super) fn test_write(&mut self, mirror: &OpenMirror) -> u64 {
+        let last = self.test_write.as_mut().map(oneshot::Receiver::try_recv);
+        if !matches!(last, Some(Err(TryRecvError::Empty))) {
+            let (opener, mirror) = (self.opener(), mirror.clone());
+            self.test_writes += 1;
+            self.test_write = Some(on_thread(move || {
+                // Open files would keep the operator from unmounting the disk.
+                opener.release();
+                if let Some(place) = mirror.place(&opener.dir) {
+                    let _ = mirror.copies.release(place);
+                }
+                // Only the duration counts. The refill reports errors.
+                let _ = dir_probe::write(&opener.dir);
+            }));
+        }
+        self.test_writes
+    }
+
+    /// Whether a read of a store that was given up here has not returned.
+    pub(super) fn blocks_a_read(&self) -> bool {
+        let mut hosts = self.retired.iter().filter_map(|old| old.host.as_ref());
+        hosts.any(|(_, reads)| reads.oldest().is_some())
     }
 
     /// Notes that a mirror with this directory was closed.
@@ -251,10 +302,11 @@ impl Place {
         let Some(place) = mirror.place(&self.dir) else {
             return;
         };
+        let host = host.filter(|_| mirror.source == self.dir);
         self.retired.push(Retired {
             copies: mirror.copies.clone(),
             place,
-            host: host.filter(|_| mirror.source == self.dir).cloned(),
+            host: host.map(|host| (host.clone(), Arc::clone(&mirror.reads))),
         });
         // A refill may hang on the disk that was read. It cannot write any more, or else it holds the directory's lock.
         self.refill = None;
@@ -305,7 +357,7 @@ impl Place {
             tracing::warn!(dir = %self.dir.display(), "this directory has a complete copy of the metadata again");
         }
         let since = self.backoff.not_before;
-        (lacks_something && now >= since).then_some(since)
+        (lacks_something && now >= since && !self.pace.lags()).then_some(since)
     }
 
     fn end_refill(&mut self, outcome: Option<Result<(), Obstacle>>, now: Duration) {

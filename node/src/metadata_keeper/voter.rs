@@ -6,6 +6,7 @@ use cairn_metadata::journal::JournalError;
 use cairn_metadata::raft::{OpenError, RaftHost, RaftSettings};
 use cairn_wire::metadata::{Node, Role};
 use cairn_world::is_shortage;
+use tokio::runtime::Handle;
 
 use crate::Fatal;
 use crate::budget::ProcessBudget;
@@ -117,14 +118,15 @@ impl Voter {
         .await
     }
 
-    /// Opens the metadata in directories that had complete copies when it was closed. `is_provisional` is that of the closed
-    /// mirror.
+    /// Opens the metadata in directories that had complete copies when it was closed, or begins empty in the first
+    /// directory if it `is_provisional`. The tasks of the host run on `runtime`.
     pub(super) async fn reopen(
         &self,
+        runtime: &Handle,
         complete: Vec<PathBuf>,
         is_provisional: bool,
     ) -> Result<(RaftHost, OpenMirror), ReopenError> {
-        let (voter, runtime) = (self.clone(), tokio::runtime::Handle::current());
+        let (voter, hosting) = (self.clone(), runtime.clone());
         let reopen = move || {
             let (data, settings, entropy) = (&voter.data, &voter.settings, &voter.world.entropy);
             let dirs = match complete.first().filter(|_| is_provisional) {
@@ -133,7 +135,7 @@ impl Voter {
             };
             let dirs = dirs.map_err(|error| ReopenError::ForNow(error, None))?;
             // A host reads its files on the thread that opens it.
-            match runtime.block_on(voter.host(&dirs)) {
+            match hosting.block_on(voter.host(&dirs)) {
                 Ok(host) => Ok((host, dirs.mirror())),
                 Err(error) if is_of_disk(&error) => {
                     let refusal = dirs.failed(&error);
@@ -142,7 +144,7 @@ impl Voter {
                 Err(error) => Err(ReopenError::ForGood(dirs.failed(&error))),
             }
         };
-        let reopened = tokio::task::spawn_blocking(reopen).await;
+        let reopened = runtime.spawn_blocking(reopen).await;
         reopened.unwrap_or_else(|error| Err(ReopenError::ForGood(Fatal::new("metadata", error))))
     }
 }
