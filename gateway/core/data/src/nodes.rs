@@ -86,7 +86,7 @@ pub struct Nodes {
     late: Mutex<BTreeMap<DiskId, (u32, Duration)>>,
     /// The disks that hang or are slow according to their nodes.
     unresponsive: Mutex<BTreeSet<DiskId>>,
-    /// When each disk last accepted cells.
+    /// When each disk last accepted cells or sealed a shard.
     accepted: Mutex<BTreeMap<DiskId, Duration>>,
     latencies: Mutex<BTreeMap<DiskId, ReadLatency>>,
     pub(crate) hedges: HedgeBudget,
@@ -333,7 +333,14 @@ impl Nodes {
         }
     }
 
-    fn note_accepted(&self, disk: DiskId) {
+    /// Returns whether the disk has taken nothing of any upload for [`tuning::SHARD_FINISH_STALL`].
+    pub(crate) fn has_stalled(&self, disk: DiskId) -> bool {
+        let last = self.accepted().get(&disk).copied();
+        last.is_none_or(|last| self.clock.monotonic() >= last + tuning::SHARD_FINISH_STALL)
+    }
+
+    /// Records that the disk has accepted cells or sealed a shard.
+    pub(crate) fn note_accepted(&self, disk: DiskId) {
         let mut all = self.accepted();
         if all.len() >= limits::DISKS_MAX && !all.contains_key(&disk) {
             // Only the entries of the last seconds matter.

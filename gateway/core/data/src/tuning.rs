@@ -54,6 +54,8 @@ pub(crate) const SHARD_WRITE_PATIENCE: Duration = Duration::from_secs(10);
 pub(crate) const SHARD_WRITE_PATIENCE_MAX: Duration = Duration::from_secs(40);
 /// Longest wait for disks to seal their shards. A busy disk first writes the cells that were sent ahead.
 pub(crate) const SHARD_FINISH_PATIENCE: Duration = SHARD_WRITE_PATIENCE_MAX;
+/// A disk that takes nothing of any upload for this long is given up, if the ack rule is met with its failure domain away.
+pub(crate) const SHARD_FINISH_STALL: Duration = Duration::from_secs(4);
 /// How long to wait for the remaining shards after the ack rule is met. The others are recorded as missing.
 pub(crate) const SHARD_FINISH_GRACE: Duration = Duration::from_secs(2);
 /// Longest wait for one disk to return cells.

@@ -44,7 +44,7 @@ impl Sealing<'_> {
                 async move { (shard, sealed.await) }
             })
             .collect();
-        let mut deadline = self.path.clock.sleep(tuning::SHARD_FINISH_PATIENCE);
+        let mut deadline = self.path.clock.sleep(tuning::SHARD_FINISH_STALL);
         let is_silent = |disk| self.path.nodes.is_silent(disk);
         let mut met_at = None;
         loop {
@@ -57,7 +57,13 @@ impl Sealing<'_> {
                         *failure = failed;
                     }
                 }
-                () = &mut deadline => break,
+                () = &mut deadline => {
+                    if met_at.is_some() || self.has_waited_enough(&durable, &failures) {
+                        break;
+                    }
+                    deadline = self.path.clock.sleep(tuning::LATE_BY);
+                    continue;
+                }
             }
             if self.rule.is_recoding && planted(Bug::RecodedBeforeDurable) {
                 return Some(ack::Met {
@@ -84,6 +90,19 @@ impl Sealing<'_> {
         self.rule.evaluate(&durable, is_silent)
     }
 
+    /// Returns whether to give up the disks that have not answered although the ack rule is not met yet. A failure domain
+    /// whose last disks have stalled is away, and the rule may be met without it.
+    fn has_waited_enough(&self, durable: &[(DiskId, bool)], failures: &[Option<Failure>]) -> bool {
+        let nodes = &self.path.nodes;
+        let is_awaited = |disk: DiskId| {
+            let mut all = durable.iter().zip(failures);
+            all.any(|((one, _), failure)| *one == disk && *failure == Some(Failure::Unreachable))
+        };
+        let is_away = |disk| nodes.is_silent(disk) || (is_awaited(disk) && nodes.has_stalled(disk));
+        let waited = self.path.clock.monotonic().saturating_sub(self.begun);
+        waited >= tuning::SHARD_FINISH_PATIENCE || self.rule.evaluate(durable, is_away).is_some()
+    }
+
     /// Records the answer of a disk and returns its failure, if any. `met_at` is when the ack rule was met, if it has
     /// been.
     fn note(
@@ -102,6 +121,7 @@ impl Sealing<'_> {
         match outcome {
             Ok(receipt) if receipt == expected => {
                 *durable = true;
+                self.path.nodes.note_accepted(*disk);
                 let now = self.path.clock.monotonic();
                 if met_at.is_some_and(|met_at| ack::is_late(self.begun, met_at, now)) {
                     self.path.nodes.was_late(*disk, self.begun);
@@ -127,5 +147,62 @@ impl Sealing<'_> {
                 })
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use cairn_fakes::DiskFault;
+    use cairn_model::DomainId;
+
+    use super::super::{ChunkDigests, ChunkSha256, ChunkWriter};
+    use super::*;
+    use crate::rig::{Rig, now};
+    use crate::view::View;
+
+    /// Seals a chunk of 3+3 on three machines, of which the first has these two disks. Returns how long that took and how
+    /// many shards are missing.
+    async fn seal(faults: [DiskFault; 2]) -> (Duration, usize) {
+        const LENGTH: usize = 1 << 20;
+        let rig = Rig::new(3, 3, 6).await;
+        for (disk, fault) in (0..).zip(faults) {
+            rig.disks.fault(disk, fault);
+        }
+        let session = rig.sessions.enter().await.unwrap();
+        let domain = DomainId(rig.bucket.domain);
+        let opened = ChunkWriter::open(&rig.path, &session, domain, "", LENGTH as u64);
+        let mut writer = opened.await.unwrap();
+        let mut cluster = rig.metadata.cluster();
+        cluster.classes[0].domain = "node".to_owned();
+        for (at, disk) in (0..).zip(&mut cluster.disks) {
+            disk.node = at / 2;
+        }
+        let view = Arc::new(View::read(cluster).unwrap());
+        writer.rule.view = view;
+        writer.rule.placement.spread.level = cairn_placement::DomainLevel::Node;
+        writer.rule.placement.spread.per_domain = 2;
+        writer.push(vec![7; LENGTH].into()).await.unwrap();
+        let (passing, begun) = (rig.let_time_pass(), now(&rig));
+        let digests = ChunkDigests {
+            sha256: ChunkSha256::Known(cairn_model::Sha256([1; 32])),
+            crc64nvme: 0,
+        };
+        let sealed = writer.seal(digests).await.unwrap();
+        passing.abort();
+        (now(&rig) - begun, sealed.missing.len())
+    }
+
+    #[tokio::test]
+    async fn a_machine_whose_last_disks_hang_is_soon_away() {
+        let hangs = DiskFault::SealsLate(Duration::from_secs(3_600));
+        for other in [DiskFault::FailsWrite, hangs] {
+            let (took, missing) = seal([other, hangs]).await;
+            let is_soon = took <= tuning::SHARD_FINISH_STALL + tuning::LATE_BY;
+            assert!(is_soon && missing == 2, "{took:?}, {missing} missing");
+        }
+        let late = DiskFault::SealsLate(tuning::SHARD_FINISH_STALL / 2);
+        assert_eq!(seal([DiskFault::FailsWrite, late]).await.1, 1);
     }
 }
