@@ -140,7 +140,8 @@ impl MetadataKeeper {
             reading: Unfinished::default(),
             admission: Unfinished::default(),
             full: 0,
-            until_move: MOVE_ROUNDS,
+            // A start on a full disk must not reject small objects for longer than a disk that fills up later.
+            until_move: FULL_ROUNDS,
             claiming: None,
             given_up: Vec::new(),
         };

@@ -8,6 +8,8 @@ use cairn_placement::{PartitionRow, PartitionTable, Slot};
 use super::{Judged, Verdict};
 
 const DISKS_FULL: &str = "the disks are full: delete objects, or add disks";
+const FULL_AND_AWAY: &str =
+    "some disks are full and others are unavailable: `cairn admin cluster` names them";
 const TOO_FEW: &str = "too few disks are available";
 /// An upload draws partitions until one takes it, and all but certainly finds one if one in so many does.
 const PARTITIONS_PER_WRITABLE: usize = 8;
@@ -39,7 +41,10 @@ pub(super) fn judge(
     let writes: Verdict = if is_writable_with(&[Room::Free]) {
         Ok(())
     } else if is_writable_with(&[Room::Free, Room::Full]) {
-        Err(DISKS_FULL.into())
+        let works = |disk: DiskId| matches!(rooms.get(&disk), Some(Room::Free | Room::Full));
+        let mut slots = rows.iter().flat_map(|row| &row.slots);
+        let has_all = slots.all(|slot| works(slot.write_disk()));
+        Err(if has_all { DISKS_FULL } else { FULL_AND_AWAY }.into())
     } else {
         Err(TOO_FEW.into())
     };
@@ -108,6 +113,19 @@ mod tests {
         let partly = judged(partitions, &[3, 4, 5]);
         assert!(!partly.reads_everything);
         assert!(partly.reads.is_ok(), "the other objects are still served");
+    }
+
+    #[test]
+    fn a_full_disk_beside_a_dead_one_is_not_a_full_store() {
+        let row = PartitionRow {
+            epoch: 1,
+            slots: [1, 2, 3, 4].map(|name| Slot::at(id(name))).into(),
+        };
+        let table = PartitionTable::new(1, 1, vec![row; 2]).unwrap();
+        let rooms = [(2, Room::Full), (3, Room::Free), (4, Room::Free)];
+        let rooms = rooms.map(|(name, room)| (id(name), room)).into();
+        let judged = judge(&table, 2, &rooms, |_, up| up.len() >= 3);
+        assert_eq!(judged.writes.unwrap_err(), FULL_AND_AWAY);
     }
 
     #[test]
