@@ -186,7 +186,13 @@ impl OrderSender {
             // The chunk may just have been deleted. The caller finds out, and reports it if not.
             return RebuildOutcome::Lost;
         }
-        self.note_failure(disk, error.to_string());
+        // The order went to the node of the disk, so the disk is missing there and has not moved.
+        let why = if matches!(error, ShardError::NotMine) {
+            "its node has not opened the disk".to_owned()
+        } else {
+            error.to_string()
+        };
+        self.note_failure(disk, why);
         RebuildOutcome::Failed
     }
 
