@@ -245,6 +245,7 @@ impl Metadata {
             checks,
             stalled: self.host.stalled_members(),
             commits_stalled: self.host.commits_stalled(),
+            metadata_copies: self.host.copies(),
             raft: Some(raft_status(&metrics)),
             work,
             change_log,

@@ -236,6 +236,7 @@ impl Rounds<'_> {
         self.full = count(self.full, host.lacks_room());
         self.watch_pace(&mirror);
         host.set_impairment(self.impairment(&mirror));
+        host.set_copies(mirror.copies.count());
         if let Some(cause) = self.failure(&mirror).await? {
             return self.reopen(&cause, Departure::Failure).await;
         }

@@ -43,6 +43,7 @@ pub(super) struct Vitals {
     is_disk_stalled: AtomicBool,
     are_commits_stalled: AtomicBool,
     impairment: RwLock<Impairment>,
+    copies: Mutex<Option<u32>>,
     /// The term in which this member has led for some rounds.
     settled_term: Mutex<Option<u64>>,
     /// When a leader last called.
@@ -164,6 +165,15 @@ impl RaftHost {
     /// Tells the member what is wrong with its disk.
     pub fn set_impairment(&self, impairment: Impairment) {
         *write_lock(&self.inner.vitals.impairment) = impairment;
+    }
+
+    /// Tells the member in how many directories its files are complete.
+    pub fn set_copies(&self, copies: usize) {
+        *lock(&self.inner.vitals.copies) = copies.try_into().ok();
+    }
+
+    pub(crate) fn copies(&self) -> Option<u32> {
+        *lock(&self.inner.vitals.copies)
     }
 
     fn impairment(&self) -> Impairment {

@@ -62,9 +62,8 @@ pub struct PendingRepair {
     /// How many more parts the least protected data can lose, with its listed and its unreachable shards together. Below
     /// 0 it cannot be read. `None` if the leader has not counted it.
     pub counted_spare: Option<i64>,
-    /// The number of directories of a server that have failed since its start. Each may have had a copy of the metadata,
-    /// which only the next start replaces.
-    pub failed_directories: usize,
+    /// The number of directories with a complete copy of the metadata, if the store has only one machine.
+    pub metadata_copies: Option<usize>,
 }
 
 /// Data that still has a coding which its class has given up.
@@ -134,6 +133,7 @@ impl Survival {
         let copies = limits::METADATA_COPIES.min(self.parts).saturating_sub(1);
         match self.part {
             Part::Directory => self.coding.parity().min(copies),
+            Part::Disk if self.repair.metadata_copies.is_some() => self.coding.parity().min(copies),
             _ => self.coding.parity() / self.per_part(),
         }
     }
@@ -161,13 +161,8 @@ impl Survival {
             Some(spare) => usize::try_from(spare).ok()?.min(self.losses()),
             None => self.losses().checked_sub(self.incomplete)?,
         };
-        let left = match self.part {
-            Part::Directory => {
-                let copies = limits::METADATA_COPIES.saturating_sub(self.repair.failed_directories);
-                left.min(copies.saturating_sub(1))
-            }
-            _ => left,
-        };
+        let copies = self.repair.metadata_copies;
+        let left = copies.map_or(left, |copies| left.min(copies.saturating_sub(1)));
         let old = self.codings.old.iter().map(|old| old.spare).min();
         let left = left.min(usize::try_from(old.unwrap_or(i32::MAX)).ok()?);
         let listed = self.repair.least_spare.map(|spare| spare / self.per_part());
@@ -520,11 +515,11 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_fails_may_take_a_copy_of_the_metadata_with_it() {
+    fn whole_data_survives_no_more_than_its_metadata() {
         let mut store = server(2, 2, 5);
         store.repair.counted_spare = Some(2);
         assert_eq!(store.losses_now(), Some(2));
-        store.repair.failed_directories = 1;
+        store.repair.metadata_copies = Some(2);
         assert_eq!(store.losses_now(), Some(1));
     }
 

@@ -24,7 +24,7 @@ pub(super) fn of(
     let places = DiskPlaces::new(nodes);
     let is_server = places.is_server;
     let part = Part::named(&class.domain, is_server);
-    let failed_directories = failed_since_start(&places, disks);
+    let metadata_copies = metadata_copies(&places, disks, status);
     let rollbacks = rollbacks(&places, disks);
     let has_data = |disk: &&DiskInfo| disk.leaving.is_none() || disk.partitions > 0;
     let disks: Vec<&DiskInfo> = disks.iter().filter(has_data).collect();
@@ -74,7 +74,7 @@ pub(super) fn of(
             least_spare: work.least_spare.and_then(|spare| spare.try_into().ok()),
             counted_spare: (repair.filter(|_| counts_repair))
                 .and_then(|repair| counted_spare(repair, &missing)),
-            failed_directories,
+            metadata_copies,
         },
         rollbacks,
         shared: places.shared(&disks),
@@ -82,15 +82,26 @@ pub(super) fn of(
     })
 }
 
-/// The number of directories that have failed while their process ran.
-fn failed_since_start(places: &DiskPlaces<'_>, disks: &[DiskInfo]) -> usize {
+/// The copies of the metadata in a store of one machine. A copy on a failed disk may not have met the error yet.
+fn metadata_copies(
+    places: &DiskPlaces<'_>,
+    disks: &[DiskInfo],
+    status: &wire::StatusAnswer,
+) -> Option<usize> {
+    let machines = places.nodes.iter().filter(|node| !node.address.is_empty());
+    if machines.count() > 1 {
+        return None;
+    }
     let has_failed = |disk: &&DiskInfo| {
         let condition = disk.report.as_ref().map(|report| report.condition);
         disk.is_ready == Some(false)
             && places.of(disk).is_some()
             && condition != Some(wire::DiskCondition::LeftOut)
     };
-    disks.iter().filter(has_failed).count()
+    let failed = disks.iter().filter(has_failed).count();
+    let at_most = limits::METADATA_COPIES.saturating_sub(failed);
+    let counted = status.metadata_copies.map(|copies| copies as usize);
+    Some(counted.map_or(at_most, |counted| counted.min(at_most)))
 }
 
 fn rollbacks(places: &DiskPlaces<'_>, disks: &[DiskInfo]) -> Rollbacks {
@@ -403,6 +414,20 @@ pub(super) mod tests {
             survival(&store).missing,
             ["/srv/d3", "1 of /srv/d4, /srv/old"]
         );
+    }
+
+    #[test]
+    fn a_directory_without_a_copy_of_the_metadata_is_no_protection_although_its_disk_is_ready() {
+        for addresses in [&[][..], &["n1"]] {
+            let mut store = store("disk", addresses);
+            for (copies, losses) in [(3, 2), (2, 1), (1, 0)] {
+                store.1.metadata_copies = Some(copies);
+                assert_eq!(survival(&store).losses_now(), Some(losses));
+            }
+        }
+        let mut cluster = store("node", &["n1", "n2", "n3", "n4"]);
+        cluster.1.metadata_copies = Some(1);
+        assert_eq!(survival(&cluster).losses_now(), Some(2));
     }
 
     #[test]
