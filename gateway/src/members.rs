@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use cairn_world::FaultKind;
 use serde_json::{Value, json};
 
 use crate::gateway::Gateway;
@@ -17,6 +18,10 @@ const NO_MAJORITY_TO_REJOIN: &str = "a voter has outdated or damaged metadata, a
 /// A voter that rebuilds its metadata does not learn that the others do too.
 const SILENT_WHILE_REJOINING: &str = "metadata does not answer, and a voter has outdated or damaged metadata that only a \
     majority of the other voters can rebuild. Ask each of the other servers, and see docs/runbooks/lost-quorum.md";
+
+/// Anybody can read this text, so it does not name the directory.
+const SILENT_WITH_FAULTY_DISK: &str = "metadata does not answer, and a metadata disk of this server is faulty. The \
+    server's log and /metrics name the disk, and docs/runbooks/failed-disk.md has the next steps";
 
 /// A member that other processes call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,8 +72,15 @@ impl AppState {
         match self.without_majority() {
             Some(members) => explain(&members).into(),
             None if self.has_rejoining_voter() => SILENT_WHILE_REJOINING.into(),
+            None if self.has_faulty_metadata_disk() => SILENT_WITH_FAULTY_DISK.into(),
             None => "metadata does not answer".into(),
         }
+    }
+
+    fn has_faulty_metadata_disk(&self) -> bool {
+        let faults = self.service.health.get().map(|board| board.faults());
+        let mut faults = faults.into_iter().flatten();
+        faults.any(|fault| fault.kind == FaultKind::MetadataDisk)
     }
 }
 

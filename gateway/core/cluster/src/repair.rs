@@ -313,6 +313,9 @@ impl AwayInfo {
             Remedy::SeveralDomains => not_rebuilt(
                 "disks of several failure domains are away. Bring them back, or declare lost those that are gone",
             ),
+            Remedy::TooFewDomains if disk.lost => not_rebuilt(
+                "the other failure domains are fewer than the shards of a chunk need. Add a replacement, or set a narrower coding",
+            ),
             Remedy::TooFewDomains => not_rebuilt(
                 "the other failure domains are fewer than the shards of a chunk need. Bring it back, add a replacement, or set a narrower coding",
             ),
