@@ -277,7 +277,7 @@ impl ShardDirs {
     }
 
     fn note_arrival(&self, dir: &Path) {
-        tracing::warn!(dir = %dir.display(), "this directory works again, and its shards are in use");
+        tracing::warn!(dir = %dir.display(), "this directory works again, and its shards are used unless its disk was declared lost");
         if let Some(node) = self.node.upgrade() {
             node.set_notes(self.notes(&node));
         }

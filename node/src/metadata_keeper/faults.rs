@@ -164,9 +164,26 @@ fn without_copy(place: &Place, state: &CopyState, copies: usize, wanted: usize) 
         PlaceKind::Fast => "this --metadata-dir",
         PlaceKind::Data => "this directory",
     };
-    let problem = format!(
-        "{role} has no copy of the metadata, which is in {} of {wanted} directories: {cause}",
-        copies.min(wanted)
-    );
+    let others = other_copies(copies, wanted);
+    let problem = format!("{role} has no copy of the metadata, {others}: {cause}");
     Some(fault(&place.dir, problem, remedy))
+}
+
+fn other_copies(copies: usize, wanted: usize) -> String {
+    if copies < wanted {
+        format!("which is in {copies} of {wanted} directories")
+    } else {
+        "but the other directories have enough copies".to_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copies_are_counted_only_if_some_are_missing() {
+        assert_eq!(other_copies(2, 3), "which is in 2 of 3 directories");
+        assert!(other_copies(3, 3).ends_with("enough copies"));
+    }
 }

@@ -1,6 +1,9 @@
 //! The faulty parts that the processes have reported, each with its machine.
 
 use cairn_wire::metadata as wire;
+use cairn_world::FaultKind;
+
+const AFTER_LOSS: &str = "Replace the disk as in the runbook \"Replace a failed disk\", or restart the process without this directory";
 
 /// A part of a process that does not work as it should. The texts come from that process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,12 +25,18 @@ pub struct FaultInfo {
 }
 
 impl FaultInfo {
-    /// Lists the faults in a status. `members` is empty for a single server.
-    pub(super) fn all(members: &[wire::Node], status: &wire::StatusAnswer) -> Vec<Self> {
+    /// Lists the faults in a status. A single server has no nodes in `cluster`.
+    pub(super) fn all(cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Vec<Self> {
         let mut all = Vec::new();
         for process in &status.health {
             let faults = process.health.iter().flat_map(|health| &health.faults);
-            all.extend(faults.map(|fault| Self::new(process.node, members, fault)));
+            all.extend(faults.map(|fault| {
+                let mut fault = fault.clone();
+                if let Some(why) = departure(process.node, &fault, cluster, status) {
+                    fault.remedy = format!("{why}. {AFTER_LOSS}");
+                }
+                Self::new(process.node, &cluster.nodes, &fault)
+            }));
         }
         all.sort_by(|one, other| (&one.address, one.node).cmp(&(&other.address, other.node)));
         all
@@ -62,6 +71,34 @@ impl FaultInfo {
     }
 }
 
+/// Says why the store no longer uses the shard disk of a fault. The node of the disk does not know that, and waits for the
+/// disk to recover.
+fn departure(
+    node: u64,
+    fault: &wire::Fault,
+    cluster: &wire::ClusterAnswer,
+    status: &wire::StatusAnswer,
+) -> Option<&'static str> {
+    if fault.kind != FaultKind::ShardDisk.name() || cluster.partitions.is_empty() {
+        return None;
+    }
+    let report = status.nodes.iter().find(|report| report.node == node)?;
+    let mut disks = report.disks.iter().filter(|one| !one.disk.is_empty());
+    let found =
+        disks.find(|one| one.directory.strip_suffix("/shards") == Some(fault.part.as_str()))?;
+    if cluster
+        .leaving
+        .iter()
+        .any(|one| one.lost && one.disk == found.disk)
+    {
+        Some("The disk was declared lost, and is not used even if it works again")
+    } else if cluster.disks.iter().all(|one| one.disk != found.disk) {
+        Some("The disk is not part of the store, and no data depends on it")
+    } else {
+        None
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -90,9 +127,11 @@ mod tests {
             }],
             ..Default::default()
         };
-        FaultInfo::all(&members.unwrap_or_default(), &status)
-            .remove(0)
-            .warning
+        let cluster = wire::ClusterAnswer {
+            nodes: members.unwrap_or_default(),
+            ..Default::default()
+        };
+        FaultInfo::all(&cluster, &status).remove(0).warning
     }
 
     #[test]
@@ -121,5 +160,54 @@ mod tests {
             warning(Some("m2:9100"), "link", "new:9100"),
             "m2:9100: address new:9100: it hangs. Check it"
         );
+    }
+
+    #[test]
+    fn nobody_is_told_to_wait_for_a_lost_or_removed_disk() {
+        let id = || vec![3_u8; 16].into();
+        let health = wire::Health {
+            faults: vec![wire::Fault {
+                kind: "shard-disk".to_owned(),
+                part: "/mnt/d3".to_owned(),
+                problem: "it hangs".to_owned(),
+                remedy: "Wait".to_owned(),
+            }],
+            ..Default::default()
+        };
+        let status = wire::StatusAnswer {
+            health: vec![wire::NodeHealth {
+                node: 7,
+                silent_ms: 0,
+                health: Some(health),
+            }],
+            nodes: vec![wire::NodeStatus {
+                node: 7,
+                disks: vec![wire::DiskStatus {
+                    disk: id(),
+                    directory: "/mnt/d3/shards".to_owned(),
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let remedy =
+            |cluster: &wire::ClusterAnswer| FaultInfo::all(cluster, &status).remove(0).remedy;
+        let mut cluster = wire::ClusterAnswer {
+            partitions: vec![wire::PartitionRow::default()],
+            ..Default::default()
+        };
+        assert!(remedy(&cluster).starts_with("The disk is not part of the store"));
+        cluster.disks.push(wire::Disk {
+            disk: id(),
+            ..Default::default()
+        });
+        assert_eq!(remedy(&cluster), "Wait");
+        cluster.leaving.push(wire::LeavingDisk {
+            disk: id(),
+            lost: true,
+        });
+        assert!(remedy(&cluster).starts_with("The disk was declared lost"));
+        assert!(remedy(&cluster).ends_with(AFTER_LOSS));
     }
 }

@@ -195,7 +195,7 @@ impl ClusterInfo {
             frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
             is_unreleased: cluster.is_unreleased,
             clock_notice: ClockInfo::new(cluster, status).notice,
-            faults: FaultInfo::all(&cluster.nodes, status),
+            faults: FaultInfo::all(cluster, status),
             audit: status.mark.as_ref().map(AuditInfo::new),
             survival,
             repair: repair.map(|repair| RepairInfo::new(repair, &nodes, &disks)),
