@@ -36,6 +36,8 @@ use crate::{members, tuning};
 
 const OTHERS_ARE_BETTER: &str =
     "this server cannot serve every request, and others can: `cairn admin cluster` says why";
+const NO_DESCRIPTORS: &str =
+    "a server has run out of file descriptors: raise its limit of open files";
 const LACKS_SHARDS: &str =
     "some data lacks shards: `cairn admin repair` says what it still survives";
 const VOTER_REJOINS: &str = "a voter rebuilds its metadata, and cannot vote until then: `cairn admin cluster` says what the metadata still survives";
@@ -370,6 +372,9 @@ async fn check(inner: &AppState) -> Judged {
     let mut judged = disks::judge(view.table(), coding.data(), &rooms, |row, up| {
         rule.judge(row, up, is_away) != Writable::No
     });
+    if judged.writes.is_err() && path.nodes.lacks_descriptors() {
+        judged.writes = Err(NO_DESCRIPTORS.into());
+    }
     if let Some(why) = site.refusal() {
         judged.writes = Err(why.into());
     }

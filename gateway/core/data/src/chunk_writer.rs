@@ -360,7 +360,7 @@ impl Lane {
     /// Leaves the disk out after a call that began at `begun` has failed.
     fn fail(&mut self, path: &DataPath, error: &ShardError, begun: Duration) {
         tracing::warn!(disk = %self.disk, %error, "a disk failed and was left out of an upload");
-        path.nodes.failed(self.disk, Failure::of(error), begun);
+        path.nodes.failed_with(self.disk, error, begun);
         self.is_full = Failure::of(error).is_full();
         self.upload = None;
     }

@@ -152,6 +152,10 @@ pub fn of_write(error: WriteError) -> S3Error {
     match error {
         WriteError::NotEnoughDisks { missing } => not_enough_disks(&missing),
         WriteError::Full => S3Error::new(Code::InsufficientStorage),
+        WriteError::NoDescriptors => S3Error::because(
+            Code::SlowDown,
+            "A server has run out of file descriptors, so the object cannot be stored. Please try again.",
+        ),
         WriteError::NoMemory => S3Error::because(
             Code::SlowDown,
             "Other uploads use all memory of the server. Send fewer at the same time.",

@@ -133,6 +133,9 @@ impl DataPath {
 
     /// The error of a write for which too few disks are available.
     fn not_enough_disks(&self) -> WriteError {
+        if self.nodes.lacks_descriptors() {
+            return WriteError::NoDescriptors;
+        }
         WriteError::NotEnoughDisks {
             missing: self.nodes.missing(),
         }
@@ -166,6 +169,9 @@ pub enum WriteError {
     /// The ack rule cannot be met because disks are full. Trying again does not help until space is freed or added.
     #[error("too few disks have room for a chunk")]
     Full,
+    /// A process with disks has reached its limit of open files. The client can try again later.
+    #[error("a server has run out of file descriptors")]
+    NoDescriptors,
     /// Other uploads hold the memory. The client can try again later.
     #[error("other uploads use all memory")]
     NoMemory,

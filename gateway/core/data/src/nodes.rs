@@ -61,6 +61,8 @@ struct Down {
     failure: Failure,
     /// Whether a write has failed. A successful read does not clear that.
     is_write: bool,
+    /// Whether the last write failed because the process of the disk had no file descriptor left.
+    lacks_descriptors: bool,
     /// When the failed call began.
     begun: Duration,
 }
@@ -228,6 +230,25 @@ impl Nodes {
         self.note_failure(disk, failure, true, begun);
     }
 
+    /// Records that a write to the disk failed with `error`.
+    pub(crate) fn failed_with(&self, disk: DiskId, error: &ShardError, begun: Duration) {
+        self.failed(disk, Failure::of(error), begun);
+        // Only the text crosses the network. These are ENFILE and EMFILE, whose wording depends on the C library.
+        let names_limit =
+            |why: &str| why.contains("(os error 23)") || why.contains("(os error 24)");
+        if let Some(down) = self.down().get_mut(&disk) {
+            down.lacks_descriptors =
+                matches!(error, ShardError::Unavailable(why) if names_limit(why));
+        }
+    }
+
+    /// Returns whether a disk is left out of writes because its process had no file descriptor left.
+    pub fn lacks_descriptors(&self) -> bool {
+        let down = self.down();
+        let mut disks = down.iter();
+        disks.any(|(disk, down)| down.lacks_descriptors && self.counts(*disk, down))
+    }
+
     fn note_failure(&self, disk: DiskId, failure: Failure, is_write: bool, begun: Duration) {
         let mut all = self.down();
         if let Some(down) = all.get_mut(&disk) {
@@ -247,6 +268,7 @@ impl Nodes {
             until: self.clock.monotonic().saturating_add(pause),
             pause,
             failure,
+            lacks_descriptors: false,
             is_write: is_write || before.is_some_and(|down| down.is_write),
             begun,
         };

@@ -350,3 +350,17 @@ async fn a_disk_that_accepts_cells_of_other_uploads_is_waited_for() {
     let waited = waits_beside(&[(disk, patience / 2, true); 20]).await;
     assert_eq!(waited, tuning::SHARD_WRITE_PATIENCE_MAX);
 }
+
+#[test]
+fn a_lack_of_descriptors_is_told_from_a_failure_of_the_disk() {
+    let scene = Scene::new();
+    let fail = |number| {
+        let why = format!("a.seg: {}", std::io::Error::from_raw_os_error(number));
+        let (error, now) = (ShardError::Unavailable(why), scene.clock.monotonic());
+        scene.nodes.failed_with(FakeDisks::id(0), &error, now);
+        scene.nodes.lacks_descriptors()
+    };
+    assert_eq!([5, 24, 5, 23].map(fail), [false, true, false, true]);
+    scene.clock.advance(tuning::DISK_DOWN_MAX);
+    assert!(!scene.nodes.lacks_descriptors());
+}
