@@ -40,6 +40,14 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 /// Renames a damaged file before it is replaced, because its remains may still be of use. A failure is only logged: the
 /// caller has an intact source.
 pub(crate) fn keep_damaged(path: &Path) {
+    keep_unless_starved(path, std::fs::File::open(path).err().as_ref());
+}
+
+/// A file that cannot be opened for lack of descriptors only seems damaged, and its replacement could not be written.
+fn keep_unless_starved(path: &Path, open_error: Option<&io::Error>) {
+    if open_error.is_some_and(|error| cairn_world::is_shortage(error)) {
+        return;
+    }
     let name = |count: u16| {
         let mut name = path.as_os_str().to_owned();
         name.push(".damaged");
@@ -128,5 +136,16 @@ mod tests {
         assert_eq!(mode & 0o777, SECRET);
         assert!(!temporary(&path).exists());
         assert!(replace(&dir.path().join("no/such"), b"", OPEN).is_err());
+    }
+
+    #[test]
+    fn a_file_is_not_set_aside_for_lack_of_descriptors() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key");
+        std::fs::write(&path, "intact").unwrap();
+        keep_unless_starved(&path, Some(&rustix::io::Errno::MFILE.into()));
+        assert!(path.exists());
+        keep_damaged(&path);
+        assert!(!path.exists() && dir.path().join("key.damaged").exists());
     }
 }
