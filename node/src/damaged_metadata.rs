@@ -29,10 +29,13 @@ use crate::data_dirs::{self, METADATA, StoreGenerations, StoreIn};
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{NodeDir, State};
 use crate::metadata_keeper::others_can_rebuild;
-use crate::{Fatal, fast_dirs, files, rollback, server};
+use crate::{Fatal, dir_probe, fast_dirs, files, rollback, server};
 
 /// The folder beside the metadata in which a store is opened for an examination.
 const EXAMINED: &str = "metadata-examined";
+
+/// Why a start is refused while the metadata is locked.
+const LOCKED: &str = "another process uses this metadata. A process that hangs in a disk keeps its locks, even after SIGKILL. If no server is running, thaw or detach that disk, or reboot";
 
 /// What a start would make of the metadata, unless it refuses it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,6 +110,30 @@ pub fn examine(data: &[PathBuf], facts: &mut StoredFacts) -> Result<MetadataStat
 
 fn is_in_use(dir: &Path, settings: &RaftSettings) -> bool {
     files::is_locked(&dir.join(METADATA).join(&settings.journal.dir).join("lock"))
+}
+
+/// Refuses a start if another process has all copies of the metadata. This only reads, and comes before the first write: a
+/// process that has written to a frozen file system cannot exit.
+pub(crate) fn refuse_if_locked(dirs: &[PathBuf]) -> Result<(), Fatal> {
+    let is_locked = |dir: PathBuf| {
+        let (folder, settings) = (dir.join(METADATA), RaftSettings::new([0; 16], 0));
+        let has_copy = folder.join(&settings.journal.dir).join("lock").exists();
+        has_copy
+            .then(|| is_in_use(&dir, &settings) || files::is_locked(&folder.join("mirror-lock")))
+    };
+    let copies = dirs.iter().filter_map(|dir| {
+        let owned = dir.clone();
+        Some((dir, dir_probe::unless_hung(move || is_locked(owned))??))
+    });
+    let (locked, free): (Vec<_>, Vec<_>) = copies.partition(|(_, is_locked)| *is_locked);
+    match locked.first() {
+        // A single locked directory among others may be the one that hangs, or belong to another server. The start goes on
+        // without it.
+        Some((dir, _)) if free.is_empty() && locked.len() >= dirs.len().min(2) => {
+            Err(Fatal::new(dir.display(), LOCKED))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The folders of the metadata in the directories of one process.
@@ -263,6 +290,7 @@ impl FoundCopies {
                     shell_word(self.data_dir(data))
                 ),
             ),
+            (MirrorError::Locked, _) => Fatal::new("metadata", LOCKED),
             _ => Fatal::new("metadata", error),
         }
     }
@@ -424,5 +452,24 @@ mod tests {
         assert!(salvage.contains("`cairn export /other '/it"));
         assert!(told(Remedy::Salvage, false).contains("--backup"));
         assert!(!told(Remedy::Replace, true).contains("cairn restore"));
+    }
+
+    #[test]
+    fn a_start_is_refused_at_once_only_if_no_copy_is_free() {
+        let home = tempfile::tempdir().unwrap();
+        let dirs = ["a", "b", "spare"].map(|name| home.path().join(name));
+        let journal = RaftSettings::new([0; 16], 0).journal.dir;
+        let locks = [&dirs[0], &dirs[1]].map(|dir| {
+            let folder = dir.join(METADATA).join(&journal);
+            std::fs::create_dir_all(&folder).unwrap();
+            std::fs::File::create(folder.join("lock")).unwrap()
+        });
+        locks[0].try_lock().unwrap();
+        assert!(refuse_if_locked(&dirs).is_ok());
+        assert!(refuse_if_locked(&dirs[..1]).is_err());
+        locks[1].try_lock().unwrap();
+        assert!(refuse_if_locked(&dirs[1..]).is_ok());
+        let refusal = refuse_if_locked(&dirs).unwrap_err().to_string();
+        assert!(refusal.contains("hangs in a disk"), "{refusal}");
     }
 }

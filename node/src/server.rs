@@ -59,6 +59,7 @@ pub fn run(settings: ServerSettings) -> Pin<Box<dyn Future<Output = Result<(), F
 
 async fn run_until_stopped(mut settings: ServerSettings) -> Result<(), Fatal> {
     Signals::outlive_hangup()?;
+    crate::damaged_metadata::refuse_if_locked(&settings.dirs)?;
     let hung = dir_probe::take_out_hung(&mut settings.dirs, Needed::Any);
     let world = World::real();
     let mut s3 = s3_settings(&settings)?;

@@ -67,6 +67,7 @@ pub fn run(settings: StorageNodeSettings) -> Pin<Box<dyn Future<Output = Result<
 }
 
 async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fatal> {
+    crate::damaged_metadata::refuse_if_locked(&settings.dirs)?;
     let hung = dir_probe::take_out_hung(&mut settings.dirs, Needed::First);
     let world = World::real();
     let mut signals = Signals::listen()?;
