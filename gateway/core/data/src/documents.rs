@@ -60,8 +60,8 @@ fn parse<T: DeserializeOwned>(name: &str, document: &[u8]) -> Result<T, S3Error>
     })
 }
 
-/// Reads and writes documents. Every function fails with `ServiceUnavailable` without the metadata, and a write with
-/// `InternalError` if its outcome is unknown.
+/// Reads and writes documents. Every function fails with `ServiceUnavailable` without the metadata. The outcome of a
+/// write may be unknown then.
 #[derive(Debug)]
 pub struct DocumentStore {
     metadata: Metadata,

@@ -45,7 +45,8 @@ pub fn of_commit(error: CommitError) -> S3Error {
         CommitError::RetryUpload => S3Error::new(Code::ServiceUnavailable),
         CommitError::Unknown => {
             tracing::warn!("the outcome of a request stayed unknown");
-            S3Error::new(Code::InternalError)
+            let message = "The metadata did not confirm the change, which may still take effect. Please try again.";
+            S3Error::because(Code::ServiceUnavailable, message)
         }
         CommitError::Unavailable(why) => {
             tracing::warn!(why, "metadata is unavailable");

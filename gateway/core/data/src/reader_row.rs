@@ -18,7 +18,7 @@ use crate::session::Sessions;
 /// `known`. The change log keeps what follows `position` for longer, if it is not empty.
 ///
 /// # Errors
-/// `ServiceUnavailable`, and `InternalError` if the outcome is unknown.
+/// `ServiceUnavailable`, also if the outcome is unknown.
 pub async fn put(
     sessions: &Arc<Sessions>,
     name: &str,

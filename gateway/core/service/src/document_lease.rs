@@ -85,7 +85,7 @@ impl DocumentLease {
     /// process has taken over.
     ///
     /// # Errors
-    /// `ServiceUnavailable`, and `InternalError` if the outcome is unknown.
+    /// `ServiceUnavailable`, also if the outcome is unknown.
     #[boxed]
     pub async fn renew(&mut self, service: &Service, position: &Bytes) -> Result<bool, S3Error> {
         let own = self.own.clone();

@@ -325,7 +325,7 @@ async fn outcomes_of_the_metadata_are_told_apart() {
     for _ in 0..cairn_data::tuning::RESOLVE_PATIENCE {
         site.metadata.fault(Fault::LostAndUnknown);
     }
-    assert_eq!(put().await, (500, "InternalError".to_owned()));
+    assert_eq!(put().await, (503, "ServiceUnavailable".to_owned()));
     site.metadata.set_down(true);
     assert_eq!(put().await, (503, "ServiceUnavailable".to_owned()));
     passing.abort();

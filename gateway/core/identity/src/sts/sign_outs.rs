@@ -58,7 +58,7 @@ impl Identities {
     /// Ends a session of the web console. Within a second, no gateway accepts its cookies any more.
     ///
     /// # Errors
-    /// `ServiceUnavailable`, and `InternalError` if the outcome is unknown.
+    /// `ServiceUnavailable`, also if the outcome is unknown.
     #[boxed]
     pub async fn end_console_session(&self, session: &ConsoleSession) -> Result<(), S3Error> {
         let (document, short) = places(&session.id);
