@@ -6,6 +6,7 @@
 //! | is read | errors, or an operation that does not end | the voter continues from another copy, or waits for this one |
 //! | is read | it is full or slow, or `--metadata-dir` is back | a voter with little metadata moves to a copy with room |
 //! | has another copy | it is slow | it loses the copy until it is quick again ([`pace`]) |
+//! | has a copy | its folder was deleted or moved | it loses the copy, unless the open files are all that is left |
 //! | has the last complete copy | it has failed for a while | the other voters rebuild the metadata ([`reopening`]) |
 //!
 //! The keeper itself never touches a disk: see [`place`]. [`voter`] opens the metadata, and [`faults`] has the texts.
@@ -50,6 +51,8 @@ const PROBE_WITHIN: Duration = Duration::from_secs(3);
 const STOP_WITHIN: Duration = Duration::from_secs(10);
 /// A voter that works moves only if it has at most this much metadata, because it serves nothing while it copies its rows.
 const MOVE_LEN_MAX: u64 = 2 * limits::GIB;
+
+const VANISHED: &str = "its folder `metadata` was deleted, moved or unmounted";
 
 /// The keeper of one voter's metadata.
 pub(crate) struct MetadataKeeper {
@@ -236,7 +239,11 @@ impl Rounds<'_> {
         self.full = count(self.full, host.lacks_room());
         self.watch_pace(&mirror);
         host.set_impairment(self.impairment(&mirror));
-        host.set_copies(mirror.copies.count());
+        let is_source_gone = self.look_for_copies(&mirror);
+        host.set_copies(mirror.copies.count().saturating_sub(is_source_gone.into()));
+        if is_source_gone && self.can_do_without_source(&mirror).await {
+            return self.reopen(VANISHED, Departure::Failure).await;
+        }
         if let Some(cause) = self.failure(&mirror).await? {
             return self.reopen(&cause, Departure::Failure).await;
         }
@@ -264,6 +271,30 @@ impl Rounds<'_> {
         }
         *lock(&self.keeper.faults) = faults::of_running(self);
         Ok(())
+    }
+
+    /// Gives up the other copies that have vanished. Returns whether the copy that is read has.
+    fn look_for_copies(&mut self, mirror: &OpenMirror) -> bool {
+        // A rejoin moves the journal.
+        let is_settled = !self.keeper.host().is_rejoining();
+        let mut is_source_gone = false;
+        for place in &mut self.places {
+            place.look_for_log(is_settled && mirror.state(&place.dir) == CopyState::Complete);
+            match mirror.place(&place.dir).filter(|_| place.has_vanished()) {
+                Some(_) if place.dir == mirror.source => is_source_gone = true,
+                Some(number) => mirror.copies.leave_out(number, VANISHED),
+                None => {}
+            }
+        }
+        is_source_gone
+    }
+
+    /// Without another copy or other voters, closing files that have vanished would destroy the last copy.
+    async fn can_do_without_source(&mut self, mirror: &OpenMirror) -> bool {
+        let others = self.other_copies(mirror);
+        let working = self.probe(&others).await;
+        working.iter().any(|(_, probed)| probed.has_log)
+            || reopening::has_other_voters(self.keeper.host())
     }
 
     /// The rounds for which an operation in the directory that is read has been unfinished.

@@ -51,6 +51,43 @@ fn a_missing_fast_disk_is_named_and_used_again_when_it_is_back() {
 }
 
 #[test]
+fn a_copy_that_is_deleted_under_a_running_server_is_made_again() {
+    let site = Site::new(2);
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &LENGTHS);
+    // Whichever copy the server reads at first, it loses both that copy and one that it does not read.
+    for dir in [0, 0, 1].map(|number| &site.directories[number]) {
+        site.clear_output();
+        let deleted = site.home().join("deleted");
+        rename(&dir.join("metadata"), &deleted);
+        std::fs::remove_dir_all(deleted).unwrap();
+        site.wait_for_output("has a complete copy of the metadata again");
+        objects.write(&server.client, &LENGTHS);
+    }
+    server.kill_nine();
+    std::fs::remove_dir_all(site.directories[0].join("metadata")).unwrap();
+    objects.must_be_there(&site.start().client, HANG_LIMIT, "in the new copy");
+}
+
+#[test]
+fn the_last_copy_stays_open_and_is_named_while_its_folder_is_away() {
+    let site = Site::new(1);
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &LENGTHS);
+    let journal = site.directories[0].join("metadata/journal");
+    let aside = site.home().join("aside");
+    rename(&journal, &aside);
+    wait_for_status(&server, "Do not stop the server", true);
+    objects.write(&server.client, &LENGTHS);
+    rename(&aside, &journal);
+    wait_for_status(&server, "Do not stop the server", false);
+    server.kill_nine();
+    objects.must_be_there(&site.start().client, HANG_LIMIT, "after the return");
+}
+
+#[test]
 #[ignore = "long: three servers; cairn-mirror::tests::recovery and raft_cluster::rollbacks have the rules"]
 fn a_member_without_metadata_rebuilds_it_from_the_others() {
     let mut first = Site::new(1);
@@ -108,11 +145,8 @@ fn a_running_member_that_loses_its_last_copy_rebuilds_it_from_the_others() {
     objects.write(&three.client, &LENGTHS);
     let folder = second.directories[0].join("metadata");
     rename(&folder, &second.home().join("lost"));
-    // The voter notices the loss when it next writes a table. The file keeps it from creating new tables there.
-    std::fs::write(&folder, "").unwrap();
     objects.write(&three.client, &LENGTHS);
     second.wait_for_output("this voter stops using its metadata");
-    std::fs::remove_file(&folder).unwrap();
     second.wait_for_output("has rebuilt its metadata");
     three.wait_for_members(3, 3);
     one.kill_nine();

@@ -6,7 +6,7 @@ use cairn_metadata::mirror::CopyState;
 use cairn_world::{Fault, FaultKind};
 
 use super::place::{Obstacle, Place, PlaceKind};
-use super::{FAULT_ROUNDS, MOVE_LEN_MAX, Rounds};
+use super::{FAULT_ROUNDS, MOVE_LEN_MAX, Rounds, VANISHED};
 use crate::data_dirs::{METADATA, OpenMirror};
 use crate::{Fatal, fast_dirs, files};
 
@@ -94,9 +94,16 @@ fn of_source(rounds: &Rounds<'_>, mirror: &OpenMirror) -> Option<Fault> {
         let cause = format!("an operation has not completed for {seconds} s");
         return Some(out_of_service(dir, &cause, host.is_alone()));
     }
+    let place = rounds.places.iter().find(|place| place.dir == *dir);
+    if place.is_some_and(Place::has_vanished) {
+        let problem = format!(
+            "{VANISHED}, and no other directory has a copy. Only the open files of this process have the metadata, so a stop can lose ALL OBJECTS"
+        );
+        let remedy = "Do not stop the server. Put the folder back if it was moved. Otherwise stop all clients, and run `cairn backup create TARGET` now";
+        return Some(fault(dir, problem, remedy.to_owned()));
+    }
     if rounds.full < NAMED_ROUNDS {
-        let place = rounds.places.iter().find(|place| place.dir == *dir)?;
-        return place.pace.is_slow().then(|| slow(dir));
+        return place?.pace.is_slow().then(|| slow(dir));
     }
     let effect = match (host.is_alone(), host.is_disk_stalled()) {
         (true, false) => "uploads may be rejected",

@@ -213,6 +213,9 @@ pub(super) struct Place {
     refill: Option<oneshot::Receiver<Result<(), Obstacle>>>,
     test_write: Option<oneshot::Receiver<()>>,
     test_writes: u64,
+    look: Option<oneshot::Receiver<bool>>,
+    /// The looks in a row that have not found the journal.
+    misses: u32,
     pub(super) pace: Pace,
     backoff: Backoff,
     had_copy: bool,
@@ -233,6 +236,8 @@ impl Place {
             refill: None,
             test_write: None,
             test_writes: 0,
+            look: None,
+            misses: 0,
             pace: Pace::new(),
             backoff: Backoff::default(),
             had_copy: false,
@@ -291,6 +296,34 @@ impl Place {
         self.test_writes
     }
 
+    /// Looks whether the journal of a complete copy is still there. Open files go on taking writes after their folder was
+    /// deleted, moved or unmounted. The answer comes from the kernel's cache, so an idle disk stays asleep.
+    pub(super) fn look_for_log(&mut self, has_copy: bool) {
+        if !has_copy {
+            (self.look, self.misses) = (None, 0);
+            return;
+        }
+        match self.look.as_mut().map(oneshot::Receiver::try_recv) {
+            Some(Err(TryRecvError::Empty)) => return,
+            Some(Ok(is_gone)) => self.misses = super::count(self.misses, is_gone),
+            Some(Err(TryRecvError::Closed)) | None => {}
+        }
+        let journal = RaftSettings::new([0; 16], 0).journal.dir;
+        let journal = self.dir.join(METADATA).join(journal);
+        self.look = Some(on_thread(move || {
+            let kind = std::fs::metadata(journal).err().map(|error| error.kind());
+            matches!(
+                kind,
+                Some(io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+            )
+        }));
+    }
+
+    /// Whether the files of a complete copy are no longer in this directory.
+    pub(super) fn has_vanished(&self) -> bool {
+        self.misses >= 2
+    }
+
     /// Whether a read of a store that was given up here has not returned.
     pub(super) fn blocks_a_read(&self) -> bool {
         let mut hosts = self.retired.iter().filter_map(|old| old.host.as_ref());
@@ -313,6 +346,7 @@ impl Place {
         // A probe from before does not wait for the closed mirror.
         self.probe = None;
         self.had_copy = false;
+        (self.look, self.misses) = (None, 0);
     }
 
     /// Notes that the disk has failed. Returns when it may be tried again.

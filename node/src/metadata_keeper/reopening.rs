@@ -131,6 +131,7 @@ impl Rounds<'_> {
         let (mut dirs, now) = (closed.complete.clone(), self.keeper.clock().monotonic());
         dirs.retain(|dir| *dir != closed.source || now >= closed.avoided_until);
         let working = self.probe(&dirs).await.into_iter();
+        let working = working.filter(|(_, probed)| probed.has_log);
         let mut working: Vec<PathBuf> = working.map(|(dir, _)| dir).collect();
         if working.is_empty() {
             return None;
