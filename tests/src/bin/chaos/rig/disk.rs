@@ -107,7 +107,9 @@ impl Disk {
     }
 
     fn device(&self) -> Result<String, String> {
-        let found = output(Command::new("findmnt").args(["-no", "SOURCE", &self.ext4]))?;
+        // A bare path would also match the source of the forwarder's mount.
+        let words = ["-no", "SOURCE", "--mountpoint", &self.ext4];
+        let found = output(Command::new("findmnt").args(words))?;
         let device = found.trim().strip_prefix("/dev/");
         let device = device.filter(|name| name.starts_with("loop"));
         let device = device.ok_or_else(|| self.error(&"it is not on a loop device"))?;
