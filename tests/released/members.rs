@@ -1,8 +1,9 @@
 //! Members that are lost, superseded or returning: the cluster data of feature level 21.
 //!
-//! `level-21/members.tar.gz` has the directories that [`a_new_cluster_loses_a_machine_and_is_restored`] leaves. With an
-//! absolute path in `CAIRN_ARCHIVE`, the test packs them into this file. The cluster was founded with 3+3 on three machines
-//! with two directories each. The members know each other by their ports, so each test has a network of its own.
+//! `level-21/cluster-members.tar.gz` has the directories that [`a_new_cluster_loses_a_machine_and_is_restored`] leaves.
+//! With an absolute path in `CAIRN_ARCHIVE`, the test packs them into this file. The cluster was founded with 3+3 on three
+//! machines with two directories each. The members know each other by their ports, so each test has a network of its
+//! own.
 //!
 //! | directories | content |
 //! |---|---|
@@ -131,7 +132,7 @@ fn a_new_cluster_loses_a_machine_and_is_restored() {
 
 fn unpacked() -> Site {
     let site = Site::new(0);
-    release::unpack("../level-21/members.tar.gz", site.home());
+    release::unpack("../level-21/cluster-members.tar.gz", site.home());
     site
 }
 
