@@ -5,6 +5,8 @@ use std::path::Path;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
+use cairn_tests::skip;
+use cairn_tests::small_disk::SmallDisk;
 use cairn_tests::tools::must_run;
 
 /// These objects are stored in the metadata.
@@ -68,6 +70,28 @@ fn a_copy_that_is_deleted_under_a_running_server_is_made_again() {
     server.kill_nine();
     std::fs::remove_dir_all(site.directories[0].join("metadata")).unwrap();
     objects.must_be_there(&site.start().client, HANG_LIMIT, "in the new copy");
+}
+
+#[test]
+fn a_start_goes_on_with_another_copy_if_the_first_has_no_room_for_the_tables() {
+    let home = tempfile::tempdir().unwrap();
+    let disk = match SmallDisk::mount(&home.path().join("disk"), 512) {
+        Ok(disk) => disk,
+        Err(why) => return skip::machine(&why),
+    };
+    let mut site = Site::new(1);
+    site.directories.insert(0, disk.path().join("data"));
+    std::fs::create_dir(&site.directories[0]).unwrap();
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &LENGTHS);
+    server.stop();
+    std::fs::remove_dir_all(site.directories[0].join("metadata/gen-1")).unwrap();
+    let mut filler = std::fs::File::create(disk.path().join("filler")).unwrap();
+    std::io::copy(&mut std::io::repeat(0), &mut filler).unwrap_err();
+    let server = site.start();
+    site.wait_for_output("going on with the copy of the metadata in another directory");
+    objects.must_be_there(&server.client, HANG_LIMIT, "beside the full disk");
 }
 
 #[test]

@@ -77,6 +77,7 @@ impl Voter {
             Some(dirs) => dirs,
             None => MetadataDirs::open(data, fast, settings, entropy)?,
         };
+        let mut full = Vec::new();
         loop {
             let error = match self.host(&dirs).await {
                 Ok(host) => return Ok((host, dirs)),
@@ -85,16 +86,26 @@ impl Voter {
             let (refusal, mirror) = (dirs.failed(&error), dirs.mirror());
             // Other errors would recur on every copy. The number of an error survives only in its text.
             let is_of_system = error.to_string().contains("(os error ");
-            if !is_of_disk(&error) || !is_of_system || is_shortage(&error) {
+            let is_full = error.to_string().contains("(os error 28)");
+            if !is_of_disk(&error) || !is_of_system || (is_shortage(&error) && !is_full) {
                 return Err(refusal);
             }
-            // Each round has fewer copies, because the failed one is not among them.
-            let others = mirror.close();
+            let mut others = mirror.close();
+            let has_next = if is_full {
+                // A full directory keeps its copy, because the other directories may be full too.
+                let is_new = !full.contains(&dirs.source);
+                full.push(dirs.source.clone());
+                others.sort_by_key(|dir| full.contains(dir));
+                is_new && others.first().is_some_and(|dir| !full.contains(dir))
+            } else {
+                // Each round has fewer copies, because the failed one is not among them.
+                !others.contains(&dirs.source)
+            };
             let is_released = |dir: &PathBuf| {
                 let place = mirror.place(dir);
                 place.is_some_and(|place| mirror.copies.release(place))
             };
-            if others.contains(&dirs.source) || !others.iter().all(is_released) {
+            if !has_next || !others.iter().all(is_released) {
                 return Err(refusal);
             }
             tracing::error!(%refusal, "going on with the copy of the metadata in another directory");
