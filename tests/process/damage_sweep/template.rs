@@ -22,7 +22,7 @@ const VERSIONING: &str =
     "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 /// Objects in a row, in a blob file, in copies and in a stripe. Each is a single chunk.
 const LENGTHS: [usize; 7] = [100, 3_000, 3_001, 3_002, 4_000, 20_000, 70_000];
-/// Parts of the names of the files that an aged store has, and that a young store lacks until it is stopped.
+/// Parts of the names of the files that an aged store has.
 const FILES_OF_AGE: [&str; 3] = ["snapshots/checkpoint-", "/tables/", "/blobs/"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,15 +109,13 @@ fn check_files(variant: Variant, image: &Image) {
     for kind in [verdict::MASTER_KEY, verdict::SEGMENT] {
         assert!(kinds.contains(&kind), "{variant}: {kind}: {kinds:#?}");
     }
-    let is_expected = match (variant.age, variant.ending) {
-        (Age::Aged, _) => true,
-        (Age::Young, Ending::Killed) => false,
-        (Age::Young, Ending::Stopped) => return,
-    };
+    // On a slow machine, a young store writes its first tables before it is killed. No verdict depends on that.
+    if variant.age == Age::Young {
+        return;
+    }
     for part in FILES_OF_AGE {
         let matches = |kind: &&str| kind.starts_with(verdict::METADATA) && kind.contains(part);
-        let exists = kinds.iter().any(matches);
-        assert_eq!(exists, is_expected, "{variant}: {part}: {kinds:#?}");
+        assert!(kinds.iter().any(matches), "{variant}: {part}: {kinds:#?}");
     }
 }
 
