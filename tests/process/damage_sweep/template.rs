@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::process::Command;
+use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Response, Signing};
 use cairn_tests::content::Piece;
@@ -24,6 +25,8 @@ const VERSIONING: &str =
 const LENGTHS: [usize; 7] = [100, 3_000, 3_001, 3_002, 4_000, 20_000, 70_000];
 /// Parts of the names of the files that an aged store has.
 const FILES_OF_AGE: [&str; 3] = ["snapshots/checkpoint-", "/tables/", "/blobs/"];
+/// A young store has none of these files if it is killed within this time. A busy machine takes longer to fill the store.
+const FIRST_TABLES_AFTER: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Age {
@@ -72,12 +75,15 @@ impl Template {
         site.listen = Some(format!("127.0.0.1:{}", free_port()));
         site.arguments = ["--console", "off"].map(str::to_owned).to_vec();
         let mut ledger = Ledger::default();
+        let clock = RealClock::new();
+        let begun = clock.monotonic();
         let (status, older) = ledger.write_store(&site, variant);
+        let lifetime = clock.monotonic().saturating_sub(begun);
         site.credentials_given = variant.age == Age::Aged;
         let survived_losses = verdict::survived_losses(&status);
         assert_eq!(survived_losses > 0, variant.directories > 1, "{status}");
         let image = Image::read(&site.directories).expect("the store is readable");
-        check_files(variant, &image);
+        check_files(variant, &image, lifetime);
         Self {
             variant,
             site,
@@ -104,18 +110,20 @@ impl Template {
 }
 
 /// Fails if the store lacks files that the variant or the verdict is meant to cover.
-fn check_files(variant: Variant, image: &Image) {
+fn check_files(variant: Variant, image: &Image, lifetime: Duration) {
     let kinds: Vec<&str> = image.kinds().into_keys().collect();
     for kind in [verdict::MASTER_KEY, verdict::SEGMENT] {
         assert!(kinds.contains(&kind), "{variant}: {kind}: {kinds:#?}");
     }
-    // On a slow machine, a young store writes its first tables before it is killed. No verdict depends on that.
-    if variant.age == Age::Young {
-        return;
-    }
+    let is_expected = match (variant.age, variant.ending) {
+        (Age::Aged, _) => true,
+        (Age::Young, Ending::Killed) if lifetime < FIRST_TABLES_AFTER => false,
+        (Age::Young, Ending::Killed | Ending::Stopped) => return,
+    };
     for part in FILES_OF_AGE {
         let matches = |kind: &&str| kind.starts_with(verdict::METADATA) && kind.contains(part);
-        assert!(kinds.iter().any(matches), "{variant}: {part}: {kinds:#?}");
+        let exists = kinds.iter().any(matches);
+        assert_eq!(exists, is_expected, "{variant}: {part}: {kinds:#?}");
     }
 }
 
