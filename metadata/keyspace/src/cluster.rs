@@ -247,6 +247,15 @@ pub struct CountersRow {
     /// The conflicts that this site has ever found.
     #[prost(uint64, tag = "13")]
     pub conflicts: u64,
+    /// The versions and deletions of other sites that are owed.
+    #[prost(uint64, tag = "14")]
+    pub owed: u64,
+    /// Those of them that their site could not read.
+    #[prost(uint64, tag = "15")]
+    pub unreadable: u64,
+    /// The buckets that have holds for the rounds of other sites.
+    #[prost(uint64, tag = "16")]
+    pub held_buckets: u64,
 }
 
 impl KeyKind for CountersKey {

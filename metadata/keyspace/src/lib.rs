@@ -37,6 +37,7 @@ pub mod partition;
 pub mod pin;
 pub mod recoding;
 pub mod replication;
+pub mod round;
 pub mod session;
 pub mod site;
 pub mod upload;

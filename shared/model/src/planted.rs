@@ -274,7 +274,7 @@ bugs! {
     SiteReplacementForgotten = "site-replacement-forgotten",
     /// A null version replaces one that another site has locked.
     SiteOverwriteBreaksLock = "site-overwrite-breaks-lock",
-    /// The deletion of a moved object passes its copy.
+    /// A tombstone is merged when it arrives, and does not wait for its round.
     ExchangeDeletionPassesCopy = "exchange-deletion-passes-copy",
     /// The changes of a local bucket are sent to other sites.
     ExchangeLocalBucketSent = "exchange-local-bucket-sent",
@@ -288,12 +288,18 @@ bugs! {
     ExchangeLeavesEarly = "exchange-leaves-early",
     /// A site that was put back from a copy claims the own changes that it has lost, and no comparison repairs that.
     ExchangePutBackUnnoticed = "exchange-put-back-unnoticed",
-    /// A line waits for ever for a version that was deleted on its way.
+    /// A round waits for ever for a version that was deleted on its way.
     ExchangeWaitsForDeleted = "exchange-waits-for-deleted",
-    /// A gateway stores the position of a delta while versions of it are still being transferred.
+    /// The vector of a site covers rows that still wait for their round.
     ExchangePositionFirst = "exchange-position-first",
-    /// A change of an ordered bucket passes a version that is still being transferred.
+    /// The first rows of a round are merged while later rows still lack chunks.
     ExchangeOrderIgnored = "exchange-order-ignored",
+    /// A round is sealed before the receiver has reached the end of the sender's change log.
+    ExchangeSealsEarly = "exchange-seals-early",
+    /// A site relays a round of which it has merged only a part.
+    ExchangeRelaysHalfRound = "exchange-relays-half-round",
+    /// A sender keeps no chunks for the rounds of its peers.
+    ExchangeHoldIgnored = "exchange-hold-ignored",
     /// Every site carries out the lifecycle rules for all versions.
     ExchangeLifecycleEverywhere = "exchange-lifecycle-everywhere",
     /// Lifecycle rules do not wait for the changes of other sites.

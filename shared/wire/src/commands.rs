@@ -270,6 +270,7 @@ commands! {
     ForgetDestination    9     Deletes              Gateway Bucket  Background []
     ChangeSites          10    Deletes              Gateway Cluster (sites)    [origin]
     MergeDelta           10    Contents             Gateway Cluster (merge)    []
+    ChangeRounds         22    Contents(rounds)     Gateway Cluster (rounds)   []
     PurgeTombstones      10    Deletes              Leader  Cluster Background []
     SumVersions          10    Deletes              Leader  Bucket  Background []
     PutSiteOptions       10    Deletes              Gateway Bucket  Wanted     [origin]

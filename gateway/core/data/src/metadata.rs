@@ -299,6 +299,14 @@ queries! {
     delta(GetDelta) -> Delta: wire::DeltaAnswer;
     /// Returns what this site needs in order to merge versions of another one.
     examine(ExamineVersions) -> Examined: wire::ExaminedVersions;
+    /// Returns the inbox of a peer, and a page of the buckets whose rows wait in it.
+    queues(ListQueues) -> Queues: wire::QueuesAnswer;
+    /// Returns the next rows of a round that lack chunks.
+    round(GetRound) -> Round: wire::RoundAnswer;
+    /// Returns a page of the versions that other sites owe.
+    owed(ListOwed) -> Owed: wire::OwedAnswer;
+    /// Returns what this site keeps for the rounds of other sites.
+    holds(GetHolds) -> Holds: wire::HoldsAnswer;
     /// Returns the sums of a bucket.
     digest(GetDigest) -> Digest: wire::DigestAnswer;
     /// Returns the sum or the hashes of the next versions of a bucket.

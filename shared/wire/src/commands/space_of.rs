@@ -1,11 +1,12 @@
 //! The disk space of the commands for which it depends on the fields.
 
 use super::Space;
+use crate::metadata::change_rounds::Step;
 use crate::metadata::commit_operation::Operation;
 use crate::metadata::content::Place;
 use crate::metadata::{
-    ChangeAccount, Claim, Commit, Content, PutAnnotation, PutLeases, PutObject, PutObjectAcl,
-    PutObjectTags, PutPart,
+    ChangeAccount, ChangeRounds, Claim, Commit, Content, PutAnnotation, PutLeases, PutObject,
+    PutObjectAcl, PutObjectTags, PutPart,
 };
 
 pub(super) fn object(put: &PutObject) -> Space {
@@ -45,6 +46,25 @@ pub(super) fn account(change: &ChangeAccount) -> Space {
 /// Leases of existing chunks are only renewed.
 pub(super) fn leases(put: &PutLeases) -> Space {
     rows_if(put.chunks.iter().any(|one| one.claim() == Claim::Written))
+}
+
+/// A round that has begun to merge must end, and revocations must arrive.
+pub(super) fn rounds(command: &ChangeRounds) -> Space {
+    match &command.step {
+        Some(Step::Receive(receive)) if !receive.only_urgent => Space::Contents,
+        Some(Step::Attach(_)) => Space::Rows,
+        Some(
+            Step::Receive(_)
+            | Step::Seal(_)
+            | Step::Advance(_)
+            | Step::Restart(_)
+            | Step::Settle(_)
+            | Step::Hold(_)
+            | Step::Release(_)
+            | Step::EndHolds(_),
+        )
+        | None => Space::Deletes,
+    }
 }
 
 fn content(content: Option<&Content>) -> Space {

@@ -4,14 +4,38 @@ use cairn_model::RowVersion;
 
 use super::TimeNeed;
 use crate::metadata::change_encryption_key::Change as KeyChange;
+use crate::metadata::change_rounds::Step;
 use crate::metadata::change_sites::Change;
 use crate::metadata::{
-    ChangeEncryptionKey, ChangeSites, CreateBucketSnapshot, MergeDelta, PutLeases, StagePage,
+    ChangeEncryptionKey, ChangeRounds, ChangeSites, CreateBucketSnapshot, MergeDelta, PutLeases,
+    SiteDelta, StagePage,
 };
 
-/// A delta confirms the clock up to the newest change that its sender had.
 pub(super) fn merge(merge: &MergeDelta) -> TimeNeed {
-    let heads = merge.delta.iter().filter_map(|delta| delta.head.as_ref());
+    delta(merge.delta.as_ref())
+}
+
+/// The time has followed the rows of a round when they were received.
+pub(super) fn rounds(command: &ChangeRounds) -> TimeNeed {
+    match &command.step {
+        Some(Step::Receive(receive)) => delta(receive.delta.as_ref()),
+        Some(
+            Step::Seal(_)
+            | Step::Attach(_)
+            | Step::Advance(_)
+            | Step::Restart(_)
+            | Step::Settle(_)
+            | Step::Hold(_)
+            | Step::Release(_)
+            | Step::EndHolds(_),
+        )
+        | None => TimeNeed::Background,
+    }
+}
+
+/// A delta confirms the clock up to the newest change that its sender had.
+fn delta(delta: Option<&SiteDelta>) -> TimeNeed {
+    let heads = delta.into_iter().filter_map(|delta| delta.head.as_ref());
     let newest_ms = heads
         .flat_map(|head| head.vector.chunks(RowVersion::LEN))
         .filter_map(|stamp| Some(RowVersion::from_bytes(stamp)?.timed()?.time_ms))
