@@ -13,12 +13,14 @@
 
 mod clock;
 mod disks;
+mod history;
 mod log;
 mod metadata;
 mod pattern;
 
 pub use clock::HandClock;
 pub use disks::{DiskFault, FakeDisks, Place, Sealed};
+pub use history::{History, KeyStates};
 pub use log::Log;
 pub use metadata::{Call, FakeMetadata, Fault};
 pub use pattern::pattern;

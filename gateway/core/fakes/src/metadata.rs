@@ -10,6 +10,7 @@
 
 mod pages;
 mod rows;
+mod upkeep;
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard};
@@ -303,7 +304,9 @@ impl FakeMetadata {
         reply
     }
 
-    fn answer(&self, asked: Asked) -> Kind {
+    /// Answers a query, also while the service is unreachable.
+    #[must_use]
+    pub fn answer(&self, asked: Asked) -> Kind {
         if matches!(asked, Asked::GetStatus(_)) {
             return Kind::Status(status());
         }

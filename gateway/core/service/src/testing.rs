@@ -15,7 +15,8 @@ use cairn_model::Coding;
 use cairn_objects::conditions::DeleteConditions;
 use cairn_objects::digest::EtagKind;
 use cairn_objects::settings::ImportSource;
-use cairn_objects::{BucketName, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_objects::{AnnotationName, BucketName, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_rpc::MetadataService;
 use cairn_telemetry::Registry;
 use cairn_wire::metadata::Versioning;
 use cairn_world::sim::SimEntropy;
@@ -23,6 +24,7 @@ use futures_util::TryStreamExt as _;
 use tokio::task::JoinSet;
 
 use crate::access::Request;
+use crate::acls::ObjectRequest;
 use crate::buckets::CreateBucket;
 use crate::listings::ListObjects;
 use crate::objects::{DeleteObject, FoundFor, PutOutput, ReadObject, Version};
@@ -123,6 +125,23 @@ impl TestGateway {
         let metadata = Arc::new(metadata);
         let clock = Arc::new(HandClock::new());
         let disks = FakeDisks::new(&clock);
+        Self::start(metadata.clone(), metadata, disks, clock, seed)
+    }
+
+    /// Starts another gateway of this cluster, as after a restart. It reaches the metadata through `route`.
+    #[must_use]
+    pub fn successor(&self, route: Arc<dyn MetadataService>, seed: u64) -> Self {
+        let (metadata, clock) = (Arc::clone(&self.metadata), Arc::clone(&self.clock));
+        Self::start(route, metadata, self.disks.clone(), clock, seed)
+    }
+
+    fn start(
+        route: Arc<dyn MetadataService>,
+        metadata: Arc<FakeMetadata>,
+        disks: FakeDisks,
+        clock: Arc<HandClock>,
+        seed: u64,
+    ) -> Self {
         let disk_count = u8::try_from(metadata.cluster().disks.len()).unwrap();
         let parts = Parts {
             region: "us-east-1".to_owned(),
@@ -130,7 +149,7 @@ impl TestGateway {
             etags: EtagKind::Md5,
             clock: clock.clone(),
             entropy: Arc::new(SimEntropy::new(seed)),
-            metadata: metadata.clone(),
+            metadata: route,
             disks: disks.routes(disk_count),
             old_store: Arc::new(NoOldStore),
             memory: RequestMemory::default(),
@@ -210,6 +229,21 @@ impl TestGateway {
             .service
             .put_text(&access, &key, "text/plain", body.into());
         written.await.unwrap()
+    }
+
+    /// Attaches an annotation to the current version of an object.
+    pub async fn annotate(&self, bucket: &str, name: &str, annotation: &str, text: Bytes) {
+        let access = self.access(bucket).await;
+        let object = ObjectRequest {
+            key: &key(name),
+            version_id: None,
+            actions: &["s3:PutObjectAnnotation"],
+        };
+        let annotation = AnnotationName::parse(annotation).unwrap();
+        let service = &self.service;
+        let body = service.memory_body(text);
+        let written = service.put_annotation(&access, object, None, &annotation, body);
+        written.await.unwrap();
     }
 
     /// Reads an object, if the bucket has it.

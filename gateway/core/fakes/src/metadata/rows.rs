@@ -17,9 +17,14 @@ impl FakeMetadata {
     /// Returns all rows of one kind, sorted by key.
     #[must_use]
     pub fn rows<K: KeyKind>(&self) -> Vec<(K, K::Row)> {
-        let (view, prefix) = (self.store.view(), [K::PREFIX]);
-        let end = prefix_end(&prefix);
-        let rows = view.scan(Bound::Included(&prefix), end.as_ref().map(Vec::as_slice));
+        self.rows_with(&[K::PREFIX])
+    }
+
+    /// Returns the rows whose encoded keys begin with `prefix`.
+    #[must_use]
+    pub fn rows_with<K: KeyKind>(&self, prefix: &[u8]) -> Vec<(K, K::Row)> {
+        let (view, end) = (self.store.view(), prefix_end(prefix));
+        let rows = view.scan(Bound::Included(prefix), end.as_ref().map(Vec::as_slice));
         rows.map(|row| {
             let (key, value) = row.unwrap();
             (K::decode(&key).unwrap(), K::decode_row(&value).unwrap())
