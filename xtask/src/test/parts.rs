@@ -179,6 +179,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         repeated: &[
+            "cairn-exchange/lib::tests::order::a_survivor",
             "cairn-mirror/lib::tests::nothing_old_is_read",
             "cairn-state/lib::apply::tests::sites::histories::",
             "cairn-storage-node/lib::node::tests::crash::",
@@ -188,7 +189,12 @@ pub(super) const PARTS: &[Part] = &[
         ],
         ..part(
             "models",
-            &["cairn-explorer/", "cairn-policy/", "cairn-sites/"],
+            &[
+                "cairn-exchange/",
+                "cairn-explorer/",
+                "cairn-policy/",
+                "cairn-sites/",
+            ],
         )
     },
     Part {

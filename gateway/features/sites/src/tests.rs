@@ -1,5 +1,7 @@
 //! The rules of the exchange between two sites.
 
+mod order;
+
 use cairn_fakes::DiskFault;
 use cairn_fakes::keyspace::site::ProgressKey;
 use cairn_wire::sites::Relay;
