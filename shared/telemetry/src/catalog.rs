@@ -341,6 +341,16 @@ catalog! {
             "How far the peer's clock was ahead at the last contact. Negative if it was behind.";
         SITE_CATCHING_UP: Gauge "cairn_site_catching_up" []
             "1 while this site rejects writes because it is joining or was restored.";
+        SITE_RETURNING: Gauge "cairn_site_returning" []
+            "1 while this gateway is not ready because its site is catching up after an outage.";
+        SITE_CUT_OFF: Gauge "cairn_site_cut_off" []
+            "1 while this store's own state or options keep it from replicating with its sites.";
+        SITE_OWED_VERSIONS: Gauge "cairn_site_owed_versions" ["site"]
+            "Versions that the peer cannot read, and the deletions and overwrites that wait for them. Counts up to 1,000.";
+        SITE_INCOMPLETE_SECONDS: Gauge "cairn_site_incomplete_seconds" ["site"]
+            "Time since the moment up to which all buckets have all changes from the peer. A few seconds is normal.";
+        SITE_HELD_BYTES: Gauge "cairn_site_held_bytes" ["site"]
+            "Size of the deleted and overwritten versions that this site keeps until the peer has fetched them.";
         SITE_UNDECIDED_CONFLICTS: Gauge "cairn_site_undecided_conflicts" []
             "Unresolved conflicts in buckets with the conflict policy `manual`.";
         SITE_RESTRICTIONS: Gauge "cairn_site_restrictions" []
