@@ -57,7 +57,7 @@ pub(super) fn create(
         ..BucketSnapshot::default()
     };
     if context.shares(&bucket) {
-        row.vector = sites::bucket_snapshots::vector_of_new(txn)?;
+        row.vector = sites::bucket_snapshots::vector_of_new(txn, &bucket)?;
     }
     let record = record(ChangeEvent::SnapshotCreated, bucket.id, &row);
     changes::log_at(txn, context, position, record, command.origin.as_ref())?;

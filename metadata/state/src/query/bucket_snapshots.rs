@@ -6,7 +6,6 @@ mod diff;
 use std::collections::BTreeSet;
 
 use crate::keyspace::bucket_snapshot::BucketSnapshotKey;
-use crate::keyspace::site::ProgressKey;
 use cairn_model::RowVersion;
 use cairn_sites::{Stamp, Vector};
 use cairn_wire::metadata::{
@@ -17,7 +16,8 @@ use cairn_wire::metadata::{
 pub(crate) use border::{BucketSnapshotBorder, BucketSnapshotBorders, VersionSource};
 pub(crate) use diff::diff;
 
-use crate::apply::ApplyError;
+use crate::apply::sites::bucket_snapshots::progress_of_bucket;
+use crate::apply::{ApplyError, Stop, Transaction};
 use crate::query::{QueryError, Rows, versions};
 
 pub(super) fn stamp_of(version: &[u8]) -> Stamp {
@@ -47,7 +47,8 @@ pub(super) fn border(
         .transpose()
 }
 
-/// Whether this cluster has all rows that the site of a snapshot had when it made it.
+/// Whether this cluster has all rows of a bucket that the site of a snapshot had when it made it. `progress` is that of
+/// [`progress_of_bucket`].
 #[must_use]
 pub(crate) fn has_arrived(row: &BucketSnapshot, progress: &SiteProgress) -> bool {
     if row.position == row.stamp || progress.member == 0 {
@@ -95,7 +96,11 @@ pub(crate) fn get(
     if !query.name.is_empty() {
         found.truncate(1);
     }
-    let progress = rows.get(&ProgressKey)?.unwrap_or_default();
+    let progress = match progress_of_bucket(&Transaction::new(rows.0)?, &bucket) {
+        Ok(progress) => progress,
+        Err(Stop::Halt(error)) => return Err(error),
+        Err(Stop::Refused(..)) => return Err(ApplyError::Inconsistent("the progress of a site")),
+    };
     let own_numbers = vector_of(&progress.positions);
     let mut names = BTreeSet::new();
     let mut snapshots = Vec::new();

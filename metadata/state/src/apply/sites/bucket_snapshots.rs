@@ -4,19 +4,20 @@
 use crate::query::bucket_snapshots::has_arrived;
 use bytes::Bytes;
 use cairn_model::RowVersion;
-use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
-use cairn_sites::Stamp;
+use cairn_model::format_version::{LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_ROUNDS};
+use cairn_sites::{Stamp, Vector};
 use cairn_wire::metadata::{
-    Bucket, BucketSharing, BucketSnapshot, ChangeEvent, ChangeRecord, Refusal,
+    Bucket, BucketSharing, BucketSnapshot, ChangeEvent, ChangeRecord, Refusal, SiteProgress,
 };
 
-use super::{Source, buckets, encoding, names, progress, tombstones};
+use super::{Source, buckets, encoding, names, progress, rounds, tombstones};
 use crate::apply::{
     Context, Stop, Transaction, bucket_snapshots as local, changes, malformed, stamps,
 };
 use crate::keyspace::bucket_snapshot::{BucketSnapshotKey, BucketSnapshotTombstoneKey};
 use crate::keyspace::object::ObjectRow;
-use crate::keyspace::site::{ProgressKey, SharedBucketKey};
+use crate::keyspace::round::OwedKey;
+use crate::keyspace::site::{MemberKey, ProgressKey, SharedBucketKey};
 
 /// A snapshot, as all sites name it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,9 +48,61 @@ pub(super) fn exist(context: &Context) -> bool {
 
 /// The vector for a new snapshot. The command is refused with the name of a peer of an older release, which would stop
 /// merging at the row.
-pub(in crate::apply) fn vector_of_new(txn: &Transaction<'_>) -> Result<Bytes, Stop> {
+pub(in crate::apply) fn vector_of_new(
+    txn: &Transaction<'_>,
+    bucket: &Bucket,
+) -> Result<Bytes, Stop> {
     progress::require_level_of_peers(txn, LEVEL_OF_BUCKET_SNAPSHOTS, Refusal::TooSoon)?;
-    Ok(progress::load(txn)?.to_row().vector)
+    let mut vector = progress::load(txn)?.progress.vector;
+    vector.join(&rounds::vector_of(txn, &SharedBucketKey::of(bucket))?);
+    Ok(encoding::vector_bytes(&vector))
+}
+
+/// The stored progress, with the vector up to which one bucket is complete.
+pub(crate) fn progress_of_bucket(
+    txn: &Transaction<'_>,
+    bucket: &Bucket,
+) -> Result<SiteProgress, Stop> {
+    let Some(mut progress) = txn.get(&ProgressKey)? else {
+        return Ok(SiteProgress::default());
+    };
+    if txn
+        .cluster()?
+        .is_some_and(|cluster| cluster.has_level(LEVEL_OF_ROUNDS))
+    {
+        let key = SharedBucketKey::of(bucket);
+        let vector = before_owed(txn, &progress, &key, rounds::vector_of(txn, &key)?)?;
+        progress.vector = encoding::vector_bytes(&vector);
+    }
+    Ok(progress)
+}
+
+/// Takes a vector back to before the round in which a peer has left the bucket incomplete. Its later snapshots may show an
+/// owed version.
+fn before_owed(
+    txn: &Transaction<'_>,
+    progress: &SiteProgress,
+    bucket: &SharedBucketKey,
+    vector: Vector,
+) -> Result<Vector, Stop> {
+    if txn.counters().owed == 0 {
+        return Ok(vector);
+    }
+    let Some((_, owed)) = txn.scan::<OwedKey>(&OwedKey::keys_of(bucket), 1)?.pop() else {
+        return Ok(vector);
+    };
+    let numbers = match progress.peers.iter().find(|one| one.member == owed.member) {
+        Some(peer) => peer.positions.clone(),
+        None => txn.get(&MemberKey(owed.member))?.unwrap_or_default().numbers,
+    };
+    let numbers = encoding::vector(&numbers)?;
+    let lowered = vector.stamps().map(|mut stamp| {
+        if numbers.get(stamp.site).is_some() {
+            stamp.time_ms = stamp.time_ms.min(owed.complete_ms);
+        }
+        stamp
+    });
+    Ok(lowered.collect())
 }
 
 /// The row of a snapshot or of its tombstone.
@@ -198,7 +251,7 @@ pub(super) fn mark_holders(
     if holders.is_empty() {
         return Ok(());
     }
-    let progress = txn.get(&ProgressKey)?.unwrap_or_default();
+    let progress = progress_of_bucket(txn, bucket)?;
     for mut row in holders {
         if row.incomplete.is_empty() && has_arrived(&row, &progress) {
             let position = txn.next_version();

@@ -9,6 +9,7 @@ use cairn_sites::{Stamp, Vector};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{Origin, Refusal, Reply, SiteProgress};
 
+use super::bucket_snapshots::progress_of_bucket;
 use super::{encoding, members, progress};
 use crate::apply::{
     Context, Stop, Transaction, bucket_snapshots, buckets, generation, replication, stamps,
@@ -95,7 +96,7 @@ fn release_buckets(
             replication::shared::disable(txn, &mut bucket, stamp)?;
         }
         for mut row in bucket_snapshots::rows(txn, bucket.id, usize::MAX)? {
-            if !bucket.is_local && !has_arrived(&row, progress) {
+            if !bucket.is_local && !has_arrived(&row, &progress_of_bucket(txn, &bucket)?) {
                 row.incomplete = stamp.clone();
             }
             row.bucket.clone_from(&bucket.name);
