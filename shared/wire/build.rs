@@ -38,6 +38,7 @@ fn main() {
         .boxed(".cairn.metadata.v1.ChangeSites.change.rejoin")
         .boxed(".cairn.metadata.v1.SiteProgress.returning")
         .boxed(".cairn.sites.v1.Response.outcome.welcome")
+        .boxed(".cairn.metadata.v1.BroughtData.again")
         .boxed(".cairn.sites.v1.Join.returning")
         .boxed(".cairn.sites.v1.Inspect.join")
         .boxed(".cairn.sites.v1.Welcome.returned")

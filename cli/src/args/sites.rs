@@ -28,10 +28,10 @@ pub(crate) enum SiteCommand {
         #[command(flatten)]
         buckets: FirstBuckets,
     },
-    /// Join a multi-site deployment. This cluster can be empty, hold its own data, or be a previously removed site
+    /// Join a multi-site deployment. This cluster can be empty, hold its own data, or be a former site that was removed,
+    /// has left or was restored
     Join(SiteJoinArgs),
-    /// Leave the multi-site deployment and become an independent store, keeping all buckets, accounts and keys. The
-    /// store cannot rejoin
+    /// Leave the multi-site deployment and become an independent store, keeping all buckets, accounts and keys
     Leave {
         /// Leave even if changes are still pending or another site is unreachable
         #[arg(long)]

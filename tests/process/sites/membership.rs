@@ -105,7 +105,7 @@ fn stores_with_bootstrap_files_are_united_when_their_defaults_agree() {
 }
 
 #[test]
-fn a_site_that_has_left_is_an_ordinary_store_with_the_last_changes() {
+fn a_site_that_has_left_is_an_ordinary_store_with_the_last_changes_and_can_join_again() {
     let places = Place::two();
     let pair = Pair::joined(&places);
     put(pair.here(), "east", "text");
@@ -114,7 +114,11 @@ fn a_site_that_has_left_is_an_ordinary_store_with_the_last_changes() {
     assert!(report(pair.here()).peers.is_empty() && report(pair.there()).state == State::Alone);
     assert!(current(pair.here(), "west").is_some() && current(pair.there(), "east").is_some());
     put(pair.there(), "alone", "text");
-    assert!(must_fail(&mut join_west(&pair, &[])).contains("was a site"));
+    put(pair.here(), "meanwhile", "text");
+    assert!(must_run(&mut join_west(&pair, &["--dry-run"])).contains("merge\tphotos"));
+    must_run(&mut join_west(&pair, &[]));
+    pair.assert_equal();
+    assert!(current(pair.here(), "alone").is_some());
 }
 
 #[test]

@@ -67,6 +67,9 @@ fn show_check(check: JoinCheck) -> Result<(), Fatal> {
         );
         console::line(format_args!("number\t{}", printable(&text)));
     }
+    for bucket in &check.merged_buckets {
+        console::line(format_args!("merge\t{}", printable(bucket)));
+    }
     for collision in &check.collisions {
         console::line(format_args!("collision\t{}", printable(collision)));
     }

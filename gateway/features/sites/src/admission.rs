@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
 use cairn_rpc::quic::PublicKey;
+use cairn_sites::Vector;
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::{
     GetDelta, ListStoreNames, ReturnSite, SharedMember, SiteHead, StoreNames,
@@ -41,9 +42,8 @@ impl SiteMembers {
                 return Ok(known.member);
             }
             if join.returning.is_none() {
-                return refuse(membership::WAS_A_SITE);
-            }
-            if !known.removed {
+                self.check_former_member(row, known, join)?;
+            } else if !known.removed {
                 return refuse(NOT_REMOVED);
             }
         }
@@ -56,16 +56,67 @@ impl SiteMembers {
         {
             return refuse("another site has this name");
         }
-        if join.has_data && self.has_number_of(row, join) {
+        let was_member = self.with_key(&row.public_key).is_some();
+        if join.has_data && !was_member && self.has_number_of(row, join) {
             return refuse(
                 "the joining store has data of one of these sites, or the same site number; import it instead",
             );
         }
         let mut number = row.member;
-        while join.returning.is_some() && (number == 0 || self.numbered(number).is_some()) {
+        while was_member && (number == 0 || self.numbered(number).is_some()) {
             number = number.wrapping_add(1);
         }
         Ok(number)
+    }
+
+    /// Checks a store that is no site, but has the key of the member `known`. It has left, or was restored.
+    fn check_former_member(
+        &self,
+        row: &SharedMember,
+        known: &SharedMember,
+        join: &Join,
+    ) -> Result<(), SiteError> {
+        if !join.may_join_again {
+            return refuse(
+                "the joining store was one of these sites, and must be upgraded before it can join again",
+            );
+        }
+        if !known.removed {
+            return refuse(format!(
+                "the joining store is still listed as the site {0}. Run `cairn site remove {0}` at {1}, and join again",
+                known.name, self.own.name
+            ));
+        }
+        if !vector(&self.progress.vector)
+            .meet(&vector(&row.numbers))
+            .is_empty()
+        {
+            return refuse(format!(
+                "the joining store is an old copy of the directories of {}, so its changes would be taken for those of that site. Stop it, run `cairn restore` with its directories, start it, and join again",
+                known.name
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the site numbers of these sites, without those of the members with a key. Returns `None` if no member has it.
+    fn numbers_apart_from(&self, key: &[u8]) -> Option<Vector> {
+        let (mut all, mut own) = (vector(&self.progress.vector), None::<Vector>);
+        for peer in &self.progress.peers {
+            all.join(&vector(&peer.positions));
+        }
+        for row in &self.answer.members {
+            all.join(&vector(&row.numbers));
+            if row.removed && row.public_key == key {
+                own.get_or_insert_default().join(&vector(&row.numbers));
+            }
+        }
+        let own = own?;
+        Some(
+            all.stamps()
+                .filter(|one| own.get(one.site).is_none())
+                .collect(),
+        )
     }
 
     /// Returns whether the stamps of a store would be taken for those of a member.
@@ -181,13 +232,8 @@ impl Exchange {
     }
 
     /// Returns a page of the names of this cluster.
-    pub(crate) async fn store_names(&self, after: Bytes) -> Result<StoreNames, SiteError> {
-        let mut page = self
-            .service
-            .path
-            .metadata
-            .store_names(ListStoreNames { after })
-            .await?;
+    pub(crate) async fn store_names(&self, query: ListStoreNames) -> Result<StoreNames, SiteError> {
+        let mut page = self.service.path.metadata.store_names(query).await?;
         let view = self.service.path.views.get().await?;
         for bucket in &mut page.buckets {
             join_check::name_grantees(bucket, &view.object_ownership);
@@ -206,15 +252,26 @@ impl Exchange {
         let members = self.require_members().await?;
         let path = &self.service.path;
         let view = path.views.get().await?;
+        let foreign = members.numbers_apart_from(&caller.0);
+        let was_member = foreign.is_some() && join.returning.is_none();
         let mut inspected = Inspected {
+            was_member,
+            foreign_numbers: foreign.unwrap_or_default().to_bytes().into(),
             head: Some(Box::new(members.head())),
             defaults: local_options::defaults(&view),
             ..Inspected::default()
         };
         if join.has_data {
-            let mut page = self.store_names(inspect.after).await?;
+            let query = ListStoreNames {
+                after: inspect.after,
+                with_deleted: was_member,
+            };
+            let mut page = self.store_names(query).await?;
             for bucket in &mut page.buckets {
-                bucket.policy.clear();
+                // A former member compares the policies of the buckets that are merged.
+                if !was_member {
+                    bucket.policy.clear();
+                }
                 bucket.replication.clear();
             }
             inspected.names = Some(page);
@@ -266,6 +323,7 @@ impl Exchange {
             members: members.answer.members.clone(),
         });
         Ok(Welcome {
+            member,
             sponsor: Some(members.own.clone()),
             defaults: Some(members.defaults()),
             sum_key: members.answer.sum_key.clone(),

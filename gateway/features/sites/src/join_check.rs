@@ -2,11 +2,12 @@
 
 mod access;
 mod collisions;
+mod former_member;
 mod numbers;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cairn_identity::iam::documents::Record;
@@ -49,8 +50,12 @@ pub struct JoinCheck {
     pub new_access: Vec<String>,
     /// Whether the other sites have forgotten deletions that a returning site lacks.
     pub has_forgotten: bool,
-    /// What a return would delete for that reason, of one page of the rows of this site.
+    /// What the join would delete here because the other sites have deleted it. For a return, this is about one page of the
+    /// rows of this site.
     pub dropped: Vec<String>,
+    /// The first buckets that a former member has in common with the sites. They are merged.
+    #[serde(default)]
+    pub merged_buckets: Vec<String>,
     /// The value of [`Joining::after`] for the next page, unless this is the last one.
     pub next: Option<String>,
     /// The accounts that need a new number.
@@ -119,6 +124,8 @@ impl JoinCheck {
 pub(crate) struct StoreContents {
     defaults: Vec<LocalOption>,
     buckets: BTreeMap<String, StoreBucket>,
+    /// The names and owners of the buckets with a tombstone.
+    deleted_buckets: BTreeSet<(String, String)>,
     accounts: BTreeMap<String, SharedAccount>,
     access_keys: BTreeMap<String, SharedAccessKey>,
     kms_keys: BTreeMap<String, KeyState>,
@@ -166,6 +173,7 @@ impl StoreContents {
                     self.kms_keys.extend([(row.id.clone(), row.state())])
                 }
                 Some(Row::Record(row)) => self.records.push(row),
+                Some(Row::Bucket(row)) => self.deleted_buckets.extend([(row.name, row.owner)]),
                 // Only its own site knows the owner, so the worse case counts.
                 Some(Row::LocalBucket(row)) => {
                     self.buckets.entry(row.name.clone()).or_insert(StoreBucket {

@@ -1,4 +1,4 @@
-//! Joins the site that has made a token: empty, with data, or after a removal.
+//! Joins the site that has made a token: empty, with data, after a removal, or after leaving or a restore.
 //!
 //! ```text
 //!   joining cluster                                   sponsor
@@ -13,12 +13,14 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_identity::tuning::CACHED_FOR;
-use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
+use cairn_model::format_version::{LEVEL_OF_ROUNDS, LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
 use cairn_model::limits;
 use cairn_rpc::sites::SiteAddress;
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::shared_row::Row;
-use cairn_wire::metadata::{BeginSite, BroughtData, GetSites, HeldRow, ListHeldRows, SharedMember};
+use cairn_wire::metadata::{
+    BeginSite, BroughtData, GetSites, HeldRow, ListHeldRows, ListStoreNames, SharedMember,
+};
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Inspect, Inspected, Join};
@@ -85,7 +87,7 @@ impl Exchange {
     pub async fn check_join(&self, joining: &Joining) -> Result<JoinCheck, SiteError> {
         let mut candidacy = self.candidacy(joining).await?;
         self.examine_sponsor(&mut candidacy).await?;
-        if candidacy.check.has_forgotten {
+        if candidacy.check.kind == JoinKind::Return {
             self.list_dropped(&mut candidacy, joining.after.as_deref())
                 .await?;
         }
@@ -120,7 +122,15 @@ impl Exchange {
         }
         self.renumber(&candidacy.check.renumbered).await?;
         let begin = BeginSite {
-            member: candidacy.call.member,
+            member: candidacy.call.member.map(|own| SharedMember {
+                // A former member gets another number. Older releases send none.
+                member: if welcome.member == 0 {
+                    own.member
+                } else {
+                    welcome.member
+                },
+                ..own
+            }),
             sponsor: Some(welcome.sponsor.ok_or(UNEXPECTED)?),
             sum_key: welcome.sum_key,
             local_buckets: candidacy.local_buckets,
@@ -171,6 +181,7 @@ impl Exchange {
             secret: token.secret,
             member: Some(own.clone()),
             knows_routes: views.has_level(LEVEL_OF_SITE_ROUTES).await?,
+            may_join_again: views.has_level(LEVEL_OF_ROUNDS).await?,
             has_data: !state.content.is_empty(),
             former_numbers: state.former_numbers.clone(),
             ..Join::default()
@@ -273,18 +284,30 @@ impl Exchange {
         let mut here = StoreContents::with_defaults(local_options::defaults(&view));
         let mut next = Some(Bytes::new());
         while let Some(after) = next {
-            next = here.add(self.store_names(after).await?)?;
+            let query = ListStoreNames {
+                after,
+                with_deleted: false,
+            };
+            next = here.add(self.store_names(query).await?)?;
         }
         here.keep_local(&candidacy.local_buckets);
-        candidacy.check = JoinCheck::of_stores(here, &there);
+        let mut again = None;
+        if first.was_member {
+            let (check, mut former) = JoinCheck::of_former_member(here, &there, &head.vector)?;
+            former.foreign_numbers = first.foreign_numbers;
+            (candidacy.check, again) = (check, Some(Box::new(former)));
+        } else {
+            candidacy.check = JoinCheck::of_stores(here, &there);
+        }
         candidacy.data = Some(BroughtData {
             sponsor_ms,
+            again,
             given_up: candidacy.check.given_up.clone(),
         });
         Ok(())
     }
 
-    /// Asks the sponsor about one page of rows, as a return would.
+    /// Asks the sponsor which rows of one page a return would delete.
     async fn list_dropped(
         &self,
         candidacy: &mut Candidacy,

@@ -38,7 +38,7 @@ pub struct SiteDeparture {
 
 fn unfinished(why: &str) -> SiteError {
     SiteError::Conflict(format!(
-        "{why}. Try again when `cairn site list` shows no lag at any site, or leave with --force. Buckets can be incomplete then, and this store cannot join these sites again"
+        "{why}. Try again when `cairn site list` shows no lag at any site, or leave with --force. Buckets can be incomplete then"
     ))
 }
 

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Why a member cannot join once more.
-pub(crate) const WAS_A_SITE: &str = "this cluster, or the one whose directory it is a copy of, is or was a site already; join with a new, empty directory";
+pub(crate) const WAS_A_SITE: &str = "this cluster, or the one whose directory it is a copy of, is a site already; join with a new, empty directory";
 
 /// The name and the addresses of a site.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -219,7 +219,12 @@ impl Exchange {
     /// See [`SiteError`].
     #[boxed]
     pub async fn remove(&self, name: &str) -> Result<(), SiteError> {
-        let member = self.require_members().await?.named(name)?.member;
+        let members = self.require_members().await?;
+        let member = members.named(name)?.member;
+        if members.progress.is_joining && member != members.own.member {
+            let why = "this site is still joining, so it cannot remove another site. If that site is lost, remove it at a third site. If there is no third site, `cairn site leave --force` makes this site an ordinary store with the data that it has received";
+            return Err(SiteError::Conflict(why.to_owned()));
+        }
         self.change_sites(Change::Remove(member)).await
     }
 

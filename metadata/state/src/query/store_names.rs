@@ -5,14 +5,14 @@ use std::ops::Bound;
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey};
 use crate::keyspace::encryption_key::EncryptionKeyKey;
-use crate::keyspace::site::{ProgressKey, RegisterKey};
+use crate::keyspace::site::{ProgressKey, RegisterKey, SharedBucketKey};
 use crate::keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
 use cairn_model::limits;
 use cairn_sites::settings::{ACL, LOCAL_REPLICATION, OWNERSHIP, POLICY, replication_rules};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
     AccountRecord, Bucket, EncryptionKey, ListStoreNames, SharedAccessKey, SharedAccount,
-    SharedRecord, SharedRow, StoreBucket, StoreNames, User,
+    SharedBucket, SharedRecord, SharedRow, StoreBucket, StoreNames, User,
 };
 use prost::Message as _;
 
@@ -21,7 +21,7 @@ use crate::query::Rows;
 
 /// The next page, in the order of the keys of the rows.
 pub(crate) fn page(rows: &Rows<'_>, query: &ListStoreNames) -> Result<StoreNames, ApplyError> {
-    let mut prefixes: [&[u8]; 6] = [
+    let mut prefixes: Vec<&[u8]> = vec![
         &[UserKey::PREFIX],
         &[AccountKey::PREFIX],
         &[RecordKey::PREFIX],
@@ -29,6 +29,9 @@ pub(crate) fn page(rows: &Rows<'_>, query: &ListStoreNames) -> Result<StoreNames
         &[BucketKey::PREFIX],
         &RegisterKey::LOCAL_BUCKETS,
     ];
+    if query.with_deleted {
+        prefixes.push(&[SharedBucketKey::PREFIX]);
+    }
     prefixes.sort_unstable();
     let after = query.after.as_ref();
     let mut page = StoreNames::default();
@@ -79,6 +82,8 @@ fn bucket(rows: &Rows<'_>, row: Bucket) -> Result<StoreBucket, ApplyError> {
         ownership: document(OWNERSHIP)?,
         replication,
         has_acls: false,
+        versioning: row.versioning,
+        object_lock: row.object_lock,
         name: row.name,
         owner: row.owner,
         is_local: row.is_local && !row.awaits_sharing,
@@ -106,6 +111,18 @@ fn other_row(rows: &Rows<'_>, key: &[u8], value: &bytes::Bytes) -> Result<Option
                 ..EncryptionKey::default()
             }))
         }
+        Some(SharedBucketKey::PREFIX) => {
+            let SharedBucketKey { name, owner } = SharedBucketKey::decode(key)?;
+            let stored = SharedBucketKey::decode_row(value)?.bucket;
+            stored.filter(|bucket| bucket.deleted).map(|_| {
+                Row::Bucket(SharedBucket {
+                    name,
+                    owner,
+                    deleted: true,
+                    ..SharedBucket::default()
+                })
+            })
+        }
         _ => {
             let peers = rows.get(&ProgressKey)?.unwrap_or_default().peers;
             let is_peer = |member| peers.iter().any(|peer| peer.member == member);
@@ -128,6 +145,7 @@ fn access_key(rows: &Rows<'_>, key: UserKey, row: User) -> Result<Option<Row>, A
         access_key: key.0,
         account: row.id,
         user: row.user,
+        stamp: row.stamp,
         ..SharedAccessKey::default()
     })))
 }
@@ -137,6 +155,7 @@ fn account(key: AccountKey, row: AccountRow) -> Option<Row> {
         id: key.0,
         access_key: row.access_key,
         extra: row.extra,
+        stamp: row.stamp,
         number: if row.number == 0 {
             row.domain
         } else {
@@ -150,6 +169,7 @@ fn account(key: AccountKey, row: AccountRow) -> Option<Row> {
 fn record(key: RecordKey, row: RecordRow) -> Row {
     Row::Record(SharedRecord {
         account: key.account,
+        stamp: row.stamp,
         record: Some(AccountRecord {
             kind: key.kind.into(),
             name: key.name,

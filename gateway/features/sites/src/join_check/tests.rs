@@ -233,3 +233,41 @@ fn a_bucket_whose_objects_can_have_grants_may_give_access() {
         assert_eq!(check.new_access.len(), cases);
     }
 }
+
+#[test]
+fn a_former_member_has_names_in_common_and_loses_only_what_the_others_have_revoked() {
+    let stamp = |time_ms| {
+        let stamp = cairn_sites::Stamp {
+            time_ms,
+            site: 1,
+            ..Default::default()
+        };
+        Bytes::from(cairn_sites::Vector::from_iter([stamp]).to_bytes())
+    };
+    let common = || store().bucket("photos", ROOT, None).account("shop", "key");
+    let check =
+        |here, there: &StoreContents| JoinCheck::of_former_member(here, there, &stamp(10)).unwrap();
+    let (same, former) = check(common(), &common());
+    assert_eq!(same.merged_buckets, ["photos"]);
+    assert_eq!(same.judged(&Joining::default()).refusal, None);
+    assert!(former.own_buckets.is_empty() && former.united_buckets == 1);
+
+    let mut here = common();
+    for (key, time_ms) in [("revoked", 5), ("new", 15)] {
+        let row = SharedAccessKey {
+            access_key: key.to_owned(),
+            account: "shop".to_owned(),
+            stamp: stamp(time_ms),
+            ..SharedAccessKey::default()
+        };
+        here.access_keys.insert(key.to_owned(), row);
+    }
+    let (apart, former) = check(here, &common().bucket("photos", ROOT, Some("*")));
+    assert_eq!(apart.dropped, ["the access key revoked"]);
+    assert_eq!(former.deleted.len(), 1);
+    assert!(apart.collisions.is_empty());
+    assert_eq!(apart.new_access.len(), 2, "{:?}", apart.new_access);
+
+    let (taken, former) = check(common().bucket("photos", "shop", None), &common());
+    assert!(taken.collisions[0].contains("photos") && former.united_buckets == 0);
+}

@@ -157,7 +157,7 @@ fn begin(
     if !context.cluster()?.site_rows_from.is_empty() {
         return refuse(Refusal::TooSoon);
     }
-    let data = site.data.filter(|_| joining::exists(context));
+    let data = joining::known_data(context, site.data);
     if let Some(data) = &data {
         joining::follow_clock(txn, context, data);
     }
@@ -195,6 +195,7 @@ fn begin(
         sum_key: site.sum_key,
         sealed_site_key: site.sealed_key,
         is_summing: true,
+        former_numbers: joining::former_numbers(context, data.as_ref())?,
         ..context.cluster()?.clone()
     };
     txn.put(&ClusterKey, &cluster);

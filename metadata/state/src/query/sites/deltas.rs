@@ -64,7 +64,7 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
     // The own gateway asks for a removed site, which is no peer.
     if request.from == progress.member && !query.held.is_empty() {
         return Ok(SiteDelta {
-            rows: held_rows::forgotten(txn, &progress, &query.held)?,
+            rows: held_rows::deleted(txn, &progress, &query.held)?,
             ..SiteDelta::default()
         });
     }

@@ -216,6 +216,43 @@ pub(super) fn forgotten(
     Ok(rows)
 }
 
+/// All rows that a return would delete: the [forgotten] ones, and those that have a tombstone here.
+pub(super) fn deleted(
+    txn: &Transaction<'_>,
+    progress: &Progress,
+    held: &[HeldRow],
+) -> Result<Vec<SharedRow>, Stop> {
+    let mut rows = forgotten(txn, progress, held)?;
+    for row in held {
+        if has_tombstone(txn, row)? {
+            rows.push(SharedRow {
+                row: Some(Row::Forgotten(row.clone())),
+            });
+        }
+    }
+    Ok(rows)
+}
+
+fn has_tombstone(txn: &Transaction<'_>, row: &HeldRow) -> Result<bool, Stop> {
+    Ok(match &HeldName::of(row)? {
+        HeldName::Bucket(key) => buckets::read(txn, key)?.is_some_and(|row| row.is_tombstone()),
+        HeldName::BucketSnapshot(name) => {
+            bucket_snapshots::read(txn, name)?.is_some_and(|row| !row.deleted.is_empty())
+        }
+        HeldName::Version(key) => matches!(versions::read_with_domain(txn, key)?, Some((None, _))),
+        HeldName::Register(key @ RegisterKey::Annotation(..)) => txn.get(key)?.is_some(),
+        HeldName::Register(key) => {
+            let Some(history) = HistoryKey::of(key) else {
+                return Ok(false);
+            };
+            match SharedAccountRow::read(txn, &history)? {
+                Some(row) => histories::parted(&row)?.values.is_none(),
+                None => false,
+            }
+        }
+    })
+}
+
 /// Whether the ordinary deltas tell what has become of a row.
 fn has_trace(txn: &Transaction<'_>, row: &HeldRow, created: &Vector) -> Result<bool, Stop> {
     Ok(match &HeldName::of(row)? {

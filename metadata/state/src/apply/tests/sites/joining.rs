@@ -2,12 +2,14 @@
 
 use cairn_wire::metadata::change_encryption_key::Change as KeyChange;
 use cairn_wire::metadata::{
-    BeginSite, BroughtData, BucketSnapshotState, KeyState, RemoveUser, SumVersions,
+    AccountRecord, BeginSite, BroughtData, BucketSnapshotState, FormerMembership, KeyState,
+    RemoveUser, SharedRecord, SharedRow, SumVersions,
 };
 
 use super::accounts::{add_version, change_key, kms_key, owner, put_record, put_user};
 use super::bucket_snapshots::{freeze, list, shown};
 use super::local_buckets::complete_sharing;
+use super::site::assert_equal_rows;
 use super::*;
 use crate::keyspace::user::RecordKey;
 
@@ -36,6 +38,7 @@ fn begin_join([east, west]: &mut [Site; 2], given_up: &[&str]) {
         data: Some(BroughtData {
             sponsor_ms: east.state.now_ms,
             given_up: given_up.iter().map(|id| (*id).to_owned()).collect(),
+            again: None,
         }),
         ..BeginSite::default()
     }))));
@@ -166,4 +169,86 @@ fn a_store_that_has_left_shares_the_versions_of_its_former_sites_and_shows_them_
     assert_eq!(assert_equal(&all).versions.len(), 2);
     freeze(&mut all[1], PHOTOS, "monday");
     assert_eq!(shown(&all[1], PHOTOS, &list(&all[1], PHOTOS)[0]).len(), 2);
+}
+
+/// Lets the second site, which has left, join again as the member 3.
+fn join_again([east, west]: &mut [Site; 2], again: FormerMembership) -> Refusal {
+    east.state.done(sites(Change::Remove(2)));
+    east.state.done(sites(Change::Add(member(3))));
+    let progress = east.progress();
+    let again = FormerMembership {
+        known: progress.vector,
+        foreign_numbers: progress.positions,
+        ..again
+    };
+    west.run(sites(Change::Begin(Box::new(BeginSite {
+        member: Some(member(3)),
+        sponsor: Some(member(1)),
+        sum_key: vec![7; 16].into(),
+        data: Some(BroughtData {
+            sponsor_ms: east.state.now_ms,
+            given_up: Vec::new(),
+            again: Some(Box::new(again)),
+        }),
+        ..BeginSite::default()
+    }))))
+    .refusal()
+}
+
+#[test]
+fn a_store_that_joins_again_gets_deletions_and_brings_its_new_versions() {
+    let mut all = joined::<2>();
+    let deleted = all[0].put(PHOTOS, "deleted", &[1]).version;
+    put_record(&mut all[0], r#"{"name":"a"}"#);
+    converge(&mut all);
+    leave(&mut all[1], 5);
+    let [east, west] = &mut all;
+    assert_eq!(east.delete(&deleted), Refusal::None);
+    east.put(PHOTOS, "east", &[2]);
+    put_record(east, r#"{"name":"b"}"#);
+    let records = east.state.rows_of::<RecordKey>();
+    west.put(PHOTOS, "west", &[3]);
+    create(west, OWN, true);
+    west.put(OWN, "a", &[4]);
+    let again = FormerMembership {
+        own_buckets: vec![OWN.to_owned()],
+        united_buckets: 1,
+        ..FormerMembership::default()
+    };
+    assert_eq!(join_again(&mut all, again), Refusal::None);
+    complete_join(&mut all);
+    assert_eq!(assert_equal_rows(&all).versions.len(), 4);
+    assert_eq!(all[1].state.rows_of::<RecordKey>(), records);
+}
+
+#[test]
+fn a_store_that_joins_again_deletes_the_users_that_the_others_have_deleted() {
+    let mut all = joined::<2>();
+    put_record(&mut all[0], r#"{"name":"a"}"#);
+    converge(&mut all);
+    leave(&mut all[1], 5);
+    let row = Some(Row::Record(SharedRecord {
+        account: "alice".to_owned(),
+        record: Some(AccountRecord {
+            kind: 1,
+            name: "anna".to_owned(),
+            document: Bytes::new(),
+        }),
+        ..SharedRecord::default()
+    }));
+    let again = FormerMembership {
+        united_buckets: 1,
+        deleted: vec![SharedRow { row }],
+        ..FormerMembership::default()
+    };
+    assert_eq!(join_again(&mut all, again), Refusal::None);
+    assert!(all[1].state.rows_of::<RecordKey>().is_empty());
+}
+
+#[test]
+fn a_bucket_that_the_check_has_not_seen_is_not_united() {
+    let mut all = joined::<2>();
+    leave(&mut all[1], 5);
+    let refusal = join_again(&mut all, FormerMembership::default());
+    assert_eq!(refusal, Refusal::BucketNotEmpty);
 }
