@@ -396,6 +396,7 @@ fn carry_out(
         Command::PutRepairSettings(command) => disk_states::put_settings(txn, context, &command),
         Command::SetCoding(command) => pools::set_coding(txn, context, &command),
         Command::CompressChunk(command) => recodings::compress(txn, context, command),
+        Command::HealChunk(command) => recodings::heal(txn, context, command),
         Command::RecodeChunks(command) => recodings::recode_chunks(txn, context, &command),
         Command::AssignClasses(command) => class_assignment::assign(txn, context, &command),
         Command::ClosePool(command) => pools::close(txn, context, command.pool),

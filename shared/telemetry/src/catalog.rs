@@ -335,6 +335,10 @@ catalog! {
             "Bytes of changes and object data received from the peer.";
         SITE_DIFFERENT_BUCKETS: Gauge "cairn_site_different_buckets" ["site"]
             "Buckets that differ from the peer's, ignoring changes in transit.";
+        SITE_UNREADABLE_CHUNKS: Gauge "cairn_site_unreadable_chunks" ["site"]
+            "Chunks that the peer could not read at the last contact. Absent if the peer runs 0.2.0.";
+        SITE_HEALED_CHUNKS_TOTAL: Counter "cairn_site_healed_chunks_total" ["site"]
+            "Unreadable chunks of this site that were replaced with the peer's copy.";
         SITE_ACCOUNTS_DIFFER: Gauge "cairn_site_accounts_differ" ["site"]
             "1 if accounts, users, policies or access keys differ from the peer's.";
         SITE_CLOCK_OFFSET_MILLISECONDS: Gauge "cairn_site_clock_offset_milliseconds" ["site"]

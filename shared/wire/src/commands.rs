@@ -290,6 +290,7 @@ commands! {
     SetCoding            14    Deletes              Gateway Cluster Wanted     [origin]
     RecodeChunks         14    Deletes              Gateway Bucket  Background []
     CompressChunk        17    Deletes              Gateway Bucket  Background []
+    HealChunk            22    Deletes              Gateway Bucket  Background []
     AssignClasses        21    Rows                 Gateway Bucket  Background []
     ClosePool            14    Deletes              Leader  Cluster Background []
     DropPool             14    Deletes              Leader  Cluster Background []
@@ -347,7 +348,7 @@ mod tests {
     }
 
     /// Commands that jobs, or tasks of the leader, send although other senders may send them too.
-    const SENT_IN_THE_BACKGROUND: [&str; 21] = [
+    const SENT_IN_THE_BACKGROUND: [&str; 22] = [
         "AbortUpload",
         "AdoptStaged",
         "AssignClasses",
@@ -356,6 +357,7 @@ mod tests {
         "DeleteBucketSnapshot",
         "EndSession",
         "ForgetDestination",
+        "HealChunk",
         "LiftFreeze",
         "PinRead",
         "PutDiskKinds",

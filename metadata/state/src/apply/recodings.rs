@@ -11,8 +11,8 @@ use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::{ChunkId, Coding, RowVersion, limits};
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::{
-    Attributes, ChangeEvent, ChangeRecord, CompressChunk, Content, ExtentWrite, PutStorageClass,
-    RecodeChunk, RecodeChunks, RecodedChunk, Refusal, Reply, StorageClass,
+    Attributes, ChangeEvent, ChangeRecord, CompressChunk, Content, ExtentWrite, HealChunk,
+    PutStorageClass, RecodeChunk, RecodeChunks, RecodedChunk, Refusal, Reply, StorageClass,
 };
 use cairn_wire::pools::{PoolCoding, PoolSet};
 
@@ -251,6 +251,24 @@ pub(super) fn compress(
     };
     Ok(Reply {
         number: rewrite(txn, context, &pools, &item, Some(command.frame_ends))?.into(),
+        ..Reply::default()
+    })
+}
+
+/// Gives a damaged chunk the incarnation that a gateway has written from a copy in another store. Unlike an upload it adds
+/// no reference, so a chunk that was deleted meanwhile stays deleted.
+pub(super) fn heal(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: HealChunk,
+) -> Result<Reply, Stop> {
+    let cluster = context.cluster()?;
+    let pools = PoolSet::new(&cluster.classes, &cluster.pools);
+    let Some(item) = command.chunk else {
+        return malformed("no chunk");
+    };
+    Ok(Reply {
+        number: rewrite(txn, context, &pools, &item, Some(Vec::new()))?.into(),
         ..Reply::default()
     })
 }
