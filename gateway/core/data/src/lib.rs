@@ -49,6 +49,7 @@ mod traced_shards;
 pub mod tuning;
 mod unresponsive;
 pub mod view;
+pub mod wanted_chunks;
 pub mod writer;
 
 use std::future::Future;
@@ -90,6 +91,8 @@ pub struct DataPath {
     pub(crate) proven: proven::ProvenTables,
     /// The chunks and manifests in which reads have met lost data.
     pub(crate) losses: readability::KnownLosses,
+    /// The lost chunks for which clients wait.
+    pub wanted: wanted_chunks::WantedChunks,
     /// The checksums up to places inside of chunks.
     pub(crate) cuts: range_checksum::KnownCuts,
     /// Limits how many responses read ahead of their clients.
@@ -117,6 +120,7 @@ impl DataPath {
             memory: MemoryPools::new(RequestMemory::default()),
             proven: proven::ProvenTables::default(),
             losses: readability::KnownLosses::default(),
+            wanted: wanted_chunks::WantedChunks::default(),
             cuts: range_checksum::KnownCuts::default(),
             reading_ahead: Arc::new(Semaphore::new(limits::READING_AHEAD_MAX)),
             reading_far_ahead: Arc::new(Semaphore::new(limits::READING_FAR_AHEAD_MAX)),

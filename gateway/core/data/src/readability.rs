@@ -101,6 +101,8 @@ pub struct ReadabilityCheck<'a> {
     readable_chunks: usize,
     /// The answer of [`DataPath::may_have_unreadable_data`], once it was needed.
     is_worthwhile: Option<bool>,
+    /// The doubtful chunks that were passed, if the check reads none.
+    collected: Option<BTreeSet<ChunkId>>,
 }
 
 impl<'a> ReadabilityCheck<'a> {
@@ -120,6 +122,7 @@ impl<'a> ReadabilityCheck<'a> {
             known: BTreeMap::new(),
             readable_chunks: 0,
             is_worthwhile: None,
+            collected: None,
         })
     }
 
@@ -129,6 +132,19 @@ impl<'a> ReadabilityCheck<'a> {
         let rows = rows.iter().filter_map(ChunkRow::read);
         self.known = rows.map(|row| (row.chunk, row)).collect();
         self
+    }
+
+    /// Makes the check collect the doubtful chunks instead of reading them. All content then counts as readable.
+    #[must_use]
+    pub fn collecting(mut self) -> Self {
+        self.collected = Some(BTreeSet::new());
+        self
+    }
+
+    /// Returns the chunks that were collected since the last call.
+    pub fn take_collected(&mut self) -> BTreeSet<ChunkId> {
+        let collected = self.collected.as_mut();
+        collected.map(std::mem::take).unwrap_or_default()
     }
 
     /// As [`DataPath::may_have_unreadable_data`], which is asked at most once.
@@ -176,6 +192,10 @@ impl<'a> ReadabilityCheck<'a> {
         row: &ChunkRow,
         mut range: Range<u64>,
     ) -> Result<Readability, QueryError> {
+        if let Some(collected) = &mut self.collected {
+            collected.insert(row.chunk);
+            return Ok(Readability::Readable);
+        }
         // During a large repair many chunks are suspect, and the leader may know that all of them are readable.
         if self.readable_chunks >= tuning::SUSPECT_PROBES && !self.is_worthwhile().await? {
             return Ok(Readability::Readable);

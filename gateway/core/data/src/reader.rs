@@ -85,6 +85,8 @@ pub struct Reader {
     key: Option<DataKey>,
     /// Whether encrypted bodies are returned as they are stored.
     is_encrypted: bool,
+    /// Whether other sites may be asked for a lost chunk.
+    is_shared: bool,
     /// Decrypts the current body, if it is encrypted.
     decryption: Option<Decryption>,
 }
@@ -111,6 +113,7 @@ impl Reader {
             step: StepLen::Stripes(tuning::READ_STRIPES),
             key: None,
             is_encrypted: false,
+            is_shared: false,
             decryption: None,
         }
     }
@@ -126,6 +129,13 @@ impl Reader {
     #[must_use]
     pub fn encrypted(mut self) -> Self {
         self.is_encrypted = true;
+        self
+    }
+
+    /// Has other sites asked at once for a chunk that turns out to be lost, unless the bucket is local.
+    #[must_use]
+    pub fn in_bucket(mut self, bucket: &wire::Bucket) -> Self {
+        self.is_shared = !bucket.is_local;
         self
     }
 
@@ -196,6 +206,9 @@ impl Reader {
                     let stored = open.read(self.step).await;
                     drop(turn);
                     if matches!(stored, Err(ReadError::Lost)) {
+                        if self.is_shared {
+                            self.path.wanted.add(open.reader.row().chunk);
+                        }
                         for manifest in &self.needs.manifests {
                             self.path.losses.add(manifest);
                         }
@@ -253,6 +266,9 @@ impl Reader {
         let others = others.into_iter().take(tuning::SUSPECT_PROBES);
         for (row, range) in known.into_iter().chain(others) {
             if check.of_chunk(row, range).await? == Readability::Lost {
+                if self.is_shared {
+                    self.path.wanted.add(row.chunk);
+                }
                 return Err(ReadError::Lost);
             }
         }

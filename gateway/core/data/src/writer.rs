@@ -199,12 +199,26 @@ pub async fn write_chunk<S: Source>(
     domain: DomainId,
     source: S,
 ) -> Result<(wire::ExtentWrite, S::Proof), WriteError> {
+    write_chunk_for_class(path, session, domain, "", source).await
+}
+
+/// As [`write_chunk`], with the coding of a storage class.
+///
+/// # Errors
+/// As [`write_chunk`].
+pub async fn write_chunk_for_class<S: Source>(
+    path: &Arc<DataPath>,
+    session: &Entered,
+    domain: DomainId,
+    class: &str,
+    source: S,
+) -> Result<(wire::ExtentWrite, S::Proof), WriteError> {
     let destination = Destination {
         domain,
         bucket: None,
         chunk_len_max: limits::CHUNK_LEN_MAX,
-        class: String::new(),
-        coding: path.views.get().await?.coding_of(""),
+        class: class.to_owned(),
+        coding: path.views.get().await?.coding_of(class),
         form: StoredForm::Plain,
         digests: DigestFormat::Bare,
     };

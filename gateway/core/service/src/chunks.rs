@@ -8,6 +8,7 @@
 //!   object    makes an object or a part of stored chunks
 //!   target    leases for one user and one object
 //!   rows      looks chunks up, decides whether they are fit, leases them
+//!   healing   replaces a damaged chunk by a copy from another store
 //!   body      verifies the bytes of a chunk as they arrive
 //! ```
 //!
@@ -19,6 +20,7 @@
 
 mod body;
 mod get;
+mod healing;
 mod list;
 mod missing;
 mod object;
@@ -31,6 +33,7 @@ use cairn_model::Sha256;
 use cairn_objects::S3Error;
 
 pub use get::{ChunkInfo, ReadChunk};
+pub use healing::ChunkHealing;
 pub use list::{ChunkListing, ChunkPage};
 pub use object::OwnBucket;
 pub use put::StoredChunk;

@@ -7,6 +7,7 @@
 //!
 //! The search keeps no state. Each answer has the position at which the next request continues.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -16,6 +17,7 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::QueryError;
 use cairn_data::readability::{Readability, ReadabilityCheck};
+use cairn_data::session::Entered;
 use cairn_model::{ChunkId, DomainId, RowVersion, Sha256, limits};
 use cairn_objects::{ObjectKey, S3Error, VersionId};
 use cairn_wire::metadata as wire;
@@ -60,8 +62,19 @@ pub struct LostPage {
     pub checked: u64,
     /// The number of those that are damaged and cannot be read now, but are not lost.
     pub unavailable: u64,
+    /// The doubtful chunks, if they were [collected](DoubtfulChunks::Collect).
+    pub chunks: BTreeSet<ChunkId>,
     /// Where the next page begins.
     pub next: Option<String>,
+}
+
+/// What the search of a bucket does with doubtful chunks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DoubtfulChunks {
+    /// It reads them, and names the lost objects.
+    Read,
+    /// It only collects them.
+    Collect,
 }
 
 /// What cannot be read of a version.
@@ -128,25 +141,28 @@ impl Service {
     /// `InvalidArgument` for an invalid position, and `ServiceUnavailable`.
     #[boxed]
     pub async fn lost_objects(&self, after: Option<&str>) -> Result<LostPage, S3Error> {
-        let parse = |text: &str| {
-            let invalid = || S3Error::argument("after", text, "No page has ended there.");
-            Position::parse(text).ok_or_else(invalid)
-        };
-        let position = after.map(parse).transpose()?.unwrap_or_default();
-        // The operator may have declared a disk lost just now.
-        let cached = self.path.views.get().await.map_err(error::of_query)?;
-        let refreshed = self.path.views.newer_than(Some(&cached)).await;
-        refreshed.map_err(error::of_query)?;
         let session = self.enter().await?;
-        let check = ReadabilityCheck::begin(&self.path, &session).await;
-        let search = Search {
-            service: self,
-            check: check.map_err(error::of_query)?,
-            position,
-            page: LostPage::default(),
-            deadline: self.clock.monotonic() + tuning::LOST_PAGE_TIME,
-        };
+        let search = Search::begin(self, &session, after).await?;
         search.run().await.map_err(error::of_query)
+    }
+
+    /// As [`Service::lost_objects`], for the versions of one bucket and their annotations.
+    ///
+    /// # Errors
+    /// As [`Service::lost_objects`].
+    #[boxed]
+    pub async fn lost_versions(
+        &self,
+        bucket: &wire::Bucket,
+        after: Option<&str>,
+        doubtful: DoubtfulChunks,
+    ) -> Result<LostPage, S3Error> {
+        let session = self.enter().await?;
+        let mut search = Search::begin(self, &session, after).await?;
+        if doubtful == DoubtfulChunks::Collect {
+            search.check = search.check.collecting();
+        }
+        search.run_in(bucket).await.map_err(error::of_query)
     }
 
     /// Finds out which parts of a version are known to be unreadable. A comparison must treat them as absent.
@@ -182,7 +198,46 @@ impl Service {
     }
 }
 
-impl Search<'_> {
+impl<'a> Search<'a> {
+    async fn begin(
+        service: &'a Service,
+        session: &'a Entered,
+        after: Option<&str>,
+    ) -> Result<Search<'a>, S3Error> {
+        let parse = |text: &str| {
+            let invalid = || S3Error::argument("after", text, "No page has ended there.");
+            Position::parse(text).ok_or_else(invalid)
+        };
+        let position = after.map(parse).transpose()?.unwrap_or_default();
+        // The operator may have declared a disk lost just now.
+        let cached = service.path.views.get().await.map_err(error::of_query)?;
+        let refreshed = service.path.views.newer_than(Some(&cached)).await;
+        refreshed.map_err(error::of_query)?;
+        let check = ReadabilityCheck::begin(&service.path, session).await;
+        Ok(Self {
+            service,
+            check: check.map_err(error::of_query)?,
+            position,
+            page: LostPage::default(),
+            deadline: service.clock.monotonic() + tuning::LOST_PAGE_TIME,
+        })
+    }
+
+    /// Searches the next page of the versions of one bucket.
+    async fn run_in(mut self, bucket: &wire::Bucket) -> Result<LostPage, QueryError> {
+        if !self.check.is_worthwhile().await? {
+            return Ok(self.page);
+        }
+        if self.position.stage != Stage::Versions {
+            self.position.begin(Stage::Versions);
+        }
+        self.position.bucket.clone_from(&bucket.name);
+        self.search_versions(bucket).await?;
+        self.page.chunks = self.check.take_collected();
+        self.page.next = (self.position.stage == Stage::Versions).then(|| self.position.text());
+        Ok(self.page)
+    }
+
     async fn run(mut self) -> Result<LostPage, QueryError> {
         if !self.check.is_worthwhile().await? {
             return Ok(self.page);

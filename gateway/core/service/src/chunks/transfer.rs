@@ -17,7 +17,7 @@ use super::rows;
 use crate::Service;
 
 /// The pieces of a chunk that have arrived.
-struct Pieces(std::vec::IntoIter<Bytes>);
+pub(super) struct Pieces(pub(super) std::vec::IntoIter<Bytes>);
 
 impl Frames for Pieces {
     async fn frame(&mut self) -> Result<Option<Bytes>, S3Error> {
@@ -26,7 +26,10 @@ impl Frames for Pieces {
 }
 
 impl Service {
-    async fn stored_chunk(&self, chunk: ChunkId) -> Result<Option<wire::Chunk>, S3Error> {
+    pub(super) async fn stored_chunk(
+        &self,
+        chunk: ChunkId,
+    ) -> Result<Option<wire::Chunk>, S3Error> {
         let answer = self
             .path
             .metadata

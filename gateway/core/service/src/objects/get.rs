@@ -109,6 +109,7 @@ impl Service {
         let rows = found.chunks.iter().filter_map(ChunkRow::read).collect();
         let reader = Reader::new(&self.path, session, access.domain(), &object, range);
         let reader = reader.with_key(data_key).knowing(rows);
+        let reader = reader.in_bucket(access.bucket());
         let body = ReadBody::open(&self.path, reader, length).await;
         let body = body.map_err(error::of_read)?;
         self.traffic.sent.add(length);
