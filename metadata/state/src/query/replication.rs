@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
+use cairn_sites::settings::SHARED_REPLICATION;
 use cairn_wire::metadata::{
     Destination, DestinationsAnswer, FindReplicas, FoundReplica, FoundReplicas, ListDestinations,
     ListReplicas, ListTargets, Reading, Replica, ReplicasAnswer, TargetsAnswer, User,
@@ -11,6 +12,7 @@ use cairn_wire::metadata::{
 
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
+use crate::keyspace::bucket::BucketSettingKey;
 use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
 use crate::keyspace::session::SessionKey;
@@ -66,6 +68,11 @@ pub(crate) fn destinations(
     if query.bucket != 0 {
         let totals = rows.get(&BucketUsageKey(query.bucket))?.unwrap_or_default();
         answer.usage = totals.usage;
+        let shared = rows.get(&BucketSettingKey {
+            bucket: query.bucket,
+            kind: SHARED_REPLICATION as u8,
+        })?;
+        answer.shared_rules = shared.map(|row| row.stamp).unwrap_or_default();
         answer.end = Some(Reading {
             position: changes::end(rows)?,
             changes: totals.changes,
