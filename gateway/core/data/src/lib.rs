@@ -26,6 +26,7 @@ mod frames;
 pub mod hashing;
 pub mod key_service;
 pub mod layout;
+pub mod lost_chunks;
 pub mod manifest;
 pub mod memory;
 pub mod metadata;

@@ -64,6 +64,7 @@ pub mod settings;
 mod settings_in_part;
 #[cfg(debug_assertions)]
 mod simulated;
+pub mod spare_copies;
 pub mod storage_classes;
 mod store_time;
 mod tags;

@@ -30,6 +30,16 @@ use prost::Message as _;
 use crate::settings::to_row;
 use crate::{BucketAccess, Service, attributes};
 
+/// The code in the row of a delete marker that waits for earlier writes. The marker is listed like a failure, but is none.
+pub const DELETION_WAITS: &str = "DeletionWaits";
+
+/// Returns whether a row belongs to a delete marker that waits for earlier writes.
+#[must_use]
+pub fn is_waiting_deletion(row: &wire::Replica) -> bool {
+    let failure = row.failure.as_ref();
+    failure.is_some_and(|failure| failure.code == DELETION_WAITS)
+}
+
 /// Where replication rules apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RuleScope {
@@ -132,6 +142,7 @@ fn status(
 ) -> Option<ReplicationStatus> {
     let is_selected = rule_for(rules, &found.arn, version).is_some();
     match &found.replica {
+        Some(replica) if is_waiting_deletion(replica) => Some(ReplicationStatus::Pending),
         Some(replica) if replica.failure.is_some() => Some(ReplicationStatus::Failed),
         Some(replica) if !replica.target_version.is_empty() => {
             let is_changed = replica.details.unwrap_or_default() != details(version);
