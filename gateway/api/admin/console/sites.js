@@ -57,6 +57,10 @@ const SHADOWED = [['Bucket', (bucket) => bucket.name, 'name'], ['Owner', (bucket
 const LOCAL = [['Bucket', (bucket) => bucket.name, 'name'], ['Site', (bucket) => bucket.site, 'wrap']]
 const RESTRICTED = [['Time', (one) => moment(one.time), 'number'], ['Event', (one) => one.message, 'wrap']]
 
+const unreadable = ({ site, unreadable_chunks: here, peers }) => [{ name: site.name, unreadable_chunks: here }, ...peers]
+  .filter((one) => one.unreadable_chunks > 0)
+  .map((one) => h('p', { class: 'note warn' }, `${one.name} cannot read ${plural(one.unreadable_chunks, 'chunk')}. `, h('code', {}, 'cairn site compare'), ' lists the objects.'))
+
 const part = (title, ...content) => h('section', { class: 'stack tight' }, h('h2', {}, title), content)
 
 const limits = ({ limit, schedule }) => h('dl', { class: 'card padded facts' },
@@ -65,6 +69,7 @@ const limits = ({ limit, schedule }) => h('dl', { class: 'card padded facts' },
 
 const ofSite = (report) => [
   tiles(report),
+  unreadable(report),
   part('Other sites', report.peers.length
     ? table('Other sites', PEERS, report.peers)
     : h('p', { class: 'note' }, 'There are no other sites. To add a cluster, create a token with ', h('code', {}, 'cairn site token'), '.')),

@@ -1,7 +1,7 @@
 //! Compares a bucket with the same one at another site.
 //!
 //! Equal sums end the comparison at once. Otherwise both sites add up the same ranges of versions, and list only those whose
-//! sums differ.
+//! sums differ. At the end each site names the versions whose [data it lacks](crate::faults).
 
 use std::collections::BTreeMap;
 
@@ -17,6 +17,7 @@ use cairn_wire::sites::response::Outcome;
 use serde::{Deserialize, Serialize};
 
 use crate::exchange::{PeerAnswer, UNEXPECTED};
+use crate::faults::DataPosition;
 use crate::{Exchange, SiteError, members, tuning};
 
 /// The longest cursor: a key in which every byte is escaped, and a version.
@@ -49,6 +50,15 @@ pub struct Comparison {
     pub in_step: bool,
     /// The next versions that differ.
     pub differences: Vec<Difference>,
+    /// Whether this site cannot read further data now, which may belong to the bucket.
+    #[serde(default)]
+    pub unavailable_here: bool,
+    /// The same for the other site.
+    #[serde(default)]
+    pub unavailable_there: bool,
+    /// In the last part: whether both sites have named the damage that they know of. Older releases do not.
+    #[serde(default)]
+    pub covers_data: bool,
     /// Where the comparison goes on, or `None` at its end.
     pub next: Option<String>,
 }
@@ -64,6 +74,19 @@ pub struct Difference {
     pub here: bool,
     /// Whether the other site has it. If both have, its attributes differ.
     pub there: bool,
+    /// Why one site lacks its data. `here` and `there` then only tell which site that is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<DataFault>,
+}
+
+/// Why a site lacks the data of a version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DataFault {
+    /// The site has lost its bytes, or those of an annotation.
+    Unreadable,
+    /// It is the first version of the bucket that other sites owe to the site.
+    Owed,
 }
 
 fn digest_of(answer: &DigestAnswer) -> Option<Digest> {
@@ -110,6 +133,7 @@ fn differences(here: ScannedVersions, there: ScannedVersions) -> (Vec<Difference
             version_id: VersionId::of_row(version.versioned, &version.version).to_string(),
             here: here.is_some(),
             there: there.is_some(),
+            fault: None,
         })
     });
     (described.collect(), last)
@@ -166,7 +190,8 @@ impl Exchange {
         after: Option<&str>,
     ) -> Result<Comparison, SiteError> {
         let members = self.require_members().await?;
-        let mut after = cursor(after)?;
+        let data = after.and_then(DataPosition::parse);
+        let mut after = cursor(after.filter(|_| data.is_none()))?;
         let peer = members.peer_named(site)?;
         if bucket.is_local {
             return Ok(Comparison {
@@ -192,7 +217,8 @@ impl Exchange {
             ..Comparison::default()
         };
         let until = clock.monotonic() + tuning::COMPARE_TIME;
-        let mut is_done = !here.versions.is_empty() && here.versions == there.versions;
+        let mut is_done =
+            data.is_some() || (!here.versions.is_empty() && here.versions == there.versions);
         while !is_done
             && clock.monotonic() < until
             && result.differences.len() < tuning::DIFFERENCES_MAX
@@ -203,6 +229,10 @@ impl Exchange {
             is_done = after.is_empty();
         }
         result.next = (!is_done).then(|| hex::encode(after));
+        if is_done {
+            let data = data.unwrap_or(DataPosition::Here(String::new()));
+            Box::pin(self.compare_data(bucket, peer, data, &mut result)).await?;
+        }
         Ok(result)
     }
 

@@ -114,10 +114,11 @@ impl Exchange {
     /// of its own, so that it does not delay the keep-alives of sessions.
     #[boxed]
     pub async fn keep(self: &Arc<Self>, registry: &Registry) {
+        let mut tasks = JoinSet::new();
+        tasks.spawn(crate::healing::publish_hints(Arc::clone(self)));
         let Some(network) = self.network.get() else {
             return self.watch_state().await;
         };
-        let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(self).serve(Arc::clone(network)));
         tasks.spawn(holder::run(Arc::clone(self)));
         tasks.spawn(offers::run(Arc::clone(self)));

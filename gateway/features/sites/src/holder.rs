@@ -13,6 +13,7 @@ use cairn_service::document_lease::DocumentLease;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::error::ExchangeFault;
+use crate::healing::Healer;
 use crate::line::{LineState, PeerLine, SharedLines};
 use crate::members::{SiteMembers, address_of};
 use crate::secrets::SiteKeys;
@@ -24,6 +25,7 @@ struct Holder {
     membership: String,
     all: Arc<SharedLines>,
     lines: BTreeMap<u32, RunningLine>,
+    healer: Arc<Healer>,
     tasks: JoinSet<()>,
 }
 
@@ -133,10 +135,13 @@ impl Holder {
         let mut tasks = JoinSet::new();
         tasks.spawn(conflicts::run(Arc::clone(exchange)));
         tasks.spawn(namesakes::run(Arc::clone(exchange)));
+        let healer = Arc::new(Healer::new(Arc::clone(exchange)));
+        tasks.spawn(Arc::clone(&healer).run());
         Self {
             membership,
             all: Arc::new(SharedLines::new(Arc::clone(exchange), keys)),
             lines: BTreeMap::new(),
+            healer,
             tasks,
         }
     }
@@ -174,6 +179,8 @@ impl Holder {
             let state = line.state_now(backlog.map_or(0, |backlog| backlog.oldest_ms));
             documents::write(service, &name, &state).await?;
         }
+        self.healer
+            .follow(self.lines.values().map(|running| &running.line));
         Ok(())
     }
 }

@@ -5,6 +5,7 @@
 //!     ├─ puller     one for each peer: batch ──> deltas ──> entries           sender, in any gateway of the peer
 //!     │    └─ transfer   one for each version with chunks ──> contents ──> line ──────────┘
 //!     ├─ audit      one for each peer: sums ──> orders ──> repair
+//!     ├─ healing    replaces the chunks that this site cannot read
 //!     └─ conflicts  brings back the versions of a preferred site
 //!   offers   every gateway of a site without an address calls the peers, whose `routes` call back on these connections
 //! ```
@@ -27,8 +28,10 @@ mod entries;
 mod error;
 mod exchange;
 mod failover;
+mod faults;
 #[cfg(test)]
 mod fixture;
+mod healing;
 mod holder;
 mod invitation;
 mod join_check;
@@ -63,7 +66,7 @@ mod transfer;
 mod tuning;
 
 pub use bandwidth::Bandwidth;
-pub use compare::{Comparison, Difference, Digest};
+pub use compare::{Comparison, DataFault, Difference, Digest};
 pub use conflicts::{
     BucketOptions, ConflictPage, ListedConflict, OptionsChange, Policy, SiteVersion,
 };

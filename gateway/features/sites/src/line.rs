@@ -93,6 +93,11 @@ pub(crate) struct LineState {
     pub(crate) different_options: Vec<String>,
     pub(crate) different_buckets: u64,
     pub(crate) accounts_differ: bool,
+    /// The chunks that this site and the peer cannot read, if that is known.
+    pub(crate) unreadable_here: Option<u64>,
+    pub(crate) unreadable_there: Option<u64>,
+    /// The chunks that were replaced by the copies of the peer.
+    pub(crate) healed_chunks: u64,
     /// The last own order and the last one of the peer that this site has carried out.
     pub(crate) repaired_own: u64,
     pub(crate) repaired_asked: u64,
@@ -247,6 +252,7 @@ impl PeerLine {
         }
         state.different_options = options;
         state.repaired_there = Some(notes.repaired);
+        state.unreadable_there = notes.unreadable_chunks;
         *lock(&self.asked) = notes.repair.clone().unwrap_or_default();
     }
 

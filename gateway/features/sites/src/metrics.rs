@@ -36,7 +36,7 @@ const OF_SITE: [Series<Report, 0>; 5] = [
     },
 ];
 
-const OF_PEERS: [Series<PeerReport, 1>; 8] = [
+const OF_PEERS: [Series<PeerReport, 1>; 9] = [
     Series {
         metric: catalog::SITE_ACCOUNTS_DIFFER,
         value: |peer| Some(peer.accounts_differ.into()),
@@ -44,6 +44,10 @@ const OF_PEERS: [Series<PeerReport, 1>; 8] = [
     Series {
         metric: catalog::SITE_DIFFERENT_BUCKETS,
         value: |peer| peer.different_buckets.try_into().ok(),
+    },
+    Series {
+        metric: catalog::SITE_UNREADABLE_CHUNKS,
+        value: |peer| peer.unreadable_chunks?.try_into().ok(),
     },
     Series {
         metric: catalog::SITE_PENDING_CHANGES,
@@ -89,15 +93,13 @@ fn show(registry: &Registry, report: &Report) {
     for peer in &report.peers {
         let counter = catalog::SITE_RECEIVED_BYTES_TOTAL.series(registry, [&peer.site.name]);
         counter.add(peer.received_bytes.saturating_sub(counter.get()));
+        let healed = catalog::SITE_HEALED_CHUNKS_TOTAL.series(registry, [&peer.site.name]);
+        healed.add(peer.healed_chunks.saturating_sub(healed.get()));
     }
-    catalog::SITE_RECEIVED_BYTES_TOTAL.retain(
-        registry,
-        &report
-            .peers
-            .iter()
-            .map(|peer| vec![peer.site.name.clone()])
-            .collect(),
-    );
+    let peers = report.peers.iter();
+    let names: BTreeSet<_> = peers.map(|peer| vec![peer.site.name.clone()]).collect();
+    catalog::SITE_RECEIVED_BYTES_TOTAL.retain(registry, &names);
+    catalog::SITE_HEALED_CHUNKS_TOTAL.retain(registry, &names);
 }
 
 fn show_lifecycle_delay(registry: &Registry, seconds: Option<u64>) {

@@ -26,6 +26,9 @@ pub struct Report {
     pub tombstones: u64,
     /// The open conflicts in buckets whose owners decide them.
     pub undecided_conflicts: u64,
+    /// The chunks that this site cannot read, if it can tell that now.
+    #[serde(default)]
+    pub unreadable_chunks: Option<u64>,
     /// Buckets of other sites that clients cannot reach here, because a local bucket or one of another owner has their name.
     pub shadowed_buckets: Vec<ShadowedBucket>,
     /// What merges at this site have made stricter in the last week, oldest first.
@@ -111,6 +114,12 @@ pub struct PeerReport {
     /// Whether accounts, their records or access keys differ, apart from changes on their way.
     #[serde(default)]
     pub accounts_differ: bool,
+    /// The chunks that it could not read at the last contact, unless its release does not tell that.
+    #[serde(default)]
+    pub unreadable_chunks: Option<u64>,
+    /// The unreadable chunks of this site that were replaced by its copies.
+    #[serde(default)]
+    pub healed_chunks: u64,
     /// Whether a repair that this site has ordered is unfinished.
     #[serde(default)]
     pub repairing: bool,
@@ -176,6 +185,8 @@ fn peer_report(
         different_options: line.different_options,
         different_buckets: line.different_buckets,
         accounts_differ: line.accounts_differ,
+        unreadable_chunks: line.unreadable_there,
+        healed_chunks: line.healed_chunks,
         repairing,
     }
 }
@@ -221,6 +232,7 @@ impl Exchange {
             peers,
             tombstones: members.answer.tombstones,
             undecided_conflicts: documents::read(service, documents::UNDECIDED).await?,
+            unreadable_chunks: crate::faults::unreadable_chunks(service).await,
             shadowed_buckets,
             new_buckets: Some(members.new_buckets()),
             local_buckets: members.local_buckets(),

@@ -221,6 +221,14 @@ impl PeerServer {
             }
             Call::Digest(query) => urgent(Outcome::Digest(metadata.digest(query).await?)),
             Call::Scan(query) => urgent(Outcome::Scanned(metadata.scan(query).await?)),
+            Call::FindChunks(request) => {
+                let found = crate::healing::find_chunks(&self.exchange.service, request);
+                urgent(Outcome::FoundChunks(found.await?))
+            }
+            Call::ListFaults(request) => {
+                let page = crate::faults::list(&self.exchange.service, request);
+                urgent(Outcome::Faults(page.await?))
+            }
             Call::Leave(leave) => {
                 let removed = self.exchange.change_sites(Change::Remove(member)).await;
                 urgent(
@@ -273,6 +281,7 @@ impl PeerServer {
             options: self.exchange.compared_options().await,
             repair: Some(orders::read(service, receiver).await?),
             repaired: line.repaired_asked,
+            unreadable_chunks: line.unreadable_here,
             ..failover::notes(service, members, &keys).await?
         };
         batch::seal(
