@@ -1,25 +1,19 @@
 //! `cairn site`.
 
+mod compare;
 mod joining;
-
-use std::time::Duration;
+mod unreadable;
 
 use cairn_exchange::{
-    Bandwidth, BucketOptions, Comparison, ConflictPage, OptionsChange, PeerReport, Policy, Report,
-    State,
+    Bandwidth, BucketOptions, ConflictPage, OptionsChange, PeerReport, Policy, Report, State,
 };
 use serde_json::{Value, json};
 
 use super::Client;
 use super::replication::printable;
-use super::usage::{self, encoded, read};
+use super::usage::{encoded, read};
 use crate::args::{AdminArgs, ConflictPolicy, FirstBuckets, SiteCommand, SiteOptionsArgs};
 use crate::{Fatal, console};
-
-/// How often the end of a repair is looked for.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// For how many looks in a row a line may have a problem.
-const FAILED_LOOKS_MAX: u32 = 30;
 
 fn of_bucket(bucket: &str, rest: &str) -> String {
     format!("/v1/buckets/{}/{rest}", encoded(bucket))
@@ -43,11 +37,15 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
         SiteCommand::Join(args) => return joining::join(&client, args),
         SiteCommand::Leave { force } => return joining::leave(&client, force),
         SiteCommand::List => show(&client.fetch("/v1/sites")?),
-        SiteCommand::Remove { site } => show(&read(&client.call(
-            "DELETE",
-            &of_site(&site),
-            Vec::new(),
-        )?)?),
+        SiteCommand::Remove { site } => {
+            let before: Report = client.fetch("/v1/sites")?;
+            show(&read(&client.call(
+                "DELETE",
+                &of_site(&site),
+                Vec::new(),
+            )?)?);
+            unreadable::warn_of_parting(&before, Some(&site));
+        }
         SiteCommand::Address { site, addresses } => {
             show(&client.submit("PUT", &of_site(&site), &json!({ "addresses": addresses }))?)
         }
@@ -55,7 +53,7 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
             buckets,
             with,
             repair,
-        } => return compare(&client, buckets, with, repair),
+        } => return compare::run(&client, buckets, with, repair),
         SiteCommand::Conflicts { bucket } => return conflicts(&client, &bucket),
         SiteCommand::Options(args) => return options(&client, args),
         SiteCommand::Bandwidth { limit, schedule } => {
@@ -179,6 +177,7 @@ fn show(report: &Report) {
         let message = printable(&restriction.message);
         console::notice(format_args!("{}: {message}", restriction.time));
     }
+    unreadable::show(report);
     show_buckets(report);
 }
 
@@ -256,123 +255,6 @@ fn line_of(peer: &PeerReport) -> String {
         state,
     ];
     fields.join("\t")
-}
-
-fn compare(
-    client: &Client,
-    mut buckets: Vec<String>,
-    with: Option<String>,
-    repairs: bool,
-) -> Result<(), Fatal> {
-    let sites: Vec<String> = match with {
-        Some(site) => vec![site],
-        None => client
-            .fetch::<Report>("/v1/sites")?
-            .peers
-            .into_iter()
-            .map(|peer| peer.site.name)
-            .collect(),
-    };
-    if sites.is_empty() {
-        return Err(Fatal::new("compare", "there is no other site"));
-    }
-    if repairs {
-        repair(client, &sites, &buckets)?;
-    }
-    if buckets.is_empty() {
-        buckets = usage::bucket_names(client)?;
-    }
-    console::columns(&["bucket", "site", "result", "key", "version"]);
-    let (mut are_equal, mut in_step) = (true, true);
-    for (bucket, site) in buckets
-        .iter()
-        .flat_map(|bucket| sites.iter().map(move |site| (bucket, site)))
-    {
-        let (is_equal, was_in_step) = compare_one(client, bucket, site)?;
-        (are_equal, in_step) = (are_equal && is_equal, in_step && was_in_step);
-    }
-    match (are_equal, in_step) {
-        (true, _) => Ok(()),
-        (false, true) => Err(Fatal::new("compare", "the sites differ")),
-        (false, false) => Err(Fatal::new(
-            "compare",
-            "the sites differ, but changes are still on their way",
-        )),
-    }
-}
-
-/// Orders a repair with each site, and waits for their ends.
-fn repair(client: &Client, sites: &[String], buckets: &[String]) -> Result<(), Fatal> {
-    for site in sites {
-        let path = format!("/v1/sites/{}/repair", encoded(site));
-        client.submit::<Report>("POST", &path, &json!({ "buckets": buckets }))?;
-    }
-    console::notice("The sites read all rows of each other. They go on if this command ends.");
-    let mut failed_looks = 0;
-    loop {
-        let mut peers = client.fetch::<Report>("/v1/sites")?.peers;
-        peers.retain(|peer| peer.repairing);
-        if peers.is_empty() {
-            return Ok(());
-        }
-        let failing = peers.into_iter().find(|peer| peer.problem.is_some());
-        failed_looks = if failing.is_some() {
-            failed_looks + 1
-        } else {
-            0
-        };
-        if let Some(peer) = failing
-            && failed_looks >= FAILED_LOOKS_MAX
-        {
-            let why = format!(
-                "it waits for {}: {}",
-                peer.site.name,
-                peer.problem.unwrap_or_default()
-            );
-            return Err(Fatal::new("repair", why));
-        }
-        std::thread::sleep(LOOK_EVERY);
-    }
-}
-
-/// Lists the differences of a bucket. Returns whether it is equal, and whether the sites had all changes of each other.
-fn compare_one(client: &Client, bucket: &str, site: &str) -> Result<(bool, bool), Fatal> {
-    let path = of_bucket(bucket, &format!("differences/{}", encoded(site)));
-    let mut page: Comparison = client.fetch(&path)?;
-    if page.local {
-        console::line(format_args!("{bucket}\t{site}\tlocal"));
-        return Ok((true, true));
-    }
-    let of_whole = match (&page.here, &page.there) {
-        (Some(here), Some(there)) => (here.settings != there.settings).then_some("other settings"),
-        _ => Some("no such bucket there"),
-    };
-    of_whole.inspect(|result| console::line(format_args!("{bucket}\t{site}\t{result}")));
-    let (mut is_equal, mut in_step) = (of_whole.is_none(), true);
-    while page.there.is_some() {
-        (is_equal, in_step) = (
-            is_equal && page.differences.is_empty(),
-            in_step && page.in_step,
-        );
-        for one in &page.differences {
-            let result = match (one.here, one.there) {
-                (true, true) => "other attributes",
-                (true, false) => "only here",
-                (false, _) => "only there",
-            };
-            console::line(format_args!(
-                "{bucket}\t{site}\t{result}\t{}\t{}",
-                printable(&one.key),
-                one.version_id
-            ));
-        }
-        let Some(next) = &page.next else { break };
-        page = client.fetch(&format!("{path}?after={next}"))?;
-    }
-    if is_equal {
-        console::line(format_args!("{bucket}\t{site}\tequal"));
-    }
-    Ok((is_equal, in_step && page.in_step))
 }
 
 fn conflicts(client: &Client, bucket: &str) -> Result<(), Fatal> {

@@ -55,7 +55,8 @@ pub(crate) enum SiteCommand {
         #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
         addresses: Vec<String>,
     },
-    /// Compare buckets across sites and list the differences. Exits with 1 if there are differences
+    /// Compare buckets across sites and list the differences, including data that is known to be unreadable. Exits with
+    /// 1 if there are differences
     Compare {
         /// Buckets to compare. Defaults to all buckets at this site
         #[arg(value_name = "BUCKET", value_parser = setting::word())]

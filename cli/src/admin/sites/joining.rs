@@ -100,6 +100,7 @@ fn token_from_input() -> Result<String, Fatal> {
 }
 
 pub(super) fn leave(client: &Client, force: bool) -> Result<(), Fatal> {
+    let before: Report = client.fetch("/v1/sites")?;
     let departure: SiteDeparture =
         client.submit("POST", "/v1/site/leave", &json!({ "force": force }))?;
     console::notice(
@@ -108,6 +109,7 @@ pub(super) fn leave(client: &Client, force: bool) -> Result<(), Fatal> {
     if force {
         console::notice("Its buckets lack what had not arrived from the other sites.");
     }
+    super::unreadable::warn_of_parting(&before, None);
     if departure.needs_removal {
         console::notice(format_args!(
             "No other site has heard of it. Run `cairn site remove {}` at one of them.",

@@ -1,0 +1,97 @@
+//! What `cairn site` says about chunks that a site cannot read.
+
+use cairn_exchange::{PeerReport, Report};
+
+use crate::admin::replication::printable;
+use crate::console;
+
+fn count(chunks: Option<u64>) -> Option<u64> {
+    chunks.filter(|chunks| *chunks > 0)
+}
+
+fn states(report: &Report) -> Vec<String> {
+    let here = count(report.unreadable_chunks).map(|chunks| {
+        format!("Chunks that this site cannot read: {chunks}. `cairn admin lost` lists the lost objects, and `cairn admin repair` the offline disks.")
+    });
+    let there = report.peers.iter().filter_map(|peer| {
+        let (name, chunks) = (printable(&peer.site.name), count(peer.unreadable_chunks)?);
+        Some(format!(
+            "Chunks that {name} could not read at the last contact: {chunks}. `cairn site compare --with {name}` lists the objects."
+        ))
+    });
+    here.into_iter().chain(there).collect()
+}
+
+/// Names the sites with unreadable chunks.
+pub(super) fn show(report: &Report) {
+    for state in states(report) {
+        console::notice(state);
+    }
+}
+
+fn warnings(before: &Report, removed: Option<&str>) -> Vec<String> {
+    let is_parted = |peer: &&PeerReport| {
+        removed.is_none_or(|site| {
+            let names = [&peer.site.name, &peer.site.id];
+            names
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(site.trim()))
+        })
+    };
+    let mut warnings = Vec::new();
+    for peer in before.peers.iter().filter(is_parted) {
+        let name = printable(&peer.site.name);
+        if let Some(chunks) = count(before.unreadable_chunks) {
+            warnings.push(format!(
+                "WARNING: This site has unreadable chunks ({chunks}), and can no longer heal them from {name}. \
+                 Keep the data of {name} until `cairn admin lost` lists nothing here."
+            ));
+        }
+        if let Some(chunks) = count(peer.unreadable_chunks) {
+            warnings.push(format!(
+                "WARNING: {name} had unreadable chunks ({chunks}), and can no longer heal them from this site. \
+                 If {name} stays in use, keep the data of this site until `cairn admin lost` lists nothing there."
+            ));
+        }
+    }
+    warnings
+}
+
+/// Warns that sites no longer heal each other, after one was removed or else this one has left.
+pub(super) fn warn_of_parting(before: &Report, removed: Option<&str>) {
+    for warning in warnings(before, removed) {
+        console::notice(warning);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn report(here: Option<u64>, there: [Option<u64>; 2]) -> Report {
+        let peer = |(name, chunks): (&str, Option<u64>)| {
+            let mut peer = PeerReport {
+                unreadable_chunks: chunks,
+                ..PeerReport::default()
+            };
+            name.clone_into(&mut peer.site.name);
+            peer
+        };
+        Report {
+            unreadable_chunks: here,
+            peers: ["west", "north"].into_iter().zip(there).map(peer).collect(),
+            ..Report::default()
+        }
+    }
+
+    #[test]
+    fn only_sites_with_unreadable_chunks_are_named() {
+        let healthy = report(Some(0), [Some(0), None]);
+        assert!(states(&healthy).is_empty() && warnings(&healthy, None).is_empty());
+        let damaged = report(Some(3), [Some(2), None]);
+        assert!(states(&damaged)[0].contains("this site cannot read: 3"));
+        assert!(states(&damaged)[1].contains("west could not read at the last contact: 2"));
+        let counts = [Some("North"), Some("west"), None].map(|site| warnings(&damaged, site).len());
+        assert_eq!(counts, [1, 2, 3]);
+    }
+}
