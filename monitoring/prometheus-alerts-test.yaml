@@ -541,6 +541,22 @@ tests:
               runbook: docs/runbooks/troubleshoot.md
       - {eval_time: 35m, alertname: CairnSitesDiffer, exp_alerts: []}
 
+  - name: another site cannot read its data
+    interval: 1m
+    input_series:
+      - {series: 'cairn_site_unreadable_chunks{job="cairn",instance="gateway1",site="west"}', values: 3x40 0x10}
+    alert_rule_test:
+      - {eval_time: 29m, alertname: CairnSiteDataUnreadable, exp_alerts: []}
+      - eval_time: 35m
+        alertname: CairnSiteDataUnreadable
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, site: west}
+            exp_annotations:
+              summary: The site west cannot read some of its data.
+              description: This site may have the only copy. `cairn site compare` lists the objects.
+              runbook: docs/runbooks/degraded-data.md
+      - {eval_time: 45m, alertname: CairnSiteDataUnreadable, exp_alerts: []}
+
   - name: accounts differ, and a merge restricts access
     interval: 1m
     input_series:

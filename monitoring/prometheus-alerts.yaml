@@ -343,6 +343,15 @@ groups:
           description: The automatic repair has not resolved the differences. `cairn site compare` lists them, and `--repair` fetches what is missing.
           runbook: docs/runbooks/troubleshoot.md
 
+      - alert: CairnSiteDataUnreadable
+        expr: max by (job, site) (cairn_site_unreadable_chunks) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The site {{ $labels.site }} cannot read some of its data.
+          description: This site may have the only copy. `cairn site compare` lists the objects.
+          runbook: docs/runbooks/degraded-data.md
+
       - alert: CairnSiteAccountsDiffer
         expr: max by (job, site) (cairn_site_accounts_differ) > 0
         for: 15m

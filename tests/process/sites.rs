@@ -7,6 +7,7 @@ mod archive;
 mod conflicts;
 mod contents;
 mod failover;
+mod healing;
 mod joining;
 mod lifecycle;
 mod membership;

@@ -23,7 +23,7 @@ fn assert_same(pair: &Pair<'_>, call: &Call) {
     assert!(here.body == there.body, "{}", call.path);
 }
 
-fn with_key(call: Call) -> Call {
+pub(super) fn with_key(call: Call) -> Call {
     call.header("x-amz-server-side-encryption-customer-algorithm", "AES256")
         .header(
             "x-amz-server-side-encryption-customer-key",
@@ -36,7 +36,7 @@ fn with_key(call: Call) -> Call {
 }
 
 /// Uploads an object in parts. `part` completes the request for each.
-fn upload(client: &Client, begin: Call, parts: &[&dyn Fn(Call) -> Call]) {
+pub(super) fn upload(client: &Client, begin: Call, parts: &[&dyn Fn(Call) -> Call]) {
     let path = begin.path.trim_start_matches('/').to_owned();
     let id = upload_id(&must(client, &begin.query("uploads", ""))).expect("an upload has begun");
     let etags = (1..).zip(parts).map(|(number, part): (u32, _)| {
@@ -69,7 +69,7 @@ fn upload(client: &Client, begin: Call, parts: &[&dyn Fn(Call) -> Call]) {
 }
 
 /// Creates an object of so many chunks that its manifest has pages.
-fn put_of_chunks(client: &Client, key: &str) {
+pub(super) fn put_of_chunks(client: &Client, key: &str) {
     let chunks = (0..20).map(|seed| {
         let bytes = noise(100 + seed, 300_000);
         let sha256 = sha256_hex(&bytes);

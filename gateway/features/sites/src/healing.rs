@@ -12,6 +12,8 @@
 mod attempts;
 mod donor;
 mod hints;
+#[cfg(test)]
+mod tests;
 mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet};
