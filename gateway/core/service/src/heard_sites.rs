@@ -1,7 +1,11 @@
 //! Up to which time this site has the changes of all others. Rules that delete judge by this time.
 
+use std::collections::BTreeMap;
+
 use cairn_boxed::boxed;
 use cairn_data::error;
+use cairn_model::format_version::LEVEL_OF_ROUNDS;
+use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
@@ -32,6 +36,8 @@ pub struct PeerContact {
     pub contact_ms: u64,
     /// All that the peer had at this time is merged. Idle sites log no changes, so their vectors do not tell that.
     pub caught_up_ms: u64,
+    /// All rows that the peer had at this time are merged, or wait in the queue of their bucket.
+    pub received_ms: u64,
     /// Whether the peer has said that this site was removed.
     pub is_removed: bool,
 }
@@ -63,6 +69,42 @@ impl HeardSites {
         // A peer whose clock is ahead raises the time of the store, which must not look like silence.
         let now_ms = self.now.millis().min(wall_ms);
         self.is_one_away |= times.contact_ms.saturating_add(SILENT_MS) < now_ms;
+    }
+}
+
+/// What this site has heard of the others about each bucket.
+#[derive(Clone, Debug)]
+pub struct HeardBuckets {
+    /// What holds for all buckets.
+    pub all: HeardSites,
+    peers: Vec<HeardPeer>,
+}
+
+/// The times up to which the changes of one peer are merged.
+#[derive(Clone, Debug, Default)]
+struct HeardPeer {
+    /// For all buckets.
+    all_ms: u64,
+    /// For the buckets without a queue.
+    received_ms: u64,
+    /// For the others, by their names and owners.
+    queued: BTreeMap<(String, String), u64>,
+}
+
+impl HeardBuckets {
+    /// Returns what was heard about one bucket. No other site can change a local bucket.
+    #[must_use]
+    pub fn of(&self, bucket: &wire::Bucket) -> HeardSites {
+        if bucket.is_local {
+            return HeardSites::alone(self.all.now.millis());
+        }
+        let name = (bucket.name.clone(), bucket.owner.clone());
+        let mut until = self.all.now;
+        for peer in &self.peers {
+            let own_ms = peer.queued.get(&name).copied().unwrap_or(peer.received_ms);
+            until = until.min(Timestamp::from_millis(own_ms.max(peer.all_ms)));
+        }
+        HeardSites { until, ..self.all }
     }
 }
 
@@ -106,22 +148,63 @@ impl Service {
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
-    pub async fn heard_sites(
+    pub async fn heard_buckets(
         &self,
         answer: &wire::ConfiguredAnswer,
-    ) -> Result<HeardSites, S3Error> {
-        let mut heard = HeardSites::alone(answer.time_ms);
-        if planted(Bug::ExchangeLifecycleAlone) {
-            return Ok(heard);
-        }
-        for peer in &answer.peers {
+    ) -> Result<HeardBuckets, S3Error> {
+        let mut heard = HeardBuckets {
+            all: HeardSites::alone(answer.time_ms),
+            peers: Vec::new(),
+        };
+        for peer in answer
+            .peers
+            .iter()
+            .filter(|_| !planted(Bug::ExchangeLifecycleAlone))
+        {
+            // The time must be read before the queues, or rows could arrive in between.
             let times = self.peer_contact(peer.member).await?;
-            heard.add(peer.until_ms, &times, self.clock.wall());
+            heard.all.add(peer.until_ms, &times, self.clock.wall());
+            let mut of_peer = HeardPeer {
+                all_ms: peer.until_ms.max(times.caught_up_ms),
+                ..HeardPeer::default()
+            };
+            let page = self.first_queues(peer.member).await?;
+            if !page.truncated && page.inbox.is_some_and(|inbox| inbox.latest.is_some()) {
+                of_peer.received_ms = times.received_ms;
+                for queue in page.queues {
+                    let name = queue.name.unwrap_or_default();
+                    of_peer
+                        .queued
+                        .insert((name.bucket, name.owner), queue.complete_ms);
+                }
+            }
+            heard.peers.push(of_peer);
         }
         Ok(heard)
     }
 
-    /// Returns by how many seconds lifecycle rules are late because changes of other sites may be missing, or `None` if a
+    /// Returns the inbox of a peer with the first page of its queues. There is none below the feature level of rounds.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn first_queues(&self, member: u32) -> Result<wire::QueuesAnswer, S3Error> {
+        if !self.path.views.has_level(LEVEL_OF_ROUNDS).await? {
+            return Ok(wire::QueuesAnswer::default());
+        }
+        let query = wire::ListQueues {
+            member,
+            after: None,
+            limit: limits::LIST_KEYS_MAX,
+        };
+        self.path
+            .metadata
+            .queues(query)
+            .await
+            .map_err(error::of_query)
+    }
+
+    /// Returns by how many seconds the lifecycle rules of the slowest bucket wait for other sites, or `None` if a
     /// site has never been heard completely.
     ///
     /// # Errors
@@ -133,7 +216,8 @@ impl Service {
             after: u64::MAX,
         };
         let answer = self.path.metadata.configured(no_buckets).await;
-        let heard = self.heard_sites(&answer.map_err(error::of_query)?).await?;
+        let answer = answer.map_err(error::of_query)?;
+        let heard = self.heard_buckets(&answer).await?.all;
         let until_ms = heard.until.millis();
         Ok((until_ms > 0).then(|| (heard.now.millis() - until_ms) / 1_000))
     }
@@ -149,8 +233,30 @@ mod tests {
         PeerContact {
             contact_ms: NOW_MS - 5_000,
             caught_up_ms,
-            is_removed: false,
+            ..PeerContact::default()
         }
+    }
+
+    #[test]
+    fn a_bucket_waits_only_for_its_own_changes() {
+        let bucket = |name: &str, is_local| wire::Bucket {
+            name: name.to_owned(),
+            is_local,
+            ..wire::Bucket::default()
+        };
+        let mut all = HeardSites::alone(NOW_MS);
+        all.add(100, &PeerContact::default(), NOW_MS);
+        let peer = HeardPeer {
+            all_ms: 100,
+            received_ms: 900,
+            queued: [(("slow".to_owned(), String::new()), 0)].into(),
+        };
+        let peers = vec![peer];
+        let heard = HeardBuckets { all, peers };
+        assert_eq!(heard.of(&bucket("slow", false)), all);
+        let other = heard.of(&bucket("other", false));
+        assert!(other.until.millis() == 900 && other.is_one_away);
+        assert_eq!(heard.of(&bucket("slow", true)), HeardSites::alone(NOW_MS));
     }
 
     #[test]

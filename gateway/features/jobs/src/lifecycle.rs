@@ -10,7 +10,8 @@
 //! since then are looked at once an hour.
 //!
 //! Time comes from the metadata. The clock of a gateway could be wrong, and objects would be deleted too early. A site
-//! judges by the time up to which it has the changes of all others.
+//! judges each bucket by the time up to which it has the changes of all others to that bucket. If that time is before the day
+//! of a pass, the bucket is *late*, and another pass looks at it once it has caught up.
 
 mod conditions;
 mod cursor;
@@ -34,7 +35,7 @@ use super::{AfterRest, Kind, Step, Work};
 const AFTER_MIDNIGHT_MS: u64 = 60_000;
 /// How often changed buckets are looked at.
 const CHANGES_EVERY_MS: u64 = 3_600_000;
-/// How often the job looks whether a site has returned.
+/// How often the job looks whether late buckets have caught up.
 const SITES_EVERY_MS: u64 = 60_000;
 
 /// The lifecycle of objects, a permanent job.
@@ -68,6 +69,7 @@ impl Kind for Lifecycle {
         let mut pass = Pass::begin(&cursor, now, day);
         loop {
             if cursor.pass.is_some()
+                || cursor.has_late_buckets()
                 || page
                     .buckets
                     .iter()
@@ -87,22 +89,21 @@ impl Kind for Lifecycle {
         let mut cursor: Cursor = work.cursor().ok().flatten().unwrap_or_default();
         let after = cursor.pass.as_ref().map_or(0, |pass| pass.after);
         let mut walk = Walk::begin(work, after).await?;
-        let heard = walk.heard;
-        let until = next_pass(heard.now, walk.day());
-        if heard.is_one_away {
-            // A delete marker that is written now would hide what the other site has written since it was heard.
-            let soon = Timestamp::from_millis(heard.now.millis() + SITES_EVERY_MS);
-            return Step::rest(&cursor, until.min(soon), walk.tally);
-        }
+        let now = walk.heard.all.now;
         let mut pass = match cursor.pass.take() {
             Some(pass) => pass,
-            None => Pass::begin(&cursor, heard.until, walk.day()),
+            None => Pass::begin(&cursor, now, walk.day()),
         };
-        if !walk.complete(&mut pass).await? {
+        if !walk.complete(&cursor, &mut pass).await? {
             cursor.pass = Some(pass);
             return Step::onward(&cursor, walk.tally);
         }
-        Step::rest(&cursor.after(pass), until, walk.tally)
+        let cursor = cursor.after(pass);
+        let mut until = next_pass(now, walk.day());
+        if cursor.has_late_buckets() {
+            until = until.min(Timestamp::from_millis(now.millis() + SITES_EVERY_MS));
+        }
+        Step::rest(&cursor, until, walk.tally)
     }
 }
 

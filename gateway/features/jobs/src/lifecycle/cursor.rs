@@ -1,9 +1,15 @@
 //! How far the lifecycle job is.
 
+use std::collections::BTreeSet;
+
 use cairn_objects::Timestamp;
 use cairn_objects::lifecycle::Day;
+use cairn_service::heard_sites::HeardSites;
 use cairn_wire::metadata as wire;
 use serde::{Deserialize, Serialize};
+
+/// The late buckets that a cursor names.
+const LATE_MAX: usize = 200;
 
 /// What the job remembers between its steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +21,38 @@ pub(super) struct Cursor {
     seen: String,
     /// The pass that has not ended.
     pub(super) pass: Option<Pass>,
+    /// What the last pass has left for later.
+    #[serde(skip_serializing_if = "LateBuckets::is_empty")]
+    late: LateBuckets,
+}
+
+/// The buckets whose rules have not been carried out for the present day, because changes of other sites were missing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct LateBuckets {
+    ids: BTreeSet<u64>,
+    /// If there are too many, all shared buckets from this id on count as late.
+    from: Option<u64>,
+}
+
+impl LateBuckets {
+    fn is_empty(&self) -> bool {
+        self.ids.is_empty()
+    }
+
+    fn contains(&self, bucket: &wire::Bucket) -> bool {
+        let is_beyond = !bucket.is_local && self.from.is_some_and(|from| bucket.id >= from);
+        is_beyond || self.ids.contains(&bucket.id)
+    }
+
+    /// A pass adds its buckets in the order of their ids.
+    fn add(&mut self, id: u64) {
+        if self.ids.len() < LATE_MAX {
+            self.ids.insert(id);
+        } else {
+            self.from.get_or_insert(id);
+        }
+    }
 }
 
 /// A pass over buckets.
@@ -30,6 +68,8 @@ pub(super) struct Pass {
     pub(super) after: u64,
     /// The place in the next bucket.
     pub(super) place: Place,
+    #[serde(default, skip_serializing_if = "LateBuckets::is_empty")]
+    late: LateBuckets,
 }
 
 /// A place in a bucket.
@@ -104,7 +144,13 @@ impl Cursor {
             },
             seen: self.seen.max(pass.seen),
             pass: None,
+            late: pass.late,
         }
+    }
+
+    /// Returns whether buckets wait for the changes of other sites.
+    pub(super) fn has_late_buckets(&self) -> bool {
+        !self.late.is_empty()
     }
 }
 
@@ -131,6 +177,27 @@ impl Pass {
             self.seen = revision;
         }
         is_newer
+    }
+
+    /// Returns whether the pass carries out the rules of a bucket now, and notes it if it is late.
+    pub(super) fn visits(
+        &mut self,
+        cursor: &Cursor,
+        bucket: &wire::Bucket,
+        heard: HeardSites,
+        day: Day,
+    ) -> bool {
+        let is_due = self.concerns(&bucket.settings);
+        if !is_due && !cursor.late.contains(bucket) {
+            return false;
+        }
+        let is_behind = heard.until.millis() / day.millis() < self.began_ms / day.millis();
+        if is_behind || heard.is_one_away {
+            self.late.add(bucket.id);
+        }
+        // A delete marker would hide what an absent site has written since it was heard. A bucket that is always behind
+        // still gets its daily pass.
+        !heard.is_one_away && (is_due || !is_behind)
     }
 
     /// Continues after a bucket.
@@ -184,6 +251,36 @@ mod tests {
         assert!(fourth.concerns(&[1, 2]), "another day");
         let mut short = Pass::begin(&cursor, at(31), Day::of_millis(10_000));
         assert!(short.concerns(&[1, 2]));
+    }
+
+    #[test]
+    fn a_late_bucket_is_visited_again_when_it_has_caught_up_and_no_other_one_is() {
+        let at = |hours: u64| Timestamp::from_millis(hours * HOUR);
+        let mut cursor = Cursor::default();
+        // The first bucket is up to date. All others have the changes up to `until`.
+        let mut visited = |until, is_one_away| {
+            let mut pass = Pass::begin(&cursor, at(30), Day::REAL);
+            let visits = |id: &u64| {
+                let bucket = wire::Bucket {
+                    id: *id,
+                    settings: vec![1].into(),
+                    ..wire::Bucket::default()
+                };
+                let heard = HeardSites {
+                    now: at(30),
+                    until: at(if *id == 1 { 30 } else { until }),
+                    is_one_away: is_one_away && *id != 1,
+                };
+                pass.visits(&cursor, &bucket, heard, Day::REAL)
+            };
+            let count = (1..=300).filter(visits).count();
+            cursor = cursor.clone().after(pass);
+            (count, cursor.has_late_buckets())
+        };
+        assert_eq!(visited(30, true), (1, true));
+        assert_eq!(visited(20, false), (0, true));
+        assert_eq!(visited(29, false), (299, false));
+        assert_eq!(visited(30, false), (0, false));
     }
 
     #[test]

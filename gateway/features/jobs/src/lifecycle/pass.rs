@@ -9,7 +9,7 @@ use cairn_model::limits;
 use cairn_objects::lifecycle::{Action, Day, Deed, Rules, State, Subject, Terms, Version};
 use cairn_objects::settings::{Kind, Replication, Tag};
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
-use cairn_service::heard_sites::HeardSites;
+use cairn_service::heard_sites::HeardBuckets;
 use cairn_service::{Service, attributes, storage_classes};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -18,7 +18,7 @@ use prost::Message as _;
 
 use super::super::{Failure, Tally, Work};
 use super::conditions;
-use super::cursor::{Pass, Place, Row, Stage};
+use super::cursor::{Cursor, Pass, Place, Row, Stage};
 
 /// Rows that one query reads, in a third of a millisecond. More would delay the requests that wait behind it.
 const ROWS: u32 = 512;
@@ -34,7 +34,7 @@ const ENTRY_BYTES: usize = (limits::ENTRY_LEN_MAX - 8 * limits::KIB) as usize;
 pub(super) struct Walk<'w> {
     work: &'w Work<'w>,
     /// The times at the beginning of the step.
-    pub(super) heard: HeardSites,
+    pub(super) heard: HeardBuckets,
     view: Arc<View>,
     /// The buckets that were read with the time.
     buckets: Option<wire::ConfiguredAnswer>,
@@ -46,6 +46,8 @@ struct Ruled<'r> {
     bucket: &'r wire::Bucket,
     rules: &'r Rules,
     replication: Option<&'r Replication>,
+    /// The time by which the rules judge.
+    now: Timestamp,
 }
 
 impl<'w> Walk<'w> {
@@ -55,7 +57,7 @@ impl<'w> Walk<'w> {
         let buckets = configured(work.service, after).await?;
         Ok(Self {
             work,
-            heard: work.service.heard_sites(&buckets).await?,
+            heard: work.service.heard_buckets(&buckets).await?,
             view: view.map_err(error::of_query)?,
             buckets: Some(buckets),
             tally: Tally::default(),
@@ -66,23 +68,30 @@ impl<'w> Walk<'w> {
         self.view.day
     }
 
-    fn terms(&self) -> Terms<'_> {
+    fn terms(&self, ruled: &Ruled<'_>) -> Terms<'_> {
         Terms {
-            now: self.heard.until,
+            now: ruled.now,
             day: self.view.day,
             own_classes: &self.view.own_classes,
         }
     }
 
     /// Continues a pass until it is complete or the step is over. Returns whether it is complete.
-    pub(super) async fn complete(&mut self, pass: &mut Pass) -> Result<bool, S3Error> {
+    pub(super) async fn complete(
+        &mut self,
+        cursor: &Cursor,
+        pass: &mut Pass,
+    ) -> Result<bool, S3Error> {
         loop {
             let page = match self.buckets.take() {
                 Some(page) => page,
                 None => configured(self.work.service, pass.after).await?,
             };
             for bucket in &page.buckets {
-                if pass.concerns(&bucket.settings) && !self.bucket(bucket, &mut pass.place).await? {
+                let heard = self.heard.of(bucket);
+                if pass.visits(cursor, bucket, heard, self.day())
+                    && !self.bucket(bucket, heard.until, &mut pass.place).await?
+                {
                     return Ok(false);
                 }
                 pass.leave(bucket.id);
@@ -98,7 +107,12 @@ impl<'w> Walk<'w> {
     }
 
     /// Carries out the rules of a bucket. Returns whether it is complete.
-    async fn bucket(&mut self, bucket: &wire::Bucket, place: &mut Place) -> Result<bool, S3Error> {
+    async fn bucket(
+        &mut self,
+        bucket: &wire::Bucket,
+        now: Timestamp,
+        place: &mut Place,
+    ) -> Result<bool, S3Error> {
         let settings = match self.work.service.settings(bucket).await {
             Ok(settings) => settings,
             Err(gone) if gone.code() == Code::NoSuchBucket => return Ok(true),
@@ -108,6 +122,7 @@ impl<'w> Walk<'w> {
             bucket,
             rules: &settings.rules,
             replication: settings.replication.as_ref(),
+            now,
         };
         if place.stage == Stage::Newest {
             if !self.versions(&ruled, place).await? {
@@ -133,7 +148,7 @@ impl<'w> Walk<'w> {
             Subject::LoneMarker | Subject::Noncurrent(_) => older,
             Subject::Upload => false,
         };
-        let conditions = conditions::of(ruled.rules, &self.terms(), selected);
+        let conditions = conditions::of(ruled.rules, &self.terms(ruled), selected);
         if conditions.is_empty() {
             return Ok(true);
         }
@@ -176,7 +191,7 @@ impl<'w> Walk<'w> {
     ) -> Result<bool, S3Error> {
         let is_kept = ruled.bucket.versioning() != Versioning::None;
         let decided = versions.iter().map(|version| {
-            let item = decide(ruled.rules, &self.terms(), version, is_kept);
+            let item = decide(ruled.rules, &self.terms(ruled), version, is_kept);
             item.map(|item| (version.length, item))
         });
         let items: Vec<_> = decided.flatten().collect();
@@ -301,7 +316,7 @@ impl<'w> Walk<'w> {
             state: State::Upload,
             since: Timestamp::from_millis(upload.initiated_ms),
         };
-        if ruled.rules.decide(&version, &self.terms()).is_none() {
+        if ruled.rules.decide(&version, &self.terms(ruled)).is_none() {
             self.tally.skipped += 1;
             return Ok(());
         }
