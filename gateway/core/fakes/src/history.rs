@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A description of each key that exists.
-pub type KeyStates = BTreeMap<String, String>;
+use crate::KeyStates;
 
 /// The keys that a message names.
 const NAMED_MAX: usize = 6;
@@ -24,8 +23,27 @@ struct Change {
 }
 
 impl History {
-    /// Adds a change with the new states of its keys.
-    pub fn record(&mut self, request: String, keys: BTreeMap<String, Option<String>>) {
+    /// Adds a change of the keys that begin with one of the `prefixes`. `read` returns their new states.
+    pub fn record_prefixes(
+        &mut self,
+        request: String,
+        prefixes: &[impl AsRef<str>],
+        read: impl Fn(&str) -> KeyStates,
+    ) {
+        let mut keys = BTreeMap::new();
+        for prefix in prefixes {
+            let prefix = prefix.as_ref();
+            let before = self.latest.range(prefix.to_owned()..);
+            let before = before.take_while(|(key, _)| key.starts_with(prefix));
+            keys.extend(before.map(|(key, _)| (key.clone(), None)));
+            let now = read(prefix).into_iter();
+            keys.extend(now.map(|(key, state)| (key, Some(state))));
+        }
+        keys.retain(|key, state| self.latest.get(key) != state.as_ref());
+        self.record(request, keys);
+    }
+
+    fn record(&mut self, request: String, keys: BTreeMap<String, Option<String>>) {
         for (key, state) in &keys {
             match state {
                 Some(state) => self.latest.insert(key.clone(), state.clone()),
@@ -39,12 +57,6 @@ impl History {
     #[must_use]
     pub fn end(&self) -> usize {
         self.changes.len()
-    }
-
-    /// Returns the keys at that moment.
-    #[must_use]
-    pub fn latest(&self) -> &KeyStates {
-        &self.latest
     }
 
     /// Returns the first moment from `earliest` on at which the keys were as in `copy`.

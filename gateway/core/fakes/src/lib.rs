@@ -14,13 +14,15 @@
 mod clock;
 mod disks;
 mod history;
+mod key_states;
 mod log;
 mod metadata;
 mod pattern;
 
 pub use clock::HandClock;
 pub use disks::{DiskFault, FakeDisks, Place, Sealed};
-pub use history::{History, KeyStates};
+pub use history::History;
+pub use key_states::{KeyStates, all_versions, current_objects, key_states};
 pub use log::Log;
 pub use metadata::{Call, FakeMetadata, Fault};
 pub use pattern::pattern;

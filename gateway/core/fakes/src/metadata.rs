@@ -34,6 +34,7 @@ use cairn_wire::metadata::query::Query as Asked;
 use cairn_world::sim::SimEntropy;
 use prost::Message as _;
 
+pub(crate) use self::rows::rows_in;
 use crate::FakeDisks;
 
 /// The time stamp of entry 0. That of each further entry is one millisecond later.

@@ -3,9 +3,20 @@
 use std::ops::Bound;
 
 use cairn_state::keyspace::KeyKind;
-use cairn_store::{Batch, OrderedStore as _, prefix_end};
+use cairn_store::{Batch, OrderedStore as _, View, prefix_end};
 
 use super::FakeMetadata;
+
+/// Returns the rows whose encoded keys begin with `prefix`.
+pub(crate) fn rows_in<K: KeyKind>(view: &dyn View, prefix: &[u8]) -> Vec<(K, K::Row)> {
+    let end = prefix_end(prefix);
+    let rows = view.scan(Bound::Included(prefix), end.as_ref().map(Vec::as_slice));
+    rows.map(|row| {
+        let (key, value) = row.unwrap();
+        (K::decode(&key).unwrap(), K::decode_row(&value).unwrap())
+    })
+    .collect()
+}
 
 impl FakeMetadata {
     /// Returns the row with this key.
@@ -23,13 +34,13 @@ impl FakeMetadata {
     /// Returns the rows whose encoded keys begin with `prefix`.
     #[must_use]
     pub fn rows_with<K: KeyKind>(&self, prefix: &[u8]) -> Vec<(K, K::Row)> {
-        let (view, end) = (self.store.view(), prefix_end(prefix));
-        let rows = view.scan(Bound::Included(prefix), end.as_ref().map(Vec::as_slice));
-        rows.map(|row| {
-            let (key, value) = row.unwrap();
-            (K::decode(&key).unwrap(), K::decode_row(&value).unwrap())
-        })
-        .collect()
+        rows_in(self.view().as_ref(), prefix)
+    }
+
+    /// Returns all rows as they are now.
+    #[must_use]
+    pub fn view(&self) -> Box<dyn View> {
+        self.store.view()
     }
 
     /// Replaces all rows with those of another service, as copying its directory would. The time goes on.

@@ -6,15 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use cairn_fakes::keyspace::annotation::AnnotationKey;
-use cairn_fakes::keyspace::object::{ObjectKey, ObjectRow};
 use cairn_fakes::keyspace::round::InboxKey;
 use cairn_fakes::keyspace::site::ProgressKey;
-use cairn_fakes::keyspace::version::VersionKey;
-use cairn_fakes::{FakeMetadata, History, KeyStates};
+use cairn_fakes::{FakeMetadata, History, current_objects, key_states};
 use cairn_wire::metadata::answer::Answer;
 use cairn_wire::metadata::query::Query;
-use cairn_wire::metadata::{GetBucket, GetDigest, GetSites};
+use cairn_wire::metadata::{GetDigest, GetSites};
 use cairn_world::lock;
 
 pub(super) const PLAIN: &str = "plain";
@@ -48,74 +45,10 @@ struct Written {
     reached: BTreeMap<usize, usize>,
 }
 
-fn bucket_id(metadata: &FakeMetadata, bucket: &str) -> Option<u64> {
-    let query = GetBucket {
-        name: bucket.to_owned(),
-        known_settings: None,
-    };
-    match metadata.answer(Query::GetBucket(query)) {
-        Answer::Buckets(mut found) => Some(found.buckets.pop()?.id),
-        other => panic!("{other:?}"),
-    }
-}
-
-/// Returns the current objects whose keys begin with `prefix`.
-pub(super) fn objects(
-    metadata: &FakeMetadata,
-    bucket: &str,
-    prefix: &str,
-) -> Vec<(String, ObjectRow)> {
-    let Some(id) = bucket_id(metadata, bucket) else {
-        return Vec::new();
-    };
-    let rows = metadata.rows_with::<ObjectKey>(&ObjectKey::keys_with(id, prefix.as_bytes()));
-    rows.into_iter()
-        .map(|(key, row)| (String::from_utf8(key.key).unwrap(), row))
-        .collect()
-}
-
-/// Like [`objects`], with older versions and delete markers.
-pub(super) fn versions(
-    metadata: &FakeMetadata,
-    bucket: &str,
-    prefix: &str,
-) -> Vec<(String, ObjectRow)> {
-    let mut all = objects(metadata, bucket, prefix);
-    if let Some(id) = bucket_id(metadata, bucket) {
-        let rows = metadata.rows_with::<VersionKey>(&VersionKey::keys_with(id, prefix.as_bytes()));
-        let rows = rows.into_iter();
-        all.extend(rows.map(|(key, row)| (String::from_utf8(key.key).unwrap(), row)));
-    }
-    all
-}
-
-fn key_states(metadata: &FakeMetadata, bucket: &str, prefix: &str) -> KeyStates {
-    let mut states = KeyStates::new();
-    for (key, row) in versions(metadata, bucket, prefix) {
-        let state = states.entry(key).or_default();
-        let attributes = row.attributes.unwrap_or_default();
-        *state += &format!("[{} {:.8}", hex::encode(&row.version), attributes.etag);
-        for tag in attributes.tags {
-            *state += &format!(" tag={}", tag.value);
-        }
-        if let Some(annotations) = row.annotations {
-            let manifest = annotations.manifest.as_ref().try_into().unwrap();
-            let prefix = AnnotationKey::names_with(manifest, "");
-            for (key, annotation) in metadata.rows_with::<AnnotationKey>(&prefix) {
-                if !annotation.etag.is_empty() {
-                    *state += &format!(" {}={:.8}", key.name, annotation.etag);
-                }
-            }
-        }
-        state.push(']');
-    }
-    states
-}
-
 /// The keys `WRITER/set-NUMBER-of-SIZE/*` only change together, and get the same bytes.
 fn check_commits(metadata: &FakeMetadata, bucket: &str) -> Result<(), String> {
     let mut sets: BTreeMap<(String, String), usize> = BTreeMap::new();
-    for (key, row) in objects(metadata, bucket, "") {
+    for (key, row) in current_objects(metadata.view().as_ref(), bucket, "") {
         if let Some((set, _)) = key.rsplit_once('/').filter(|_| key.contains("/set-")) {
             let etag = row.attributes.unwrap_or_default().etag;
             *sets.entry((set.to_owned(), etag)).or_default() += 1;
@@ -148,15 +81,10 @@ impl Observer {
     ) {
         let mut state = lock(&self.state);
         let written = state.written.entry((writer, bucket)).or_default();
-        let mut keys = BTreeMap::new();
-        for prefix in prefixes {
-            let before = written.history.latest().range(prefix.clone()..);
-            let before = before.take_while(|(key, _)| key.starts_with(prefix.as_str()));
-            keys.extend(before.map(|(key, _)| (key.clone(), None)));
-            let now = key_states(&self.sites[writer], bucket, prefix).into_iter();
-            keys.extend(now.map(|(key, state)| (key, Some(state))));
-        }
-        written.history.record(request.to_owned(), keys);
+        let view = self.sites[writer].view();
+        let read = |prefix: &str| key_states(view.as_ref(), bucket, prefix);
+        let history = &mut written.history;
+        history.record_prefixes(request.to_owned(), prefixes, read);
         written.times_ms.push(now_ms);
     }
 
@@ -183,7 +111,10 @@ impl Observer {
 
     /// Returns whether two sites have the same versions.
     pub(super) fn are_equal(&self, one: usize, other: usize) -> bool {
-        let read = |site: usize| BUCKETS.map(|bucket| key_states(&self.sites[site], bucket, ""));
+        let read = |site: usize| {
+            let view = self.sites[site].view();
+            BUCKETS.map(|bucket| key_states(view.as_ref(), bucket, ""))
+        };
         read(one) == read(other)
     }
 
@@ -267,7 +198,7 @@ impl Observer {
             };
             let reached = written.reached.entry(site).or_default();
             if has_changed || claimed > *reached {
-                let copy = key_states(metadata, bucket, &format!("{writer}/"));
+                let copy = key_states(metadata.view().as_ref(), bucket, &format!("{writer}/"));
                 let had = *reached;
                 let found = written.history.moment_of(&copy, claimed.max(had));
                 *reached = found.map_err(|why| {

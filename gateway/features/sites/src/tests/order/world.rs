@@ -7,7 +7,7 @@ use cairn_fakes::keyspace::change::ChangeKey;
 use cairn_fakes::keyspace::round::{
     HoldsKey, InboxKey, KeptKey, OwedKey, QueueKey, QueuedKey, QueuedNameKey,
 };
-use cairn_fakes::{DiskFault, FakeMetadata};
+use cairn_fakes::{DiskFault, FakeMetadata, current_objects};
 use cairn_model::limits::{INLINE_LEN_MAX, SITE_HOLD_MS};
 use cairn_wire::commands::Space;
 use cairn_wire::metadata::TrimChanges;
@@ -17,7 +17,7 @@ use cairn_world::{Clock as _, lock};
 use tokio::task::JoinSet;
 
 use super::lines::LineConditions;
-use super::observer::{BUCKETS, Observer, PLAIN, VERSIONED, objects};
+use super::observer::{BUCKETS, Observer, PLAIN, VERSIONED};
 use super::site::{Site, new_cluster};
 use super::writer::Writer;
 use crate::{Bandwidth, Joining, NewSite};
@@ -282,7 +282,8 @@ impl World {
                 return Err(format!("site {place} has {:?}", audit.discrepancies));
             }
             for bucket in BUCKETS {
-                for (key, row) in objects(&gateway.metadata, bucket, "") {
+                let objects = current_objects(gateway.metadata.view().as_ref(), bucket, "");
+                for (key, row) in objects {
                     if row.length > INLINE_LEN_MAX && gateway.get(bucket, &key).await.is_none() {
                         return Err(format!("site {place} cannot read {bucket}/{key}"));
                     }

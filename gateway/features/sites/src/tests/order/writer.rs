@@ -1,6 +1,7 @@
 //! The requests of clients.
 
 use bytes::Bytes;
+use cairn_fakes::{all_versions, current_objects};
 use cairn_objects::conditions::ReadConditions;
 use cairn_objects::settings::Tag;
 use cairn_objects::{AnnotationName, ObjectTags, VersionId};
@@ -10,7 +11,7 @@ use cairn_service::testing::key;
 use cairn_world::Clock as _;
 use cairn_world::sim::{SeededRng, seeded_bytes};
 
-use super::observer::{Observer, objects, versions};
+use super::observer::Observer;
 use super::site::Site;
 
 /// Objects of up to 4 KiB travel with their rows.
@@ -54,13 +55,15 @@ impl Writer<'_> {
         self.named(&format!("key-{number}"))
     }
 
+    fn keys_with(&self, prefix: &str) -> Vec<String> {
+        let view = self.site.gateway.metadata.view();
+        let objects = current_objects(view.as_ref(), self.bucket, prefix);
+        objects.into_iter().map(|(name, _)| name).collect()
+    }
+
     fn existing_key(&mut self) -> Option<String> {
-        let all = objects(
-            &self.site.gateway.metadata,
-            self.bucket,
-            &self.named("key-"),
-        );
-        self.random.pick(&all).map(|(name, _)| name.clone())
+        let all = self.keys_with(&self.named("key-"));
+        self.random.pick(&all).cloned()
     }
 
     fn record(&mut self, request: &str, prefixes: &[String]) {
@@ -131,7 +134,7 @@ impl Writer<'_> {
 
     async fn commit_set(&mut self, number: u64, size: u64) {
         let set = self.named(&format!("set-{number}-of-{size}/"));
-        let exists = !objects(&self.site.gateway.metadata, self.bucket, &set).is_empty();
+        let exists = !self.keys_with(&set).is_empty();
         let action = if exists && self.random.chance(1, 3) {
             CommitAction::Delete
         } else {
@@ -158,7 +161,8 @@ impl Writer<'_> {
 
     async fn delete_version(&mut self) {
         let gateway = &self.site.gateway;
-        let all = versions(&gateway.metadata, self.bucket, &self.named("key-"));
+        let prefix = self.named("key-");
+        let all = all_versions(gateway.metadata.view().as_ref(), self.bucket, &prefix);
         if let Some((name, row)) = self.random.pick(&all) {
             let version = VersionId::of_row(row.versioned, &row.version);
             gateway.delete(self.bucket, name, Some(version)).await;
