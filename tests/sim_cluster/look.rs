@@ -69,10 +69,8 @@ pub(crate) async fn bounds(cluster: &Cluster) -> Result<Vec<String>, String> {
 }
 
 /// Audits the metadata that the leader has applied.
-fn audit_violations(cluster: &Cluster) -> Result<Vec<String>, String> {
-    let leader = cluster.leader().and_then(|id| cluster.nodes.get(&id));
-    let metadata = leader.and_then(|node| node.metadata.as_ref());
-    let view = metadata.ok_or("there is no leader")?.host().stale_view();
+pub(crate) fn audit_violations(cluster: &Cluster) -> Result<Vec<String>, String> {
+    let view = observe::leader_view(cluster).ok_or("there is no leader")?;
     let report = cairn_state::audit::audit(view.as_ref());
     let report = report.map_err(|error| error.to_string())?;
     Ok(references::violations(&Marked {

@@ -11,11 +11,12 @@ use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{ChunkId, DiskId, Incarnation};
 use cairn_rpc::ShardFound;
 use cairn_storage_node::Damage;
+use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
     ChangesAnswer, Chunk, ClusterAnswer, GarbageAnswer, GetBucket, GetChanges, GetChunkRows,
-    GetGarbage, GetJob, GetMissingShards, GetSessions, Job, ListVersions, ListedVersion,
+    GetGarbage, GetJob, GetMissingShards, GetSessions, Job, ListVersions, ListedVersion, Query,
     SessionsAnswer,
 };
 use cairn_wire::pools::STANDARD;
@@ -324,6 +325,28 @@ pub(crate) fn voters(cluster: &Cluster) -> Result<Vec<(u64, u64, [u8; 32])>, Str
         found.push((*id, applied, digest.finalize().into()));
     }
     Ok(found)
+}
+
+/// Returns the rows that the leader has applied, without letting time pass.
+pub(crate) fn leader_view(cluster: &Cluster) -> Option<Box<dyn View>> {
+    let leader = cluster.nodes.get(&cluster.leader()?)?;
+    Some(leader.metadata.as_ref()?.host().stale_view())
+}
+
+/// Answers a query from these rows.
+pub(crate) fn answer(view: &dyn View, asked: Asked) -> Kind {
+    let query = Query { query: Some(asked) };
+    cairn_state::query::answer(view, query)
+        .unwrap()
+        .answer
+        .unwrap()
+}
+
+/// Returns whether there is a row whose key begins with this byte.
+pub(crate) fn has_rows(view: &dyn View, prefix: u8) -> bool {
+    let (from, to) = ([prefix], [prefix + 1]);
+    let mut rows = view.scan(Bound::Included(&from), Bound::Excluded(&to));
+    rows.next().is_some()
 }
 
 /// Returns the disks for the shards of an incarnation, in the order of the shards.

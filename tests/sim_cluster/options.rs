@@ -9,7 +9,7 @@ use crate::focus::Focus;
 
 pub(crate) const USAGE: &str =
     "usage: sim_cluster --seed N [--rounds N] [--minutes N] [--plant BUG] \
-[--sites N] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]
+[--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]
        sim_cluster --list-bugs";
 
 /// Options of a run.
@@ -24,6 +24,8 @@ pub(crate) struct Options {
     pub(crate) plant: Option<Bug>,
     /// Number of clusters that are sites of each other, or 0 for a cluster on its own.
     pub(crate) sites: u64,
+    /// Runs only the loss of a site.
+    pub(crate) loss: bool,
     /// Runs four clusters with logs of receipts, which are witnesses of each other.
     pub(crate) receipts: bool,
     /// Concentrates on moves, releases and automatic repair, as a run with one of their bugs does.
@@ -55,6 +57,7 @@ impl Options {
             storm: Duration::from_secs(120),
             plant: None,
             sites: 0,
+            loss: false,
             receipts: false,
             moves: false,
             codings: false,
@@ -66,17 +69,8 @@ impl Options {
         let mut words = words;
         let mut seed = None;
         while let Some(word) = words.next() {
-            match word.as_str() {
-                "--moves" => options.moves = true,
-                "--codings" => options.codings = true,
-                "--calm" => options.calm = true,
-                "--restore" => options.restore = true,
-                "--receipts" => options.receipts = true,
-                _ => {}
-            }
-            if ["--moves", "--codings", "--calm", "--restore", "--receipts"]
-                .contains(&word.as_str())
-            {
+            if let Some(flag) = options.flag(&word) {
+                *flag = true;
                 continue;
             }
             let value = words
@@ -106,6 +100,9 @@ impl Options {
             Some(Area::Receipts) => options.receipts = true,
             _ => {}
         }
+        if options.loss && options.sites == 0 {
+            return Err("--loss needs --sites".to_owned());
+        }
         if options.receipts && options.sites != 0 {
             return Err("--receipts always runs four clusters, so it excludes --sites".to_owned());
         }
@@ -119,6 +116,19 @@ impl Options {
             );
         }
         Ok(options)
+    }
+
+    /// Returns the option without a value that has this name.
+    fn flag(&mut self, name: &str) -> Option<&mut bool> {
+        match name {
+            "--moves" => Some(&mut self.moves),
+            "--codings" => Some(&mut self.codings),
+            "--calm" => Some(&mut self.calm),
+            "--restore" => Some(&mut self.restore),
+            "--receipts" => Some(&mut self.receipts),
+            "--loss" => Some(&mut self.loss),
+            _ => None,
+        }
     }
 
     /// What the run concentrates on, if anything.
@@ -141,6 +151,9 @@ impl Options {
         }
         if self.sites != 0 {
             command += &format!(" --sites {}", self.sites);
+        }
+        if self.loss {
+            command += " --loss";
         }
         if self.receipts {
             command += " --receipts";

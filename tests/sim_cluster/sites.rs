@@ -1,7 +1,7 @@
 //! Simulates several clusters that are sites of each other, and compares them after faults.
 //!
 //! ```text
-//!   join ─> disputes ─> [ storm with cut lines ─> heal ─> one rare event ] x rounds ─> settle ─> checks ─> removal of a site
+//!   join ─> disputes ─> [ storm with cut lines ─> heal ─> one rare event ] x rounds ─> settle ─> checks ─> loss of a site
 //!
 //!   rare events: a cut of hours, a restore from a backup, a jump of the clock, a restart of each process in turn,
 //!                a return to copied disks, the deletion of a version on its way, a local bucket that is shared,
@@ -17,6 +17,7 @@ mod directed;
 mod events;
 mod failover;
 mod ledger;
+mod loss;
 mod membership;
 mod plain_buckets;
 pub(crate) mod site;
@@ -44,7 +45,7 @@ use site::Site;
 use wan::Wan;
 
 /// The planted bugs that these runs find, each with the event that shows it. `cairn_sites` finds the other ones.
-pub(crate) const BUGS: [(Bug, Event); 31] = [
+pub(crate) const BUGS: [(Bug, Event); 34] = [
     (Bug::SiteCredentialKeyKept, Event::Failover),
     (Bug::SiteUncoveredPurged, Event::Return),
     (Bug::ExchangeJoinedKeyUnstamped, Event::Visit),
@@ -63,8 +64,11 @@ pub(crate) const BUGS: [(Bug, Event); 31] = [
     (Bug::ExchangeDeletionPassesCopy, Event::PlainBuckets),
     (Bug::ExchangeLocalBucketSent, Event::PlainBuckets),
     (Bug::ExchangeSharingUnstamped, Event::PlainBuckets),
-    (Bug::ExchangePositionFirst, Event::Restarts),
-    (Bug::ExchangeOrderIgnored, Event::Restarts),
+    (Bug::ExchangePositionFirst, Event::DeletionOnTheWay),
+    (Bug::ExchangeOrderIgnored, Event::Loss),
+    (Bug::ExchangeSealsEarly, Event::Loss),
+    (Bug::ExchangeRelaysHalfRound, Event::Loss),
+    (Bug::ExchangeHoldIgnored, Event::Loss),
     (Bug::ExchangeLifecycleEverywhere, Event::LongCut),
     (Bug::ExchangeLifecycleAlone, Event::LongCut),
     (Bug::ExchangeKeyVersionLost, Event::Restarts),
@@ -75,7 +79,7 @@ pub(crate) const BUGS: [(Bug, Event); 31] = [
     (Bug::SiteDeletionBreaksLock, Event::LongCut),
     (Bug::SiteLastArrivalWins, Event::LongCut),
     (Bug::SiteSumKeepsDeleted, Event::Restarts),
-    (Bug::SiteRemovedStillHeard, Event::Restarts),
+    (Bug::SiteRemovedStillHeard, Event::Loss),
 ];
 
 /// What a run has done.
@@ -112,7 +116,8 @@ pub(crate) async fn run(options: &Options, count: usize, time: TrueTime, trace: 
     let focus = BUGS
         .iter()
         .find(|(bug, _)| options.plant == Some(*bug))
-        .map(|(_, event)| *event);
+        .map(|(_, event)| *event)
+        .or(options.loss.then_some(Event::Loss));
     let has_short_logs = focus.map_or(random.chance(1, 2), |event| {
         matches!(event, Event::LongCut | Event::Return)
     });
@@ -125,7 +130,7 @@ pub(crate) async fn run(options: &Options, count: usize, time: TrueTime, trace: 
         behind_nat,
         sites: Vec::new(),
         wan: Wan::new(random.next_u64(), time),
-        ledger: Arc::new(Ledger::new(time, !has_short_logs)),
+        ledger: Arc::new(Ledger::new(time)),
         time,
         trace: trace.clone(),
         random,
@@ -162,6 +167,9 @@ impl World {
             self.sites.push(site);
         }
         self.settle().await?;
+        if focus == Some(Event::Loss) {
+            return self.happen(Event::Loss).await;
+        }
         for event in Event::at_start(focus, options.rounds) {
             self.happen(event).await?;
             if self.ledger.has_violations() {
@@ -194,8 +202,7 @@ impl World {
         self.settle().await?;
         self.check().await?;
         self.check_access().await?;
-        self.check_repairs().await?;
-        self.remove_last_site().await
+        self.happen(Event::Loss).await
     }
 
     fn clients(&mut self, pause: Duration) -> Clients {

@@ -23,8 +23,8 @@ use crate::clients::new_bytes;
 
 /// The mean pause of a client.
 pub(super) const BUSY: Duration = Duration::from_millis(1_000);
-/// The bucket with object lock, the one whose changes keep their order, and the one whose objects expire after a day.
-pub(super) const LASTING: [&str; 3] = ["locked", "ordered", "aging"];
+/// The bucket with object lock, the one whose indexes name other objects, and the one whose objects expire after a day.
+pub(super) const LASTING: [&str; 3] = ["locked", "indexed", "aging"];
 /// The bucket that clients create and delete.
 pub(super) const PASSING: &str = "passing";
 /// The names of the users and groups that clients change begin with this.
@@ -389,21 +389,21 @@ impl Client {
 
     /// Writes a long object, and then a short one that names it.
     async fn write_in_order(&mut self, number: u64) -> Option<()> {
-        let data = format!("ordered/data-{number}");
+        let data = format!("indexed/data-{number}");
         self.put(&data, 400_000).await?;
         let index =
-            Call::new("PUT", &format!("ordered/index-{}", self.door.place)).body(data.clone());
+            Call::new("PUT", &format!("indexed/index-{}", self.door.place)).body(data.clone());
         self.write("put", index, Some(data.into())).await.map(drop)
     }
 
     async fn read_in_order(&mut self) -> Option<()> {
         let index = Call::new(
             "GET",
-            &format!("ordered/index-{}", self.random.below(self.sites as u64)),
+            &format!("indexed/index-{}", self.random.below(self.sites as u64)),
         );
         let data = self.change("index read", index).await?.text();
         let is_missing = self.send(Call::new("HEAD", &data)).await?.status == 404
-            && self.ledger.state().keeps_order;
+            && !self.ledger.state().has_restored_site;
         self.ledger.require(!is_missing, || {
             format!(
                 "{} has an index that names {data}, but not that object",

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use cairn_compat_suite::Call;
+use cairn_state::keyspace::KeyKind as _;
+use cairn_state::keyspace::round::QueueKey;
 
 use super::World;
 use super::clients::{BUSY, of_version, version_in};
@@ -63,18 +65,36 @@ impl World {
         let door = self.door(place);
         self.settle().await?;
         self.wan.lose_chunks();
-        let large = self.write(&door, "ordered/large", 5 << 20).await?;
-        let next = self.write(&door, "ordered/next", 200).await?;
+        let large = self.write(&door, "indexed/large", 200_000).await?;
+        let next = self.write(&door, "indexed/next", 200).await?;
         tokio::time::sleep(MOMENT).await;
         let early = self.door(place + 1).ask(of_version("HEAD", &next)).await?;
         self.ledger.require(early.status == 404, || {
             format!("{next:?} has passed {large:?}")
         });
         self.check_lag(place, &next.0).await?;
-        door.must(of_version("DELETE", &large)).await?;
-        self.until_everywhere(&next, 200, "an ordered bucket waits for a deleted version")
-            .await?;
         self.wan.mend();
+        self.settle().await?;
+
+        // The version goes when its row has arrived, and before the receiver has asked for a hold.
+        self.wan.lose_chunks();
+        let large = self.write(&door, "indexed/large", 200_000).await?;
+        let receiver = self.sites.get((place + 1) % self.sites.len()).unwrap();
+        let end = self.time.elapsed() + MOMENT;
+        while self.time.elapsed() < end
+            && !observe::leader_view(&receiver.cluster)
+                .is_some_and(|view| observe::has_rows(view.as_ref(), QueueKey::PREFIX))
+        {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        self.wan.isolate(place);
+        let next = self.write(&door, "indexed/next", 200).await?;
+        door.must(of_version("DELETE", &large)).await?;
+        tokio::time::sleep(MOMENT).await;
+        self.wan.mend();
+        self.until_everywhere(&next, 200, "a bucket waits for a deleted version")
+            .await?;
         self.settle().await
     }
 

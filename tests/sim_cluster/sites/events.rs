@@ -35,7 +35,7 @@ pub(crate) enum Event {
     Disputes,
     /// All machines of a site are put back to earlier copies of their disks, and nobody tells the site.
     PutBack,
-    /// A version of an ordered bucket is deleted while its chunks travel.
+    /// A version is deleted while its chunks travel.
     DeletionOnTheWay,
     /// A local bucket without versioning is shared, and then overwritten at several sites.
     PlainBuckets,
@@ -47,6 +47,8 @@ pub(crate) enum Event {
     Visit,
     /// A client goes on at another site while its own is cut off, and a third one is removed.
     Failover,
+    /// A site is destroyed while the others lack some of its changes. Every run ends with this.
+    Loss,
 }
 
 impl Event {
@@ -101,6 +103,7 @@ impl Event {
             Self::Return => "site returned",
             Self::Visit => "store joined and left",
             Self::Failover => "client failed over",
+            Self::Loss => "site lost",
             Self::Pinned => "connections pinned",
         }
     }
@@ -133,6 +136,7 @@ impl World {
             Event::Return => self.remove_and_return().await,
             Event::Visit => self.join_and_leave().await,
             Event::Failover => self.fail_over().await,
+            Event::Loss => self.lose_site(place).await,
             Event::Pinned => self.pin_connections().await,
         }
     }
@@ -249,7 +253,7 @@ impl World {
         let (begun, clients) = (self.time.elapsed(), self.clients(4 * BUSY));
         let doubt = {
             let mut state = self.ledger.state();
-            state.keeps_order = false;
+            state.has_restored_site = true;
             state.doubts.push((place, begun..Duration::MAX));
             state.doubts.len() - 1
         };
@@ -298,34 +302,6 @@ impl World {
         self.sites.insert(place, site);
         tokio::time::sleep(MINUTE / 2).await;
         clients.end().await?;
-        self.settle().await
-    }
-
-    /// Removes a site that goes on running. Nothing that it does afterwards may reach the others.
-    pub(super) async fn remove_last_site(&mut self) -> Result<(), String> {
-        let removed = self.sites.pop().unwrap();
-        let first = &self.sites.first().unwrap().door;
-        first
-            .admin::<Report>("DELETE", &format!("v1/sites/{}", removed.door.name), None)
-            .await?;
-        // Each site hears of the removal within a few seconds.
-        tokio::time::sleep(MINUTE / 3).await;
-        // It refuses this if it has learnt of its removal.
-        removed
-            .door
-            .send(0, Call::new("PUT", "locked/after-removal"))
-            .await;
-        tokio::time::sleep(MINUTE / 3).await;
-        for site in &self.sites {
-            let status = site
-                .door
-                .ask(Call::new("HEAD", "locked/after-removal"))
-                .await?
-                .status;
-            self.ledger.require(status == 404, || {
-                format!("{} still hears a removed site", site.door.name)
-            });
-        }
         self.settle().await
     }
 }

@@ -54,8 +54,8 @@ pub(super) struct State {
     pub(super) revoked: BTreeMap<String, Receipt>,
     /// When the site at a place has acknowledged changes that its restore may have lost.
     pub(super) doubts: Vec<(usize, Range<Duration>)>,
-    /// Whether no comparison has replaced a log. It sends versions in the order of their keys.
-    pub(super) keeps_order: bool,
+    /// Whether a site was restored, and may have lost the object that an index of another site names.
+    pub(super) has_restored_site: bool,
     /// The place of the site whose clock is ahead.
     pub(super) ahead: Option<usize>,
     pub(super) acknowledged: BTreeMap<&'static str, u64>,
@@ -73,13 +73,10 @@ impl State {
 }
 
 impl Ledger {
-    pub(super) fn new(time: TrueTime, keeps_order: bool) -> Self {
+    pub(super) fn new(time: TrueTime) -> Self {
         Self {
             time,
-            state: Mutex::new(State {
-                keeps_order,
-                ..State::default()
-            }),
+            state: Mutex::default(),
         }
     }
 

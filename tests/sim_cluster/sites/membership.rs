@@ -93,10 +93,14 @@ impl World {
         self.settle().await?;
         let begun = self.time.elapsed();
         self.wan.lose_chunks();
-        let unsent = self.write(&away, "locked/unsent", 100_000).await?;
+        let unsent = self.write(&away, "indexed/unsent", 100_000).await?;
         let passing = self.write(&away, "locked/passing", 200).await?;
-        self.until_everywhere(&passing, 200, "a small version does not pass a large one")
-            .await?;
+        self.until_everywhere(
+            &passing,
+            200,
+            "a bucket waits for the chunks of another one",
+        )
+        .await?;
         self.wan.isolate(away.place);
         first
             .admin::<Value>("DELETE", &format!("v1/sites/{}", away.name), None)

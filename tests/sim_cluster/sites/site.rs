@@ -220,12 +220,6 @@ impl World {
         let first = json!({ "name": door.name, "call": call, "addresses": self.addresses(place), "versioning": true });
         door.admin::<Value>("POST", "v1/site/token", Some(first))
             .await?;
-        door.admin::<Value>(
-            "PUT",
-            "v1/buckets/ordered/site-options",
-            Some(json!({ "ordered": true })),
-        )
-        .await?;
         Ok(site)
     }
 

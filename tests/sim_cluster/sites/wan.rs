@@ -90,6 +90,11 @@ impl Wan {
         self.state().isolated.insert(place);
     }
 
+    /// Cuts the line between two sites in both directions.
+    pub(crate) fn cut(&self, one: usize, other: usize) {
+        self.state().cut.extend([(one, other), (other, one)]);
+    }
+
     pub(crate) fn lose_chunks(&self) {
         self.state().loses_chunks = true;
     }

@@ -2,8 +2,8 @@
 
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
-[--plant BUG] [--sites N] [--receipts] [--moves] [--codings] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
-cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]";
+[--plant BUG] [--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
+cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]";
 
 /// Options of a sweep, of a hunt or of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub(crate) struct Options {
     pub(crate) plant: Option<String>,
     /// Runs this many clusters as sites of each other.
     pub(crate) sites: Option<u64>,
+    /// Runs only the loss of a site.
+    pub(crate) loss: bool,
     /// Runs four clusters with logs of receipts, which are witnesses of each other.
     pub(crate) receipts: bool,
     /// Concentrates on moves, releases and automatic repair.
@@ -55,6 +57,7 @@ impl Options {
             minutes: 3,
             plant: None,
             sites: None,
+            loss: false,
             receipts: false,
             moves: false,
             codings: false,
@@ -95,7 +98,12 @@ impl Options {
             },
         ];
         let single = (2..=12).map(|seed| Self::of_one_storm(seed, 2));
-        several.into_iter().chain(single).collect()
+        let losses = (1..=3).map(|seed| Self {
+            sites: Some(3),
+            loss: true,
+            ..Self::of_one_storm(seed, 1)
+        });
+        several.into_iter().chain(losses).chain(single).collect()
     }
 
     /// The hunt of the long run.
@@ -113,6 +121,7 @@ impl Options {
         while let Some(word) = words.next() {
             match *word {
                 "--hunt" => options.hunt = true,
+                "--loss" => options.loss = true,
                 "--receipts" => options.receipts = true,
                 "--moves" => options.moves = true,
                 "--codings" => options.codings = true,
@@ -176,6 +185,7 @@ impl Options {
         );
         words.extend(self.receipts.then(|| "--receipts".to_owned()));
         words.extend(self.moves.then(|| "--moves".to_owned()));
+        words.extend(self.loss.then(|| "--loss".to_owned()));
         words.extend(self.codings.then(|| "--codings".to_owned()));
         words.extend(self.calm.then(|| "--calm".to_owned()));
         words.extend(self.restore.then(|| "--restore".to_owned()));
