@@ -83,8 +83,7 @@ fn the_comparison_lists_what_differs() {
     put(pair.here(), "tagged", "text");
     pair.settle();
     assert_eq!(digest(pair.here()), digest(pair.there()));
-    // The changes of an ordered bucket wait behind an object that takes minutes.
-    must_run(&mut pair.east.site(&["options", "photos", "--ordered", "on"]));
+    // The changes of the bucket wait behind an object that takes minutes.
     must_run(&mut pair.west.site(&["bandwidth", "16KiB"]));
     let version = put(pair.here(), "slow", noise(1, 3 << 20));
     let tags = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>";

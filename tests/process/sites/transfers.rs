@@ -1,14 +1,15 @@
+use cairn_compat_suite::Call;
 use cairn_tests::patience::Stopwatch;
 use cairn_tests::s3::{completion, upload_id};
 use cairn_tests::tools::must_run;
 
 use super::pair::{Pair, Place, noise, wait_until};
-use crate::replication::bucket::{current, must, object, put, send};
+use crate::replication::bucket::{must, object, put, send};
 
 const MIB: u64 = 1 << 20;
 
 #[test]
-fn the_limit_holds_on_the_line_and_small_objects_pass_a_large_one_unless_the_bucket_is_ordered() {
+fn the_limit_holds_on_the_line_and_a_large_object_holds_up_only_its_own_bucket() {
     let places = Place::two();
     let pair = Pair::joined(&places);
     let (here, there) = (pair.here(), pair.there());
@@ -20,10 +21,17 @@ fn the_limit_holds_on_the_line_and_small_objects_pass_a_large_one_unless_the_buc
     // At this rate the large object cannot arrive first only because the machine is busy.
     limit("128KiB");
     put(here, "large", noise(1, 6 << 20));
-    put(here, "inline", "text");
-    put(here, "small", noise(2, 20_000));
-    wait_until("the small objects arrive", || has("inline") && has("small"));
-    assert!(!has("large"));
+    put(here, "index", "large");
+    must(here, &Call::new("PUT", "other"));
+    must(
+        here,
+        &Call::new("PUT", "other/small").body(noise(2, 20_000)),
+    );
+    wait_until("the other bucket's object arrives", || {
+        send(there, &Call::new("HEAD", "other/small")).status == 200
+    });
+    // elastic/docs-content#3507: snapshots refer to files that have not arrived.
+    assert!(!has("index") && !has("large"));
     limit("1MiB");
     let (watch, before) = (Stopwatch::start(), pair.sent());
     wait_until("the large object arrives", || has("large"));
@@ -33,13 +41,7 @@ fn the_limit_holds_on_the_line_and_small_objects_pass_a_large_one_unless_the_buc
         sent <= MIB * millis / 1_000 + MIB / 2,
         "{sent} bytes in {millis} ms"
     );
-
-    // elastic/docs-content#3507: snapshots refer to files that have not arrived.
-    must_run(&mut pair.east.site(&["options", "photos", "--ordered", "on"]));
-    put(here, "data", noise(3, 2 << 20));
-    put(here, "index", "data");
-    wait_until("the index arrives", || current(there, "index").is_some());
-    assert!(has("data"));
+    wait_until("the index arrives", || has("index"));
 }
 
 #[test]
