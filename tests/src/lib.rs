@@ -3,7 +3,7 @@
 //! ```text
 //! process/*      one server: kill -9, SIGTERM, full disks, lost shards, failed flushes
 //! cluster/*      a cluster: killed nodes, voters and gateways, network partitions
-//! clients/*      curl on `/cas`, and the operations that botocore knows
+//! clients/*      curl on `/cas`, restic at two sites, and the operations that botocore knows
 //! released/*     upgrades from a released build
 //! sim/*          one node on a simulated disk that loses power
 //! sim_cluster/*  a simulated cluster with faults and clients

@@ -17,6 +17,8 @@ pub enum Tool {
     Curl,
     /// s3cmd of Debian.
     S3cmd,
+    /// restic of Debian.
+    Restic,
     /// strace.
     Strace,
     /// The command of libfaketime.
@@ -39,6 +41,7 @@ impl Tool {
             Self::Python => from_pip("python"),
             Self::Curl => PathBuf::from("/usr/bin/curl"),
             Self::S3cmd => PathBuf::from("/usr/bin/s3cmd"),
+            Self::Restic => PathBuf::from("/usr/bin/restic"),
             Self::Strace => PathBuf::from("/usr/bin/strace"),
             Self::Faketime => PathBuf::from("/usr/bin/faketime"),
             Self::Terraform => clients().join("terraform/bin/terraform"),

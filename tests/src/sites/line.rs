@@ -1,15 +1,19 @@
-//! Passes on the datagrams between a site and its callers, and counts them.
+//! Passes on the datagrams between a site and its callers, delays them, and counts them.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 
+use crate::patience::Stopwatch;
 use crate::server::free_port;
 
 /// How soon the threads notice that the test has ended.
 const LOOK: Duration = Duration::from_millis(200);
+
+/// A burst must not be lost while a thread of the line waits for a processor. The system may grant less.
+const BUFFER_LEN: usize = 16 << 20;
 
 /// The way to one site.
 #[derive(Debug)]
@@ -20,6 +24,30 @@ pub struct SiteLine {
     pub site: SocketAddr,
     is_cut: AtomicBool,
     sent: AtomicU64,
+    /// The time that a datagram needs in either direction.
+    delay: Duration,
+    watch: Arc<Stopwatch>,
+    travelling: mpsc::Sender<Datagram>,
+}
+
+/// A datagram on its way.
+struct Datagram {
+    due: Duration,
+    from: Arc<UdpSocket>,
+    to: SocketAddr,
+    bytes: Vec<u8>,
+}
+
+/// Returns the way to a thread that sends each datagram when it is due. It ends with the line.
+fn deliver(watch: Arc<Stopwatch>) -> mpsc::Sender<Datagram> {
+    let (sender, datagrams) = mpsc::channel::<Datagram>();
+    std::thread::spawn(move || {
+        for datagram in datagrams {
+            std::thread::sleep(datagram.due.saturating_sub(watch.elapsed()));
+            datagram.from.send_to(&datagram.bytes, datagram.to).ok();
+        }
+    });
+    sender
 }
 
 fn socket() -> (Arc<UdpSocket>, SocketAddr) {
@@ -27,6 +55,8 @@ fn socket() -> (Arc<UdpSocket>, SocketAddr) {
     socket
         .set_read_timeout(Some(LOOK))
         .expect("the socket has a timeout");
+    rustix::net::sockopt::set_socket_recv_buffer_size(&socket, BUFFER_LEN)
+        .expect("the socket has a buffer");
     let address = socket.local_addr().expect("the socket has an address");
     (Arc::new(socket), address)
 }
@@ -51,6 +81,13 @@ impl SiteLine {
     /// Opens a line to a free port.
     #[must_use]
     pub fn start() -> Arc<Self> {
+        Self::with_round_trip(Duration::ZERO)
+    }
+
+    /// Opens a long line to a free port.
+    #[must_use]
+    pub fn with_round_trip(round_trip: Duration) -> Arc<Self> {
+        let watch = Arc::new(Stopwatch::start());
         let (front, address) = socket();
         let site = SocketAddr::from(([127, 0, 0, 1], free_port()));
         let line = Arc::new(Self {
@@ -58,6 +95,9 @@ impl SiteLine {
             site,
             is_cut: AtomicBool::new(false),
             sent: AtomicU64::new(0),
+            delay: round_trip / 2,
+            travelling: deliver(Arc::clone(&watch)),
+            watch,
         });
         let mut callers = BTreeMap::new();
         receive(
@@ -71,15 +111,29 @@ impl SiteLine {
                         Arc::clone(&back),
                         move |line, datagram, _| {
                             line.sent.fetch_add(datagram.len() as u64, Ordering::SeqCst);
-                            front.send_to(datagram, caller).ok();
+                            line.send(&front, datagram, caller);
                         },
                     );
                     back
                 });
-                back.send_to(datagram, line.site).ok();
+                line.send(back, datagram, line.site);
             },
         );
         line
+    }
+
+    fn send(&self, from: &Arc<UdpSocket>, bytes: &[u8], to: SocketAddr) {
+        if self.delay.is_zero() {
+            from.send_to(bytes, to).ok();
+            return;
+        }
+        let datagram = Datagram {
+            due: self.watch.elapsed() + self.delay,
+            from: Arc::clone(from),
+            to,
+            bytes: bytes.to_vec(),
+        };
+        self.travelling.send(datagram).ok();
     }
 
     /// Drops all datagrams, or passes them on again. The site can still call others.

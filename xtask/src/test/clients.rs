@@ -92,6 +92,7 @@ const APT: &[(&str, &str)] = &[
 /// The same for [`Need::AllClients`].
 const APT_CLIENTS: &[(&str, &str)] = &[
     ("/usr/bin/aws", "awscli"),
+    ("/usr/bin/restic", "restic"),
     (
         "/usr/lib/python3/dist-packages/boto3/__init__.py",
         "python3-boto3",
