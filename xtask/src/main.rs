@@ -12,6 +12,7 @@
 //! cargo xtask bench-peers ...            compares the speed of Cairn and of other servers, see `test::peers`
 //! cargo xtask bench-floor                compares the speed of Cairn and of hyper without a store behind it
 //! cargo xtask bench-repair [CASE ...]    measures repair and the latency of clients on modelled hard disks
+//! cargo xtask bench-sites OLD NEW ...    compares how long two programs need to catch up with another site
 //! cargo xtask package [--binary FILE]    builds a tarball and a Debian package
 //! cargo xtask sim ...                    runs seeds of the simulated cluster, see `sim`
 //! cargo xtask test                       checks, then the short run; last line `N passed, N failed, N skipped`
@@ -41,7 +42,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | bench-sites OLD NEW ... | package [--binary FILE] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -58,7 +59,8 @@ fn main() -> ExitCode {
         ["clients", "--accept", "--long"] => test::accept_clients(&repository, test::Length::Long),
         ["bench-peers", words @ ..] => bench_peers(&repository, words),
         ["bench-floor"] => test::bench_peers(&repository, &test::PeerOptions::floor()),
-        ["bench-repair", cases @ ..] => bench_repair(&repository, cases),
+        ["bench-repair", cases @ ..] => benchmark(&repository, "bench_repair", cases),
+        ["bench-sites", words @ ..] => bench_sites(&repository, words),
         ["code-size", "--accept"] => test::accept_code_size(&repository),
         ["fields", "--accept"] => check::fields::accept(&repository)
             .inspect_err(|why| console::say(why))
@@ -99,10 +101,22 @@ fn bench_peers(repository: &Repository, words: &[&str]) -> bool {
     }
 }
 
-/// Builds the benchmark with the same libraries as the tests, and runs it.
-fn bench_repair(repository: &Repository, cases: &[&str]) -> bool {
+/// Cargo starts the benchmark in another folder, so the two programs get absolute paths.
+fn bench_sites(repository: &Repository, words: &[&str]) -> bool {
+    let mut words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+    for program in words.iter_mut().take(2) {
+        if let Ok(path) = std::path::absolute(program.as_str()) {
+            *program = path.to_string_lossy().into_owned();
+        }
+    }
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    benchmark(repository, "bench_sites", &words)
+}
+
+/// Builds a benchmark with the same libraries as the tests, and runs it.
+fn benchmark(repository: &Repository, name: &str, words: &[&str]) -> bool {
     let mut command = subprocess::linting_cargo();
     command.arg("test").args(test::WORKSPACE);
-    command.args(["--test", "bench_repair", "--"]).args(cases);
+    command.args(["--test", name, "--"]).args(words);
     subprocess::run_shown(&mut command, repository.root()).success
 }

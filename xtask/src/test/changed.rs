@@ -82,8 +82,8 @@ fn scenarios(path: &str) -> Vec<String> {
     let parts: Vec<&str> = path.split('/').collect();
     match parts.as_slice() {
         [_, "sim_cluster", ..] => vec![SIMULATION.to_owned()],
-        // The benchmark has no tests.
-        [_, "bench_repair", ..] => Vec::new(),
+        // The benchmarks have no tests.
+        [_, "bench_repair" | "bench_sites", ..] => Vec::new(),
         [_, "src", ..] | [_, _] => vec![SIMULATION.to_owned(), format!("{SCENARIOS}/")],
         // The files of the other programs share code and data with each other.
         [_, "process", module, ..] if *module != "main.rs" => {
