@@ -8,6 +8,7 @@
 mod account_numbers;
 mod membership;
 mod sharing;
+mod upgrade;
 
 use std::path::Path;
 
