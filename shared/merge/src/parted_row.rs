@@ -6,6 +6,8 @@
 //! A result that differs from the newer row is a change of the merging site, and gets a stamp. Rows with the same stamp
 //! therefore have the same parts, also at sites that only keep the newest row.
 
+mod policy_versions;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::planted::{Bug, planted};
@@ -78,12 +80,15 @@ impl PartHistory {
         self.floor == floor || self.seen.covers(floor)
     }
 
+    fn is_unseen(&self, stamp: Stamp) -> bool {
+        stamp > self.floor && !self.seen.covers(stamp)
+    }
+
     /// Returns the stamps of another row that this one has too, among `own`, or has never seen.
     fn leaves(&self, own: &Vector, others: &Vector) -> Vector {
-        let is_unseen = |stamp: Stamp| stamp > self.floor && !self.seen.covers(stamp);
         others
             .stamps()
-            .filter(|stamp| own.get(stamp.site) == Some(*stamp) || is_unseen(*stamp))
+            .filter(|stamp| own.get(stamp.site) == Some(*stamp) || self.is_unseen(*stamp))
             .collect()
     }
 
@@ -185,6 +190,28 @@ impl PartedRow {
             is_restricted: values.is_some(),
             row: Self::whole(draw(), values),
         }
+    }
+
+    /// Returns the changes that have added a part, if the row has it.
+    #[must_use]
+    pub fn additions_of(&self, name: &str) -> Option<Vector> {
+        self.part(name).map(|part| part.stamps.added)
+    }
+
+    /// Returns whether the row exists, and the site of another form of it has not deleted it since its creation.
+    #[must_use]
+    pub fn outlives(&self, other: &Self) -> bool {
+        let (mut own, mut other) = (self.history.clone(), other.history.clone());
+        let floor = own.floor.max(other.floor);
+        own.raise_floor(floor);
+        other.raise_floor(floor);
+        !other.leaves(&other.created, &own.created).is_empty()
+    }
+
+    /// Returns whether this row replaces an older one with its name, whose last change it has not seen.
+    #[must_use]
+    pub fn has_missed_changes_of(&self, older: &Self) -> bool {
+        !older.outlives(self) && self.history.is_unseen(older.stamp)
     }
 
     fn part(&self, name: &str) -> Option<Part> {

@@ -21,10 +21,19 @@ pub const REST: &str = "";
 /// A record has this text in its name after it had to leave its name to another one.
 pub const RENAMED: &str = ".conflict-";
 
-/// The last kind of record that has parts. The kinds are user, group, role, policy and identity provider.
-const LAST_KIND: u32 = 5;
+/// The kind of the records of users.
+pub const USER: u32 = 1;
+/// The kind of the records of groups.
+pub const GROUP: u32 = 2;
+/// The kind of the records of roles.
+pub const ROLE: u32 = 3;
+/// The kind of the records of managed policies.
+pub const POLICY: u32 = 4;
+/// The kind of the records of identity providers, and the last kind that has parts.
+pub const PROVIDER: u32 = 5;
+
 /// The part of a managed policy with the whole version that applies. Two sites can give one number to different versions.
-const DEFAULT_VERSION: &str = "default_version";
+pub(crate) const DEFAULT_VERSION: &str = "default_version";
 /// The lists whose items give access.
 const GRANTS: [&str; 4] = ["attached", "groups", "client_ids", "thumbprints"];
 /// The inline or managed policy that is left if two have nothing in common. A policy needs a statement.
@@ -36,7 +45,7 @@ const NO_TRUST: &str = r#"{"Version":"2012-10-17","Statement":[{"Sid":"ChangedAt
 #[must_use]
 pub fn split(kind: u32, document: &[u8]) -> PartValues {
     let mut fields = match json(document) {
-        Value::Object(fields) if kind <= LAST_KIND => fields,
+        Value::Object(fields) if kind <= PROVIDER => fields,
         _ => return PartValues::from([(REST.to_owned(), document.to_vec())]),
     };
     if let Some(Value::Object(policies)) = fields.remove("policies") {
@@ -128,7 +137,7 @@ pub(crate) fn bytes(value: &Value) -> Vec<u8> {
     value.to_string().into_bytes()
 }
 
-fn field_of(name: &str) -> &str {
+pub(crate) fn field_of(name: &str) -> &str {
     name.split_once('/').map_or(name, |(field, _)| field)
 }
 

@@ -46,6 +46,20 @@ pub(crate) fn stricter(earlier: &str, later: &str) -> Option<String> {
     Some(Value::from(document).to_string())
 }
 
+/// Returns whether the second policy is known to allow all that the first one allows, and to deny nothing else.
+pub(crate) fn only_widens(before: &str, after: &str) -> bool {
+    let (before, after) = (parse(before), parse(after));
+    let (old, new) = (statements(&before), statements(&after));
+    let is_within =
+        |one: &Statement, all: &[Statement]| all.iter().any(|wider| includes(wider, one));
+    // The version decides whether variables are replaced.
+    let has_same_version = old.is_empty() || before.get("Version") == after.get("Version");
+    has_same_version
+        && !new.is_empty()
+        && old.iter().all(|one| !allows(one) || is_within(one, &new))
+        && new.iter().all(|one| allows(one) || is_within(one, &old))
+}
+
 fn parse(text: &str) -> Map<String, Value> {
     serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default()
 }
