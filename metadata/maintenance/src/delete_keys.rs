@@ -35,7 +35,7 @@ impl LeaderTask for DeleteKeys {
         drop(view);
         let found = found.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
         if let Some(id) = found {
-            tracing::info!(target: LOG_TARGET, id, "an encryption key is deleted, as it was scheduled");
+            tracing::info!(target: LOG_TARGET, id, "the scheduled deletion of an encryption key goes on");
             let change = Some(Change::Delete(true));
             let command = Command::ChangeEncryptionKey(ChangeEncryptionKey {
                 id,

@@ -50,6 +50,12 @@ fn message(row: &SiteRestriction) -> String {
         RestrictionKind::Renamed => format!(
             "Two sites have used one name in the account {account}. One of the two is now called {name}. Rename or delete it."
         ),
+        RestrictionKind::DenialsKept => format!(
+            "One site has deleted the policy or group {name} in the account {account} while another site gave it to a user, group or role. It is back with only its Deny statements. Detach it or remove its members, and delete it again."
+        ),
+        RestrictionKind::KeyKept => format!(
+            "A site has encrypted objects with the KMS key {name} that the site which deleted the key did not know. The key is only disabled. `cairn admin kms-key enable {name}` makes its objects readable."
+        ),
         RestrictionKind::Closed => format!(
             "Two sites have created the account {account} with different access keys, so it was closed. Adding it again opens the buckets and users of both."
         ),

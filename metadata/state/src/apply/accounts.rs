@@ -4,11 +4,11 @@
 //! overwrite each other.
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_ACCESS_CONTROL;
+use cairn_model::format_version::{LEVEL_OF_ACCESS_CONTROL, LEVEL_OF_ROUNDS};
 use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::{
-    AccountRecord, ChangeAccount, ChangeEvent, ChangeRecord, Origin, RecordKeyUse, Refusal, Reply,
-    User,
+    AccountRecord, ChangeAccount, ChangeEvent, ChangeRecord, KeyStatus, Origin, RecordKeyUse,
+    Refusal, Reply, User,
 };
 
 use super::users::is_sealed_secret;
@@ -176,6 +176,7 @@ fn put_key(
     if !has_length || user.user.is_empty() || !is_sealed_secret(&user.sealed_secret) {
         return malformed("access key, user or encrypted secret key has a wrong length");
     }
+    let is_active = user.status() == KeyStatus::Active;
     let key = UserKey(user.access_key);
     let known = txn.get(&key)?;
     let is_own = |row: &User| row.id == owner.id && row.user == user.user;
@@ -185,6 +186,13 @@ fn put_key(
         return refuse(Refusal::UserConflict);
     }
     let known = known.filter(is_own);
+    let mut activated_ms = known.as_ref().map_or(0, |row| row.activated_ms);
+    let was_inactive = known
+        .as_ref()
+        .is_some_and(|row| row.status() == KeyStatus::Inactive);
+    if was_inactive && is_active && context.cluster()?.has_level(LEVEL_OF_ROUNDS) {
+        activated_ms = context.now_ms.max(activated_ms.saturating_add(1));
+    }
     let stamp = changes::stamp(txn, context);
     let row = User {
         id: owner.id.to_owned(),
@@ -192,6 +200,7 @@ fn put_key(
         status: user.status,
         sealed_secret: user.sealed_secret,
         used_ms: known.as_ref().map_or(0, |row| row.used_ms),
+        activated_ms,
         replica_of: known.and_then(|row| row.replica_of),
         stamp: stamps::stored(stamp),
         ..User::default()

@@ -56,7 +56,9 @@ pub(super) fn change(
         }
         (Some(key), Some(Change::Add(version))) => rotate(context, key, version)?,
         (Some(key), Some(Change::Set(state))) => set(key, state)?,
-        (Some(key), Some(Change::DeleteAfterMs(after_ms))) => schedule(context, key, after_ms)?,
+        (Some(key), Some(Change::DeleteAfterMs(after_ms))) => {
+            schedule(txn, context, key, after_ms)?
+        }
         (Some(key), Some(Change::Delete(_))) => delete(txn, context, key)?,
     };
     if let Some((stamp, change)) = at_site {
@@ -124,40 +126,55 @@ fn set(key: EncryptionKey, state: i32) -> Result<EncryptionKey, Stop> {
         Ok(KeyState::Enabled | KeyState::Disabled) => Ok(EncryptionKey {
             state,
             delete_at_ms: 0,
+            wait_ms: 0,
+            knew: bytes::Bytes::new(),
+            is_kept: false,
             ..key
         }),
         _ => malformed("state of an encryption key"),
     }
 }
 
-fn schedule(context: &Context, key: EncryptionKey, after_ms: u64) -> Result<EncryptionKey, Stop> {
+fn schedule(
+    txn: &Transaction<'_>,
+    context: &Context,
+    key: EncryptionKey,
+    after_ms: u64,
+) -> Result<EncryptionKey, Stop> {
     if after_ms > limits::ENCRYPTION_KEY_DELETION_DAYS_MAX * DAY_MS {
         return malformed("the deletion of an encryption key is too far away");
     }
-    Ok(EncryptionKey {
-        state: KeyState::Deleting.into(),
-        delete_at_ms: context.now_ms + after_ms,
-        ..key
-    })
+    let mut key = set(key, KeyState::Disabled.into())?;
+    key.set_state(KeyState::Deleting);
+    key.delete_at_ms = context.now_ms + after_ms;
+    sites::kms_keys::note_scheduling(txn, context, &mut key, after_ms)?;
+    Ok(key)
 }
 
-/// Deletes a key for good.
+/// Deletes a key for good. At a site, the first call begins the waiting period.
 fn delete(
     txn: &Transaction<'_>,
     context: &Context,
     key: EncryptionKey,
 ) -> Result<EncryptionKey, Stop> {
     clock::require_expiry(txn, context)?;
-    if key.state() != KeyState::Deleting
-        || context.now_ms < key.delete_at_ms
-        || !sites::kms_keys::is_confirmed(txn, &key)?
-    {
+    if !sites::kms_keys::is_due(txn, &key, context.now_ms)? {
         return refuse(Refusal::TooSoon);
+    }
+    if key.wait_ms != 0 {
+        return Ok(EncryptionKey {
+            delete_at_ms: key
+                .delete_at_ms
+                .max(context.now_ms.saturating_add(key.wait_ms)),
+            wait_ms: 0,
+            ..key
+        });
     }
     Ok(EncryptionKey {
         id: key.id,
         state: KeyState::Deleted.into(),
         stamp: key.stamp,
+        knew: key.knew,
         ..EncryptionKey::default()
     })
 }

@@ -244,6 +244,7 @@ pub(super) fn put_encryption(
         ..Change::default()
     };
     found.change(txn, context, &bucket, &command.key, change)?;
+    sites::kms_keys::note_use(txn, context, &found.row)?;
     Ok(Reply::default())
 }
 
@@ -296,6 +297,7 @@ pub(super) fn replace(
     };
     txn.put(&newest(bucket.id, key), &row);
     sites::sums::replace(txn, context, (bucket.id, key), None, &row)?;
+    sites::kms_keys::note_use(txn, context, &row)?;
     usage.add(&row);
     usage::record(txn, context, bucket, key, usage)?;
     let record = ChangeRecord {

@@ -33,13 +33,11 @@ pub(super) fn get(
     Ok(answer)
 }
 
-/// The ID of a key that is due for deletion.
+/// The ID of a key that is due for deletion, or for the beginning of its waiting period.
 pub(super) fn due(rows: &Rows<'_>, now_ms: u64) -> Result<Option<String>, ApplyError> {
     for row in rows.scan::<EncryptionKeyKey>(&[EncryptionKeyKey::PREFIX]) {
         let (EncryptionKeyKey(id), key) = row?;
-        if key.state() == KeyState::Deleting
-            && key.delete_at_ms <= now_ms
-            && super::sites::is_deletion_confirmed(rows.0, &key)?
+        if key.state() == KeyState::Deleting && super::sites::is_deletion_due(rows.0, &key, now_ms)?
         {
             return Ok(Some(id));
         }

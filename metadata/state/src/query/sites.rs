@@ -59,12 +59,13 @@ pub(super) fn examine(
     Ok(ExaminedVersions { versions })
 }
 
-/// Whether all other sites know that a KMS key is to be deleted.
-pub(super) fn is_deletion_confirmed(
+/// Whether the scheduled deletion of a KMS key can take its next step.
+pub(super) fn is_deletion_due(
     view: &dyn View,
     key: &EncryptionKey,
+    now_ms: u64,
 ) -> Result<bool, ApplyError> {
-    plan(view, |txn| kms_keys::is_confirmed(txn, key))
+    plan(view, |txn| kms_keys::is_due(txn, key, now_ms))
 }
 
 /// The next command that the leader of a site has to propose, if there is one.

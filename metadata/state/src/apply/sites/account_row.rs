@@ -8,13 +8,14 @@ use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{KeyStatus, PartHistory, SharedAccessKey, SharedAccount, SharedRecord};
 use prost::Message;
 
-use super::{Source, accounts, encoding};
+use super::{Source, accounts, denials, encoding};
 use crate::apply::users::is_sealed_secret;
 use crate::apply::{Context, Stop, Transaction, malformed};
 use crate::keyspace::site::HistoryKey;
 use crate::keyspace::user::RecordKey;
 
 /// A row of an account, or its tombstone.
+#[derive(Clone)]
 pub(crate) enum SharedAccountRow {
     Account(SharedAccount),
     Record(SharedRecord),
@@ -45,7 +46,7 @@ impl SharedAccountRow {
         Ok(row)
     }
 
-    /// Writes and logs the row. Its history has a row of its own.
+    /// Writes and logs the row. Its history has a row of its own, and the fields of feature level 22 are merged afterwards.
     pub(super) fn write(
         mut self,
         txn: &mut Transaction<'_>,
@@ -55,8 +56,29 @@ impl SharedAccountRow {
         self.set_history(None);
         match self {
             Self::Account(row) => accounts::write_account(txn, context, source, row),
-            Self::Record(row) => accounts::write_record(txn, context, source, row),
-            Self::AccessKey(row) => accounts::write_access_key(txn, context, source, row),
+            Self::Record(mut row) => {
+                row.knew.clear();
+                row.remnant.clear();
+                accounts::write_record(txn, context, source, row)
+            }
+            Self::AccessKey(mut row) => {
+                row.activated_ms = 0;
+                accounts::write_access_key(txn, context, source, row)
+            }
+        }
+    }
+
+    pub(super) fn record(&self) -> Option<&SharedRecord> {
+        match self {
+            Self::Record(row) => Some(row),
+            Self::Account(_) | Self::AccessKey(_) => None,
+        }
+    }
+
+    pub(super) fn access_key(&self) -> Option<&SharedAccessKey> {
+        match self {
+            Self::AccessKey(row) => Some(row),
+            Self::Account(_) | Self::Record(_) => None,
         }
     }
 
@@ -140,10 +162,7 @@ impl SharedAccountRow {
                 values.insert(REST.to_owned(), rest.encode_to_vec());
                 values.insert(ROOT_KEY.to_owned(), row.access_key.clone().into_bytes());
             }
-            Self::Record(row) => {
-                let record = row.record.as_ref().filter(|one| !one.document.is_empty())?;
-                values = parts::split(record.kind, &record.document);
-            }
+            Self::Record(row) => return denials::parts_of(row),
             Self::AccessKey(row) if row.account.is_empty() => return None,
             Self::AccessKey(row) => {
                 let rest = SharedAccessKey {

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use cairn_model::RowVersion;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
-    AccountRecord, ChangeEvent, ChangeRecord, Origin, Refusal, SharedAccessKey, SharedAccount,
-    SharedRecord, SharedRow, User,
+    AccountRecord, ChangeEvent, ChangeRecord, KeyStatus, Origin, Refusal, SharedAccessKey,
+    SharedAccount, SharedRecord, SharedRow, User,
 };
 
 use super::{Source, account_row, encoding, tombstones};
@@ -57,7 +57,7 @@ fn shared_record(key: &RecordKey, row: RecordRow) -> SharedRecord {
             document: row.document,
         }),
         stamp: row.stamp,
-        history: None,
+        ..SharedRecord::default()
     }
 }
 
@@ -82,6 +82,7 @@ pub(crate) fn access_key(
         user: row.user,
         status: row.status,
         sealed_secret: row.sealed_secret,
+        activated_ms: row.activated_ms,
         history: None,
     }))
 }
@@ -328,6 +329,32 @@ pub(super) fn write_access_key(
             position: Bytes::new(),
         },
     );
+    Ok(())
+}
+
+/// Gives a merged access key the later time of reactivation, so that no site accepts the sessions from before.
+pub(super) fn keep_activation(
+    txn: &mut Transaction<'_>,
+    own: Option<&SharedAccessKey>,
+    received: &SharedAccessKey,
+) -> Result<(), Stop> {
+    let key = UserKey(received.access_key.clone());
+    let is_same = |row: &User| row.id == received.account && row.user == received.user;
+    let Some(mut row) = txn.get(&key)?.filter(is_same) else {
+        return Ok(());
+    };
+    let was_inactive = own.is_some_and(|own| own.status() == KeyStatus::Inactive);
+    let activated_ms = match received.activated_ms {
+        // An older release does not note the time.
+        0 if was_inactive && row.status() == KeyStatus::Active => {
+            encoding::stamp(&received.stamp)?.time_ms
+        }
+        known => known,
+    };
+    if activated_ms > row.activated_ms {
+        row.activated_ms = activated_ms;
+        txn.put(&key, &row);
+    }
     Ok(())
 }
 

@@ -4,12 +4,14 @@
 //! a user or a key at another site.
 
 use crate::query::retention::retentions;
+use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_sites::settings::{ACL, LIFECYCLE, POLICY, SHARED_REPLICATION, stricter};
 use cairn_sites::{Head, Mode, PartedRow, Row as _, Stamp, Vector};
 use cairn_wire::metadata::{HeldRow, SharedVersion, Stamps};
 
 use super::account_row::SharedAccountRow;
 use super::bucket_snapshots::BucketSnapshotName;
+use super::denials::DenialKeeper;
 use super::encoding::{stamp_bytes, vector_bytes};
 use super::{Source, annotations, bucket_snapshots, buckets, version_row, versions};
 use crate::apply::{Context, Stop, Transaction, malformed, stamps};
@@ -67,7 +69,7 @@ pub(super) fn drop_row(
         HeldName::Bucket(key) => dropping.bucket(txn, &key)?,
         HeldName::Version(key) => dropping.version(txn, &key, &sponsor.vector)?,
         HeldName::BucketSnapshot(name) => dropping.snapshot(txn, &name)?,
-        HeldName::Register(key) => return dropping.register(txn, &key),
+        HeldName::Register(key) => return dropping.register(txn, &key, &sponsor.vector),
     }
     Ok(true)
 }
@@ -141,7 +143,12 @@ impl Dropping<'_> {
         Ok(())
     }
 
-    fn register(&self, txn: &mut Transaction<'_>, key: &RegisterKey) -> Result<bool, Stop> {
+    fn register(
+        &self,
+        txn: &mut Transaction<'_>,
+        key: &RegisterKey,
+        known: &Vector,
+    ) -> Result<bool, Stop> {
         if let RegisterKey::Annotation(version, name) = key {
             let row = AnnotationRow {
                 stamp: stamp_bytes(self.deleted),
@@ -155,9 +162,21 @@ impl Dropping<'_> {
         if let Some(history) = HistoryKey::of(key)
             && let Some(row) = SharedAccountRow::read(txn, &history)?
         {
-            let tombstone = row.with_parts(&PartedRow::whole(self.deleted, None))?;
-            tombstone.write(txn, self.context, self.source)?;
+            let tombstone = row
+                .clone()
+                .with_parts(&PartedRow::whole(self.deleted, None))?;
+            tombstone.clone().write(txn, self.context, self.source)?;
             txn.delete(&history);
+            if let (HistoryKey::Record(key), Some(tombstone)) = (&history, tombstone.record())
+                && self.context.cluster()?.has_level(LEVEL_OF_ROUNDS)
+            {
+                let keeper = DenialKeeper {
+                    context: self.context,
+                    source: self.source,
+                    sender: known,
+                };
+                keeper.after_deletion(txn, key, row.record(), tombstone)?;
+            }
         }
         txn.delete(key);
         Ok(true)

@@ -1,5 +1,6 @@
 //! Stores the histories by which accounts, records and access keys are merged part by part (`cairn_sites::PartedRow`).
 
+use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::limits;
 use cairn_sites::parts::{self, PartValues};
 use cairn_sites::{MergedRow, PartHistory, PartStamps, PartedRow, SiteVectors};
@@ -9,6 +10,7 @@ use cairn_wire::metadata::{self as wire, RestrictionKind, SiteRestriction};
 use prost::Message as _;
 
 use super::account_row::SharedAccountRow;
+use super::denials::{self, DenialKeeper};
 use super::encoding::{stamp, stamp_bytes, timed, vector, vector_bytes};
 use super::{Source, accounts, restrictions};
 use crate::apply::{Context, Stop, Transaction};
@@ -86,6 +88,9 @@ pub(in crate::apply) fn note_changes(
         {
             let values = now.values();
             report_renaming(txn, context, &key, row.values.as_ref(), values.as_ref())?;
+            if let (HistoryKey::Record(record), Some(before), None) = (&key, &row.values, &values) {
+                denials::note_deletion(txn, context, record, before)?;
+            }
             row.write(stamp(now.stamp())?, values);
             store(txn, &key, &row);
         }
@@ -95,6 +100,39 @@ pub(in crate::apply) fn note_changes(
 
 /// Merges a row of another site.
 pub(super) fn merge(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    source: Source,
+    vectors: SiteVectors<'_>,
+    received: SharedAccountRow,
+) -> Result<(), Stop> {
+    if !context.cluster()?.has_level(LEVEL_OF_ROUNDS) {
+        return merge_parts(txn, context, source, vectors, received);
+    }
+    let own = SharedAccountRow::read(txn, &received.checked_key()?)?;
+    merge_parts(txn, context, source, vectors, received.clone())?;
+    match &received {
+        SharedAccountRow::Account(_) => Ok(()),
+        SharedAccountRow::Record(received) => {
+            let keeper = DenialKeeper {
+                context,
+                source,
+                sender: vectors.sender,
+            };
+            keeper.after_merge(
+                txn,
+                own.as_ref().and_then(SharedAccountRow::record),
+                received,
+            )
+        }
+        SharedAccountRow::AccessKey(received) => {
+            let own = own.as_ref().and_then(SharedAccountRow::access_key);
+            accounts::keep_activation(txn, own, received)
+        }
+    }
+}
+
+fn merge_parts(
     txn: &mut Transaction<'_>,
     context: &Context,
     source: Source,
@@ -126,7 +164,15 @@ pub(super) fn merge(
         return received.write(txn, context, source);
     };
     let before = parted(&own)?;
-    let MergedRow { row, is_restricted } = merge_within_limit(txn, &key, &before, &other, vectors);
+    let MergedRow {
+        mut row,
+        is_restricted,
+    } = merge_within_limit(txn, &key, &before, &other, vectors);
+    if matches!(&key, HistoryKey::Record(record) if u32::from(record.kind) == parts::POLICY)
+        && context.cluster()?.has_level(LEVEL_OF_ROUNDS)
+    {
+        row.keep_versions(&before, &other, || timed(txn.next_version()));
+    }
     if row == before {
         return Ok(());
     }
@@ -254,7 +300,7 @@ pub(crate) fn parted(row: &SharedAccountRow) -> Result<PartedRow, Stop> {
     })
 }
 
-fn store(txn: &mut Transaction<'_>, key: &HistoryKey, row: &PartedRow) {
+pub(super) fn store(txn: &mut Transaction<'_>, key: &HistoryKey, row: &PartedRow) {
     let parts = row
         .history
         .parts

@@ -1,6 +1,6 @@
 //! Makes a cluster a site, and adds, changes and removes the other ones.
 
-use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
+use cairn_model::format_version::{LEVEL_OF_ROUNDS, LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Member, Progress};
 use cairn_wire::metadata::change_sites::Change;
@@ -277,6 +277,7 @@ pub(super) fn put(
         // Voters of older builds do not know the field.
         row.numbers.clear();
     }
+    row.was_empty &= cluster.has_level(LEVEL_OF_ROUNDS);
     encoding::vector(&row.numbers)?;
     txn.put(&MemberKey(row.member), &row);
     Ok(())

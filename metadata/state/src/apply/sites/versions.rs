@@ -318,6 +318,9 @@ pub(super) fn merge(
         return Ok(key.bucket);
     };
     let row = version_row::write(&merged);
+    if !merged.is_tombstone() {
+        super::kms_keys::note_use(txn, context, &row)?;
+    }
     let merging = Merging {
         context,
         source,

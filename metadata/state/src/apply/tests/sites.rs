@@ -9,6 +9,7 @@ mod local_buckets;
 mod null_versions;
 mod replication;
 mod returning;
+mod revocations;
 mod site;
 mod uniting;
 

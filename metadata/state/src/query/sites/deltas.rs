@@ -238,6 +238,9 @@ impl Rows<'_> {
             if let Some(owner) = row.owner() {
                 self.add(Name::Account(owner.to_owned()))?;
             }
+            for needed in sites::denials::needed_by(self.txn, &row, self.vector)? {
+                self.add(Name::Record(needed))?;
+            }
             self.push(name, row.into());
         }
         Ok(())
