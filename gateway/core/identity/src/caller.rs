@@ -103,6 +103,7 @@ impl User {
             secret: SecretKey::new(""),
             trimmed_secret: None,
             used_ms: 0,
+            activated_ms: 0,
             policies: Vec::new(),
             manages_policies: false,
             identity: Identity::Anonymous,

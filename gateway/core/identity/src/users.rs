@@ -44,6 +44,8 @@ pub struct User {
     pub trimmed_secret: Option<SecretKey>,
     /// When the use of the access key was last recorded, in milliseconds since 1970.
     pub used_ms: u64,
+    /// When the access key was last reactivated, or 0.
+    pub activated_ms: u64,
     /// The policies that an administrator gave to the root user of the account. They can deny it something in its own
     /// account, and give it access to others.
     pub policies: Vec<Arc<Policy>>,
@@ -76,6 +78,7 @@ impl From<wire::User> for User {
             access_key: row.access_key,
             secret: SecretKey::new(row.secret_key),
             used_ms: row.used_ms,
+            activated_ms: row.activated_ms,
             identity: Identity::Root,
             session_began: None,
             limits: RateLimits::default(),

@@ -208,6 +208,7 @@ impl Exchange {
         let mut row = SharedMember {
             token: Bytes::copy_from_slice(&id),
             numbers: asked.numbers,
+            was_empty: !join.has_data && join.returning.is_none(),
             ..membership::member(caller, &asked.name, &asked.addresses)?
         };
         let mut all = members.answer.members.iter();

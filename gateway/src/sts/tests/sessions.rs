@@ -127,6 +127,9 @@ async fn a_session_ends_with_the_access_key_of_its_user() {
     )
     .await;
     site.clock.advance(Duration::from_secs(2));
+    let refused = code(&site, &session, Method::GET, "/bucket").await;
+    assert_eq!(refused, (400, "InvalidToken".to_owned()));
+    let session = signer_of(&site, &sts(&site, &anna, "GetSessionToken", &[]).await);
     assert_eq!(
         s3(&site, &session, Method::GET, "/bucket").await.status,
         200

@@ -192,8 +192,9 @@ impl Identities {
         if self.has_signed_out(id).await? {
             return Ok(None);
         }
+        let begun_ms = content.end_ms.saturating_sub(LIFETIME_MS);
         let (user, access_key, session_token) = match &content.signer {
-            Some(Signer::Permanent(issuer)) => match self.issuer(issuer).await? {
+            Some(Signer::Permanent(issuer)) => match self.issuer(issuer, begun_ms).await? {
                 Some(user) => (Arc::new(user), issuer.access_key.clone(), None),
                 None => return Ok(None),
             },

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_digest::Sha256;
-use cairn_model::limits::ACCOUNT_NUMBER_MIN;
+use cairn_model::limits::{ACCOUNT_NUMBER_MIN, SITE_CLOCK_AHEAD_MS_MAX};
 use cairn_objects::{Code, S3Error, SecretKey, Timestamp};
 use cairn_policy::Account;
 use prost::Message as _;
@@ -32,6 +32,9 @@ pub(super) struct SessionToken {
     pub(super) parameters: Option<SessionParameters>,
     #[prost(oneof = "Subject", tags = "5, 6, 7")]
     pub(super) subject: Option<Subject>,
+    /// For a session of the operator, the digest of the sites that had brought buckets. The session ends when it changes.
+    #[prost(fixed32, optional, tag = "8")]
+    pub(super) joins: Option<u32>,
 }
 
 /// The holder of the session.
@@ -64,6 +67,9 @@ pub(super) struct Issuer {
     /// short to find the secret key with it.
     #[prost(fixed32, tag = "4")]
     pub(super) secret: u32,
+    /// When the access key was last reactivated before the session began.
+    #[prost(uint64, tag = "5")]
+    pub(super) activated_ms: u64,
 }
 
 /// A session of `GetFederationToken`.
@@ -172,6 +178,12 @@ impl Identities {
             let message = "A policy of these temporary credentials names an account whose number has changed.";
             return Err(S3Error::because(Code::InvalidToken, message));
         }
+        if let Some(joins) = content.joins
+            && !Box::pin(self.has_same_joins(joins)).await?
+        {
+            let message = "The temporary credentials of root end when stores with data are joined.";
+            return Err(S3Error::because(Code::InvalidToken, message));
+        }
         let ended = || {
             let message = "The user, the access key or the role of these temporary credentials no longer exists.";
             S3Error::because(Code::InvalidToken, message)
@@ -204,9 +216,9 @@ impl Identities {
     async fn revive(&self, token: SessionToken) -> Result<Option<User>, S3Error> {
         let parameters = token.parameters.unwrap_or_default();
         let known = match &token.subject {
-            Some(Subject::Same(issuer)) => self.issuer(issuer).await?,
+            Some(Subject::Same(issuer)) => self.issuer(issuer, token.issued_ms).await?,
             Some(Subject::Federated(federated)) => {
-                let issuer = self.issuer(&federated.issuer).await?;
+                let issuer = self.issuer(&federated.issuer, token.issued_ms).await?;
                 match issuer {
                     Some(issuer) => {
                         Some(self.federated(issuer, &federated.name, &parameters).await?)
@@ -227,11 +239,15 @@ impl Identities {
         }))
     }
 
-    /// Returns the user that asked for a session, if its access key is still active and has the same secret key.
+    /// Returns the user that asked for a session, if its access key has stayed active and has the same secret key.
     #[boxed]
-    pub(super) async fn issuer(&self, issuer: &Issuer) -> Result<Option<User>, S3Error> {
+    pub(super) async fn issuer(
+        &self,
+        issuer: &Issuer,
+        issued_ms: u64,
+    ) -> Result<Option<User>, S3Error> {
         // The access key may have been deleted, and created again for another user.
-        let is_same = |user: &Arc<User>| Issuer::of(user) == *issuer;
+        let is_same = |user: &Arc<User>| issuer.is_still(user, issued_ms);
         let user = match self.cached_user(&issuer.access_key).filter(is_same) {
             Some(user) => Some(user),
             // The session may have begun after a change that the cached row lacks.
@@ -290,11 +306,23 @@ impl Issuer {
         let [a, b, c, d, ..] = Sha256::of(user.secret.as_bytes());
         Self {
             secret: u32::from_be_bytes([a, b, c, d]),
+            activated_ms: user.activated_ms,
             access_key: user.access_key.clone(),
             account: user.id.clone(),
             user: user
                 .limited()
                 .map_or_else(String::new, |user| user.id.clone()),
         }
+    }
+
+    /// Returns whether a session that this issuer began at a time still belongs to the user of its access key.
+    fn is_still(&self, user: &User, issued_ms: u64) -> bool {
+        let present = Self {
+            activated_ms: self.activated_ms,
+            ..Self::of(user)
+        };
+        // Older releases and sites that lag do not know of a reactivation. Their clocks can differ from the one that dated it.
+        let is_later = issued_ms > user.activated_ms.saturating_add(SITE_CLOCK_AHEAD_MS_MAX);
+        present == *self && (self.activated_ms >= user.activated_ms || is_later)
     }
 }

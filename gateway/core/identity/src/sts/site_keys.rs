@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use cairn_boxed::boxed;
 use cairn_data::error;
+use cairn_digest::Sha256;
 use cairn_keys::{DataKey, MasterKey, open_encryption_key, open_session, seal_encryption_key};
 use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_objects::{Code, S3Error};
@@ -37,6 +38,8 @@ struct StoredKey {
 struct AcceptedKeys {
     own: Option<MasterKey>,
     of_peers: Vec<MasterKey>,
+    /// See [`joins`].
+    joins: u32,
     read_at: Duration,
 }
 
@@ -59,6 +62,24 @@ fn removals(members: &[SharedMember]) -> KnownRemovals {
     KnownRemovals {
         members: removed.map(|row| row.member).collect(),
     }
+}
+
+/// Returns a digest of the joins that may have given the root account of the site `own` further buckets, or 0 if there were
+/// none. The check of a join cannot see the policies in the operator's session tokens, so those sessions end instead.
+fn joins(own: u32, members: &[SharedMember]) -> u32 {
+    let has_added = |row: &&SharedMember| {
+        if row.member == own {
+            !row.token.is_empty()
+        } else {
+            !row.was_empty
+        }
+    };
+    let digest = |row: &SharedMember| {
+        let [a, b, c, d, ..] = Sha256::of(row.member.to_be_bytes());
+        u32::from_be_bytes([a, b, c, d])
+    };
+    let joined = members.iter().filter(has_added);
+    joined.map(digest).fold(0, u32::wrapping_add)
 }
 
 fn open_key(outer: &MasterKey, member: u32, sealed: &[u8]) -> Option<MasterKey> {
@@ -133,6 +154,18 @@ impl Identities {
         }
     }
 
+    /// Returns the digest of the [`joins`] for a new token.
+    pub(super) async fn present_joins(&self) -> Result<u32, S3Error> {
+        Ok(self.keys_read_after(self.clock.monotonic()).await?.joins)
+    }
+
+    /// Returns whether a token has the present digest of the [`joins`]. It can be newer than the cached one.
+    pub(super) async fn has_same_joins(&self, of_token: u32) -> Result<bool, S3Error> {
+        let since = self.clock.monotonic().saturating_sub(tuning::CACHED_FOR);
+        Ok(self.keys_read_after(since).await?.joins == of_token
+            || self.present_joins().await? == of_token)
+    }
+
     /// Decrypts a session token of this cluster or of another site.
     pub(super) async fn open_token(
         &self,
@@ -197,6 +230,7 @@ impl Identities {
             return Ok(keys);
         };
         let master = self.master_key().await?;
+        keys.joins = joins(progress.member, &sites.members);
         let removals = removals(&sites.members);
         keys.own = Some(master.of_shared_sessions(progress.member, &removals.members));
         for peer in &progress.peers {
@@ -211,5 +245,30 @@ impl Identities {
             }
         }
         Ok(keys)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_join_that_can_bring_buckets_ends_the_sessions_of_the_operator() {
+        let site = |member, token: &'static str, was_empty| SharedMember {
+            member,
+            token: token.into(),
+            was_empty,
+            ..SharedMember::default()
+        };
+        let mut members = vec![site(1, "", false)];
+        assert_eq!(joins(1, &members), 0);
+        members.push(site(2, "token", true));
+        assert_eq!(joins(1, &members), 0);
+        assert_ne!(joins(2, &members), 0);
+        members.push(site(3, "token", false));
+        let united = joins(1, &members);
+        assert_ne!(united, 0);
+        members[2].removed = true;
+        assert_eq!(joins(1, &members), united);
     }
 }

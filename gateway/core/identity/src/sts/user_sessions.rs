@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_keys::MasterKey;
 use cairn_objects::S3Error;
 use cairn_policy::Resource;
 
@@ -34,13 +33,21 @@ pub struct FederatedSession {
 }
 
 impl Identities {
-    /// Returns the key for a session of the caller. Each site has an operator of its own, whose sessions stay there.
-    async fn key_for(&self, origin: &Origin) -> Result<MasterKey, S3Error> {
-        if origin.user.is_operator() {
-            self.master_key().await
+    /// Issues the credentials of a session of the caller. Each site has an operator of its own, whose sessions stay there.
+    #[boxed]
+    async fn issue_for(
+        &self,
+        origin: &Origin,
+        mut token: SessionToken,
+        seconds: u64,
+    ) -> Result<Credentials, S3Error> {
+        let key = if origin.user.is_operator() {
+            token.joins = Some(self.present_joins().await?);
+            self.master_key().await?
         } else {
-            self.issuing_key().await
-        }
+            self.issuing_key().await?
+        };
+        self.issue(&key, token, seconds)
     }
 
     /// Issues temporary credentials with which the caller can do the same as with its access key,
@@ -60,7 +67,7 @@ impl Identities {
             ..SessionToken::default()
         };
         let seconds = user_duration(origin, seconds)?;
-        Ok(self.issue(&self.key_for(origin).await?, token, seconds)?)
+        Ok(self.issue_for(origin, token, seconds).await?)
     }
 
     /// Issues temporary credentials for a person or program without a user. They allow what both the policies of
@@ -99,7 +106,7 @@ impl Identities {
         };
         let seconds = user_duration(origin, seconds)?;
         Ok(FederatedSession {
-            credentials: self.issue(&self.key_for(origin).await?, token, seconds)?,
+            credentials: self.issue_for(origin, token, seconds).await?,
             arn,
             id: format!("{account}:{name}"),
             packed,
