@@ -29,6 +29,7 @@ mod namesakes;
 mod policies;
 mod request;
 mod roles;
+mod service_accounts;
 mod simulation;
 mod store;
 mod users;

@@ -100,8 +100,7 @@ pub struct UserDocument {
     pub parent: Option<ParentUser>,
 }
 
-/// The user from whom another one has copied its permissions. A revocation changes both records, but it misses a copy that
-/// another site makes at the same time. So the copy works only as far as its parent still does.
+/// The user from whom another one has copied its permissions. The copy works only as far as its parent still does.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ParentUser {
@@ -112,7 +111,8 @@ pub struct ParentUser {
 }
 
 impl UserDocument {
-    fn permissions(&self) -> impl Iterator<Item = &String> {
+    /// Returns the IDs of the groups and managed policies, and the names of the inline policies.
+    pub(super) fn permissions(&self) -> impl Iterator<Item = &String> {
         self.groups
             .iter()
             .chain(&self.policies.attached)
@@ -127,21 +127,6 @@ impl UserDocument {
             id: parent.id.clone(),
             copied: parent.permissions().cloned().collect(),
         });
-    }
-
-    /// Returns this user without the copies of what its parent has lost, or `None` if the parent is disabled.
-    pub(super) fn limited_by(&self, parent: &Self) -> Option<Self> {
-        if !parent.keys.is_empty() && parent.keys.iter().all(|key| key.is_inactive) {
-            return None;
-        }
-        let copied = &self.parent.as_ref()?.copied;
-        let stays =
-            |name: &String| !copied.contains(name) || parent.permissions().any(|kept| kept == name);
-        let mut user = self.clone();
-        user.groups.retain(stays);
-        user.policies.attached.retain(stays);
-        user.policies.inline.retain(|name, _| stays(name));
-        Some(user)
     }
 }
 

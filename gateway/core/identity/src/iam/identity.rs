@@ -77,7 +77,9 @@ impl Directory {
         let users = UserDocument::all(self);
         let user = users.get(id)?;
         match &user.parent {
-            Some(parent) => user.limited_by(users.get(&parent.id)?).map(Arc::new),
+            Some(parent) => self
+                .limited_by_parent(user, users.get(&parent.id)?)
+                .map(Arc::new),
             None => Some(Arc::clone(user)),
         }
     }
@@ -110,6 +112,17 @@ impl Directory {
 
     /// Returns the records that the identity of a user depends on and that the directory lacks.
     fn lacking(&self, id: &str) -> Vec<wire::AccountRecord> {
+        let mut lacking = self.lacking_for_user(id);
+        let user = UserDocument::all(self).get(id);
+        if let Some(parent) = user.and_then(|user| user.parent.as_ref()) {
+            let mut of_parent = self.lacking_for_user(&parent.id);
+            of_parent.retain(|record| !lacking.contains(record));
+            lacking.extend(of_parent);
+        }
+        lacking
+    }
+
+    fn lacking_for_user(&self, id: &str) -> Vec<wire::AccountRecord> {
         let record = |kind: u32, name: &str| wire::AccountRecord {
             kind,
             name: name.to_owned(),
@@ -138,13 +151,8 @@ impl Directory {
             .groups
             .iter()
             .filter(|id| !groups.contains_key(id.as_str()));
-        let parent = user
-            .parent
-            .as_ref()
-            .filter(|parent| !UserDocument::all(self).contains_key(&parent.id));
         groups
             .map(|id| record(GroupDocument::KIND, id))
-            .chain(parent.map(|parent| record(UserDocument::KIND, &parent.id)))
             .chain(policies)
             .collect()
     }
