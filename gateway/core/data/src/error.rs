@@ -90,6 +90,9 @@ pub fn of_refusal(refusal: Refusal, detail: &str) -> S3Error {
             );
             return S3Error::because(Code::InvalidBucketState, message);
         }
+        Refusal::AwaitsSites if !detail.is_empty() => {
+            return S3Error::because(Code::ServiceUnavailable, detail.to_owned());
+        }
         Refusal::AwaitsSites => {
             let message =
                 "This site accepts no changes until it has caught up with the other sites.";

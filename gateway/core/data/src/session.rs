@@ -16,7 +16,7 @@
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -44,9 +44,11 @@ mod lease;
 mod moves;
 mod occupied;
 mod unstoppable;
+mod write_gate;
 
 pub use lease::Lease;
 pub use occupied::Occupied;
+pub use write_gate::WriteGate;
 
 /// An open session. It is used only through [`Entered`].
 #[derive(Debug)]
@@ -239,6 +241,7 @@ impl Entered {
         mut command: Arc<Command>,
         patience: u32,
     ) -> Result<wire::Reply, CommitError> {
+        self.sessions.admit(&command).await?;
         if let Some(command) = Arc::get_mut(&mut command) {
             self.name_origin(command);
         }
@@ -388,6 +391,7 @@ pub struct Sessions {
     idle: Notify,
     ended: Notify,
     origins: Origins,
+    gate: OnceLock<Weak<dyn WriteGate>>,
 }
 
 impl Sessions {
@@ -408,6 +412,7 @@ impl Sessions {
             ending: tokio::sync::Mutex::default(),
             idle: Notify::new(),
             ended: Notify::new(),
+            gate: OnceLock::new(),
         }
     }
 

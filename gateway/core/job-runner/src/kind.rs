@@ -76,6 +76,11 @@ pub trait Kind: Debug + Send + Sync {
         true
     }
 
+    /// Returns whether a submitted job writes, changes or deletes objects. A store that accepts no writes refuses such a job.
+    fn changes_objects(&self) -> bool {
+        false
+    }
+
     /// Returns whether the job only protects stored data. No other job runs in a restored store before its release.
     fn is_maintenance(&self) -> bool {
         false

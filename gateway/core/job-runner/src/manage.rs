@@ -153,6 +153,9 @@ impl Jobs {
         if self.needs_release(&new.kind) && self.service.path.views.is_unreleased().await? {
             return Err(JobError::NotNow(UNRELEASED));
         }
+        if known.kind.changes_objects() || new.report.is_some() {
+            self.service.sessions.require_writable().await?;
+        }
         if let Some(report) = &new.report {
             report::authorize(&self.service, origin, report, "report").await?;
         }

@@ -63,6 +63,8 @@ trait Specified: Operation + Debug + Serialize + DeserializeOwned + Send + 'stat
     const NAME: &'static str;
     /// Whether the job leaves its objects as they are, so that they can be those of a snapshot.
     const ONLY_READS: bool = false;
+    /// Whether the job writes, changes or deletes any objects, also others than those that it works on.
+    const WRITES: bool = true;
 
     /// Returns the objects that the job works on.
     fn objects(&self) -> &Objects;
@@ -85,6 +87,10 @@ trait Specified: Operation + Debug + Serialize + DeserializeOwned + Send + 'stat
 impl<S: Specified> Kind for BatchKind<S> {
     fn name(&self) -> &'static str {
         S::NAME
+    }
+
+    fn changes_objects(&self) -> bool {
+        S::WRITES
     }
 
     async fn prepare(

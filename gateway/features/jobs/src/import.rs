@@ -526,6 +526,10 @@ impl Kind for Import {
         "import"
     }
 
+    fn changes_objects(&self) -> bool {
+        true
+    }
+
     async fn prepare(
         &self,
         service: &Service,

@@ -114,6 +114,7 @@ impl Exchange {
     /// of its own, so that it does not delay the keep-alives of sessions.
     #[boxed]
     pub async fn keep(self: &Arc<Self>, registry: &Registry) {
+        self.guard_writes();
         let mut tasks = JoinSet::new();
         tasks.spawn(crate::healing::publish_hints(Arc::clone(self)));
         let Some(network) = self.network.get() else {

@@ -50,6 +50,7 @@ mod pacer;
 mod position;
 mod puller;
 mod readiness;
+mod removal;
 mod repair;
 mod report;
 mod restrictions;

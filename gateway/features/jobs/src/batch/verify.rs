@@ -95,6 +95,7 @@ impl Operation for Specification {
 #[async_trait]
 impl Specified for Specification {
     const NAME: &'static str = "verify";
+    const WRITES: bool = false;
     const ONLY_READS: bool = true;
 
     fn objects(&self) -> &Objects {
