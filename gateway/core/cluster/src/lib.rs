@@ -33,6 +33,7 @@ mod refusal;
 mod release;
 mod repair;
 mod repair_settings;
+mod space_watch;
 mod stopping;
 mod survival;
 mod tuning;
@@ -59,6 +60,7 @@ pub use leaving::{LeaveDisk, LoseNode};
 pub use refusal::{ClusterError, Obstacle};
 pub use repair::{AwayInfo, MaintenanceInfo, REMEDIES, RepairInfo};
 pub use repair_settings::{BeginAfter, RepairChange, RepairDeadline, RepairRate};
+pub use space_watch::SpaceWatch;
 
 /// Shows and changes a cluster through the connections of a gateway.
 #[derive(Clone, Copy, Debug)]

@@ -10,10 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_job_runner::{Work, describe_unchecked};
+use cairn_service::cluster::SpaceWatch;
 use tokio::sync::SemaphorePermit;
 use tokio::task::JoinSet;
 
-use crate::hold::{self, SpaceWatch};
+use crate::hold;
 use crate::job::Specification;
 use crate::target::{self, Target, quoted};
 use crate::{
@@ -187,6 +188,7 @@ impl<'a> Supervisor<'a> {
             if holds
                 && let Ok(status) = service.cluster().read_status().await
                 && let Some(directory) = space.short_disk(&status)
+                && status.work.as_ref().is_none_or(|work| work.condemned > 0)
             {
                 tracing::warn!(
                     job = self.run.job,
