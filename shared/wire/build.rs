@@ -46,6 +46,7 @@ fn main() {
         .boxed(".cairn.metadata.v1.GetDelta.annotations")
         .boxed(".cairn.metadata.v1.GetDelta.version")
         .boxed(".cairn.metadata.v1.ChangeRounds.step.receive")
+        .boxed(".cairn.metadata.v1.ChangeRounds.step.attach")
         .boxed(".cairn.metadata.v1.QueuesAnswer.inbox")
         .boxed(".cairn.metadata.v1.RoundAnswer.queue")
         .boxed(".cairn.metadata.v1.SitesAnswer.progress")

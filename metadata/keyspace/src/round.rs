@@ -3,7 +3,7 @@
 //! ```text
 //!   0x7b   member -> the inbox of a peer
 //!   0x7c   (inbox, owner, bucket) -> a queue
-//!   0x7d   (queue, position) -> a waiting row; the row of the bucket itself has the position of the queue
+//!   0x7d   (queue, position) -> a waiting row
 //!   0x7e   (queue, key, version, position) -> finds the waiting rows of a key
 //!   0x7f   (name, owner, kind, key, version) -> an owed version
 //!   0x80   bucket -> its holds
@@ -101,6 +101,22 @@ pub struct QueuedKey {
     pub position: RowVersion,
 }
 
+impl QueuedKey {
+    /// The place of the bucket's own row in the round.
+    #[must_use]
+    pub fn of_sealed_bucket(queue: RowVersion) -> Self {
+        let position = RowVersion::of_entry(0, 0);
+        Self { queue, position }
+    }
+
+    /// The place of the bucket's own row among the rows that follow the round.
+    #[must_use]
+    pub fn of_later_bucket(queue: RowVersion) -> Self {
+        let position = RowVersion::of_entry(0, 1);
+        Self { queue, position }
+    }
+}
+
 /// A row of another site that waits for its round.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct QueuedRow {
@@ -146,7 +162,8 @@ impl KeyKind for QueuedKey {
     }
 }
 
-/// Finds the waiting rows of a version and of its annotations.
+/// Finds the waiting rows of a version and of its annotations. A record of an account has its kind as the key, no version,
+/// and its name as the annotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueuedNameKey {
     /// The row.
@@ -225,6 +242,14 @@ impl OwedKey {
     pub fn keys_of(bucket: &SharedBucketKey) -> Vec<u8> {
         let mut prefix = vec![Self::PREFIX];
         bucket.write(&mut prefix);
+        prefix
+    }
+
+    /// The start of the keys with the same kind and S3 key.
+    #[must_use]
+    pub fn keys_of_key(&self) -> Vec<u8> {
+        let mut prefix = self.encode();
+        prefix.truncate(prefix.len() - RowVersion::LEN);
         prefix
     }
 }

@@ -579,14 +579,14 @@ pub const SITE_NUMBERS_MAX: usize = 256;
 /// The rows of another site that one entry merges, and the tombstones that one entry purges. Each row can change as many
 /// chunk counters as a deleted key.
 pub const SITE_ROWS_PER_ENTRY: usize = DELETE_KEYS_PER_ENTRY;
-/// The rows of another site that one entry stores for their rounds.
-pub const SITE_RECEIVED_ROWS_MAX: usize = 256;
 /// The rows of a round that one entry checks or merges. It goes on to the end of an atomic commit.
 pub const SITE_ROUND_ROWS_PER_ENTRY: usize = 256;
 /// The rounds that can be merged in part at the same time.
 pub const SITE_MERGING_MAX: usize = 64;
 /// How long a site keeps the chunks of a round for a peer that it does not hear of.
 pub const SITE_HOLD_MS: u64 = 600_000;
+/// The same for a round that is not sealed yet. Such a hold keeps every version that is replaced.
+pub const SITE_OPEN_HOLD_MS: u64 = 60_000;
 /// A delta is shorter than this, unless a single change needs more.
 pub const SITE_DELTA_LEN: usize = 64 << 10;
 /// The deltas of a batch are at most this long together, under the same condition.

@@ -107,6 +107,7 @@ pub(super) fn receive(
     (bucket, key, found): (Bucket, &[u8], Found),
     row: Option<AnnotationRow>,
     (position, mut record): (RowVersion, ChangeRecord),
+    references: manifests::References,
 ) -> Result<bool, Stop> {
     let mut subject = Subject { bucket, key, found };
     let Some(mut all) = separate(txn, &mut subject)? else {
@@ -123,8 +124,13 @@ pub(super) fn receive(
                 .content
                 .take()
                 .filter(|one| matches!(one.place, Some(Place::Inline(_) | Place::Extents(_))));
-            let (content, length) =
-                manifests::attach_received(txn, context, domain, content.unwrap_or_default())?;
+            let (content, length) = manifests::attach_received(
+                txn,
+                context,
+                domain,
+                content.unwrap_or_default(),
+                references,
+            )?;
             all.count += 1;
             all.length += length;
             record.written = length;
@@ -280,6 +286,7 @@ fn take_out(
 ) -> Result<(), Stop> {
     all.count = all.count.saturating_sub(1);
     all.length = all.length.saturating_sub(row.length);
+    sites::holds::keep_annotation(txn, bucket, &row)?;
     match row.content {
         Some(content) => manifests::release(txn, bucket.domain, &content),
         None => Ok(()),

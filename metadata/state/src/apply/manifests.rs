@@ -36,13 +36,29 @@ pub(super) fn attach(
     attach_to(txn, context, Holder::of(bucket), content)
 }
 
+/// Whether a content of another site has its references yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum References {
+    /// It names chunks and staged pages, as in the command of a client.
+    New,
+    /// A row that has waited for its round holds them.
+    Held,
+}
+
 /// Like [`attach`], for a version of another site. Its pages were staged for no bucket, and can list parts.
 pub(super) fn attach_received(
     txn: &mut Transaction<'_>,
     context: &Context,
     domain: u64,
     content: Content,
+    references: References,
 ) -> Result<(Content, u64), Stop> {
+    if references == References::Held
+        && let Some(length) = length_in_chunks(&content)
+    {
+        share(txn, &content)?;
+        return Ok((content, length));
+    }
     let holder = Holder { bucket: 0, domain };
     let Some(Place::PartPages(list)) = &content.place else {
         return attach_to(txn, context, holder, content);
@@ -54,6 +70,17 @@ pub(super) fn attach_received(
     };
     let (_, length) = attach_pages(txn, context, holder, pages)?;
     Ok((content, length))
+}
+
+/// The length of a content before its encryption, unless the bytes are stored in the metadata.
+pub(super) fn length_in_chunks(content: &Content) -> Option<u64> {
+    Some(match content.place.as_ref()? {
+        Place::Inline(_) => return None,
+        Place::PartPages(list) => list.length,
+        Place::Extents(_) | Place::Pages(_) if !content.body.is_empty() => content.body_length,
+        Place::Extents(list) => list.extents.iter().map(|one| u64::from(one.length)).sum(),
+        Place::Pages(list) => list.length,
+    })
 }
 
 /// For whom pages are staged.

@@ -347,6 +347,7 @@ pub(super) fn release(
     if let Some(inline) = row.inline()? {
         txn.delete(&inline);
     }
+    sites::holds::keep_version(txn, bucket, &row)?;
     annotations::release(txn, bucket.domain, row.annotations.as_ref())?;
     match row.content {
         Some(content) => manifests::release(txn, bucket.domain, &content),

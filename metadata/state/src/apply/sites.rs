@@ -12,6 +12,7 @@ pub(crate) mod encoding;
 pub(crate) mod forgotten;
 mod grants;
 pub(crate) mod histories;
+pub(crate) mod holds;
 mod joining;
 pub(crate) mod kms_keys;
 mod leaving;
@@ -19,12 +20,15 @@ pub(crate) mod local_buckets;
 pub(crate) mod members;
 pub(crate) mod names;
 pub(crate) mod null_versions;
+pub(crate) mod owed;
 pub(crate) mod progress;
 mod restrictions;
 mod returning;
+pub(crate) mod rounds;
 pub(crate) mod sums;
 pub(crate) mod tombstones;
 pub(crate) mod uniting;
+mod urgent;
 pub(crate) mod version_row;
 pub(crate) mod versioning;
 pub(crate) mod versions;
@@ -35,11 +39,12 @@ use cairn_model::{RowVersion, limits};
 use cairn_sites::{Extent, Head, Member, SiteVectors, Span, Stamp};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
-    ChangeEvent, ChangeRecord, MergeDelta, Refusal, Reply, SharedRow, site_delta,
+    ChangeEvent, ChangeRecord, MergeDelta, Refusal, Reply, SharedRow, SiteHead, site_delta,
 };
 
 use self::account_row::SharedAccountRow;
 use self::progress::Exchange;
+use super::manifests::References;
 use super::{Context, Stop, Transaction, changes, malformed, refuse};
 use crate::keyspace::site::SharedBucketKey;
 
@@ -49,9 +54,20 @@ struct Source {
     sender: Member,
     /// The newest stamp that the sender had.
     newest: Stamp,
+    /// How the content of the row refers to its chunks.
+    references: References,
 }
 
 impl Source {
+    /// The source of the rows of a delta.
+    fn of(head: &Head) -> Self {
+        Self {
+            sender: head.from,
+            newest: head.vector.newest().unwrap_or_default(),
+            references: References::New,
+        }
+    }
+
     /// The source of a row that this site has made from two conflicting ones.
     fn own(self) -> Self {
         Self {
@@ -101,26 +117,7 @@ pub(super) fn merge(
     let mut exchange = progress::load(txn)?;
     let message = delta.head.unwrap_or_default();
     let head = encoding::head(&message)?;
-    if message.level > context.cluster()?.level {
-        let why = format!(
-            "the other site sends rows of feature level {}, so this one must be upgraded",
-            message.level
-        );
-        return Err(Stop::Refused(Refusal::TooSoon, why));
-    }
-    // The stamp of the entry is the wall time. State-machine time can have followed other sites.
-    let newest = exchange
-        .progress
-        .admit(&head, context.stamp_ms)
-        .map_err(refusal)?;
-    if newest.time_ms >= txn.counters().time_ms {
-        txn.set_time(newest.time_ms + 1, txn.counters().clock_suspended);
-    }
-    returning::check_age(
-        txn,
-        &exchange.progress,
-        head.vector.newest().unwrap_or_default(),
-    )?;
+    admit(txn, context, &exchange, &head, &message)?;
     returning::check_delta(&exchange, &delta.rows, delta.extent.is_some())?;
     let MergedRows {
         touched,
@@ -146,6 +143,36 @@ pub(super) fn merge(
     })
 }
 
+/// Refuses a delta whose rows must not be merged. Otherwise the clock of this site passes all their stamps.
+fn admit(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    exchange: &Exchange,
+    head: &Head,
+    message: &SiteHead,
+) -> Result<(), Stop> {
+    if message.level > context.cluster()?.level {
+        let why = format!(
+            "the other site sends rows of feature level {}, so this one must be upgraded",
+            message.level
+        );
+        return Err(Stop::Refused(Refusal::TooSoon, why));
+    }
+    // The stamp of the entry is the wall time. State-machine time can have followed other sites.
+    let newest = exchange
+        .progress
+        .admit(head, context.stamp_ms)
+        .map_err(refusal)?;
+    if newest.time_ms >= txn.counters().time_ms {
+        txn.set_time(newest.time_ms + 1, txn.counters().clock_suspended);
+    }
+    returning::check_age(
+        txn,
+        &exchange.progress,
+        head.vector.newest().unwrap_or_default(),
+    )
+}
+
 struct MergedRows {
     /// The buckets of the rows.
     touched: BTreeSet<SharedBucketKey>,
@@ -160,51 +187,78 @@ fn merge_rows(
     head: &Head,
     rows: Vec<SharedRow>,
 ) -> Result<MergedRows, Stop> {
-    let source = Source {
-        sender: head.from,
-        newest: head.vector.newest().unwrap_or_default(),
-    };
+    let source = Source::of(head);
     let vectors = SiteVectors {
         own: &exchange.progress.vector.clone(),
         sender: &head.vector,
     };
-    let merge_parts =
-        |txn: &mut Transaction<'_>, row| histories::merge(txn, context, source, vectors, row);
     let mut touched = BTreeSet::new();
     let mut is_complete = true;
     for row in rows {
         match row.row {
-            Some(Row::Bucket(row)) => {
-                touched.insert(buckets::merge(txn, context, source, vectors, &row)?);
-            }
-            Some(Row::Version(row)) => {
-                touched.insert(versions::merge(txn, context, source, *row)?);
-            }
-            Some(Row::Member(row)) => members::merge(txn, context, exchange, source, &row)?,
-            Some(Row::LocalBucket(row)) => local_buckets::merge(txn, context, source, row)?,
-            Some(Row::Account(row)) => merge_parts(txn, SharedAccountRow::Account(row))?,
-            Some(Row::Record(row)) => merge_parts(txn, SharedAccountRow::Record(row))?,
-            Some(Row::AccessKey(row)) => merge_parts(txn, SharedAccountRow::AccessKey(row))?,
-            Some(Row::EncryptionKey(row)) => kms_keys::merge(txn, context, source, row)?,
-            // Only one annotation of an entry may copy shared ones.
-            Some(Row::Annotation(row)) => {
-                is_complete = is_complete && annotations::merge(txn, context, source, *row)?
-            }
-            Some(Row::BucketSnapshot(row)) if bucket_snapshots::exist(context) => {
-                touched.insert(bucket_snapshots::merge(txn, context, source, *row)?);
-            }
+            // Only one row of an entry may copy shared annotations.
+            Some(Row::Annotation(_)) if !is_complete => {}
             Some(Row::Forgotten(row)) if exchange.progress.is_checking() => {
                 is_complete = is_complete && forgotten::drop_row(txn, context, source, head, &row)?;
             }
-            Some(Row::BucketSnapshot(_) | Row::Forgotten(_)) | None => {
-                return malformed("a row of an unknown kind");
-            }
+            Some(row) => match merge_row(txn, context, exchange, source, vectors, row)? {
+                RowOutcome::Merged => {}
+                RowOutcome::InBucket(key) => touched.extend([key]),
+                RowOutcome::Unfinished => is_complete = false,
+            },
+            None => return malformed(UNKNOWN_ROW),
         }
     }
     Ok(MergedRows {
         touched,
         is_complete,
     })
+}
+
+const UNKNOWN_ROW: &str = "a row of an unknown kind";
+
+enum RowOutcome {
+    Merged,
+    /// The row is merged, and may decide whether its bucket stays.
+    InBucket(SharedBucketKey),
+    /// The row needs another entry.
+    Unfinished,
+}
+
+fn merge_row(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    exchange: &mut Exchange,
+    source: Source,
+    vectors: SiteVectors<'_>,
+    row: Row,
+) -> Result<RowOutcome, Stop> {
+    let merge_parts =
+        |txn: &mut Transaction<'_>, row| histories::merge(txn, context, source, vectors, row);
+    match row {
+        Row::Bucket(row) => {
+            return buckets::merge(txn, context, source, vectors, &row).map(RowOutcome::InBucket);
+        }
+        Row::Version(row) => {
+            return versions::merge(txn, context, source, *row).map(RowOutcome::InBucket);
+        }
+        Row::BucketSnapshot(row) if bucket_snapshots::exist(context) => {
+            return bucket_snapshots::merge(txn, context, source, *row).map(RowOutcome::InBucket);
+        }
+        Row::Member(row) => members::merge(txn, context, exchange, source, &row)?,
+        Row::LocalBucket(row) => local_buckets::merge(txn, context, source, row)?,
+        Row::Account(row) => merge_parts(txn, SharedAccountRow::Account(row))?,
+        Row::Record(row) => merge_parts(txn, SharedAccountRow::Record(row))?,
+        Row::AccessKey(row) => merge_parts(txn, SharedAccountRow::AccessKey(row))?,
+        Row::EncryptionKey(row) => kms_keys::merge(txn, context, source, row)?,
+        Row::Annotation(row) => {
+            if !annotations::merge(txn, context, source, *row)? {
+                return Ok(RowOutcome::Unfinished);
+            }
+        }
+        Row::BucketSnapshot(_) | Row::Forgotten(_) => return malformed(UNKNOWN_ROW),
+    }
+    Ok(RowOutcome::Merged)
 }
 
 /// Returns how far a delta reaches, unless it is a page of a comparison that goes on.

@@ -12,6 +12,7 @@ use cairn_keyspace::condemned::CondemnedKey;
 use cairn_keyspace::lease::{LeaseKey, TargetLeaseKey};
 use cairn_keyspace::manifest::{ManifestKey, PageKey, ReleaseKey};
 use cairn_keyspace::object::{InlineKey, ObjectKey, ObjectRow};
+use cairn_keyspace::round::{KeptKey, QueuedKey};
 use cairn_keyspace::session::StagedKey;
 use cairn_keyspace::upload::{DeadUploadKey, PartKey, UploadKey};
 use cairn_keyspace::version::VersionKey;
@@ -65,6 +66,17 @@ impl Audit {
             }
             AnnotationKey::PREFIX => {
                 let (_, row) = decode::<AnnotationKey>(key, value)?;
+                self.count_content(view, row.domain, row.content.as_ref(), None)
+            }
+            QueuedKey::PREFIX => {
+                let (_, row) = decode::<QueuedKey>(key, value)?;
+                self.count_content(view, row.domain, row.attached.as_ref(), None)
+            }
+            KeptKey::PREFIX => {
+                let (_, row) = decode::<KeptKey>(key, value)?;
+                if !row.annotations.is_empty() {
+                    self.count_held(view, stamp(&row.annotations)?)?;
+                }
                 self.count_content(view, row.domain, row.content.as_ref(), None)
             }
             ReleaseKey::PREFIX => {

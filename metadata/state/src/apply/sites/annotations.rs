@@ -135,6 +135,7 @@ pub(super) fn merge(
         (bucket, &version.key, found),
         row,
         (position, change),
+        source.references,
     )?;
     match received.content {
         _ if !is_done => {}

@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use crate::query::bucket_snapshots::has_arrived;
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::limits;
 use cairn_sites::{Stamp, Vector};
 use cairn_store::prefix_end;
@@ -18,6 +19,7 @@ use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
 use crate::keyspace::bucket_snapshot::BucketSnapshotTombstoneKey;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
+use crate::keyspace::round::OwedKey;
 use crate::keyspace::site::{
     ConflictKey, FormerBucketKey, HistoryKey, MemberKey, ProgressKey, PurgeKey, RegisterKey,
     RestrictionsKey, ShadowedKey, SharedBucketKey, TombstoneKey,
@@ -64,7 +66,8 @@ pub(super) fn leave(
     txn.put(&ClusterKey, &cluster);
     txn.delete(&ProgressKey);
     txn.delete(&RestrictionsKey);
-    txn.counters_mut().tombstones = 0;
+    let counters = txn.counters_mut();
+    (counters.tombstones, counters.owed, counters.unreadable) = (0, 0, 0);
     delete_next(txn)
 }
 
@@ -127,7 +130,13 @@ pub(super) fn delete_next(txn: &mut Transaction<'_>) -> Result<Reply, Stop> {
     delete_kind::<ConflictKey>(txn, &mut from, &[HistoryKey::PREFIX])?;
     delete_kind::<HistoryKey>(txn, &mut from, &[FormerBucketKey::PREFIX])?;
     delete_kind::<FormerBucketKey>(txn, &mut from, &[BucketSnapshotTombstoneKey::PREFIX])?;
-    delete_kind::<BucketSnapshotTombstoneKey>(txn, &mut from, &[])?;
+    let then: &[u8] = if cluster.has_level(LEVEL_OF_ROUNDS) {
+        &[OwedKey::PREFIX]
+    } else {
+        &[]
+    };
+    delete_kind::<BucketSnapshotTombstoneKey>(txn, &mut from, then)?;
+    delete_kind::<OwedKey>(txn, &mut from, &[])?;
     let has_more = !from.is_empty();
     cluster.site_rows_from = from.into();
     txn.put(&ClusterKey, &cluster);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Comparison, Head, Member, Peer, Progress, SiteReturn, Stamp, Vector};
 use cairn_wire::metadata::{
-    self as wire, BucketDefaults, BucketSharing, Refusal, SitePeer, SiteProgress,
+    self as wire, BucketDefaults, BucketSharing, MergingRound, Refusal, SitePeer, SiteProgress,
 };
 
 use super::encoding::{stamp, stamp_bytes, timed, vector, vector_bytes};
@@ -31,6 +31,7 @@ pub(crate) struct Exchange {
     pub(super) checked: Bytes,
     pub(super) brings_data: bool,
     pub(crate) next_bucket: u64,
+    pub(crate) merging: Vec<MergingRound>,
 }
 
 impl Exchange {
@@ -46,6 +47,7 @@ impl Exchange {
             checked: Bytes::new(),
             brings_data: false,
             next_bucket: 0,
+            merging: Vec::new(),
         }
     }
 
@@ -106,6 +108,7 @@ impl Exchange {
             }),
             brings_data: self.brings_data,
             next_bucket: self.next_bucket,
+            merging: self.merging.clone(),
         }
     }
 
@@ -126,6 +129,7 @@ impl Exchange {
         exchange.checked = row.returning.unwrap_or_default().after;
         exchange.brings_data = row.brings_data;
         exchange.next_bucket = row.next_bucket;
+        exchange.merging = row.merging;
         exchange.summed = row.summed;
         exchange.sharings = row.sharings;
         exchange.defaults = row.defaults;

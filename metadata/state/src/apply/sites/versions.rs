@@ -102,6 +102,7 @@ pub(crate) fn to_message(
             row.digest
         },
         stamps: row.stamps.and_then(without_annotations),
+        entry: 0,
     })
 }
 
@@ -155,7 +156,7 @@ pub(super) fn checked_key(
     })
 }
 
-fn of_message(message: SharedVersion) -> Result<(TombstoneKey, ObjectRow), Stop> {
+pub(crate) fn of_message(message: SharedVersion) -> Result<(TombstoneKey, ObjectRow), Stop> {
     let key = checked_key(
         (&message.bucket, &message.bucket_owner),
         &message.key,
@@ -189,18 +190,15 @@ pub(crate) fn examine(
     if let Some((_, own)) = &own {
         merged.merge(&version_row::read(own)?);
     }
-    let options = names::find(txn, &key.bucket)?.and_then(|bucket| bucket.site_options);
     let stored = own.as_ref().and_then(|(domain, row)| domain.and(Some(row)));
-    let deleted = stored.filter(|row| merged.is_tombstone() && !row.versioned);
     Ok(ExaminedVersion {
         needs_content: !merged.is_tombstone()
             && stored.is_none()
             && !is_replaced(txn, &key, &received)?,
-        deleted_length: deleted.map_or(0, |row| row.length),
         domain: txn
             .get(&AccountKey(key.bucket.owner))?
             .map_or(0, |account| account.domain),
-        is_ordered: options.is_some_and(|options| options.ordered),
+        may_repair: false,
     })
 }
 
@@ -464,8 +462,13 @@ impl Merging<'_> {
             (Some(mut content), false) => {
                 // An encrypted body without bytes has no place in the row of its site.
                 content.place.get_or_insert(Place::Inline(Bytes::new()));
-                let (content, length) =
-                    manifests::attach_received(txn, self.context, bucket.domain, content)?;
+                let (content, length) = manifests::attach_received(
+                    txn,
+                    self.context,
+                    bucket.domain,
+                    content,
+                    self.source.references,
+                )?;
                 if !matches!(content.place, Some(Place::PartPages(_))) {
                     objects::check_encrypted(&content, row.attributes.as_ref())?;
                 }

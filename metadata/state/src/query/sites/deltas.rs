@@ -9,13 +9,14 @@ use cairn_model::format_version::{
     LEVEL_OF_SITES, LEVEL_OF_UNITED_STORES,
 };
 use cairn_model::limits;
+use cairn_model::planted::{Bug, planted};
 use cairn_sites::{Member, Plan, Request, Row as _, Stamp, Vector};
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
 use cairn_wire::metadata::{
-    ComparedPage, DeltaAnswer, Encryption, EncryptionMode, GetDelta, SharedRow, SiteDelta,
-    SiteHead, Stamps,
+    ComparedPage, DeltaAnswer, Encryption, EncryptionMode, GetDelta, SharedAnnotation, SharedRow,
+    SharedVersion, SiteDelta, SiteHead, Stamps,
 };
 use prost::Message as _;
 
@@ -23,9 +24,11 @@ use super::names::{self, Name};
 use super::{annotations, held_rows};
 use crate::apply::sites::account_row::SharedAccountRow;
 use crate::apply::sites::bucket_snapshots::{self, BucketSnapshotName};
+use crate::apply::sites::progress::Exchange;
 use crate::apply::sites::versioning::VERSIONING;
 use crate::apply::sites::{
-    self, buckets, encoding, kms_keys, local_buckets, null_versions, uniting, version_row, versions,
+    self, buckets, encoding, kms_keys, local_buckets, null_versions, owed, uniting, version_row,
+    versions,
 };
 use crate::apply::{Stop, Transaction, malformed, replication};
 use crate::keyspace::KeyKind as _;
@@ -38,6 +41,8 @@ use crate::query::{QueryError, page_size};
 const EXTENT_LEN_MAX: usize = 5 * limits::KEY_LEN_MAX;
 /// The changes or rows that are read at once. A delta is often full after a few of them.
 const STEP: usize = 32;
+/// The room for the annotations that travel with their version.
+const ANNOTATIONS_LEN_MAX: usize = limits::SITE_DELTA_LEN / 2;
 
 /// The next delta for another site, or why it gets none.
 pub(in crate::query) fn get(view: &dyn View, query: &GetDelta) -> Result<DeltaAnswer, QueryError> {
@@ -60,11 +65,12 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
         vector: encoding::vector(&query.vector)?,
         is_joining: query.is_joining,
     };
-    let progress = sites::progress::load(txn)?.progress;
+    let exchange = sites::progress::load(txn)?;
+    let progress = &exchange.progress;
     // The own gateway asks for a removed site, which is no peer.
     if request.from == progress.member && !query.held.is_empty() {
         return Ok(SiteDelta {
-            rows: held_rows::deleted(txn, &progress, &query.held)?,
+            rows: held_rows::deleted(txn, progress, &query.held)?,
             ..SiteDelta::default()
         });
     }
@@ -82,6 +88,7 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
         sender_level: level
             .filter(|level| *level >= LEVEL_OF_BUCKET_SNAPSHOTS)
             .unwrap_or_default(),
+        unsettled: unsettled(&exchange, request.from),
     };
     let room = limits::SITE_DELTA_LEN - EXTENT_LEN_MAX - head.encoded_len();
     if let Some(asked) = &query.annotations {
@@ -90,10 +97,13 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
             ..annotations::page(txn, asked, &request.vector, room)?
         });
     }
-    if !query.held.is_empty() {
+    if !query.held.is_empty() || query.version.is_some() {
         return Ok(SiteDelta {
             head: Some(head),
-            rows: held_rows::forgotten(txn, &progress, &query.held)?,
+            rows: match &query.version {
+                Some(asked) => current_rows(txn, asked)?,
+                None => held_rows::forgotten(txn, progress, &query.held)?,
+            },
             ..SiteDelta::default()
         });
     }
@@ -103,6 +113,8 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
         names: BTreeSet::new(),
         rows: Vec::new(),
         room,
+        in_rounds: query.in_rounds,
+        change: None,
     };
     let limit = page_size(query.limit.max(1), limits::LIST_KEYS_MAX);
     let extent = match plan {
@@ -120,6 +132,74 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
         extent: Some(extent),
         last_annotation: String::new(),
     })
+}
+
+/// The buckets that are in no state that a receiver may merge. The receiver has the rounds that it has sent itself.
+fn unsettled(exchange: &Exchange, receiver: Member) -> Vec<String> {
+    let merging = exchange
+        .merging
+        .iter()
+        .filter(|round| round.member != receiver.0 && !planted(Bug::ExchangeRelaysHalfRound))
+        .map(|round| round.bucket.clone());
+    let sharings = exchange.sharings.iter().map(|one| one.name.clone());
+    merging.chain(sharings).collect()
+}
+
+/// The version or tombstone with a name, or what has replaced it.
+fn current_rows(txn: &Transaction<'_>, asked: &SharedVersion) -> Result<Vec<SharedRow>, Stop> {
+    let (mut key, _) = versions::of_message(asked.clone())?;
+    let nothing = Vector::default();
+    let mut found = unknown_version(txn, &key, &nothing)?;
+    if found.is_none()
+        && let Some(version) = null_versions::replacement_of_missing(txn, &key)?
+    {
+        key.version = version;
+        found = unknown_version(txn, &key, &nothing)?;
+    }
+    found.map_or(Ok(Vec::new()), |version| with_annotations(txn, version))
+}
+
+/// The version or tombstone with a name, unless a vector covers all its changes.
+fn unknown_version(
+    txn: &Transaction<'_>,
+    key: &TombstoneKey,
+    vector: &Vector,
+) -> Result<Option<SharedVersion>, Stop> {
+    if let Some(version) = owed::relayed(txn, key)? {
+        let (_, row) = versions::of_message(version.clone())?;
+        return Ok((!version_row::read(&row)?.is_known_to(vector)).then_some(version));
+    }
+    match versions::read_with_domain(txn, key)? {
+        Some((domain, row)) if !version_row::read(&row)?.is_known_to(vector) => {
+            versions::to_message(txn, key, domain.unwrap_or_default(), row).map(Some)
+        }
+        Some(_) | None => Ok(None),
+    }
+}
+
+/// A version and, if they are few, all its annotations. Rows of one delta belong to the same moment.
+fn with_annotations(
+    txn: &Transaction<'_>,
+    mut version: SharedVersion,
+) -> Result<Vec<SharedRow>, Stop> {
+    let mut rows = Vec::new();
+    if version.has_annotations {
+        let first = SharedAnnotation {
+            bucket: version.bucket.clone(),
+            bucket_owner: version.bucket_owner.clone(),
+            key: version.key.clone(),
+            version: version.version.clone(),
+            ..SharedAnnotation::default()
+        };
+        let page = annotations::page(txn, &first, &Vector::default(), ANNOTATIONS_LEN_MAX)?;
+        if page.last_annotation.is_empty() {
+            version.has_annotations = false;
+            rows = page.rows;
+        }
+    }
+    let row = Some(Row::Version(Box::new(version)));
+    rows.insert(0, SharedRow { row });
+    Ok(rows)
 }
 
 /// The feature level that a receiver needs for a row.
@@ -151,6 +231,10 @@ struct Rows<'a> {
     rows: Vec<SharedRow>,
     /// The bytes that are left for further rows.
     room: usize,
+    /// As [`GetDelta::in_rounds`].
+    in_rounds: bool,
+    /// The position of the change that names the next row.
+    change: Option<Stamp>,
 }
 
 impl Rows<'_> {
@@ -162,6 +246,7 @@ impl Rows<'_> {
                 .scan_range::<ChangeKey>((from, prefix_end(&[ChangeKey::PREFIX])), STEP)?;
             let is_last = changes.len() < STEP;
             for (key, change) in changes {
+                self.change = Some(encoding::timed(key.0));
                 if left == 0 || !self.fit(Name::in_change(change))? {
                     return Ok(Extent::Part(encoding::stamp_bytes(reached)));
                 }
@@ -235,6 +320,10 @@ impl Rows<'_> {
         if let Some(row) = SharedAccountRow::read(self.txn, &key)?
             && !row.is_known_to(self.vector)?
         {
+            // A grant must not pass the deletions between two changes of its record.
+            if matches!(name, Name::Record(_)) && self.comes_later(encoding::stamp(row.stamp())?) {
+                return Ok(());
+            }
             if let Some(owner) = row.owner() {
                 self.add(Name::Account(owner.to_owned()))?;
             }
@@ -244,6 +333,12 @@ impl Rows<'_> {
             self.push(name, row.into());
         }
         Ok(())
+    }
+
+    /// Whether a row with this stamp can wait for its place in the log. A later change names it again, and a receiver
+    /// with rounds merges nothing before it has read that one.
+    fn comes_later(&self, stamp: Stamp) -> bool {
+        self.in_rounds && self.change.is_some_and(|change| stamp > change)
     }
 
     fn add_member(&mut self, member: u32) -> Result<(), Stop> {
@@ -316,25 +411,38 @@ impl Rows<'_> {
     }
 
     fn add_version(&mut self, key: &TombstoneKey) -> Result<(), Stop> {
-        let (domain, row) = match versions::read_with_domain(self.txn, key)? {
-            Some((domain, row)) if !version_row::read(&row)?.is_known_to(self.vector) => {
-                (domain, row)
+        let Some(mut version) = unknown_version(self.txn, key, self.vector)? else {
+            if self.in_rounds || versions::read(self.txn, key)?.is_some() {
+                return Ok(());
             }
-            Some(_) => return Ok(()),
-            None => return self.add_replacement(key),
+            return self.add_replacement(key);
         };
-        if domain.is_some() {
+        // Only a tombstone has no domain.
+        if version.domain != 0 {
             self.add_bucket(&key.bucket, true)?;
+        } else if let Some(stamps) = &version.stamps
+            && let Some(deleted) = encoding::vector(&stamps.deletions)?.newest()
+            && self.comes_later(deleted)
+        {
+            return Ok(());
         }
-        if let Some(id) = row
+        if let Some(id) = version
             .attributes
             .as_ref()
             .and_then(|one| kms_key_of(one.encryption.as_ref()?))
         {
             self.add_kms_key(id, false)?;
         }
-        let version = versions::to_message(self.txn, key, domain.unwrap_or_default(), row)?;
-        self.push(Name::Version(key.clone()), Row::Version(Box::new(version)));
+        let name = Name::Version(key.clone());
+        if self.in_rounds {
+            version.entry = self
+                .change
+                .map_or(0, |at| at.time_ms << 8 | u64::from(at.counter));
+            self.names.insert(name);
+            self.rows.extend(with_annotations(self.txn, version)?);
+        } else {
+            self.push(name, Row::Version(Box::new(version)));
+        }
         Ok(())
     }
 

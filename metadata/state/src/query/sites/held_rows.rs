@@ -13,7 +13,7 @@ use crate::apply::sites::encoding::{optional_stamp, stamp, timed, vector, vector
 use crate::apply::sites::forgotten::HeldName;
 use crate::apply::sites::progress::{self, Exchange};
 use crate::apply::sites::{
-    bucket_snapshots, buckets, histories, local_buckets, null_versions, version_row, versions,
+    bucket_snapshots, buckets, histories, local_buckets, null_versions, owed, version_row, versions,
 };
 use crate::apply::{Stop, Transaction, malformed};
 use crate::keyspace::KeyKind;
@@ -260,6 +260,7 @@ fn has_trace(txn: &Transaction<'_>, row: &HeldRow, created: &Vector) -> Result<b
         HeldName::BucketSnapshot(name) => bucket_snapshots::read(txn, name)?.is_some(),
         HeldName::Version(key) => {
             versions::read(txn, key)?.is_some()
+                || owed::find(txn, key)?.is_some()
                 || row.is_null && null_versions::replacement_of_missing(txn, key)?.is_some()
         }
         HeldName::Register(key @ RegisterKey::Annotation(version, name)) => {
@@ -267,6 +268,9 @@ fn has_trace(txn: &Transaction<'_>, row: &HeldRow, created: &Vector) -> Result<b
             let Some((Some(_), row)) = versions::read_with_domain(txn, version)? else {
                 return Ok(true);
             };
+            if owed::find(txn, version)?.is_some() {
+                return Ok(true);
+            }
             let stored = annotation_key(&row, name)
                 .map(|key| txn.get(&key))
                 .transpose()?;

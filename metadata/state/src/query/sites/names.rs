@@ -13,13 +13,14 @@ use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::bucket_snapshot::{BucketSnapshotKey, BucketSnapshotTombstoneKey};
 use crate::keyspace::encryption_key::EncryptionKeyKey;
+use crate::keyspace::round::OwedKey;
 use crate::keyspace::site::{MemberKey, RegisterKey, SharedBucketKey, TombstoneKey};
 use crate::keyspace::user::{AccountKey, RecordKey, UserKey};
 use crate::keyspace::version::VersionKey;
 
 /// The kinds of rows in the order of a comparison. A row that is deleted or comes back while the comparison runs has a
 /// change after its start, so the receiver finds it in the log.
-const KINDS: [u8; 12] = [
+const KINDS: [u8; 13] = [
     MemberKey::PREFIX,
     RegisterKey::PREFIX,
     AccountKey::PREFIX,
@@ -30,6 +31,7 @@ const KINDS: [u8; 12] = [
     TombstoneKey::PREFIX,
     SharedBucketKey::PREFIX,
     BucketKey::PREFIX,
+    OwedKey::PREFIX,
     VersionKey::PREFIX,
     BucketSnapshotKey::PREFIX,
 ];
@@ -137,6 +139,7 @@ pub(super) fn after(txn: &Transaction<'_>, cursor: &[u8], most: usize) -> Result
                 scan.of(|EncryptionKeyKey(id), _| Some(Name::KmsKey(id)))?
             }
             TombstoneKey::PREFIX => scan.of(|key, _| Some(Name::Version(key)))?,
+            OwedKey::PREFIX => scan.of::<OwedKey>(|key, _| Some(Name::Version(key.name)))?,
             SharedBucketKey::PREFIX => scan.of::<SharedBucketKey>(|key, row| {
                 row.bucket?.deleted.then_some(Name::Bucket(key))
             })?,
