@@ -1,10 +1,12 @@
-//! Purges the tombstones that all other sites have confirmed, and completes the sums, the sharing of buckets, and leaving.
+//! Purges the tombstones that all other sites have confirmed, and completes the sums, the sharing of buckets, rounds,
+//! and leaving.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::MetadataError;
 use cairn_state::query;
+use cairn_wire::metadata::Refusal;
 
 use super::leader_task::{LeaderTask, StepError};
 use crate::replica::Replica;
@@ -27,7 +29,11 @@ impl LeaderTask for SiteUpkeep {
     async fn step(&mut self) -> Result<Duration, StepError> {
         let found = query::site_work(self.0.linearizable_view().await?.as_ref());
         match found.map_err(|error| MetadataError::Unavailable(error.to_string()))? {
-            Some(command) => Ok(self.0.propose(0, 0, command).await.map(|_| PAUSE)?),
+            Some(command) => {
+                let reply = self.0.propose(0, 0, command).await?;
+                let is_refused = reply.refusal() != Refusal::None;
+                Ok(if is_refused { Self::POLL } else { PAUSE })
+            }
             None => Ok(EVERY),
         }
     }

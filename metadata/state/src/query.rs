@@ -77,6 +77,7 @@ pub enum QueryError {
 ///
 /// # Errors
 /// See [`QueryError`].
+#[expect(clippy::too_many_lines, reason = "one line for each query")]
 pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
     let Some(asked) = query.query else {
         return Err(QueryError::Malformed("unknown query"));
@@ -117,6 +118,10 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::ScanVersions(query) => Kind::Scanned(sites::digests::scan(view, query)?),
         Asked::ListConflicts(query) => Kind::Conflicts(sites::conflicts::list(view, &query)?),
         Asked::ListHeldRows(query) => Kind::HeldRows(sites::held_rows::list(view, &query)?),
+        Asked::ListQueues(query) => Kind::Queues(sites::rounds::queues(view, &query)?),
+        Asked::GetRound(query) => Kind::Round(sites::rounds::round(view, &query)?),
+        Asked::ListOwed(query) => Kind::Owed(sites::rounds::owed(view, &query)?),
+        Asked::GetHolds(_) => Kind::Holds(sites::rounds::holds(view)?),
         Asked::ListStoreNames(query) => Kind::StoreNames(store_names::page(&rows, &query)?),
         Asked::GetUsage(query) => Kind::Usage(usage::get(&rows, query)?),
         Asked::ListUsage(query) => Kind::UsagePage(usage::list(&rows, &query)?),

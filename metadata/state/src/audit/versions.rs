@@ -23,6 +23,7 @@ use super::{Audit, Discrepancy, Fault, decode, get};
 
 impl Audit {
     /// Checks the order of the versions of a key, and the row that names its null version.
+    #[expect(clippy::too_many_lines, reason = "one line for each kind of row")]
     pub(super) fn check_version(
         &mut self,
         view: &dyn View,

@@ -9,17 +9,19 @@ pub(super) mod digests;
 pub(super) mod duties;
 pub(super) mod held_rows;
 mod names;
+pub(super) mod rounds;
 pub(super) mod status;
 
 use cairn_model::limits;
+use cairn_sites::Row as _;
 use cairn_store::View;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
-    EncryptionKey, ExamineVersions, ExaminedVersions, PurgeTombstones, SumVersions,
+    EncryptionKey, ExamineVersions, ExaminedVersion, ExaminedVersions, PurgeTombstones, SumVersions,
 };
 
 use super::QueryError;
-use crate::apply::sites::{encoding, kms_keys, progress, tombstones, versions};
+use crate::apply::sites::{encoding, kms_keys, owed, progress, tombstones, version_row, versions};
 use crate::apply::{ApplyError, Stop, Transaction};
 
 /// Reads the rows of a site. What would refuse a command makes the query malformed.
@@ -54,7 +56,16 @@ pub(super) fn examine(
     }
     let all = query.versions.into_iter();
     let versions = read(view, |txn| {
-        all.map(|version| versions::examine(txn, version)).collect()
+        let vector = progress::load(txn)?.progress.vector;
+        all.map(|version| {
+            let (key, row) = versions::of_message(version.clone())?;
+            Ok(ExaminedVersion {
+                may_repair: version_row::read(&row)?.is_known_to(&vector)
+                    && !owed::is_incomplete(txn, &key.bucket)?,
+                ..versions::examine(txn, version)?
+            })
+        })
+        .collect()
     })?;
     Ok(ExaminedVersions { versions })
 }
@@ -76,6 +87,10 @@ pub fn site_work(view: &dyn View) -> Result<Option<Command>, ApplyError> {
     plan(view, |txn| {
         let cluster = txn.cluster()?.unwrap_or_default();
         let visit = Command::SumVersions(SumVersions {});
+        let has_been_site = cluster.is_site || !cluster.former_numbers.is_empty();
+        if has_been_site && let Some(command) = rounds::work(txn)? {
+            return Ok(Some(command));
+        }
         if !cluster.is_site {
             return Ok((!cluster.site_rows_from.is_empty()).then_some(visit));
         }

@@ -10,7 +10,7 @@ use cairn_model::format_version::{
 };
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
-use cairn_sites::{Member, Plan, Request, Row as _, Stamp, Vector};
+use cairn_sites::{Member, Plan, Progress, Request, Row as _, Stamp, Vector};
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
@@ -100,10 +100,7 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
     if !query.held.is_empty() || query.version.is_some() {
         return Ok(SiteDelta {
             head: Some(head),
-            rows: match &query.version {
-                Some(asked) => current_rows(txn, asked)?,
-                None => held_rows::forgotten(txn, progress, &query.held)?,
-            },
+            rows: named_rows(txn, progress, query)?,
             ..SiteDelta::default()
         });
     }
@@ -143,6 +140,18 @@ fn unsettled(exchange: &Exchange, receiver: Member) -> Vec<String> {
         .map(|round| round.bucket.clone());
     let sharings = exchange.sharings.iter().map(|one| one.name.clone());
     merging.chain(sharings).collect()
+}
+
+/// The answer to a request that names its rows.
+fn named_rows(
+    txn: &Transaction<'_>,
+    progress: &Progress,
+    query: &GetDelta,
+) -> Result<Vec<SharedRow>, Stop> {
+    match &query.version {
+        Some(asked) => current_rows(txn, asked),
+        None => held_rows::forgotten(txn, progress, &query.held),
+    }
 }
 
 /// The version or tombstone with a name, or what has replaced it.
