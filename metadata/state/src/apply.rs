@@ -379,6 +379,7 @@ fn carry_out(
         Command::ForgetDestination(command) => replication::forget(txn, &command),
         Command::ChangeSites(command) => sites::members::change(txn, context, command),
         Command::MergeDelta(command) => sites::merge(txn, context, command),
+        Command::ChangeRounds(command) => sites::rounds::change(txn, context, command),
         Command::PurgeTombstones(command) => sites::tombstones::purge(txn, context, &command),
         Command::SumVersions(_) => sites::visit_versions(txn, context),
         Command::PutSiteOptions(command) => sites::buckets::put_options(txn, context, command),
