@@ -1,0 +1,190 @@
+//! Asks a peer again for the versions that are owed, and then merges the deletions that have waited for them.
+
+use std::sync::Arc;
+
+use cairn_model::format_version::LEVEL_OF_ROUNDS;
+use cairn_model::limits;
+use cairn_wire::metadata::change_rounds::Step;
+use cairn_wire::metadata::{
+    GetSiteProgress, ListOwed, OwedKind, OwedVersion, SettleOwed, SharedVersion, SiteHead,
+};
+use cairn_world::lock;
+use futures_util::future::join_all;
+
+use crate::contents::ChunkTurns;
+use crate::error::ExchangeFault;
+use crate::exchange::{UNEXPECTED, printable};
+use crate::line::PeerLine;
+use crate::puller::{OwnedBucket, bucket_of};
+use crate::round_transfer::path_of;
+use crate::transfer::{self, CurrentVersion};
+use crate::{entries, tuning};
+
+/// Tries for as long as the future is polled. The pauses grow with the work, because a lost disk can leave millions.
+pub(crate) async fn run(line: Arc<PeerLine>) {
+    let clock = &line.service().clock;
+    let status = line.service().tasks.task("site-owed-versions");
+    let mut known = 0;
+    loop {
+        let begun = clock.monotonic();
+        let swept = Box::pin(sweep(&line, &mut known)).await;
+        status.end_with(&swept);
+        let took = clock.monotonic().saturating_sub(begun);
+        let pause = (10 * took).clamp(tuning::OWED_PAUSE, tuning::OWED_PAUSE_MAX);
+        clock.sleep(pause).await;
+    }
+}
+
+/// The bucket and the kind that a sweep is at.
+struct Stage {
+    bucket: OwnedBucket,
+    kind: OwedKind,
+    /// Whether a version of an earlier kind is still owed in this bucket.
+    is_blocked: bool,
+    has_failed: bool,
+}
+
+/// Visits all owed versions once. `known` is the number of unreadable ones in the last sweep.
+async fn sweep(line: &PeerLine, known: &mut u64) -> Result<(), ExchangeFault> {
+    let service = line.service();
+    let is_down = lock(&line.state).problem.is_some();
+    if is_down || !service.path.views.has_level(LEVEL_OF_ROUNDS).await? {
+        return Ok(());
+    }
+    let mut query = ListOwed {
+        limit: limits::SITE_ROWS_PER_ENTRY as u32,
+        ..ListOwed::default()
+    };
+    let mut last: Option<Stage> = None;
+    loop {
+        let page = service.path.metadata.owed(query.clone()).await?;
+        if page.unreadable > std::mem::replace(known, page.unreadable)
+            && let Some(version) = page.versions.first().and_then(|row| row.version.as_ref())
+        {
+            let (count, first) = (page.unreadable, printable(&path_of(version)));
+            tracing::warn!(
+                count,
+                first,
+                "another site cannot read versions that it owes"
+            );
+        }
+        let place_of = |row: &OwedVersion| (row.version.as_ref().map(bucket_of), row.kind());
+        let runs: Vec<&[OwedVersion]> = page
+            .versions
+            .chunk_by(|one, other| place_of(one) == place_of(other))
+            .collect();
+        for rows in runs {
+            let Some((Some(bucket), kind)) = rows.first().map(place_of) else {
+                return Err(UNEXPECTED);
+            };
+            let mut stage = next_stage(last.take(), bucket, kind);
+            stage.has_failed |= !settle(line, rows, &stage).await?;
+            last = Some(stage);
+        }
+        if page.next.is_empty() {
+            return Ok(());
+        }
+        query.after = page.next;
+    }
+}
+
+fn next_stage(last: Option<Stage>, bucket: OwnedBucket, kind: OwedKind) -> Stage {
+    let is_blocked = match last.filter(|last| last.bucket == bucket) {
+        Some(last) if last.kind == kind => return last,
+        Some(last) => last.is_blocked || last.has_failed,
+        None => false,
+    };
+    Stage {
+        bucket,
+        kind,
+        is_blocked,
+        has_failed: false,
+    }
+}
+
+/// Merges versions of one stage, and forgets those that are no longer owed. Returns whether that is all of them.
+async fn settle(
+    line: &PeerLine,
+    rows: &[OwedVersion],
+    stage: &Stage,
+) -> Result<bool, ExchangeFault> {
+    let turns = ChunkTurns::default();
+    let mut attempts = Vec::new();
+    for row in rows {
+        attempts.push(attempt(line, &turns, row, stage.is_blocked));
+    }
+    let mut versions = Vec::new();
+    for (row, outcome) in rows.iter().zip(join_all(attempts).await) {
+        match outcome {
+            Ok(true) => versions.push(name_of(row)),
+            Ok(false) => {}
+            Err(fault @ ExchangeFault::Unreachable(_)) => return Err(fault),
+            Err(error) => tracing::debug!(%error, "an owed version does not arrive"),
+        }
+    }
+    let is_complete = versions.len() == rows.len();
+    if !versions.is_empty() {
+        let session = line.service().enter().await?;
+        entries::change_rounds(&session, Step::Settle(SettleOwed { versions })).await?;
+    }
+    Ok(is_complete)
+}
+
+fn name_of(row: &OwedVersion) -> OwedVersion {
+    let version = row.version.clone().map(|version| SharedVersion {
+        content: None,
+        attributes: None,
+        ..version
+    });
+    OwedVersion {
+        kind: row.kind,
+        version,
+        ..OwedVersion::default()
+    }
+}
+
+/// Returns whether a version is no longer owed.
+async fn attempt(
+    line: &PeerLine,
+    turns: &ChunkTurns,
+    row: &OwedVersion,
+    is_blocked: bool,
+) -> Result<bool, ExchangeFault> {
+    let version = row.version.as_ref().ok_or(UNEXPECTED)?;
+    if row.is_settled || is_blocked {
+        return Ok(row.is_settled);
+    }
+    let is_sender = row.member == line.peer.member;
+    let has_rounds = lock(&line.state).level >= LEVEL_OF_ROUNDS;
+    let current = if row.kind() == OwedKind::Deletion || is_sender && !has_rounds {
+        CurrentVersion {
+            head: head_for_stored_row(line).await?,
+            version: version.clone(),
+            annotations: Vec::new(),
+        }
+    } else if has_rounds {
+        match CurrentVersion::ask(line, version).await? {
+            Some(current) if current.is(version) => current,
+            // A round brings the deletion.
+            Some(_) => return Ok(false),
+            // The sender has gone back to a state without the version.
+            None => return Ok(is_sender),
+        }
+    } else {
+        return Ok(false);
+    };
+    let needs = transfer::examine(line, std::slice::from_ref(&current.version)).await?;
+    let need = needs.into_iter().next().ok_or(UNEXPECTED)?;
+    Box::pin(transfer::merge_version(line, turns, current, need)).await?;
+    Ok(true)
+}
+
+/// The head of a row that was admitted when it arrived. The clock of this site has passed all its stamps.
+async fn head_for_stored_row(line: &PeerLine) -> Result<SiteHead, ExchangeFault> {
+    let metadata = &line.service().path.metadata;
+    Ok(SiteHead {
+        member: line.peer.member,
+        vector: metadata.site_progress(GetSiteProgress {}).await?.vector,
+        ..SiteHead::default()
+    })
+}
