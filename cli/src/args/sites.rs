@@ -147,7 +147,7 @@ pub(crate) struct SiteOptionsArgs {
     /// Bucket name
     #[arg(value_parser = setting::word())]
     pub(crate) bucket: String,
-    /// Apply each site's changes in order, so that a small object never overtakes a large object
+    /// Accepted for older scripts. Every bucket keeps the order of each site's changes
     #[arg(long, value_name = "on|off", value_parser = Setting(typed::switch))]
     pub(crate) ordered: Option<bool>,
     /// Conflict resolution policy

@@ -42,14 +42,14 @@ fn the_operator_sees_the_other_site_and_keeps_the_older_version_of_a_conflict() 
     check_accessible(&browser);
 
     browser.open(&format!("{console}#/settings?bucket=photos&part=sites"));
-    browser.click("//label[contains(., 'Apply changes in order')]");
+    browser.click("//option[@value='manual']");
     check_accessible(&browser);
     browser.press("Save");
     browser.find("//*[@role='status'][contains(., 'Sites: saved')]");
     let read = Call::new("GET", "v1/buckets/photos/site-options");
     let options: serde_json::Value =
         serde_json::from_slice(&must(pair.here(), &read).body).unwrap();
-    assert_eq!(options.get("ordered"), Some(&json!(true)));
+    assert_eq!(options.get("conflicts"), Some(&json!("manual")));
 
     browser.click("//nav//a[normalize-space()='Conflicts']");
     browser.find(&format!("//tr[td[1]='{KEY}'][td[4]='open']"));

@@ -35,7 +35,7 @@ pub enum Policy {
 /// How sites treat the changes of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketOptions {
-    /// Whether the changes of a site keep their order.
+    /// Always true, because every bucket keeps the order of a site's changes.
     pub ordered: bool,
     /// Who decides conflicts.
     pub conflicts: Policy,
@@ -47,7 +47,7 @@ pub struct BucketOptions {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct OptionsChange {
-    /// As in [`BucketOptions`].
+    /// Accepted for older clients. Every bucket is ordered.
     pub ordered: Option<bool>,
     /// As in [`BucketOptions`].
     pub conflicts: Option<Policy>,
@@ -119,7 +119,7 @@ fn shown(members: &SiteMembers, options: &SiteOptions) -> BucketOptions {
             .map_or_else(|| members::id(options.preferred), |row| row.name.clone())
     };
     BucketOptions {
-        ordered: options.ordered,
+        ordered: true,
         conflicts,
         preferred_site: (conflicts == Policy::PreferredSite).then(name),
     }
@@ -127,17 +127,10 @@ fn shown(members: &SiteMembers, options: &SiteOptions) -> BucketOptions {
 
 /// Refuses the options that need versioning. Only a shared bucket is sure to keep it.
 fn check_versioning(bucket: &Bucket, change: &OptionsChange) -> Result<(), SiteError> {
-    let why = if change.ordered == Some(true) {
-        "be ordered, because the order needs the overwritten and deleted objects"
-    } else if change.preferred_site.is_some() {
-        "prefer a site, which would otherwise destroy what the other one has written"
-    } else {
-        return Ok(());
-    };
-    if bucket.is_local || bucket.versioning() != Versioning::Enabled {
-        return Err(SiteError::Conflict(format!(
-            "only a shared bucket with versioning can {why}"
-        )));
+    let keeps_versions = !bucket.is_local && bucket.versioning() == Versioning::Enabled;
+    if change.preferred_site.is_some() && !keeps_versions {
+        let why = "only a shared bucket with versioning can prefer a site, which would otherwise destroy what the other one has written";
+        return Err(SiteError::Conflict(why.to_owned()));
     }
     Ok(())
 }
@@ -172,7 +165,6 @@ impl Exchange {
                 )),
             };
         check_versioning(bucket, &change)?;
-        options.ordered = change.ordered.unwrap_or(options.ordered);
         options.conflicts = policy.into();
         options.preferred = preferred;
         let command = Command::PutSiteOptions(PutSiteOptions {

@@ -1,7 +1,7 @@
 // How sites treat the changes of a bucket, and the keys that two of them have written without knowing of each other.
 
 import { allowed, json, s3, unless } from '../api.js'
-import { button, check, empty, field, h, select, show, table, tell } from '../dom.js'
+import { button, empty, field, h, select, show, table, tell } from '../dom.js'
 import { bytes, exactTime } from '../format.js'
 import { COPY_MAX, restoreVersion } from '../past.js'
 
@@ -30,19 +30,18 @@ export const siteOptions = {
   save: (bucket, text) => json('PUT', path(bucket, 'site-options'), JSON.parse(text)),
   parse: (text) => JSON.parse(text || '{}'),
   form: (options) => {
-    const ordered = check('Apply changes in order, so that a small object never overtakes a large object', { checked: options.ordered })
     const policy = select(POLICIES, options.conflicts ?? (options.preferred_site ? 'preferred-site' : undefined))
     // Only the operator can list the sites.
     const site = h('input', { value: options.preferred_site, spellcheck: 'false', autocapitalize: 'off' })
     const preferred = field('Preferred site', site, 'The name of the site.')
     const draw = () => { preferred.hidden = policy.value !== 'preferred-site' }
-    const element = h('div', { class: 'stack', onchange: draw }, ordered,
+    const element = h('div', { class: 'stack', onchange: draw },
       field('Conflicts', policy, 'A conflict occurs when two sites write the same key concurrently. Both versions are kept.'), preferred)
     draw()
     const read = () => {
       const name = preferred.hidden ? null : site.value.trim()
       if (name === '') throw new Error('Enter the preferred site.')
-      return { ordered: ordered.querySelector('input').checked, conflicts: policy.value, preferred_site: name }
+      return { conflicts: policy.value, preferred_site: name }
     }
     return { element, source: () => source(read()) }
   },
