@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   fetch   each missing chunk ── pieces ──> written here ──> leased          any length of time; resumes by chunk
-//!   refer   the same manifest  ── claims ──> staged pages ──> the merge       one session; ends the leases
+//!   refer   the same manifest  ── claims ──> staged pages ──> the entry       one session; ends the leases
 //! ```
 
 use bytes::Bytes;
@@ -11,12 +11,12 @@ use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
-    Claim, Content, ExtentRead, ExtentWrite, Extents, PartRead, PutLeases, StagePage, StagedPart,
-    part_read,
+    Claim, Content, ExtentRead, ExtentWrite, Extents, PartRead, PutLeases, SharedVersion,
+    StagePage, StagedPart, part_read,
 };
 use cairn_wire::sites::ReadPiece;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
 
 use crate::error::ExchangeFault;
 use crate::line::PeerLine;
@@ -30,27 +30,107 @@ pub(crate) fn has_chunks(content: Option<&Content>) -> bool {
     )
 }
 
-/// The contents of one bucket at a peer.
+/// The share of one bucket in a line.
+pub(crate) struct ChunkTurns {
+    places: Semaphore,
+    /// A bucket has one piece at a time in the queue of the pacer, so buckets take turns.
+    pacing: Mutex<()>,
+}
+
+impl Default for ChunkTurns {
+    fn default() -> Self {
+        Self {
+            places: Semaphore::new(tuning::BUCKET_PIECES as usize),
+            pacing: Mutex::default(),
+        }
+    }
+}
+
+/// The contents of a version at a peer.
 pub(crate) struct PeerContents<'a> {
-    pub(crate) line: &'a PeerLine,
+    line: &'a PeerLine,
+    turns: &'a ChunkTurns,
     /// The domain of their chunks at the peer.
-    pub(crate) theirs: u64,
+    theirs: u64,
     /// The domain of their chunks here.
-    pub(crate) ours: u64,
-    pub(crate) is_bulk: bool,
+    ours: u64,
+    is_bulk: bool,
 }
 
 /// A chunk that is written and not committed yet.
-pub(crate) struct FetchedChunk {
-    pub(crate) session: Entered,
+struct FetchedChunk {
+    session: Entered,
     /// The whole chunk.
-    pub(crate) extent: ExtentWrite,
-    _reserved: OwnedMutexGuard<()>,
+    extent: ExtentWrite,
+    reserved: OwnedMutexGuard<()>,
 }
 
-impl PeerContents<'_> {
+/// A content with the chunks of this site, which an entry in its session can take.
+pub(crate) struct BroughtContent {
+    pub(crate) session: Entered,
+    pub(crate) content: Content,
+    _reserved: Option<OwnedMutexGuard<()>>,
+}
+
+impl<'a> PeerContents<'a> {
+    pub(crate) fn of(
+        line: &'a PeerLine,
+        turns: &'a ChunkTurns,
+        version: &SharedVersion,
+        ours: u64,
+    ) -> Self {
+        Self {
+            line,
+            turns,
+            theirs: version.domain,
+            ours,
+            is_bulk: version.length > tuning::SMALL_LEN,
+        }
+    }
+
+    /// Fetches the missing chunks of a content. A single chunk needs no lease.
+    pub(crate) async fn bring(&self, content: Content) -> Result<BroughtContent, ExchangeFault> {
+        let only = match &content.place {
+            Some(Place::Extents(list)) if list.extents.len() == 1 => list.extents.first().cloned(),
+            _ => None,
+        };
+        if let Some(only) = only {
+            if let Some(fetched) = self.fetch_chunk(&only, !content.body.is_empty()).await? {
+                let mut content = self.refer(&fetched.session, content).await?;
+                if let Some(Place::Extents(list)) = &mut content.place {
+                    list.extents = vec![ExtentWrite {
+                        offset: only.offset,
+                        length: only.length,
+                        ..fetched.extent
+                    }];
+                }
+                return Ok(BroughtContent {
+                    session: fetched.session,
+                    content,
+                    _reserved: Some(fetched.reserved),
+                });
+            }
+        } else {
+            self.fetch(vec![content.clone()]).await?;
+        }
+        let session = self.line.service().enter().await?;
+        Ok(BroughtContent {
+            content: self.refer(&session, content).await?,
+            session,
+            _reserved: None,
+        })
+    }
+
+    async fn piece(&self, piece: ReadPiece) -> Result<Bytes, ExchangeFault> {
+        let turn = self.turns.pacing.lock().await;
+        let pacer = &self.line.all.pacer;
+        pacer.before_piece(piece.length, piece.is_bulk).await;
+        drop(turn);
+        self.line.paced_piece(piece).await
+    }
+
     /// Fetches and writes the chunk of an extent, unless this site has it.
-    pub(crate) async fn fetch_chunk(
+    async fn fetch_chunk(
         &self,
         extent: &ExtentWrite,
         encrypted: bool,
@@ -66,6 +146,15 @@ impl PeerContents<'_> {
             domain: DomainId(self.ours),
             sha256,
         };
+        let places = length.div_ceil(limits::SITE_PIECE_LEN_MAX);
+        let places = places.min(tuning::BUCKET_PIECES);
+        let of_line = if self.is_bulk {
+            &self.line.large
+        } else {
+            &self.line.small
+        };
+        let _of_bucket = self.turns.places.acquire_many(places).await;
+        let _of_line = of_line.acquire_many(places).await;
         let reserved = self.line.all.reserve(chunk).await;
         if service.has_stored_chunk(chunk).await? {
             return Ok(None);
@@ -76,7 +165,7 @@ impl PeerContents<'_> {
         for offset in (0..length).step_by(step as usize) {
             let sha256 = extent.sha256.clone();
             let length = step.min(length - offset);
-            requests.push(self.line.piece(ReadPiece {
+            requests.push(self.piece(ReadPiece {
                 domain: self.theirs,
                 sha256,
                 offset,
@@ -97,7 +186,7 @@ impl PeerContents<'_> {
                 encrypted,
                 ..written?
             },
-            _reserved: reserved,
+            reserved,
         }))
     }
 
@@ -115,7 +204,7 @@ impl PeerContents<'_> {
     }
 
     /// Fetches and leases the missing chunks of some contents.
-    pub(crate) async fn fetch(&self, contents: Vec<Content>) -> Result<(), ExchangeFault> {
+    async fn fetch(&self, contents: Vec<Content>) -> Result<(), ExchangeFault> {
         let mut leases = Vec::new();
         for content in contents {
             let encrypted = !content.body.is_empty();
@@ -153,7 +242,7 @@ impl PeerContents<'_> {
     }
 
     /// Returns the content for an entry in `session`. All of its chunks must be here.
-    pub(crate) async fn refer(
+    async fn refer(
         &self,
         session: &Entered,
         mut content: Content,

@@ -1,13 +1,17 @@
 //! Merges received rows, in as many entries as they need.
 
 use bytes::Bytes;
+use cairn_data::metadata::CommitError;
 use cairn_data::session::Entered;
 use cairn_model::limits;
 use cairn_sites::settings::{CREATION, GUARDED};
+use cairn_wire::metadata::change_rounds::Step;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
-use cairn_wire::metadata::{BucketPart, MergeDelta, SharedBucket, SharedRow, SiteDelta, SiteHead};
+use cairn_wire::metadata::{
+    BucketPart, ChangeRounds, MergeDelta, Reply, SharedBucket, SharedRow, SiteDelta, SiteHead,
+};
 use prost::Message as _;
 
 use crate::error::ExchangeFault;
@@ -27,7 +31,13 @@ pub(crate) async fn merge(
     Ok(())
 }
 
-fn split(head: &SiteHead, rows: Vec<Row>, extent: Option<Extent>) -> Vec<SiteDelta> {
+pub(crate) async fn change_rounds(session: &Entered, step: Step) -> Result<Reply, CommitError> {
+    let command = ChangeRounds { step: Some(step) };
+    session.persist(Command::ChangeRounds(command)).await
+}
+
+/// Divides rows among entries. Only the last one has the position.
+pub(crate) fn split(head: &SiteHead, rows: Vec<Row>, extent: Option<Extent>) -> Vec<SiteDelta> {
     // Rows can be merged before the deltas that precede them. Only a position needs those.
     let empty = || SiteDelta {
         head: Some(SiteHead {

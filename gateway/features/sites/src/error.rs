@@ -18,6 +18,8 @@ pub(crate) enum ExchangeFault {
     /// What was received can never be merged, so the receiver begins again at its vector.
     #[error("{0}")]
     Outdated(String),
+    #[error("this site has no room for more metadata")]
+    Full,
     /// This site has failed.
     #[error("{0}")]
     Here(String),
@@ -46,6 +48,7 @@ impl From<CommitError> for ExchangeFault {
                 refusal: Refusal::TooSoon,
                 detail,
             } => Self::Here(detail),
+            CommitError::Full => Self::Full,
             other => Self::Here(other.to_string()),
         }
     }

@@ -17,7 +17,10 @@ use crate::healing::Healer;
 use crate::line::{LineState, PeerLine, SharedLines};
 use crate::members::{SiteMembers, address_of};
 use crate::secrets::SiteKeys;
-use crate::{Bandwidth, Exchange, audit, conflicts, documents, namesakes, puller, tuning};
+use crate::{
+    Bandwidth, Exchange, audit, conflicts, documents, holds, namesakes, owed, puller, queues,
+    tuning,
+};
 
 /// The work of the gateway that pulls. It ends when this is dropped.
 struct Holder {
@@ -127,13 +130,19 @@ async fn has_missing_connection(
 }
 
 async fn run_line(line: Arc<PeerLine>) {
-    tokio::join!(puller::pull(Arc::clone(&line)), audit::run(line));
+    tokio::join!(
+        puller::pull(Arc::clone(&line)),
+        queues::run(Arc::clone(&line)),
+        owed::run(Arc::clone(&line)),
+        audit::run(line)
+    );
 }
 
 impl Holder {
     fn new(exchange: &Arc<Exchange>, membership: String, keys: SiteKeys) -> Self {
         let mut tasks = JoinSet::new();
         tasks.spawn(conflicts::run(Arc::clone(exchange)));
+        tasks.spawn(holds::guard_space(Arc::clone(exchange)));
         tasks.spawn(namesakes::run(Arc::clone(exchange)));
         let healer = Arc::new(Healer::new(Arc::clone(exchange)));
         tasks.spawn(Arc::clone(&healer).run());

@@ -2,27 +2,26 @@
 //!
 //! ```text
 //!   holder   the one gateway of a site that pulls
-//!     ├─ puller     one for each peer: batch ──> deltas ──> entries           sender, in any gateway of the peer
-//!     │    └─ transfer   one for each version with chunks ──> contents ──> line ──────────┘
+//!     ├─ puller     one for each peer: batch ──> deltas ──> inbox             sender, in any gateway of the peer
+//!     ├─ queues     one `round` for each bucket in an inbox ──> contents ──> line ────────┘
+//!     ├─ owed       one for each peer: asks again for what a site could not read
 //!     ├─ audit      one for each peer: sums ──> orders ──> repair
 //!     ├─ healing    replaces the chunks that this site cannot read
 //!     └─ conflicts  brings back the versions of a preferred site
 //!   offers   every gateway of a site without an address calls the peers, whose `routes` call back on these connections
 //! ```
 //!
-//! There is no queue. The vector in the metadata says what a site has, and it moves only when all rows before it are
-//! merged. `docs/internals/sites.md` explains the rules.
+//! The vector in the metadata says what a site has, and it moves only when all rows before it are merged.
+//! `docs/internals/sites.md` and `site-rounds.md` explain the rules.
 
 mod addresses;
 mod admission;
 mod audit;
-mod backlog;
 mod bandwidth;
 mod batch;
 mod compare;
 mod conflicts;
 mod contents;
-mod copies;
 mod documents;
 mod entries;
 mod error;
@@ -33,6 +32,7 @@ mod faults;
 mod fixture;
 mod healing;
 mod holder;
+mod holds;
 mod invitation;
 mod join_check;
 mod joining;
@@ -45,10 +45,11 @@ mod metrics;
 mod namesakes;
 mod offers;
 mod orders;
-mod overwrites;
+mod owed;
 mod pacer;
 mod position;
 mod puller;
+mod queues;
 mod readiness;
 mod removal;
 mod repair;
@@ -56,6 +57,8 @@ mod report;
 mod restrictions;
 mod returning;
 mod room;
+mod round;
+mod round_transfer;
 mod routes;
 mod secrets;
 mod sender;

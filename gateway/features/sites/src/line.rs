@@ -7,13 +7,15 @@ use bytes::Bytes;
 use cairn_model::ChunkId;
 use cairn_rpc::sites::SiteAddress;
 use cairn_service::Service;
-use cairn_wire::metadata::{GetDelta, GetDigest, GetPages, Page, SharedMember, SiteDelta};
+use cairn_wire::metadata::{
+    GetDelta, GetDigest, GetPages, HoldRound, Page, SharedMember, SiteDelta,
+};
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{ReadPiece, RepairOrder, SiteNotes};
 use cairn_world::lock;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{OwnedMutexGuard, Semaphore};
+use tokio::sync::{OwnedMutexGuard, Semaphore, watch};
 
 use crate::audit::DigestPair;
 use crate::error::ExchangeFault;
@@ -71,6 +73,8 @@ pub(crate) struct LineState {
     pub(crate) clock_offset_ms: i64,
     /// All that the peer had at this time is merged. Lifecycle rules read this and `contact_ms`.
     pub(crate) caught_up_ms: u64,
+    /// All that the peer had at this time is merged, or waits in its inbox.
+    pub(crate) received_ms: u64,
     /// The time of the oldest change that the peer lacks, or 0.
     pub(crate) oldest_ms: u64,
     /// When it was first seen waiting. That is earlier if a clock that was ahead has dated it.
@@ -125,7 +129,9 @@ pub(crate) struct PeerLine {
     /// The last order of the peer.
     pub(crate) asked: Mutex<RepairOrder>,
     notes: tokio::sync::Mutex<StoredNotes>,
-    /// The places of small and of large versions.
+    /// When the last moment of the peer was requested, on the monotonic clock.
+    pub(crate) moments: watch::Sender<std::time::Duration>,
+    /// The places for the pieces of small and of large versions.
     pub(crate) small: Semaphore,
     pub(crate) large: Semaphore,
     pub(crate) room: RoomGate,
@@ -147,8 +153,9 @@ impl PeerLine {
             }),
             asked: Mutex::default(),
             notes: tokio::sync::Mutex::default(),
-            small: Semaphore::new(tuning::SMALL_AT_ONCE),
-            large: Semaphore::new(tuning::LARGE_AT_ONCE),
+            moments: watch::Sender::default(),
+            small: Semaphore::new(tuning::PEER_PIECES),
+            large: Semaphore::new(tuning::PEER_PIECES),
             room: RoomGate::default(),
         }
     }
@@ -190,12 +197,6 @@ impl PeerLine {
         } else if before.is_some() && problem.is_none() {
             tracing::info!(site, "the changes of a site arrive again");
         }
-    }
-
-    /// Notes that all is merged that the peer had when it was asked. The slower of both clocks counts, because one can be wrong.
-    pub(crate) fn note_caught_up(&self, asked_ms: u64) {
-        let mut state = lock(&self.state);
-        state.caught_up_ms = asked_ms.saturating_add_signed(state.clock_offset_ms.min(0));
     }
 
     /// Returns the next deltas, with secrets that this site can decrypt.
@@ -287,14 +288,26 @@ impl PeerLine {
         }
     }
 
-    /// Returns a piece of a chunk. It outlasts a short outage, so that the other pieces need not travel again.
+    /// Begins, renews or ends a hold at a peer that has rounds.
+    pub(crate) async fn hold(&self, hold: HoldRound) -> Result<(), ExchangeFault> {
+        let call = self.all.exchange.call(&self.address, Call::Hold(hold));
+        match call.await? {
+            PeerAnswer::Other(Outcome::Held(_)) => Ok(()),
+            _ => Err(UNEXPECTED),
+        }
+    }
+
+    /// Returns a piece of a chunk, within the bandwidth limit.
     pub(crate) async fn piece(&self, piece: ReadPiece) -> Result<Bytes, ExchangeFault> {
+        let pacer = &self.all.pacer;
+        pacer.before_piece(piece.length, piece.is_bulk).await;
+        self.paced_piece(piece).await
+    }
+
+    /// Returns a piece that the pacer has counted. It outlasts a short outage, so that the other pieces need not travel again.
+    pub(crate) async fn paced_piece(&self, piece: ReadPiece) -> Result<Bytes, ExchangeFault> {
         let clock = &self.service().clock;
         let mut failed = None;
-        self.all
-            .pacer
-            .before_piece(piece.length, piece.is_bulk)
-            .await;
         loop {
             match self
                 .all

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cairn_model::limits;
 use cairn_sites::{Comparison, Span, Vector};
 use cairn_wire::metadata::site_delta::Extent;
-use cairn_wire::metadata::{GetDelta, SiteDelta, SiteProgress};
+use cairn_wire::metadata::{GetDelta, Inbox, SiteDelta, SiteProgress};
 
 /// Reads a vector. An invalid one counts as empty here, and the state machine refuses its delta.
 pub(crate) fn vector(bytes: &[u8]) -> Vector {
@@ -18,6 +18,8 @@ pub(crate) struct PullPosition {
     vector: Vector,
     comparison: Comparison<Bytes>,
     is_joining: bool,
+    /// As in [`GetDelta`].
+    in_rounds: bool,
 }
 
 impl PullPosition {
@@ -34,12 +36,24 @@ impl PullPosition {
                 reached: peer.map(|peer| (peer.cursor.clone(), vector(&peer.compared))),
             },
             is_joining: progress.is_joining,
+            in_rounds: false,
         }
     }
 
-    /// Adds what the site has got elsewhere in the meantime.
-    pub(crate) fn add(&mut self, progress: &SiteProgress) {
-        self.vector.join(&vector(&progress.vector));
+    /// Returns the position behind the rows that are merged, or that wait in the inbox of the sender.
+    pub(crate) fn of_inbox(progress: &SiteProgress, inbox: &Inbox) -> Self {
+        let mut received = vector(&inbox.received);
+        received.join(&vector(&progress.vector));
+        let cursor = Some(inbox.cursor.clone()).filter(|cursor| !cursor.is_empty());
+        Self {
+            receiver: progress.member,
+            vector: received,
+            comparison: Comparison {
+                reached: cursor.map(|cursor| (cursor, vector(&inbox.compared))),
+            },
+            is_joining: progress.is_joining,
+            in_rounds: true,
+        }
     }
 
     /// Returns the request for the next delta.
@@ -50,6 +64,7 @@ impl PullPosition {
             is_joining: self.is_joining,
             cursor: self.comparison.cursor().cloned().unwrap_or_default(),
             limit: limits::LIST_KEYS_MAX,
+            in_rounds: self.in_rounds,
             ..GetDelta::default()
         }
     }

@@ -1,123 +1,117 @@
-//! Pulls the deltas of one peer, and merges them.
+//! Pulls the deltas of one peer into its inbox. This never waits for chunks, so neither do revocations.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
+use cairn_data::session::Entered;
+use cairn_model::format_version::{LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_ROUNDS};
 use cairn_model::planted::{Bug, planted};
 use cairn_sites::Vector;
+use cairn_wire::metadata::change_rounds::Step;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
-use cairn_wire::metadata::{GetSiteProgress, SharedVersion, SiteDelta, SiteHead, SiteProgress};
+use cairn_wire::metadata::{
+    GetDelta, GetSiteProgress, Inbox, ListQueues, ReceiveDelta, SharedVersion, SiteDelta, SiteHead,
+    SiteProgress,
+};
 use cairn_world::lock;
-use tokio::sync::{oneshot, watch};
-use tokio::task::JoinSet;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
-use crate::backlog::DeltaBacklog;
-use crate::contents::has_chunks;
-use crate::copies::PossibleCopies;
 use crate::error::ExchangeFault;
 use crate::exchange::UNEXPECTED;
 use crate::line::PeerLine;
-use crate::overwrites::TravellingKeys;
 use crate::position::{self, PullPosition, vector};
-use crate::transfer::{self, LateTombstone, ReceivedVersion, VersionTransfer};
-use crate::{entries, returning, tuning};
+use crate::{entries, returning, transfer, tuning};
 
 /// Pulls for as long as the future is polled.
 pub(crate) async fn pull(line: Arc<PeerLine>) {
-    let mut puller = Puller::default();
+    let mut puller = Puller {
+        line: Arc::clone(&line),
+        stored: Vector::default(),
+        has_own_changes: false,
+        received_ms: 0,
+        ahead: tokio::sync::Mutex::default(),
+    };
     let mut failures = 0;
-    let mut stall = StallTimer::default();
     loop {
-        // The tombstone of the version can lie behind all that may wait, or the peer has lost the version without one.
-        let is_stuck = lock(&line.state).stuck.is_some() && !planted(Bug::ExchangeWaitsForDeleted);
-        if stall.is_due(is_stuck, line.service().clock.monotonic()) {
-            puller = Puller::default();
-        }
-        let fault = puller.round(&line).await.err();
+        let fault = Box::pin(puller.step()).await.err();
         failures = if fault.is_some() { failures + 1 } else { 0 };
         // A single failure is usual when a connection is replaced.
-        if failures != 1 {
+        if failures != 1 || fault == Some(ExchangeFault::Full) {
             line.note(fault.as_ref());
         }
         if let Some(fault) = fault {
             puller.has_own_changes = false;
-            if matches!(fault, ExchangeFault::Outdated(_)) {
-                puller = Puller::default();
-            }
-            line.service().clock.sleep(tuning::retry(failures)).await;
+            Box::pin(puller.pause(&fault, failures)).await;
         }
     }
 }
 
-/// Decides when a line with a version that does not arrive begins again. That repeats all deltas since, so it gets rarer.
-#[derive(Default)]
-struct StallTimer {
-    /// When the line has last begun again, or had no such version.
-    fine_at: Duration,
-    /// When it last had one.
-    stuck_at: Duration,
-    patience: Duration,
-}
-
-impl StallTimer {
-    fn is_due(&mut self, is_stuck: bool, now: Duration) -> bool {
-        let patience = self.patience.max(tuning::STUCK_PATIENCE);
-        if !is_stuck {
-            self.fine_at = now;
-            if now >= self.stuck_at + patience {
-                self.patience = Duration::ZERO;
-            }
-            return false;
-        }
-        self.stuck_at = now;
-        if now < self.fine_at + patience {
-            return false;
-        }
-        self.fine_at = now;
-        self.patience = (2 * patience).min(tuning::STUCK_PATIENCE_MAX);
-        true
-    }
-}
-
-/// All of this can be dropped at any time. The next deltas then begin at the stored vector, and repeat what was not merged.
-#[derive(Default)]
+/// All of this can be dropped at any time. The next deltas then begin at the stored position.
 struct Puller {
-    position: PullPosition,
-    /// The stored vector in the last round.
+    line: Arc<PeerLine>,
+    /// The vector of this site in the last step.
     stored: Vector,
     /// Whether the end of the log of the peer was reached since the start and since the last failure. Until then this site
     /// may have been put back to an earlier state, and asks for its own changes too.
     has_own_changes: bool,
-    backlog: DeltaBacklog,
-    /// Each returns the number of its delta.
-    transfers: JoinSet<Result<u64, ExchangeFault>>,
-    /// For ordered buckets, whether the last waiting change is merged.
-    queues: BTreeMap<OwnedBucket, watch::Receiver<bool>>,
-    /// The transfers that need chunks. A version has several if it was changed on its way.
-    travelling: BTreeMap<VersionName, Vec<oneshot::Sender<LateTombstone>>>,
-    copies: PossibleCopies,
-    keys: TravellingKeys,
+    /// When the peer was asked for the last moment that is stored, or 0.
+    received_ms: u64,
+    /// How far the urgent rows are merged, while the other rows are held up.
+    ahead: tokio::sync::Mutex<Option<PullPosition>>,
+}
+
+/// Deltas that follow each other.
+struct Pulled {
+    deltas: Vec<SiteDelta>,
+    /// The time at which they were requested, by the slower of both clocks.
+    asked_ms: u64,
+    asked_at: std::time::Duration,
+}
+
+impl Pulled {
+    fn is_whole(&self) -> bool {
+        self.deltas.last().is_some_and(is_whole)
+    }
+}
+
+fn is_whole(delta: &SiteDelta) -> bool {
+    delta.extent == Some(Extent::Whole(true))
+}
+
+/// A delta whose rows have known kinds.
+struct Parts {
+    head: SiteHead,
+    rows: Vec<Row>,
+    extent: Extent,
+}
+
+impl Parts {
+    fn of(delta: SiteDelta) -> Result<Self, ExchangeFault> {
+        let rows: Option<Vec<Row>> = delta.rows.into_iter().map(|row| row.row).collect();
+        Ok(Self {
+            head: delta.head.ok_or(UNEXPECTED)?,
+            rows: rows.ok_or(ExchangeFault::Invalid("a row has an unknown kind"))?,
+            extent: delta.extent.ok_or(UNEXPECTED)?,
+        })
+    }
 }
 
 impl Puller {
-    async fn round(&mut self, line: &Arc<PeerLine>) -> Result<(), ExchangeFault> {
-        self.store_positions(line).await?;
-        let service = line.service();
-        let peer = line.peer.member;
-        if self.transfers.len().max(self.backlog.len()) >= tuning::WAITING_MAX {
-            service.clock.sleep(tuning::PULL_LOOK).await;
-            return Ok(());
-        }
-        let progress = service
-            .path
-            .metadata
-            .site_progress(GetSiteProgress {})
-            .await?;
-        if returning::takes_turn(line, &progress).await? {
+    async fn progress(&self) -> Result<SiteProgress, ExchangeFault> {
+        let metadata = &self.line.service().path.metadata;
+        Ok(metadata.site_progress(GetSiteProgress {}).await?)
+    }
+
+    async fn level(&self) -> Result<u32, ExchangeFault> {
+        Ok(self.line.service().path.views.get().await?.feature_level)
+    }
+
+    /// Takes all that the peer has now.
+    async fn step(&mut self) -> Result<(), ExchangeFault> {
+        let progress = self.progress().await?;
+        if returning::takes_turn(&self.line, &progress).await? {
             return Ok(());
         }
         let before = std::mem::replace(&mut self.stored, vector(&progress.vector));
@@ -126,193 +120,288 @@ impl Puller {
                 "this site was restored from a backup".to_owned(),
             ));
         }
-        if self.backlog.is_empty() {
-            self.position = PullPosition::stored(&progress, peer);
+        let level = self.level().await?;
+        let has_caught_up = if level >= LEVEL_OF_ROUNDS {
+            self.fill_inbox(&progress).await?;
+            true
         } else {
-            self.position.add(&progress);
-        }
-        let asked_ms = service.clock.wall();
-        let mut request = self.position.request();
-        if !self.has_own_changes && !planted(Bug::ExchangePutBackUnnoticed) {
-            position::doubt_own_changes(&mut request, &progress, peer);
-        }
-        let level = service.path.views.get().await?.feature_level;
-        let mut has_caught_up = true;
-        for delta in line.pull(request).await? {
-            has_caught_up = delta.extent == Some(Extent::Whole(true));
-            if !has_caught_up || !self.backlog.is_empty() || !is_known(&delta, &progress, level) {
-                self.receive(line, delta).await?;
-            }
-        }
-        if has_caught_up && self.backlog.is_empty() {
-            line.note_caught_up(asked_ms);
-        }
+            self.merge_batch(&progress, level).await?
+        };
         if has_caught_up {
             self.has_own_changes = true;
-            service.clock.sleep(tuning::PULL_PAUSE).await;
+            *self.ahead.get_mut() = None;
+            self.line.service().clock.sleep(tuning::PULL_PAUSE).await;
         }
         Ok(())
     }
 
-    /// Stores the positions of the deltas whose versions have all been merged.
-    async fn store_positions(&mut self, line: &PeerLine) -> Result<(), ExchangeFault> {
-        while let Some(ended) = self.transfers.try_join_next() {
-            self.backlog
-                .finish(ended.map_err(|error| ExchangeFault::Outdated(error.to_string()))??);
+    /// Pulls the next deltas, and moves the position behind them.
+    async fn next(
+        &self,
+        position: &mut PullPosition,
+        progress: &SiteProgress,
+    ) -> Result<Pulled, ExchangeFault> {
+        let mut request: GetDelta = position.request();
+        if !self.has_own_changes && !planted(Bug::ExchangePutBackUnnoticed) {
+            position::doubt_own_changes(&mut request, progress, self.line.peer.member);
         }
-        self.queues.retain(|_, is_merged| !*is_merged.borrow());
-        self.travelling.retain(|_, transfers| {
-            transfers.retain(|one| !one.is_closed());
-            !transfers.is_empty()
-        });
-        self.copies.forget_arrived();
-        self.keys.forget_arrived();
-        self.backlog.compact();
-        while let Some((head, extent)) = self.backlog.due() {
-            entries::merge(
-                &line.service().enter().await?,
-                &head,
-                Vec::new(),
-                Some(extent),
-            )
-            .await?;
-            self.backlog.stored();
+        let clock = &self.line.service().clock;
+        let (asked_ms, asked_at) = (clock.wall(), clock.monotonic());
+        let deltas = self.line.pull(request).await?;
+        if deltas.is_empty() {
+            return Err(UNEXPECTED);
         }
+        deltas.iter().for_each(|delta| position.pass(delta));
+        // One of both clocks can be wrong.
+        let offset_ms = lock(&self.line.state).clock_offset_ms.min(0);
+        Ok(Pulled {
+            deltas,
+            asked_ms: asked_ms.saturating_add_signed(offset_ms),
+            asked_at,
+        })
+    }
+
+    async fn inbox(&self) -> Result<Inbox, ExchangeFault> {
+        let query = ListQueues {
+            member: self.line.peer.member,
+            ..ListQueues::default()
+        };
+        let answer = self.line.service().path.metadata.queues(query).await?;
+        Ok(*answer.inbox.unwrap_or_default())
+    }
+
+    /// Stores deltas up to the next moment of the peer. Each batch travels while the one before it is stored.
+    async fn fill_inbox(&mut self, progress: &SiteProgress) -> Result<(), ExchangeFault> {
+        let inbox = self.inbox().await?;
+        let mut position = PullPosition::of_inbox(progress, &inbox);
+        let mut pulled = self.next(&mut position, progress).await?;
+        let mut writer = InboxWriter {
+            line: &self.line,
+            revision: inbox.revision.clone(),
+            previous_ms: self.received_ms,
+            unsettled: BTreeSet::new(),
+        };
+        while !pulled.is_whole() {
+            let (stored, next) = tokio::join!(
+                Box::pin(writer.store(pulled)),
+                Box::pin(self.next(&mut position, progress))
+            );
+            stored?;
+            self.line.note(None);
+            pulled = next?;
+        }
+        let (asked_ms, asked_at) = (pulled.asked_ms, pulled.asked_at);
+        let has_nothing = |delta| is_in_inbox(delta, &inbox, progress);
+        if writer.revision != inbox.revision || !pulled.deltas.iter().all(has_nothing) {
+            writer.store(pulled).await?;
+        }
+        self.received_ms = asked_ms;
+        lock(&self.line.state).received_ms = asked_ms;
+        self.line.moments.send_replace(asked_at);
         Ok(())
     }
 
-    /// Merges the rows of a delta that need nothing else, and begins a transfer for each other one.
-    async fn receive(
-        &mut self,
-        line: &Arc<PeerLine>,
-        mut delta: SiteDelta,
-    ) -> Result<(), ExchangeFault> {
-        let head = delta.head.clone().ok_or(UNEXPECTED)?;
-        let extent = delta.extent.clone().ok_or(UNEXPECTED)?;
-        let rows = std::mem::take(&mut delta.rows)
-            .into_iter()
-            .map(|row| row.row);
-        let mut rows = rows
-            .collect::<Option<Vec<Row>>>()
-            .ok_or(ExchangeFault::Invalid("a row has an unknown kind"))?;
-        let session = line.service().enter().await?;
-        let mut waiting = Vec::new();
-        if rows
-            .iter()
-            .any(|row| matches!(row, Row::Version(version) if self.may_wait(version)))
-        {
-            // The account and the options of the bucket decide what a version needs.
-            let (versions, others) = split(rows);
-            entries::merge(&session, &head, others, None).await?;
-            let needs = transfer::examine(line, &versions).await?;
-            if needs.len() != versions.len() {
-                return Err(ExchangeFault::Here(
-                    "the metadata has not examined all versions".to_owned(),
-                ));
-            }
-            rows = Vec::new();
-            for (version, mut need) in versions.into_iter().zip(needs) {
-                need.is_ordered &= !planted(Bug::ExchangeOrderIgnored);
-                let received = ReceivedVersion { version, need };
-                self.end_transfers(&head, &received);
-                if self.must_wait(&received, &waiting) {
-                    waiting.push(received);
-                } else {
-                    rows.push(transfer::without_chunks(received.version));
+    /// Merges one batch at a site that has no inbox yet. Returns whether the batch has reached the end of the peer's log.
+    async fn merge_batch(
+        &self,
+        progress: &SiteProgress,
+        level: u32,
+    ) -> Result<bool, ExchangeFault> {
+        let line = &self.line;
+        let mut position = PullPosition::stored(progress, line.peer.member);
+        let pulled = self.next(&mut position, progress).await?;
+        let (has_caught_up, asked_ms) = (pulled.is_whole(), pulled.asked_ms);
+        let merging = async {
+            for delta in pulled.deltas {
+                if !is_whole(&delta) || !is_merged(&delta, progress, level) {
+                    let Parts { head, rows, extent } = Parts::of(delta)?;
+                    transfer::merge_rows(line, &head, rows).await?;
+                    let session = line.service().enter().await?;
+                    entries::merge(&session, &head, Vec::new(), Some(extent)).await?;
                 }
             }
+            Ok::<(), ExchangeFault>(())
+        };
+        let reading_ahead = async {
+            loop {
+                line.service().clock.sleep(tuning::RENEW).await;
+                self.read_ahead().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            merged = Box::pin(merging) => merged?,
+            () = Box::pin(reading_ahead) => {}
         }
-        let is_complete = waiting.is_empty() && self.backlog.is_empty();
-        entries::merge(&session, &head, rows, is_complete.then(|| extent.clone())).await?;
-        self.position.pass(&delta);
-        if !is_complete {
-            let number = self.backlog.push(head.clone(), extent, waiting.len());
-            for received in waiting {
-                self.begin(line, &head, number, received);
+        if has_caught_up {
+            let mut state = lock(&line.state);
+            (state.received_ms, state.caught_up_ms) = (asked_ms, asked_ms);
+        }
+        Ok(has_caught_up)
+    }
+
+    /// Waits before the next attempt. If one row holds up the others, the urgent rows behind it are merged meanwhile.
+    async fn pause(&mut self, fault: &ExchangeFault, failures: u32) {
+        let clock = Arc::clone(&self.line.service().clock);
+        let is_held_up = match fault {
+            ExchangeFault::Full => true,
+            ExchangeFault::Unreachable(_) | ExchangeFault::Outdated(_) => false,
+            ExchangeFault::Refused(_) | ExchangeFault::Invalid(_) | ExchangeFault::Here(_) => {
+                let level = self.level().await;
+                level.is_ok_and(|level| level < LEVEL_OF_ROUNDS)
+            }
+        };
+        if !is_held_up {
+            *self.ahead.get_mut() = None;
+            return clock.sleep(tuning::retry(failures)).await;
+        }
+        let until = clock.monotonic() + tuning::retry(failures).max(tuning::FULL_PAUSE / 2);
+        while clock.monotonic() < until {
+            self.read_ahead().await;
+            clock.sleep(tuning::PULL_LOOK).await;
+        }
+    }
+
+    async fn read_ahead(&self) {
+        let mut ahead = self.ahead.lock().await;
+        match Box::pin(self.merge_urgent_rows(ahead.clone())).await {
+            Ok(position) => *ahead = Some(position),
+            Err(error) => tracing::debug!(%error, "the urgent rows of a site cannot be merged"),
+        }
+    }
+
+    /// Merges the revocations in the next batch, and returns the position behind it.
+    async fn merge_urgent_rows(
+        &self,
+        position: Option<PullPosition>,
+    ) -> Result<PullPosition, ExchangeFault> {
+        let progress = self.progress().await?;
+        let has_rounds = self.level().await? >= LEVEL_OF_ROUNDS;
+        let mut position = match position {
+            Some(position) => position,
+            None if has_rounds => PullPosition::of_inbox(&progress, &self.inbox().await?),
+            None => PullPosition::stored(&progress, self.line.peer.member),
+        };
+        let pulled = self.next(&mut position, &progress).await?;
+        let session = self.line.service().enter().await?;
+        for delta in pulled.deltas {
+            let Parts { head, mut rows, .. } = Parts::of(delta)?;
+            rows.retain(|row| match row {
+                Row::Version(version) => has_rounds && may_restrict(version),
+                Row::Annotation(_) | Row::BucketSnapshot(_) => false,
+                _ => true,
+            });
+            if !has_rounds {
+                entries::merge(&session, &head, rows, None).await?;
+                continue;
+            }
+            for delta in entries::split(&head, rows, None) {
+                let command = ReceiveDelta {
+                    delta: Some(delta),
+                    only_urgent: true,
+                    ..ReceiveDelta::default()
+                };
+                entries::change_rounds(&session, Step::Receive(Box::new(command))).await?;
+            }
+        }
+        Ok(position)
+    }
+}
+
+/// Whether the ACL or the lock of a version has changed since its creation.
+fn may_restrict(version: &SharedVersion) -> bool {
+    let stamps = version.stamps.as_ref();
+    stamps.is_some_and(|stamps| !stamps.acl.is_empty() || !stamps.protections.is_empty())
+}
+
+/// Stores deltas that follow each other.
+struct InboxWriter<'a> {
+    line: &'a PeerLine,
+    revision: Bytes,
+    /// As in [`ReceiveDelta`].
+    previous_ms: u64,
+    /// The buckets with annotations that have changed after their version was read.
+    unsettled: BTreeSet<String>,
+}
+
+impl InboxWriter<'_> {
+    async fn store(&mut self, pulled: Pulled) -> Result<(), ExchangeFault> {
+        let session = self.line.service().enter().await?;
+        for delta in pulled.deltas {
+            let Parts {
+                mut head,
+                rows,
+                extent,
+            } = Parts::of(delta)?;
+            let pages = self.read_annotations(&head, &rows).await?;
+            head.unsettled.extend(self.unsettled.iter().cloned());
+            let mut deltas;
+            if pages.is_empty() {
+                deltas = entries::split(&head, rows, Some(extent));
+            } else {
+                deltas = entries::split(&head, rows, None);
+                deltas.extend(pages);
+                deltas.extend(entries::split(&head, Vec::new(), Some(extent)));
+            }
+            for delta in deltas {
+                self.send(&session, delta, pulled.asked_ms).await?;
             }
         }
         Ok(())
     }
 
-    /// Hands a tombstone to the transfers of its version. In an ordered bucket it would wait behind them for good.
-    fn end_transfers(&mut self, head: &SiteHead, received: &ReceivedVersion) {
-        // Only a tombstone has no domain.
-        if received.version.domain != 0 || planted(Bug::ExchangeWaitsForDeleted) {
-            return;
-        }
-        let transfers = self.travelling.remove(&VersionName::of(&received.version));
-        for transfer in transfers.unwrap_or_default() {
-            let tombstone = LateTombstone {
-                head: head.clone(),
-                received: received.clone(),
-            };
-            // A transfer that has just ended does not need it.
-            drop(transfer.send(tombstone));
-        }
-    }
-
-    fn may_wait(&self, version: &SharedVersion) -> bool {
-        has_chunks(version.content.as_ref())
-            || version.has_annotations
-            || self.travelling.contains_key(&VersionName::of(version))
-            || version.domain == 0 && !self.travelling.is_empty()
-            || self.queues.contains_key(&bucket_of(version))
-    }
-
-    /// Returns whether a version cannot be merged at once. `waiting` has the earlier ones of its delta that cannot.
-    fn must_wait(&self, received: &ReceivedVersion, waiting: &[ReceivedVersion]) -> bool {
-        let ReceivedVersion { version, need } = received;
-        let needs_chunks = need.needs_content && has_chunks(version.content.as_ref());
-        if needs_chunks || version.has_annotations {
-            return true;
-        }
-        let length = need.deleted_length;
-        let may_be_moved = self.copies.has_length(length)
-            || waiting.iter().any(|one| one.version.length == length);
-        if length > 0 && may_be_moved && !planted(Bug::ExchangeDeletionPassesCopy) {
-            return true;
-        }
-        if !need.is_ordered {
-            return false;
-        }
-        let bucket = bucket_of(version);
-        self.queues.contains_key(&bucket)
-            || waiting.iter().any(|one| bucket_of(&one.version) == bucket)
-    }
-
-    fn begin(
+    async fn send(
         &mut self,
-        line: &Arc<PeerLine>,
+        session: &Entered,
+        delta: SiteDelta,
+        time_ms: u64,
+    ) -> Result<(), ExchangeFault> {
+        let command = ReceiveDelta {
+            delta: Some(delta),
+            revision: self.revision.clone(),
+            time_ms,
+            only_urgent: false,
+            previous_ms: self.previous_ms,
+        };
+        let reply = entries::change_rounds(session, Step::Receive(Box::new(command))).await?;
+        self.revision = reply.version;
+        if self.revision.is_empty() {
+            let why = "the other site has gone back to an earlier state";
+            return Err(ExchangeFault::Outdated(why.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Reads the annotations that have not come with their versions.
+    async fn read_annotations(
+        &mut self,
         head: &SiteHead,
-        number: u64,
-        received: ReceivedVersion,
-    ) {
-        let (merged, is_merged) = watch::channel(false);
-        let mut before = None;
-        if received.need.is_ordered {
-            before = self.queues.insert(bucket_of(&received.version), is_merged);
-        }
-        let (deletion, deleted) = oneshot::channel();
-        let copies_arrive = self.copies.arrival(received.need.deleted_length);
-        let mut copy = None;
-        let mut key_turn = None;
-        if received.need.needs_content && has_chunks(received.version.content.as_ref()) {
-            let name = VersionName::of(&received.version);
-            self.travelling.entry(name).or_default().push(deletion);
-            if !received.version.versioned && !received.need.is_ordered {
-                key_turn = Some(self.keys.add(&received.version));
+        rows: &[Row],
+    ) -> Result<Vec<SiteDelta>, ExchangeFault> {
+        let mut reads = Vec::new();
+        for row in rows {
+            if let Row::Version(version) = row
+                && version.has_annotations
+            {
+                reads.push(transfer::read_new_annotations(self.line, version));
             }
-            copy = (received.version.length > 0).then(|| self.copies.add(received.version.length));
         }
-        let mut transfer = VersionTransfer::new(Arc::clone(line), head.clone(), received, before);
-        transfer.copy = copy;
-        transfer.key_turn = key_turn;
-        self.transfers.spawn(async move {
-            copies_arrive.await;
-            transfer.run(deleted).await?;
-            merged.send_replace(true);
-            Ok(number)
-        });
+        let pages: Vec<Vec<SiteDelta>> = stream::iter(reads)
+            .buffered(tuning::ROWS_AT_ONCE)
+            .try_collect()
+            .await?;
+        let mut pages = pages.concat();
+        pages.retain(|page| !page.rows.is_empty());
+        let newest = vector(&head.vector).newest();
+        for row in pages.iter().flat_map(|page| &page.rows) {
+            if let Some(Row::Annotation(annotation)) = &row.row
+                && head.sender_level >= LEVEL_OF_ROUNDS
+                && vector(&annotation.stamp).newest() > newest
+            {
+                self.unsettled.insert(annotation.bucket.clone());
+            }
+        }
+        Ok(pages)
     }
 }
 
@@ -330,38 +419,24 @@ pub(crate) fn bucket_of(version: &SharedVersion) -> OwnedBucket {
     }
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct VersionName {
-    bucket: OwnedBucket,
-    key: Bytes,
-    version: Bytes,
+/// Returns whether a delta only repeats the last moment. Idle sites write no entries for it.
+fn is_in_inbox(delta: &SiteDelta, inbox: &Inbox, progress: &SiteProgress) -> bool {
+    let (Some(head), Some(moment)) = (&delta.head, &inbox.latest) else {
+        return false;
+    };
+    let is_repeated = moment.head.as_ref().is_some_and(|last| {
+        last.vector == head.vector
+            && last.unsettled == head.unsettled
+            && last.sender_level == head.sender_level
+    });
+    // Only the answer to a request from after a restore ends the wait for the peer.
+    let mut peers = progress.peers.iter();
+    let is_awaited = peers.any(|peer| peer.member == head.member && peer.is_awaited);
+    is_repeated && delta.rows.is_empty() && moment.position == inbox.revision && !is_awaited
 }
 
-impl VersionName {
-    fn of(version: &SharedVersion) -> Self {
-        Self {
-            bucket: bucket_of(version),
-            key: version.key.clone(),
-            version: version.version.clone(),
-        }
-    }
-}
-
-fn split(rows: Vec<Row>) -> (Vec<SharedVersion>, Vec<Row>) {
-    let mut versions = Vec::new();
-    let mut others = Vec::new();
-    for row in rows {
-        match row {
-            Row::Version(version) => versions.push(*version),
-            other => others.push(other),
-        }
-    }
-    (versions, others)
-}
-
-/// Returns whether a delta that reaches the end of the log would change nothing. Idle sites write no entries for it.
-/// `level` is the feature level of this site.
-fn is_known(delta: &SiteDelta, progress: &SiteProgress, level: u32) -> bool {
+/// Like [`is_in_inbox`], for a site without an inbox. `level` is the feature level of this site.
+fn is_merged(delta: &SiteDelta, progress: &SiteProgress, level: u32) -> bool {
     if !delta.rows.is_empty() || progress.is_joining {
         return false;
     }
@@ -398,9 +473,9 @@ mod tests {
             peers: vec![SitePeer::default()],
             ..SiteProgress::default()
         };
-        assert!(is_known(&delta, &progress, 15));
-        assert!(!is_known(&delta, &progress, 18));
+        assert!(is_merged(&delta, &progress, 15));
+        assert!(!is_merged(&delta, &progress, 18));
         progress.peers[0].level = 18;
-        assert!(is_known(&delta, &progress, 18));
+        assert!(is_merged(&delta, &progress, 18));
     }
 }

@@ -5,14 +5,12 @@
 
 use std::sync::Arc;
 
+use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Stamp, Vector};
 use cairn_wire::metadata::shared_row::Row;
-use cairn_wire::metadata::{
-    GetDelta, GetDigest, GetSiteProgress, SharedVersion, SiteDelta, SiteHead,
-};
+use cairn_wire::metadata::{GetDelta, GetDigest, GetSiteProgress, SiteDelta};
 use cairn_wire::sites::RepairOrder;
-use futures_util::future::join_all;
 
 use crate::contents::has_chunks;
 use crate::error::ExchangeFault;
@@ -20,8 +18,7 @@ use crate::exchange::UNEXPECTED;
 use crate::line::PeerLine;
 use crate::position::{self, vector};
 use crate::puller::{OwnedBucket, bucket_of};
-use crate::transfer::{self, ReceivedVersion, VersionTransfer};
-use crate::{entries, tuning};
+use crate::{entries, transfer, tuning};
 
 struct RepairPass<'a> {
     line: &'a Arc<PeerLine>,
@@ -116,10 +113,15 @@ impl RepairPass<'_> {
                     .record
                     .as_ref()
                     .is_some_and(|one| one.document.is_empty());
-                is_deleted || self.is_recent(&row.stamp)
+                is_deleted || self.is_recent(&row.stamp) && self.covered.covers(stamp(&row.stamp))
             }
             Row::Bucket(bucket) => {
-                if self.orders_for(&bucket.name).next().is_none() {
+                // A round brings the newer settings, after its deletions.
+                let stamps = bucket.settings.iter().map(|setting| &setting.stamp);
+                let is_covered = stamps
+                    .chain([&bucket.stamp])
+                    .all(|one| one.is_empty() || self.covered.covers(stamp(one)));
+                if !is_covered || self.orders_for(&bucket.name).next().is_none() {
                     return Ok(false);
                 }
                 let query = GetDigest {
@@ -154,46 +156,30 @@ impl RepairPass<'_> {
 
     async fn merge(&mut self, delta: SiteDelta) -> Result<(), ExchangeFault> {
         let head = delta.head.ok_or(UNEXPECTED)?;
-        let mut versions = Vec::new();
-        let mut others = Vec::new();
+        let mut rows = Vec::new();
         for row in delta.rows {
             let row = row.row.ok_or(UNEXPECTED)?;
-            if !self.wants(&row).await? {
-                continue;
-            }
-            match row {
-                Row::Version(version) => versions.push(*version),
-                other => others.push(other),
+            if self.wants(&row).await? {
+                rows.push(row);
             }
         }
+        let (versions, others) = transfer::split(rows);
         entries::merge(&self.line.service().enter().await?, &head, others, None).await?;
-        self.merge_versions(&head, versions).await
-    }
-
-    async fn merge_versions(
-        &self,
-        head: &SiteHead,
-        versions: Vec<SharedVersion>,
-    ) -> Result<(), ExchangeFault> {
         let needs = transfer::examine(self.line, &versions).await?;
-        let mut rows = Vec::new();
-        let mut transfers = Vec::new();
-        for (version, need) in versions.into_iter().zip(needs) {
-            if need.needs_content && !self.may_add(&version.bucket, &version.version) {
-                continue;
-            }
-            let needs_chunks = need.needs_content && has_chunks(version.content.as_ref());
-            if needs_chunks || version.has_annotations {
-                let received = ReceivedVersion { version, need };
-                let transfer =
-                    VersionTransfer::new(Arc::clone(self.line), head.clone(), received, None);
-                transfers.push(transfer.repair());
-            } else {
-                rows.push(transfer::without_chunks(version));
-            }
-        }
-        let outcomes = join_all(transfers).await;
-        entries::merge(&self.line.service().enter().await?, head, rows, None).await?;
-        outcomes.into_iter().collect()
+        let has_rounds = self.line.service().path.views.has_level(LEVEL_OF_ROUNDS);
+        let has_rounds = has_rounds.await?;
+        let mut versions: Vec<_> = versions.into_iter().zip(needs).collect();
+        // A change that waits for its round, or for an owed version, must not pass them.
+        versions.retain(|(version, need)| {
+            (need.may_repair || !has_rounds)
+                && (!need.needs_content || self.may_add(&version.bucket, &version.version))
+        });
+        // One damaged version must not keep back the rows that need no transfer.
+        let (transfers, rows) = versions.into_iter().partition(|(version, need)| {
+            version.has_annotations || need.needs_content && has_chunks(version.content.as_ref())
+        });
+        let merged = transfer::merge_versions(self.line, &head, transfers).await;
+        transfer::merge_versions(self.line, &head, rows).await?;
+        merged
     }
 }

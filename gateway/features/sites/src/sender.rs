@@ -8,12 +8,13 @@ use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_rpc::sites::{Priority, SiteCaller, SiteResponse, SiteServer};
 use cairn_wire::Codec as _;
 use cairn_wire::frame::FrameType;
+use cairn_wire::metadata::change_rounds::Step;
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::site_delta::Extent;
-use cairn_wire::metadata::{GetDelta, GetPages, SharedMember, SiteDelta};
+use cairn_wire::metadata::{GetDelta, GetPages, HoldRound, SharedMember, SiteDelta};
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
-use cairn_wire::sites::{Batch, Probe, ReadPiece, Relay, Request, Response, SiteNotes};
+use cairn_wire::sites::{Batch, Held, Probe, ReadPiece, Relay, Request, Response, SiteNotes};
 use prost::Message as _;
 
 use crate::error::ExchangeFault;
@@ -21,7 +22,7 @@ use crate::exchange::encoded;
 use crate::line::LineState;
 use crate::members::{SiteMembers, address_of};
 use crate::secrets::SiteKeys;
-use crate::{Exchange, SiteError, batch, documents, failover, orders, position, tuning};
+use crate::{Exchange, SiteError, batch, documents, entries, failover, orders, position, tuning};
 
 /// The refusal by which a site learns of its removal. All releases must use these words.
 pub(crate) const REMOVED: &str = "the caller was removed from the sites";
@@ -228,6 +229,11 @@ impl PeerServer {
             Call::ListFaults(request) => {
                 let page = crate::faults::list(&self.exchange.service, request);
                 urgent(Outcome::Faults(page.await?))
+            }
+            Call::Hold(hold) => {
+                let session = self.exchange.service.enter().await?;
+                entries::change_rounds(&session, Step::Hold(HoldRound { member, ..hold })).await?;
+                urgent(Outcome::Held(Held {}))
             }
             Call::Leave(leave) => {
                 let removed = self.exchange.change_sites(Change::Remove(member)).await;

@@ -1,62 +1,28 @@
-//! Merges a version that needs more than its row: chunks, annotations, or its turn in an ordered bucket.
-
-use std::sync::Arc;
+//! Merges versions of a peer outside a round: for a repair, for an owed version, and at a site that has no inbox yet.
 
 use cairn_data::session::Entered;
-use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
-    Content, ExamineVersions, ExaminedVersion, ExtentWrite, GetSiteProgress, SharedAnnotation,
-    SharedVersion, SiteHead,
+    ExamineVersions, ExaminedVersion, GetDelta, GetSiteProgress, SharedAnnotation, SharedVersion,
+    SiteDelta, SiteHead,
 };
-use cairn_world::lock;
-use tokio::sync::{oneshot, watch};
+use futures_util::future::join_all;
 
-use crate::contents::{PeerContents, has_chunks};
-use crate::copies::CopyGuard;
+use crate::contents::{ChunkTurns, PeerContents, has_chunks};
+use crate::entries;
 use crate::error::ExchangeFault;
-use crate::exchange::{UNEXPECTED, printable};
+use crate::exchange::UNEXPECTED;
 use crate::line::PeerLine;
-use crate::overwrites::KeyTurn;
 use crate::position::{self, PullPosition};
-use crate::{entries, tuning};
-
-/// A version of a peer, and what this site needs in order to merge it.
-#[derive(Clone)]
-pub(crate) struct ReceivedVersion {
-    pub(crate) version: SharedVersion,
-    pub(crate) need: ExaminedVersion,
-}
-
-/// The tombstone of a version that is on its way, with the head of its delta.
-pub(crate) struct LateTombstone {
-    pub(crate) head: SiteHead,
-    pub(crate) received: ReceivedVersion,
-}
-
-/// A version that is on its way.
-pub(crate) struct VersionTransfer {
-    line: Arc<PeerLine>,
-    head: SiteHead,
-    version: SharedVersion,
-    need: ExaminedVersion,
-    /// In an ordered bucket, becomes true when the change before this one is merged.
-    before: Option<watch::Receiver<bool>>,
-    /// Whether annotations can be missing although the vector covers them.
-    needs_all_annotations: bool,
-    /// What this transfer has reported as its problem.
-    stuck: Option<String>,
-    /// Holds back the deletion of what this version may be a copy of.
-    pub(crate) copy: Option<CopyGuard>,
-    /// Only a null version with chunks has one, unless its bucket is ordered.
-    pub(crate) key_turn: Option<KeyTurn>,
-}
 
 /// Returns what this site needs in order to merge versions.
 pub(crate) async fn examine(
     line: &PeerLine,
     versions: &[SharedVersion],
 ) -> Result<Vec<ExaminedVersion>, ExchangeFault> {
+    if versions.is_empty() {
+        return Ok(Vec::new());
+    }
     let bare = |version: &SharedVersion| SharedVersion {
         content: None,
         ..version.clone()
@@ -64,291 +30,229 @@ pub(crate) async fn examine(
     let query = ExamineVersions {
         versions: versions.iter().map(bare).collect(),
     };
-    Ok(line.service().path.metadata.examine(query).await?.versions)
+    let needs = line.service().path.metadata.examine(query).await?.versions;
+    if needs.len() != versions.len() {
+        let why = "the metadata has not examined all versions";
+        return Err(ExchangeFault::Here(why.to_owned()));
+    }
+    Ok(needs)
 }
 
-/// Returns the row of a version whose chunks are not needed.
-pub(crate) fn without_chunks(mut version: SharedVersion) -> Row {
-    version.content.take_if(|content| has_chunks(Some(content)));
-    Row::Version(Box::new(version))
+/// A row of a peer that was requested by its name.
+pub(crate) struct CurrentVersion {
+    pub(crate) head: SiteHead,
+    /// The version, its tombstone, or what has replaced it.
+    pub(crate) version: SharedVersion,
+    /// Its annotations, unless they must be read separately.
+    pub(crate) annotations: Vec<Row>,
 }
 
-impl VersionTransfer {
-    pub(crate) fn new(
-        line: Arc<PeerLine>,
-        head: SiteHead,
-        ReceivedVersion { version, need }: ReceivedVersion,
-        before: Option<watch::Receiver<bool>>,
-    ) -> Self {
-        let mut state = lock(&line.state);
-        state.waiting_versions += 1;
-        state.waiting_bytes = state.waiting_bytes.wrapping_add(version.length);
-        drop(state);
-        Self {
-            line,
-            head,
-            version,
-            needs_all_annotations: need.needs_content,
-            need,
-            before,
-            stuck: None,
-            copy: None,
-            key_turn: None,
-        }
-    }
-
-    /// Tries until the version is merged, or its delta is [outdated](ExchangeFault::Outdated). If the peer deletes the version
-    /// meanwhile, its chunks may be gone. The tombstone then takes its place, as if the delta had been read later.
-    pub(crate) async fn run(
-        mut self,
-        deleted: oneshot::Receiver<LateTombstone>,
-    ) -> Result<(), ExchangeFault> {
-        let tombstone = tokio::select! {
-            biased;
-            Ok(tombstone) = deleted => tombstone,
-            ended = self.repeat() => return ended,
+impl CurrentVersion {
+    /// Asks a peer of feature level 22 or more. Returns `None` if the peer has no trace of the version.
+    pub(crate) async fn ask(
+        line: &PeerLine,
+        asked: &SharedVersion,
+    ) -> Result<Option<Self>, ExchangeFault> {
+        let metadata = &line.service().path.metadata;
+        let name = SharedVersion {
+            bucket: asked.bucket.clone(),
+            bucket_owner: asked.bucket_owner.clone(),
+            key: asked.key.clone(),
+            version: asked.version.clone(),
+            ..SharedVersion::default()
         };
-        let line = Arc::clone(&self.line);
-        let mut deletion = Self::new(line, tombstone.head, tombstone.received, self.before.take());
-        // Older versions of the key wait for the tombstone, which may have replaced them.
-        let _key_turn = self.key_turn.take();
-        drop(self);
-        deletion.repeat().await
-    }
-
-    /// Tries once, with all annotations.
-    pub(crate) async fn repair(mut self) -> Result<(), ExchangeFault> {
-        self.needs_all_annotations = true;
-        Box::pin(self.attempt(false)).await
-    }
-
-    async fn repeat(&mut self) -> Result<(), ExchangeFault> {
-        let mut failures = 0;
-        loop {
-            let mut is_stale = failures > 0;
-            if let Some(turn) = &self.key_turn {
-                // The version before it may never arrive at a full site, which needs the deletions.
-                self.copy.take_if(|_| !turn.try_take());
-                is_stale |= turn.take().await;
-            }
-            let fault = match Box::pin(self.attempt(is_stale)).await {
-                Ok(()) => return Ok(()),
-                Err(fault @ ExchangeFault::Outdated(_)) => return Err(fault),
-                Err(fault) => fault,
-            };
-            failures += 1;
-            if let Some(turn) = &self.key_turn {
-                turn.release();
-            }
-            if failures >= 3 && !matches!(fault, ExchangeFault::Unreachable(_)) {
-                self.report(&fault);
-                // A full site needs the deletions.
-                self.copy = None;
-            }
-            self.line
-                .service()
-                .clock
-                .sleep(tuning::transfer_retry(failures))
-                .await;
-        }
-    }
-
-    fn report(&mut self, fault: &ExchangeFault) {
-        let bucket = self.version.bucket.as_str();
-        let key = String::from_utf8_lossy(&self.version.key);
-        let problem = printable(&format!("{bucket}/{key:.100} does not arrive: {fault}"));
-        if self.stuck.replace(problem.clone()).is_none() {
-            tracing::warn!(
-                site = self.line.peer.name,
-                problem,
-                "a version of another site is tried again"
-            );
-        }
-        lock(&self.line.state).stuck = Some(problem);
-    }
-
-    async fn attempt(&mut self, is_stale: bool) -> Result<(), ExchangeFault> {
-        if is_stale {
-            self.need = examine(&self.line, std::slice::from_ref(&self.version))
-                .await?
-                .pop()
-                .unwrap_or_default();
-        }
-        let is_bulk = self.version.length > tuning::SMALL_LEN;
-        let contents = PeerContents {
-            line: &self.line,
-            theirs: self.version.domain,
-            ours: self.need.domain,
-            is_bulk,
+        let request = GetDelta {
+            member: metadata.site_progress(GetSiteProgress {}).await?.member,
+            is_joining: true,
+            version: Some(Box::new(name)),
+            ..GetDelta::default()
         };
-        let content = self
-            .version
-            .content
-            .clone()
-            .filter(|content| self.need.needs_content && has_chunks(Some(content)));
-        let mut is_merged = false;
-        if let Some(content) = &content {
-            let permits = if is_bulk {
-                &self.line.large
-            } else {
-                &self.line.small
-            };
-            let _permit = permits.acquire().await;
-            is_merged = self.fetch(&contents, content).await?;
+        let answer = line.pull(request).await?.pop();
+        let delta = answer.filter(|delta| delta.extent.is_none());
+        let delta = delta.ok_or(UNEXPECTED)?;
+        let mut rows = delta.rows.into_iter().filter_map(|row| row.row);
+        match rows.next() {
+            None => Ok(None),
+            Some(Row::Version(version)) => Ok(Some(Self {
+                head: delta.head.ok_or(UNEXPECTED)?,
+                version: *version,
+                annotations: rows.collect(),
+            })),
+            Some(_) => Err(UNEXPECTED),
         }
-        if is_merged && !self.version.has_annotations {
-            return Ok(());
-        }
-        self.await_order().await?;
-        let _permit = self.line.small.acquire().await;
-        if !is_merged {
-            let session = self.line.service().enter().await?;
-            match content {
-                Some(content) => {
-                    self.merge(&session, contents.refer(&session, content).await?)
-                        .await?
-                }
-                None => {
-                    entries::merge(
-                        &session,
-                        &self.head,
-                        vec![without_chunks(self.version.clone())],
-                        None,
-                    )
-                    .await?
-                }
-            }
-        }
-        self.merge_annotations(&PeerContents {
-            is_bulk: false,
-            ..contents
-        })
-        .await
     }
 
-    /// In an ordered bucket, waits until the change before this one is merged.
-    async fn await_order(&self) -> Result<(), ExchangeFault> {
-        if let Some(mut before) = self.before.clone() {
-            let merged = before.wait_for(|is_merged| *is_merged).await.map(drop);
-            merged.map_err(|_| {
-                ExchangeFault::Outdated(
-                    "an earlier change of an ordered bucket was not merged".to_owned(),
-                )
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Fetches the chunks, and returns whether the version is merged too. One with a single chunk needs no lease then.
-    async fn fetch(
-        &self,
-        contents: &PeerContents<'_>,
-        content: &Content,
-    ) -> Result<bool, ExchangeFault> {
-        let is_next = self.before.as_ref().is_none_or(|before| *before.borrow());
-        let only = match &content.place {
-            Some(Place::Extents(list)) if is_next && list.extents.len() == 1 => {
-                list.extents.first()
-            }
-            _ => None,
-        };
-        let Some(only) = only else {
-            return contents.fetch(vec![content.clone()]).await.map(|()| false);
-        };
-        let Some(fetched) = contents.fetch_chunk(only, !content.body.is_empty()).await? else {
-            return Ok(false);
-        };
-        let mut content = contents.refer(&fetched.session, content.clone()).await?;
-        if let Some(Place::Extents(list)) = &mut content.place {
-            list.extents = vec![ExtentWrite {
-                offset: only.offset,
-                length: only.length,
-                ..fetched.extent.clone()
-            }];
-        }
-        self.merge(&fetched.session, content).await.map(|()| true)
-    }
-
-    async fn merge(&self, session: &Entered, content: Content) -> Result<(), ExchangeFault> {
-        let version = SharedVersion {
-            content: Some(content),
-            ..self.version.clone()
-        };
-        entries::merge(
-            session,
-            &self.head,
-            vec![Row::Version(Box::new(version))],
-            None,
-        )
-        .await
-    }
-
-    async fn merge_annotations(&self, contents: &PeerContents<'_>) -> Result<(), ExchangeFault> {
-        let service = self.line.service();
-        let version = &self.version;
-        let mut after = version.has_annotations.then(String::new);
-        while let Some(name) = after {
-            let bucket = version.bucket.clone();
-            let bucket_owner = version.bucket_owner.clone();
-            let asked = SharedAnnotation {
-                bucket,
-                bucket_owner,
-                key: version.key.clone(),
-                version: version.version.clone(),
-                name,
-                ..SharedAnnotation::default()
-            };
-            // The position that the line has reached covers these annotations already. The stored one does not.
-            let progress = service
-                .path
-                .metadata
-                .site_progress(GetSiteProgress {})
-                .await?;
-            let stored = PullPosition::stored(&progress, self.head.member);
-            let mut request = stored.request();
-            request.annotations = Some(Box::new(asked));
-            if self.needs_all_annotations {
-                // A version that this site had lost comes with all annotations, whatever the vector covers.
-                request.vector.clear();
-                request.is_joining = true;
-            } else {
-                position::doubt_own_changes(&mut request, &progress, self.head.member);
-            }
-            let page = self.line.pull(request).await?.pop().ok_or(UNEXPECTED)?;
-            let mut annotations = Vec::new();
-            for row in page.rows {
-                let Some(Row::Annotation(annotation)) = row.row else {
-                    return Err(UNEXPECTED);
-                };
-                annotations.push(annotation);
-            }
-            let all = annotations
-                .iter()
-                .filter_map(|annotation| annotation.content.clone())
-                .collect();
-            contents.fetch(all).await?;
-            let session = service.enter().await?;
-            let mut rows = Vec::new();
-            for mut annotation in annotations {
-                if let Some(content) = annotation.content.take() {
-                    annotation.content = Some(contents.refer(&session, content).await?);
-                }
-                rows.push(Row::Annotation(annotation));
-            }
-            entries::merge(&session, &page.head.unwrap_or_default(), rows, None).await?;
-            after = (!page.last_annotation.is_empty()).then_some(page.last_annotation);
-        }
-        Ok(())
+    /// Whether the peer still has this version.
+    pub(crate) fn is(&self, asked: &SharedVersion) -> bool {
+        self.version.version == asked.version && !is_tombstone(&self.version)
     }
 }
 
-impl Drop for VersionTransfer {
-    fn drop(&mut self) {
-        let mut state = lock(&self.line.state);
-        state.waiting_versions -= 1;
-        state.waiting_bytes = state.waiting_bytes.wrapping_sub(self.version.length);
-        if state.stuck == self.stuck {
-            state.stuck = None;
+pub(crate) fn is_tombstone(version: &SharedVersion) -> bool {
+    version.domain == 0
+}
+
+/// Separates the versions from the other rows.
+pub(crate) fn split(rows: Vec<Row>) -> (Vec<SharedVersion>, Vec<Row>) {
+    let mut versions = Vec::new();
+    let mut others = Vec::new();
+    for row in rows {
+        match row {
+            Row::Version(version) => versions.push(*version),
+            other => others.push(other),
         }
     }
+    (versions, others)
+}
+
+/// Merges the rows of a delta.
+pub(crate) async fn merge_rows(
+    line: &PeerLine,
+    head: &SiteHead,
+    rows: Vec<Row>,
+) -> Result<(), ExchangeFault> {
+    // The account of a bucket decides what a version needs.
+    let (versions, others) = split(rows);
+    entries::merge(&line.service().enter().await?, head, others, None).await?;
+    let needs = examine(line, &versions).await?;
+    merge_versions(line, head, versions.into_iter().zip(needs).collect()).await
+}
+
+/// Merges versions. Those without chunks come last and only if the others have arrived, because they include the deletions.
+pub(crate) async fn merge_versions(
+    line: &PeerLine,
+    head: &SiteHead,
+    versions: Vec<(SharedVersion, ExaminedVersion)>,
+) -> Result<(), ExchangeFault> {
+    let turns = ChunkTurns::default();
+    let mut rows = Vec::new();
+    let mut transfers = Vec::new();
+    for (mut version, need) in versions {
+        let needs_chunks = need.needs_content && has_chunks(version.content.as_ref());
+        if needs_chunks || version.has_annotations {
+            let current = CurrentVersion {
+                head: head.clone(),
+                version,
+                annotations: Vec::new(),
+            };
+            transfers.push(merge_version(line, &turns, current, need));
+        } else {
+            version.content.take_if(|content| has_chunks(Some(content)));
+            rows.push(Row::Version(Box::new(version)));
+        }
+    }
+    let outcomes = join_all(transfers).await;
+    outcomes.into_iter().collect::<Result<(), _>>()?;
+    entries::merge(&line.service().enter().await?, head, rows, None).await
+}
+
+/// Fetches and merges a version with all its annotations.
+pub(crate) async fn merge_version(
+    line: &PeerLine,
+    turns: &ChunkTurns,
+    current: CurrentVersion,
+    need: ExaminedVersion,
+) -> Result<(), ExchangeFault> {
+    let CurrentVersion {
+        head,
+        mut version,
+        annotations,
+    } = current;
+    let contents = PeerContents::of(line, turns, &version, need.domain);
+    let mut pages = vec![(head.clone(), annotations)];
+    if version.has_annotations {
+        for page in read_annotations(line, &version, Annotations::All).await? {
+            let rows = page.rows.into_iter().filter_map(|row| row.row).collect();
+            pages.push((page.head.unwrap_or_default(), rows));
+        }
+    }
+    let chunks = version.content.take_if(|content| has_chunks(Some(content)));
+    match chunks.filter(|_| need.needs_content) {
+        Some(content) => {
+            let brought = Box::pin(contents.bring(content)).await?;
+            version.content = Some(brought.content.clone());
+            merge_one(&brought.session, &head, Row::Version(Box::new(version))).await?;
+        }
+        None => {
+            let session = line.service().enter().await?;
+            merge_one(&session, &head, Row::Version(Box::new(version))).await?;
+        }
+    }
+    for (head, rows) in pages {
+        let mut inline = Vec::new();
+        for row in rows {
+            let Row::Annotation(mut annotation) = row else {
+                return Err(UNEXPECTED);
+            };
+            let Some(content) = annotation.content.take_if(|one| has_chunks(Some(one))) else {
+                inline.push(Row::Annotation(annotation));
+                continue;
+            };
+            let brought = Box::pin(contents.bring(content)).await?;
+            annotation.content = Some(brought.content.clone());
+            merge_one(&brought.session, &head, Row::Annotation(annotation)).await?;
+        }
+        entries::merge(&line.service().enter().await?, &head, inline, None).await?;
+    }
+    Ok(())
+}
+
+async fn merge_one(session: &Entered, head: &SiteHead, row: Row) -> Result<(), ExchangeFault> {
+    entries::merge(session, head, vec![row], None).await
+}
+
+#[derive(Clone, Copy)]
+enum Annotations {
+    All,
+    /// Those that the vector of this site does not cover.
+    New,
+}
+
+/// Reads the annotations of a version that this site lacks.
+pub(crate) async fn read_new_annotations(
+    line: &PeerLine,
+    version: &SharedVersion,
+) -> Result<Vec<SiteDelta>, ExchangeFault> {
+    let needs = examine(line, std::slice::from_ref(version)).await?;
+    // A version that this site had lost comes with all annotations, whatever the vector covers.
+    let which = if needs.iter().any(|need| need.needs_content) {
+        Annotations::All
+    } else {
+        Annotations::New
+    };
+    read_annotations(line, version, which).await
+}
+
+async fn read_annotations(
+    line: &PeerLine,
+    version: &SharedVersion,
+    which: Annotations,
+) -> Result<Vec<SiteDelta>, ExchangeFault> {
+    let metadata = &line.service().path.metadata;
+    let progress = metadata.site_progress(GetSiteProgress {}).await?;
+    let mut request = PullPosition::stored(&progress, line.peer.member).request();
+    match which {
+        Annotations::All => {
+            request.vector.clear();
+            request.is_joining = true;
+        }
+        Annotations::New => position::doubt_own_changes(&mut request, &progress, line.peer.member),
+    }
+    let mut pages = Vec::new();
+    let mut after = Some(String::new());
+    while let Some(name) = after {
+        request.annotations = Some(Box::new(SharedAnnotation {
+            bucket: version.bucket.clone(),
+            bucket_owner: version.bucket_owner.clone(),
+            key: version.key.clone(),
+            version: version.version.clone(),
+            name,
+            ..SharedAnnotation::default()
+        }));
+        let mut page = line.pull(request.clone()).await?.pop().ok_or(UNEXPECTED)?;
+        page.head.get_or_insert_default().basis.clear();
+        after = Some(std::mem::take(&mut page.last_annotation)).filter(|name| !name.is_empty());
+        pages.push(page);
+    }
+    Ok(pages)
 }

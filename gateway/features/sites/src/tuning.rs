@@ -21,21 +21,31 @@ const RETRY_MAX: Duration = Duration::from_secs(4);
 const TRANSFER_RETRY_MAX: Duration = Duration::from_secs(60);
 /// How long a line fetches no chunk after one has found no room.
 pub(crate) const FULL_PAUSE: Duration = Duration::from_secs(10);
-/// When a line with a version that does not arrive first reads again from its stored position. The time then doubles.
-pub(crate) const STUCK_PATIENCE: Duration = Duration::from_secs(60);
-pub(crate) const STUCK_PATIENCE_MAX: Duration = Duration::from_secs(3_600);
+/// How long a round waits for a version that its peer cannot read but does not call lost. The version is then owed.
+pub(crate) const UNREADABLE_PATIENCE: Duration = Duration::from_secs(600);
+/// The same for a peer without rounds, whose order is not promised.
+pub(crate) const OLDER_UNREADABLE_PATIENCE: Duration = Duration::from_secs(10);
+/// The pause between two attempts at all owed versions.
+pub(crate) const OWED_PAUSE: Duration = Duration::from_secs(10);
+pub(crate) const OWED_PAUSE_MAX: Duration = Duration::from_secs(3_600);
+/// How long a round fetches chunks before it asks for a hold.
+pub(crate) const HOLD_AFTER: Duration = Duration::from_secs(1);
+/// How long a queue with an open hold waits for the next moment.
+pub(crate) const MOMENT_PATIENCE: Duration = Duration::from_secs(30);
 /// How long the received pieces of a chunk are kept while the line is down.
 pub(crate) const PIECE_PATIENCE: Duration = Duration::from_secs(60);
-/// The versions that wait for their chunks or their turn, and the deltas that wait for them. At this limit a receiver stops
-/// reading.
-pub(crate) const WAITING_MAX: usize = 10_000;
-/// Versions up to this length are small. They pass larger ones.
+/// The queues of one peer that are worked on at the same time.
+pub(crate) const QUEUES_AT_ONCE: usize = 1_024;
+/// Versions up to this length are small. They pass the larger ones of other buckets.
 pub(crate) const SMALL_LEN: u64 = 4 << 20;
-/// The small and the large versions that are transferred from one site at the same time.
-pub(crate) const SMALL_AT_ONCE: usize = 32;
-pub(crate) const LARGE_AT_ONCE: usize = 4;
+/// The rows of a round whose chunks are fetched at the same time.
+pub(crate) const ROWS_AT_ONCE: usize = 48;
+/// The chunks that travel at the same time, counted in pieces: for one bucket, and for all small and all large versions of a
+/// peer. One bucket cannot take all places of a peer.
+pub(crate) const BUCKET_PIECES: u32 = 128;
+pub(crate) const PEER_PIECES: usize = 176;
 /// The chunks of a version, and the pieces of a chunk, that are transferred at the same time.
-pub(crate) const CHUNKS_AT_ONCE: usize = 2;
+pub(crate) const CHUNKS_AT_ONCE: usize = 8;
 pub(crate) const PIECES_AT_ONCE: usize = 8;
 /// The rows of one entry are at most this long. The rest is for the head and the fields of the entry.
 pub(crate) const ENTRY_ROWS_LEN: usize = 192 << 10;
