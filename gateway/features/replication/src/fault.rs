@@ -12,6 +12,8 @@ const TEXT_LEN_MAX: usize = 300;
 
 /// The code for a version that the destination has lost.
 pub(crate) const REPLICA_MISSING: &str = "ReplicaMissing";
+/// The code for a version with a key of the client.
+pub(crate) const CUSTOMER_KEY: &str = "SSECNotReplicable";
 /// The code for a destination that does not keep versions.
 pub(crate) const NOT_VERSIONED: &str = "DestinationNotVersioned";
 

@@ -126,6 +126,7 @@ impl Follower<'_> {
             || snapshot.row.session != 0
             || is_stale
             || progress.open_pass().is_some()
+            || progress.wants_release(snapshot)
             || progress.wants_retry(snapshot, service.clock.wall())
         {
             return Ok(true);

@@ -12,6 +12,7 @@
 mod adopt;
 mod details;
 mod history;
+mod late;
 mod markers;
 mod matching;
 mod repair;
@@ -34,7 +35,7 @@ use self::history::KeyHistory;
 use self::repair::KeyRepair;
 use self::shared::ExpectedTop;
 use self::source::SourceVersion;
-use crate::fault::{CopyFault, FaultKind};
+use crate::fault::{CUSTOMER_KEY, CopyFault, FaultKind};
 use crate::link::{DestinationLink, TaskReport};
 use crate::progress::ExistingVersions;
 use crate::{rows, tuning};
@@ -50,6 +51,18 @@ pub(crate) struct KeyOrder {
     pub(crate) named: BTreeMap<Bytes, Option<String>>,
     /// Those of them that these changes have created.
     pub(crate) created: BTreeSet<Bytes>,
+    /// Those of them that another site has brought. They can be older than their changes.
+    pub(crate) received: BTreeSet<Bytes>,
+    /// The delete markers whose earlier writes have all arrived.
+    pub(crate) cleared: BTreeSet<Bytes>,
+    /// The versions that a later task gets, because they follow a delete marker that waits.
+    pub(crate) withheld: BTreeSet<Bytes>,
+    /// The position up to which the log was read. Newer versions are left to later tasks too.
+    pub(crate) read: Bytes,
+    /// Whether a pass or a failure asks for versions that no change names. Otherwise these are only adopted.
+    pub(crate) is_catching_up: bool,
+    /// Whether the changes that have brought versions of other sites may be missing in the log.
+    pub(crate) is_comparison: bool,
     /// All versions after this position are copied too.
     pub(crate) after: Option<Bytes>,
     /// Which older ones are.
@@ -74,6 +87,8 @@ struct KeyTask<'a> {
     repair: Option<KeyRepair>,
     /// What this attempt knows about the newest version in a shared destination.
     top: ExpectedTop,
+    /// Whether the destination showed an object before this task sent one, if it was asked.
+    showed_object: Option<bool>,
     /// The versions that are not dealt with yet, once they are known.
     open: Option<BTreeSet<Bytes>>,
     /// The number of attempts that have failed.
@@ -96,6 +111,7 @@ pub(crate) async fn update(link: Arc<DestinationLink>, order: KeyOrder) {
             repair: order.repair_until.clone().map(KeyRepair::new),
             order,
             top: ExpectedTop::Unknown,
+            showed_object: None,
             open: None,
             interruptions: 0,
             strikes: 0,
@@ -157,10 +173,20 @@ impl KeyTask<'_> {
         for version in self.open.clone().unwrap_or_default() {
             // One version keeps what is needed to read it. Most keys have no more.
             match self.look_at(&rules, &version, missing.is_empty()).await? {
-                Some(source) => missing.push(source),
+                Some(source) => {
+                    self.note_missing(&source);
+                    missing.push(source);
+                }
                 None => self.close(&version),
             }
         }
+        if let Some(current) = self.current_above_late(&missing).await? {
+            match self.look_at(&rules, &current, false).await? {
+                Some(source) => missing.push(source),
+                None => self.close(&current),
+            }
+        }
+        self.look_before_markers(&missing).await;
         self.top = ExpectedTop::Unknown;
         if rows::is_shared(&self.link.row) {
             self.adopt_from_sites(&rules, &missing).await?;
@@ -171,6 +197,7 @@ impl KeyTask<'_> {
             let sent = match self.history.replica(source.version()) {
                 Some(_) => self.follow(&source).await,
                 None if self.repair.is_some() => self.send_if_harmless(&mut source).await,
+                None if self.is_left_to_log(source.version()) => Ok(()),
                 None => self.send_once(&mut source).await,
             };
             self.settle(&source, sent).await?;
@@ -181,6 +208,13 @@ impl KeyTask<'_> {
         self.restore_current(&rules).await?;
         self.publish();
         Ok(())
+    }
+
+    /// Returns whether a later task sends a version, when its change is due.
+    fn is_left_to_log(&self, version: &Bytes) -> bool {
+        let order = &self.order;
+        !order.named.contains_key(version)
+            && (!order.is_catching_up || *version > order.read || order.withheld.contains(version))
     }
 
     /// Notes that a version is dealt with.
@@ -243,7 +277,7 @@ impl KeyTask<'_> {
             let message = "The version is encrypted with a key of the client (SSE-C), which Cairn does not have.";
             self.fail(
                 &source,
-                &CopyFault::new(FaultKind::Permanent, "SSECNotReplicable", message),
+                &CopyFault::new(FaultKind::Permanent, CUSTOMER_KEY, message),
             );
             return Ok(None);
         }
@@ -257,6 +291,7 @@ impl KeyTask<'_> {
         self.history.row(version).is_some()
             || order.named.contains_key(version) && version > rows::beginning(&self.link.row)
             || order.after.as_ref().is_some_and(|after| version > after)
+            || self.is_wanted_late(version, rule)
             || self.repair.is_some()
                 && (version > rows::beginning(&self.link.row) || rule.copies_existing())
             || order.existing == ExistingVersions::All

@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_data::error;
 use cairn_identity::{Origin, User};
-use cairn_model::RowVersion;
+use cairn_model::{RowVersion, limits};
 use cairn_objects::settings::{DestinationBucket, Replication, ReplicationRule};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
 use cairn_policy::{Context, Key};
@@ -157,6 +158,22 @@ impl DestinationLink {
             .service
             .find_object(&request, version, FoundFor::Bytes)
             .await?)
+    }
+
+    /// Returns the page of failed versions and waiting delete markers that follows a row.
+    pub(crate) async fn failures_after(
+        &self,
+        last: wire::Replica,
+    ) -> Result<wire::ReplicasAnswer, S3Error> {
+        let query = wire::ListReplicas {
+            destination: self.row.id.clone(),
+            key: last.key,
+            after: last.version,
+            failed: true,
+            limit: limits::LIST_KEYS_MAX,
+        };
+        let page = self.service.path.metadata.replicas(query).await;
+        page.map_err(error::of_query)
     }
 
     /// Checks that the destination keeps versions. What was learnt before `since` does not count.

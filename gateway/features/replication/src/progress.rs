@@ -7,7 +7,7 @@ use cairn_digest::Sha256;
 use cairn_objects::settings::Replication;
 use serde::{Deserialize, Serialize};
 
-use crate::rows::DestinationSnapshot;
+use crate::rows::{self, DestinationSnapshot};
 use crate::tuning;
 
 /// The room in the document for the counts of skipped versions.
@@ -49,7 +49,8 @@ pub(crate) enum ExistingVersions {
     All,
 }
 
-/// A walk over all keys of the bucket, which copies existing objects, replaces a lost part of the change log, or repairs.
+/// A walk over all keys of the bucket, which copies existing objects, replaces a lost part of the change log, catches up
+/// with rules of another site, or repairs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct BucketPass {
@@ -59,6 +60,8 @@ pub(crate) struct BucketPass {
     pub(crate) existing: ExistingVersions,
     /// Whether the changes after `since` are missing in the log.
     pub(crate) is_comparison: bool,
+    /// Whether another site has stored the rules at `since`, and this site has heard of them later.
+    pub(crate) is_catch_up: bool,
     /// Whether the destination is asked for each replica, and gets those that it lacks.
     pub(crate) is_repair: bool,
     /// The versions up to this position count as progress.
@@ -80,7 +83,15 @@ pub(crate) struct BucketPass {
 impl BucketPass {
     /// Returns whether the pass has a purpose besides a repair.
     pub(crate) fn copies(&self) -> bool {
-        self.is_comparison || self.existing != ExistingVersions::No
+        self.is_comparison || self.is_catch_up || self.existing != ExistingVersions::No
+    }
+
+    /// Returns whether keys without a version after `since` need no work.
+    pub(crate) fn only_catches_up(&self) -> bool {
+        self.is_catch_up
+            && !self.is_comparison
+            && !self.is_repair
+            && self.existing == ExistingVersions::No
     }
 
     /// Returns how long the rest takes at the speed so far, by versions or by bytes, whichever is longer.
@@ -101,6 +112,16 @@ pub(crate) struct CopyRate {
     pub(crate) bytes: u64,
 }
 
+/// A failed version for which delete markers wait.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BlockingVersion {
+    /// It is stored in hexadecimal, so that no character makes it longer.
+    pub(crate) key: LogPosition,
+    pub(crate) version: LogPosition,
+    /// The code of its failure.
+    pub(crate) code: String,
+}
+
 /// The document.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -111,6 +132,10 @@ pub(crate) struct StoredProgress {
     existing_rules: String,
     /// The requests to copy existing objects for which a pass was begun.
     copies: u64,
+    /// The stamp of the shared rules when passes were last planned.
+    shared_rules: LogPosition,
+    /// The version for which delete markers wait, as long as its key has not changed since it was checked.
+    pub(crate) blocking: Option<BlockingVersion>,
     /// The requests to repeat the failures that were served.
     pub(crate) retries: u64,
     /// When the failures were last repeated, or when there were none.
@@ -199,6 +224,7 @@ impl StoredProgress {
             pass.since = pass.since.min(open.since.clone());
             pass.existing = pass.existing.max(open.existing);
             pass.is_comparison |= open.is_comparison;
+            pass.is_catch_up |= open.is_catch_up;
             pass.is_repair |= open.is_repair;
         }
         self.pass = Some(pass);
@@ -221,8 +247,27 @@ impl StoredProgress {
         true
     }
 
-    /// Begins a pass if the rules or an operator ask for existing objects that no pass has looked for. Returns whether it
-    /// has.
+    /// Begins a pass if another site has changed the rules. The reader has passed the versions that were written or merged
+    /// before the change arrived, and that site may be lost before it has sent them. Returns whether it has begun one.
+    fn plan_catch_up(&mut self, snapshot: &DestinationSnapshot) -> bool {
+        let stamp = &snapshot.shared_rules;
+        if !rows::is_shared(&snapshot.row) || stamp.is_empty() {
+            return false;
+        }
+        let known = std::mem::replace(&mut self.shared_rules.bytes, stamp.clone());
+        // An earlier release has worked with these rules.
+        let is_upgrade = known.is_empty() && !snapshot.reading.progress.is_empty();
+        if known == stamp || is_upgrade || rows::have_same_site(stamp, &snapshot.end.position) {
+            return false;
+        }
+        self.begin_pass(snapshot, stamp, ExistingVersions::No, false);
+        if let Some(pass) = &mut self.pass {
+            pass.is_catch_up = true;
+        }
+        true
+    }
+
+    /// Begins a pass if the rules or an operator ask for versions that no pass has looked for. Returns whether it has.
     pub(crate) fn plan_pass(
         &mut self,
         snapshot: &DestinationSnapshot,
@@ -242,7 +287,12 @@ impl StoredProgress {
         if existing != ExistingVersions::No {
             self.begin_pass(snapshot, position, existing, false);
         }
-        existing != ExistingVersions::No
+        self.plan_catch_up(snapshot) || existing != ExistingVersions::No
+    }
+
+    /// Returns whether delete markers are listed as waiting, and no reason is known.
+    pub(crate) fn wants_release(&self, snapshot: &DestinationSnapshot) -> bool {
+        snapshot.waiting_deletions() != 0 && (self.blocking.is_none() || snapshot.failures() == 0)
     }
 
     /// Returns whether the failures are to be repeated now.

@@ -13,11 +13,13 @@ use cairn_model::limits;
 use cairn_objects::settings::{Replication, ReplicationRule};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::changes::ChangeReader;
+use cairn_service::replication::is_waiting_deletion;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use serde::Serialize;
 
 use crate::Replicator;
+use crate::fault::{CUSTOMER_KEY, REPLICA_MISSING};
 use crate::progress::{BucketPass, CopyRate, StoredProgress};
 use crate::rows::{self, DestinationSnapshot};
 use crate::turn::is_sent;
@@ -60,8 +62,8 @@ pub struct RuleReport {
 /// A pass over all objects of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PassReport {
-    /// `existing` if it copies existing objects, `comparison` if it replaces a lost part of the change log, `repair` if
-    /// it sends what the destination lacks.
+    /// `existing` if it copies existing objects, `comparison` if it replaces a lost part of the change log or catches
+    /// up with rules of another site, `repair` if it sends what the destination lacks.
     pub purpose: &'static str,
     /// The versions and delete markers that it has dealt with.
     pub versions: u64,
@@ -122,7 +124,7 @@ fn pass_report(pass: &BucketPass, now_ms: u64) -> PassReport {
     let is_open = pass.ended_ms == 0;
     let remaining_ms = if is_open { pass.remaining_ms() } else { None };
     PassReport {
-        purpose: if pass.is_comparison {
+        purpose: if pass.is_comparison || pass.only_catches_up() {
             "comparison"
         } else if pass.is_repair {
             "repair"
@@ -179,6 +181,55 @@ fn pending<'r>(
         }
     }
     pending
+}
+
+/// Says why delete markers are listed as waiting. It names no key, because the caller may not be allowed to list them.
+fn reason_to_wait(bucket: &str, progress: &StoredProgress, markers: u64) -> Option<String> {
+    if markers == 0 {
+        return None;
+    }
+    let waiting = match markers {
+        1 => "1 delete marker waits".to_owned(),
+        _ => format!("{markers} delete markers wait"),
+    };
+    if progress.open_pass().is_some() {
+        return Some(format!(
+            "{waiting} until the scan of the bucket has copied the earlier writes."
+        ));
+    }
+    let code = progress.blocking.as_ref()?.code.as_str();
+    let advice = match code {
+        REPLICA_MISSING => format!("Send it with `cairn admin replication copy-existing {bucket}`"),
+        CUSTOMER_KEY => format!(
+            "Write the object again without SSE-C, or exclude it from the rules and run `cairn admin replication retry {bucket}`"
+        ),
+        _ => format!("Remove the cause, and run `cairn admin replication retry {bucket}`"),
+    };
+    Some(format!(
+        "{waiting} for a version that has failed with {code}, so the destination keeps objects that were deleted here. \
+         `cairn admin replication failures {bucket}` lists that version. {advice}."
+    ))
+}
+
+/// Adds the delete markers that are listed as waiting to the reports of a destination's rules.
+fn add_waiting_deletions(
+    reports: &mut [RuleReport],
+    snapshot: &DestinationSnapshot,
+    progress: &StoredProgress,
+) {
+    let mut rest = snapshot.waiting_deletions();
+    // The first rule also gets the markers of rules that were replaced.
+    for (place, report) in reports.iter_mut().enumerate().rev() {
+        let markers = match place {
+            0 => rest,
+            _ => snapshot.counts_of(&rows::waiting_id(&report.rule)).failures,
+        };
+        rest = rest.saturating_sub(markers);
+        report.pending_changes = report.pending_changes.map(|changes| changes + markers);
+        if report.problem.is_none() {
+            report.problem = reason_to_wait(&report.bucket, progress, markers);
+        }
+    }
 }
 
 impl Replicator {
@@ -261,12 +312,7 @@ impl Replicator {
             let oldest_ms = missed
                 .map(|position| rows::time_ms(position))
                 .or(pending.oldest_ms);
-            let counts = snapshot
-                .row
-                .rules
-                .iter()
-                .find(|counts| counts.rule == rule.id());
-            let counts = counts.cloned().unwrap_or_default();
+            let counts = snapshot.counts_of(rule.id());
             let rate = match progress.rates.get(rule.id()) {
                 Some(rate) if snapshot.row.session != 0 => *rate,
                 _ => CopyRate::default(),
@@ -301,6 +347,7 @@ impl Replicator {
             first.failures += of_others;
             first.skipped_versions += progress.skipped.get("").copied().unwrap_or(0);
         }
+        add_waiting_deletions(&mut reports, snapshot, &progress);
         Ok(reports)
     }
 
@@ -347,6 +394,7 @@ impl Replicator {
                 answer
                     .replicas
                     .iter()
+                    .filter(|row| !is_waiting_deletion(row))
                     .map(|row| failed(&snapshot.row.arn, row)),
             );
             let is_full = answer.truncated || page.failures.len() >= limits::LIST_KEYS_MAX as usize;

@@ -11,6 +11,10 @@ use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
+/// Waiting delete markers are counted as the failures of a rule whose ID begins with this. No real ID does, because XML
+/// cannot contain the character.
+const WAITING: char = '\0';
+
 /// A destination and its bucket at one moment.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DestinationSnapshot {
@@ -21,13 +25,35 @@ pub(crate) struct DestinationSnapshot {
     pub(crate) end: wire::Reading,
     /// What the bucket contains.
     pub(crate) usage: wire::Usage,
+    /// The stamp of the last change of the bucket's shared rules.
+    pub(crate) shared_rules: Bytes,
 }
 
 impl DestinationSnapshot {
     /// Returns the number of versions that are listed as failed.
     pub(crate) fn failures(&self) -> u64 {
-        self.row.rules.iter().map(|counts| counts.failures).sum()
+        let all = self.row.rules.iter();
+        let failed = all.filter(|counts| !counts.rule.starts_with(WAITING));
+        failed.map(|counts| counts.failures).sum()
     }
+
+    /// Returns the number of delete markers that are listed as waiting.
+    pub(crate) fn waiting_deletions(&self) -> u64 {
+        let all = self.row.rules.iter();
+        let waiting = all.filter(|counts| counts.rule.starts_with(WAITING));
+        waiting.map(|counts| counts.failures).sum()
+    }
+
+    /// Returns the counts under an ID.
+    pub(crate) fn counts_of(&self, rule: &str) -> wire::RuleCounts {
+        let counts = self.row.rules.iter().find(|counts| counts.rule == rule);
+        counts.cloned().unwrap_or_default()
+    }
+}
+
+/// Returns the ID under which the waiting delete markers of a rule are counted.
+pub(crate) fn waiting_id(rule: &str) -> String {
+    format!("{WAITING}{rule}")
 }
 
 /// Returns the destinations of a bucket, including removed ones.
@@ -43,6 +69,7 @@ pub(crate) async fn of_bucket(
         row,
         end: answer.end.clone().unwrap_or_default(),
         usage: answer.usage.unwrap_or_default(),
+        shared_rules: answer.shared_rules.clone(),
     };
     Ok(answer.destinations.iter().cloned().map(snapshot).collect())
 }
@@ -112,6 +139,17 @@ pub(crate) async fn forget(service: &Service, row: &wire::Destination) -> Result
 pub(crate) fn time_ms(position: &[u8]) -> u64 {
     let timed = RowVersion::from_bytes(position).and_then(RowVersion::timed);
     timed.map_or(0, |timed| timed.time_ms)
+}
+
+/// Returns whether the same site has assigned two stamps, versions or positions.
+pub(crate) fn have_same_site(one: &[u8], other: &[u8]) -> bool {
+    let site = |stamp: &[u8]| Some(RowVersion::from_bytes(stamp)?.timed()?.site);
+    site(one) == site(other)
+}
+
+/// Returns whether the destination was added at this site. Only that site knows which versions existed then.
+pub(crate) fn was_added_here(row: &wire::Destination) -> bool {
+    have_same_site(beginning(row), &row.id)
 }
 
 /// Returns whether other sites send versions to a destination too.

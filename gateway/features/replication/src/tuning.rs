@@ -46,6 +46,8 @@ pub(crate) const SITE_PATIENCE_MS: u64 = 5 * 60 * 1_000;
 pub(crate) const WINDOW: usize = 4_096;
 /// The keys of existing objects or of failures that wait, after which no further page is read.
 pub(crate) const WALKED: usize = 1_000;
+/// The failures that are checked in one tick for whether delete markers have to wait for them.
+pub(crate) const FAILURES_CHECKED: usize = 16;
 /// The length of the replicas and events in one entry.
 pub(crate) const ENTRY_LEN: usize = 192 << 10;
 /// The keys that are copied at the same time, to one destination and to one target.
@@ -64,6 +66,8 @@ pub(crate) const PART_LEN: u64 = 16 * MIB;
 pub(crate) const INTERRUPTIONS: u32 = 2;
 /// The longest piece of a body that is sent at once under a bandwidth limit.
 pub(crate) const PIECE_LEN: usize = 32 << 10;
+/// The longest range of a replica that one request reads.
+pub(crate) const RANGE_LEN: u64 = MIB;
 /// What a request counts towards a bandwidth limit besides its body.
 pub(crate) const HEAD_LEN: u64 = 600;
 

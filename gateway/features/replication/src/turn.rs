@@ -6,6 +6,7 @@
 //!
 //! The entry comes before the tasks. A successor therefore knows which versions may have been sent without a row.
 
+mod deletions;
 mod feed;
 mod walk;
 mod window;
@@ -30,6 +31,7 @@ use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
+use self::deletions::{FailureSearch, MarkerRelease};
 use self::feed::FailureRetry;
 use self::walk::PassCursor;
 use self::window::{ChangeWindow, KeyWork};
@@ -75,6 +77,8 @@ pub(crate) struct DestinationTurn<'a> {
     window: ChangeWindow,
     walk: Option<PassCursor>,
     retry: Option<FailureRetry>,
+    search: FailureSearch,
+    release: Option<MarkerRelease>,
     pages: mpsc::Receiver<ChangePage>,
     /// The rest of the last page, which waits for other sites.
     held_back: VecDeque<Arc<wire::ChangeRecord>>,
@@ -122,7 +126,8 @@ impl<'a> DestinationTurn<'a> {
         let mut tasks = JoinSet::new();
         tasks.spawn(feed::read_log(Arc::clone(service), reader, sender));
         let now = service.clock.monotonic();
-        let progress = StoredProgress::of(&snapshot);
+        let mut progress = StoredProgress::of(&snapshot);
+        let search = FailureSearch::new(&snapshot, &mut progress);
         Ok(Some(Self {
             runner,
             link: Arc::new(link),
@@ -137,6 +142,8 @@ impl<'a> DestinationTurn<'a> {
             progress,
             window: ChangeWindow::at(begin),
             retry: None,
+            search,
+            release: None,
             snapshot,
             snapshot_read_at: now,
             pages,
@@ -213,6 +220,7 @@ impl<'a> DestinationTurn<'a> {
             }
             self.feed_pass().await?;
             self.feed_failures().await?;
+            self.feed_deletions().await?;
             self.report_delays();
             self.collect();
             if !self.store(true).await? {
@@ -223,10 +231,20 @@ impl<'a> DestinationTurn<'a> {
                 return Ok(end);
             }
             if self.unsaved.is_empty() {
-                self.runner.rest(tuning::TICK).await;
+                self.wait_for_tick().await;
             }
         }
         Ok(TurnEnd::Idle)
+    }
+
+    /// A report ends the wait while delete markers depend on it. A key that is written and deleted in turn would take a
+    /// tick for each marker otherwise.
+    async fn wait_for_tick(&mut self) {
+        tokio::select! {
+            biased;
+            Some(report) = self.reports.recv(), if self.window.has_blocked_markers() => self.unsaved.push_back(report),
+            () = self.runner.rest(tuning::TICK) => {}
+        }
     }
 
     /// Returns why the turn ends now, if it does.
@@ -240,7 +258,8 @@ impl<'a> DestinationTurn<'a> {
         }
         let end = &self.snapshot.end;
         let has_read_all = end.changes <= self.window.read().changes;
-        if !self.window.is_empty() || self.walk.is_some() || self.retry.is_some() || !has_read_all {
+        let is_feeding = self.walk.is_some() || self.retry.is_some() || self.may_release();
+        if !self.window.is_empty() || is_feeding || !has_read_all {
             self.busy_at = self.now();
         }
         if self.since(self.busy_at) < tuning::LINGER || self.snapshot_read_at < self.busy_at {
@@ -289,7 +308,7 @@ impl<'a> DestinationTurn<'a> {
         Ok(())
     }
 
-    /// Begins a pass or a repetition of the failures, if one is due.
+    /// Begins a pass, a repetition of the failures or a release of delete markers, if one is due.
     fn plan(&mut self) {
         self.progress.forget_removed_rules(&self.link.rules());
         let snapshot = &self.snapshot;
@@ -313,6 +332,7 @@ impl<'a> DestinationTurn<'a> {
         } else if snapshot.failures() == 0 {
             self.progress.retried_ms = now_ms;
         }
+        self.plan_release();
     }
 
     /// Continues at the end of the log, and begins a pass for what was missed. The next turn does the work.
@@ -361,6 +381,7 @@ impl<'a> DestinationTurn<'a> {
             match report {
                 TaskReport::Replica(change) => {
                     length += change.encoded_len() + 4;
+                    self.search.note(&change, &mut self.progress);
                     step.replicas.push(*change);
                 }
                 TaskReport::Event(event) => {
@@ -450,7 +471,8 @@ impl<'a> DestinationTurn<'a> {
     }
 
     fn start_tasks(&mut self) {
-        for (key, work) in self.window.start() {
+        let gate = self.deletion_gate();
+        for (key, work) in self.window.start(gate) {
             let lanes = Arc::clone(&self.lanes);
             let walk_lanes = work
                 .changes
@@ -491,10 +513,16 @@ impl<'a> DestinationTurn<'a> {
             key,
             named: work.named,
             created: work.created,
+            received: work.received,
+            cleared: work.cleared,
+            withheld: work.withheld,
+            read: self.window.read().position.clone(),
+            is_catching_up: pass.is_some(),
+            is_comparison: pass.is_some_and(|pass| pass.is_comparison),
             given_at: self.now(),
             after: after.into_iter().flatten().min().cloned(),
             existing: pass.map_or(ExistingVersions::No, |pass| pass.existing),
-            is_thorough: work.is_walked && pass.is_some(),
+            is_thorough: work.is_walked && pass.is_some_and(|pass| !pass.only_catches_up()),
             repair_until: repair.map(|pass| pass.since.bytes.clone()),
             limit: self.stored.attempted.clone(),
         }

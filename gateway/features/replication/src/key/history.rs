@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
+use cairn_service::replication::is_waiting_deletion;
 use cairn_wire::metadata::{
     Replica, ReplicaChange, ReplicaDetails, ReplicaFailure, ReplicasAnswer,
 };
@@ -210,12 +211,25 @@ impl KeyHistory {
 
     /// Lists a version as failed. Returns whether it was not listed before.
     pub(super) fn fail(&mut self, version: &Bytes, failure: ReplicaFailure) -> bool {
-        let known = self.row(version).and_then(|row| row.failure.as_ref());
+        let row = self.row(version).filter(|row| !is_waiting_deletion(row));
+        let known = row.and_then(|row| row.failure.as_ref());
         let is_new = known.is_none();
         if !(failure.is_permanent && known.is_some_and(|known| known.is_permanent)) {
             self.change(version).failure = Some(failure);
         }
         is_new
+    }
+
+    /// Lists a delete marker as waiting, unless it is listed so already.
+    pub(super) fn wait(&mut self, version: &Bytes, reason: ReplicaFailure) {
+        if !self.row(version).is_some_and(is_waiting_deletion) {
+            self.change(version).failure = Some(reason);
+        }
+    }
+
+    /// Returns whether a version is sent again because an older one has hidden it.
+    pub(super) fn is_repeated(&self, version: &Bytes) -> bool {
+        self.repeated.contains(version)
     }
 
     /// Notes that the destination lacks a version.

@@ -1,14 +1,15 @@
 //! Sends delete markers. A marker may hide in the destination only what it hides in the source: a replica of an
-//! earlier version, or the original of a replica that has come from there.
+//! earlier version, or the original of a replica that has come from there. It does so only after the earlier writes of all
+//! keys have arrived, which the turn decides.
 
 use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::VersionId;
 use cairn_remote::s3::Answer;
 use cairn_s3::client::StoredVersion;
-use cairn_service::replication::replica_of;
+use cairn_service::replication::{DELETION_WAITS, replica_of};
 use cairn_service::version_scan::{ScanStart, VersionScan};
-use cairn_wire::metadata::{ListedVersion, Replica, ReplicaDetails};
+use cairn_wire::metadata::{ListedVersion, Replica, ReplicaDetails, ReplicaFailure};
 
 use super::KeyTask;
 use super::adopt::is_copy;
@@ -18,6 +19,16 @@ use crate::{remote, rows};
 
 /// The versions below a marker among which a replica is looked for. Both sides can have them in another order.
 const VERSIONS_BELOW_MAX: u32 = 16;
+
+/// What has become of a delete marker.
+enum MarkerOutcome {
+    /// It has this ID in the destination.
+    Sent(String),
+    /// It would hide an object before earlier writes have arrived.
+    Waits,
+    /// It has nothing that it may hide.
+    LeftOut,
+}
 
 /// Returns whether the first version of `there` can be a later write of the bytes of a replica, which has not arrived here.
 /// The clocks of two stores need not agree, so they decide only if the destination has more such versions than the source.
@@ -38,28 +49,62 @@ fn is_written_again(
 }
 
 impl KeyTask<'_> {
+    /// Finds out whether the destination shows an object, if a delete marker may depend on that. Without an answer, the
+    /// marker waits.
+    pub(super) async fn look_before_markers(&mut self, missing: &[SourceVersion<'_>]) {
+        let may_wait = |one: &SourceVersion<'_>| {
+            one.row.delete_marker && !self.order.cleared.contains(one.version())
+        };
+        if self.showed_object.is_none()
+            && self.repair.is_none()
+            && self.order.is_catching_up
+            && missing.iter().any(may_wait)
+        {
+            let current = self.link.remote(None).head(self.key.as_str(), None).await;
+            self.showed_object = current.ok().map(|current| current.is_some());
+        }
+    }
+
+    /// Returns whether a marker may hide an object now. It need not wait if it only hides again what this task has put
+    /// on top. A repair sends no other markers.
+    fn is_due(&self, marker: &Bytes) -> bool {
+        self.order.cleared.contains(marker)
+            || self.showed_object == Some(false)
+            || self.history.is_repeated(marker)
+            || self.repair.is_some()
+    }
+
     /// Sends a delete marker, unless it would hide an object that the source does not know.
     pub(super) async fn send_marker(
         &mut self,
         source: &SourceVersion<'_>,
     ) -> Result<(), CopyFault> {
         match self.mark(source).await? {
-            Some(id) if id == VersionId::NULL => {
+            MarkerOutcome::Sent(id) if id == VersionId::NULL => {
                 return Err(CopyFault::not_versioned(
                     "The destination has given the delete marker no version ID.",
                 ));
             }
-            Some(id) => self.note_arrival(source, id, ReplicaDetails::default()),
-            None => self.history.give_up(source.version()),
+            MarkerOutcome::Sent(id) => self.note_arrival(source, id, ReplicaDetails::default()),
+            MarkerOutcome::Waits => {
+                let reason = ReplicaFailure {
+                    rule: rows::waiting_id(source.rule.id()),
+                    code: DELETION_WAITS.to_owned(),
+                    message: "The delete marker waits for earlier writes.".to_owned(),
+                    time_ms: self.link.service.clock.wall(),
+                    is_permanent: false,
+                };
+                self.history.wait(source.version(), reason);
+            }
+            MarkerOutcome::LeftOut => self.history.give_up(source.version()),
         }
         Ok(())
     }
 
-    /// Returns the ID of the marker, if one was sent.
-    async fn mark(&self, source: &SourceVersion<'_>) -> Result<Option<String>, CopyFault> {
+    async fn mark(&self, source: &SourceVersion<'_>) -> Result<MarkerOutcome, CopyFault> {
         let own = self.history.written_last();
         if own.is_some_and(|own| own.version >= source.version()) {
-            return Ok(None);
+            return Ok(MarkerOutcome::LeftOut);
         }
         let remote = self.link.remote(Some(source.rule));
         let key = self.key.as_str();
@@ -68,6 +113,9 @@ impl KeyTask<'_> {
             Some(object) => self.may_hide(source, object).await?,
             None => self.is_current_marker(own).await?,
         };
+        if may_send && current.is_some() && !self.is_due(source.version()) {
+            return Ok(MarkerOutcome::Waits);
+        }
         let mut id = None;
         if may_send || planted(Bug::MarkerOverForeignObject) {
             self.link.require_versioning_now().await?;
@@ -87,7 +135,7 @@ impl KeyTask<'_> {
             );
             self.note_skipped(source.version(), source.rule);
         }
-        Ok(id)
+        Ok(id.map_or(MarkerOutcome::LeftOut, MarkerOutcome::Sent))
     }
 
     /// Returns whether a replica is the newest version of a key without an object. Not every store names a delete marker

@@ -89,6 +89,7 @@ impl KeyTask<'_> {
         let failed = self.history.repeatable(&open);
         let after = self.order.after.iter().chain(failed.first()).min();
         self.order.after = after.cloned();
+        self.order.is_catching_up |= !failed.is_empty();
         open.extend(failed);
         if let Some(after) = self.listed_after() {
             let mut listed = self.versions_after(&after).await?;

@@ -11,6 +11,8 @@ use cairn_policy::Unknown;
 use cairn_service::testing::TestGateway;
 use cairn_service::{BucketAccess, Service};
 use cairn_telemetry::Registry;
+use cairn_wire::metadata::TrimChanges;
+use cairn_wire::metadata::entry::Command;
 use cairn_world::lock;
 use serde_json::{Value, json};
 
@@ -23,7 +25,7 @@ pub(super) struct Fixture {
     pub(super) replicator: Arc<Replicator>,
     pub(super) service: Arc<Service>,
     pub(super) store: Arc<FakeStore>,
-    gateway: TestGateway,
+    pub(super) gateway: TestGateway,
 }
 
 impl Fixture {
@@ -43,6 +45,23 @@ impl Fixture {
         let store = fixture.store.clone();
         tokio::spawn(async move { replicator.keep(store, &Registry::default()).await });
         fixture
+    }
+
+    /// Stops the replicator, lets something happen, and starts another replicator.
+    pub(super) async fn restart_after(&mut self, meanwhile: impl AsyncFnOnce(&Self)) {
+        tokio::join!(self.replicator.stop(), self.run_for(2 * tuning::STOP));
+        meanwhile(self).await;
+        self.replicator = Arc::new(Replicator::new(Arc::clone(&self.service), false));
+        let (replicator, store) = (Arc::clone(&self.replicator), self.store.clone());
+        tokio::spawn(async move { replicator.keep(store, &Registry::default()).await });
+    }
+
+    /// Empties the change log, so that its readers meet a gap.
+    pub(super) async fn lose_log(&self) {
+        self.gateway.put("copy", "unrelated", "a").await;
+        let before = self.service.end_of_changes().await.unwrap();
+        let trim = Command::TrimChanges(TrimChanges { before });
+        self.gateway.metadata.run(trim);
     }
 
     /// Also stores a rule for all versions and delete markers.

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::fixture::{DESTINATION, Fixture};
 use crate::Ask;
 
-async fn share_rule(fixture: &Fixture) {
+pub(super) async fn share_rule(fixture: &Fixture) {
     let rule = json!({"ID": "all", "Status": "Enabled", "Prefix": "", "Destination": {"Bucket": DESTINATION}});
     let rules = serde_json::from_value(json!({"Rule": [rule]})).unwrap();
     let access = fixture.access("from", None).await;
@@ -20,7 +20,8 @@ async fn share_rule(fixture: &Fixture) {
 async fn only_what_no_site_has_sent_is_sent_and_the_current_version_ends_on_top() {
     for (here, there, expected) in [
         ("a b - c", "", "a b - c"),
-        ("a b - c", "a b", "a b - c"),
+        // The marker would hide `b` before the pass has copied the other keys.
+        ("a b - c", "a b", "a b c"),
         ("a b - c", "a b - c", "a b - c"),
         ("a a a", "a a", "a a a"),
         ("a b a", "a b", "a b a"),

@@ -5,14 +5,16 @@ use std::sync::Arc;
 use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
+use cairn_objects::settings::{Candidate, Replication};
 use cairn_service::Service;
 use cairn_service::changes::{ChangePage, ChangeReader};
+use cairn_service::replication::is_waiting_deletion;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use tokio::sync::mpsc;
 
 use super::DestinationTurn;
-use super::window::is_write;
+use super::window::{is_marker, is_write};
 use crate::link::TaskReport;
 use crate::progress::LogPosition;
 use crate::tuning;
@@ -51,6 +53,19 @@ pub(super) async fn read_log(
     }
 }
 
+/// Returns whether a rule may be about a change. A delete marker that no rule sends must not hold up its key.
+fn is_selected(rules: &Replication, arn: &str, change: &wire::ChangeRecord) -> bool {
+    if !is_marker(change) {
+        return rules.rule_for_key(arn, &change.key).is_some();
+    }
+    let marker = Candidate {
+        key: std::str::from_utf8(&change.key).unwrap_or_default(),
+        is_delete_marker: true,
+        ..Candidate::default()
+    };
+    rules.rule_for(arn, &marker).is_some()
+}
+
 impl DestinationTurn<'_> {
     /// Adds the changes that were read. Returns whether the log has a gap.
     pub(super) async fn feed_changes(&mut self) -> Result<bool, S3Error> {
@@ -82,9 +97,7 @@ impl DestinationTurn<'_> {
         };
         let allowed = self.held_back.iter().take_while(is_allowed).count();
         for change in self.held_back.drain(..allowed) {
-            let is_selected = rules
-                .rule_for_key(&self.link.row.arn, &change.key)
-                .is_some();
+            let is_selected = is_selected(&rules, &self.link.row.arn, &change);
             self.window.add(change, is_selected);
         }
         self.held_back.is_empty()
@@ -106,8 +119,8 @@ impl DestinationTurn<'_> {
         let rules = self.link.rules();
         for key in keys.map_err(error::of_query)? {
             match rules.rule_for_key(&self.link.row.arn, &key) {
-                Some(_) => self.window.walk(&key),
-                None => walk.finish(&key, pass),
+                Some(_) if walk.has_work(&key, pass) => self.window.walk(&key),
+                Some(_) | None => walk.finish(&key, pass),
             }
         }
         if walk.is_done() {
@@ -128,21 +141,13 @@ impl DestinationTurn<'_> {
         let open = self.window.retries();
         match retry.next.clone() {
             Some(last) if open < tuning::WALKED => {
-                let query = wire::ListReplicas {
-                    destination: self.link.row.id.clone(),
-                    key: last.key,
-                    after: last.version,
-                    failed: true,
-                    limit: limits::LIST_KEYS_MAX,
-                };
-                let page = self.link.service.path.metadata.replicas(query).await;
-                let page = page.map_err(error::of_query)?;
+                let page = self.link.failures_after(last).await?;
                 retry.next = if page.truncated {
                     page.replicas.last().cloned()
                 } else {
                     None
                 };
-                for failed in &page.replicas {
+                for failed in page.replicas.iter().filter(|row| !is_waiting_deletion(row)) {
                     self.window.retry(&failed.key, &failed.version);
                 }
             }

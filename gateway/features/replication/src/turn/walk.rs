@@ -17,6 +17,8 @@ use crate::tuning;
 struct Listed {
     versions: u64,
     bytes: u64,
+    /// Whether one of these versions is newer than the position from which the pass copies.
+    has_news: bool,
     is_done: bool,
 }
 
@@ -65,6 +67,7 @@ impl PassCursor {
             if version.version <= pass.until.bytes {
                 listed.versions += 1;
                 listed.bytes += version.length;
+                listed.has_news |= version.version > pass.since.bytes;
             }
         }
         if !page.truncated {
@@ -74,6 +77,11 @@ impl PassCursor {
         let keys = complete.iter().map(|(key, _)| key.clone()).collect();
         self.open.extend(complete);
         keys
+    }
+
+    /// Returns whether a listed key needs a task.
+    pub(super) fn has_work(&self, key: &Bytes, pass: &BucketPass) -> bool {
+        !pass.only_catches_up() || self.open.get(key).is_some_and(|listed| listed.has_news)
     }
 
     /// Notes that a key is done, and moves the pass over all keys that are done without a gap.
