@@ -29,6 +29,8 @@ struct Page {
     pending: u64,
     not_selected: u64,
     differences: Vec<Difference>,
+    /// An older server does not look for damage in the source, and does not send this.
+    destination_damage_unknown: Option<bool>,
     next: Option<String>,
 }
 
@@ -39,6 +41,10 @@ struct Totals {
     different: u64,
     pending: u64,
     not_selected: u64,
+    /// The differences that no repair of the destination removes.
+    unreadable: u64,
+    is_source_unchecked: bool,
+    is_destination_unchecked: bool,
 }
 
 impl Totals {
@@ -48,6 +54,26 @@ impl Totals {
         self.different += page.differences.len() as u64;
         self.pending += page.pending;
         self.not_selected += page.not_selected;
+        let differences = page.differences.iter();
+        let unreadable = differences.filter(|one| one.kind.ends_with("unreadable"));
+        self.unreadable += unreadable.count() as u64;
+        self.is_source_unchecked |= page.destination_damage_unknown.is_none();
+        self.is_destination_unchecked |= page.destination_damage_unknown == Some(true);
+    }
+
+    /// Says how much the equality proves.
+    fn scope(&self, bucket: &str) -> String {
+        let damage = match (self.is_source_unchecked, self.is_destination_unchecked) {
+            (true, _) => "This server runs an older release, which does not check for known damage",
+            (false, true) => {
+                "The destination does not report damage, so its replicas may be unreadable"
+            }
+            (false, false) => "Only damage that either store has already noticed is found",
+        };
+        format!(
+            "Metadata was compared, and contents were not read. {damage}. `cairn admin job submit verify s3://{bucket} \
+             --versions all --wait` reads the source."
+        )
     }
 
     fn describe(&self) -> String {
@@ -85,7 +111,7 @@ pub(super) fn run(
         ));
     }
     console::columns(&["destination", "key", "version", "difference", "message"]);
-    let mut different = 0;
+    let (mut different, mut unreadable) = (0, 0);
     for arn in &arns {
         let destination = Destination {
             client,
@@ -97,12 +123,16 @@ pub(super) fn run(
         }
         let totals = destination.compare(after.clone())?;
         console::notice(format_args!("{arn}: {}", totals.describe()));
+        console::notice(format_args!("{}", totals.scope(bucket)));
         different += totals.different;
+        unreadable += totals.unreadable;
     }
     if different == 0 {
         return Ok(());
     }
-    let advice = if repairs {
+    let advice = if unreadable != 0 {
+        "The lines of unreadable versions say how to heal them"
+    } else if repairs {
         "They cannot be sent, or would hide something in the destination"
     } else {
         "--repair sends what is missing"

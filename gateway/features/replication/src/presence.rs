@@ -11,14 +11,27 @@ use crate::fault::CopyFault;
 use crate::key::is_copy;
 use crate::remote::{self, RemoteBucket};
 
+/// What a destination has said about data that it cannot read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum KnownDamage {
+    /// It was not asked.
+    #[default]
+    NotAsked,
+    /// It does not know the question.
+    NotReported,
+    /// It knows of none.
+    Absent,
+    /// It has to be asked about each version.
+    Possible,
+}
+
 /// A page of the versions in a destination, which saves a request for each of them. Stores sort keys differently and can
 /// have any number of other objects, so it proves nothing about a version that it lacks.
 #[derive(Debug, Default)]
 pub(crate) struct KnownVersions {
     /// From the newest to the oldest.
     by_key: BTreeMap<String, Vec<StoredVersion>>,
-    /// Whether the destination has said that it may have data which it cannot read.
-    pub(crate) may_be_unreadable: bool,
+    pub(crate) damage: KnownDamage,
 }
 
 impl KnownVersions {

@@ -17,7 +17,7 @@ use http::{HeaderMap, HeaderValue, Method};
 
 use crate::fault::{CopyFault, FaultKind};
 use crate::line::StoreLine;
-use crate::presence::KnownVersions;
+use crate::presence::{KnownDamage, KnownVersions};
 
 /// The versions in the first page of a listing. Most keys have fewer, and the rest of a page belongs to other keys.
 const FIRST_PAGE: usize = 8;
@@ -130,10 +130,12 @@ fn check_data() -> HeaderMap {
     headers
 }
 
-fn is_doubtful(answer: &Answer) -> bool {
-    answer
-        .header("x-cairn-data")
-        .is_some_and(|verdict| verdict != "readable")
+fn damage(answer: &Answer) -> KnownDamage {
+    match answer.header("x-cairn-data") {
+        None => KnownDamage::NotReported,
+        Some("readable") => KnownDamage::Absent,
+        Some(_) => KnownDamage::Possible,
+    }
 }
 
 /// Returns a request for an object.
@@ -241,7 +243,7 @@ impl RemoteBucket<'_> {
         }
         let (page, answer) = self.list(prefix, PAGE, markers, check_data()).await?;
         let mut known = KnownVersions::new(page.versions);
-        known.may_be_unreadable = is_doubtful(&answer);
+        known.damage = damage(&answer);
         Ok(known)
     }
 
@@ -251,7 +253,7 @@ impl RemoteBucket<'_> {
             headers: check_data(),
             ..call(Method::HEAD, key, &[("versionId", version)])
         });
-        Ok(is_doubtful(&head.await?))
+        Ok(damage(&head.await?) == KnownDamage::Possible)
     }
 
     /// Lists the versions of a key from the newest on: at most `most`, and only those that are newer than `until`.

@@ -1,5 +1,7 @@
 //! Compares a bucket with its destinations page by page, and begins repairs.
 //!
+//! A verification compares metadata, and asks both stores about damage that they know of. It reads no healthy contents.
+//!
 //! A verification only reads, and its whole state is the token of the next page. A repair is a pass, because only the
 //! gateway at work may write to a destination.
 
@@ -25,7 +27,7 @@ use futures_util::{StreamExt as _, stream};
 use serde::Serialize;
 
 use self::comparison::{Finding, PageComparison};
-use crate::presence::KnownVersions;
+use crate::presence::{KnownDamage, KnownVersions};
 use crate::progress::StoredProgress;
 use crate::remote::{RemoteBucket, SendPermit};
 use crate::{Replicator, rows, tuning};
@@ -40,6 +42,8 @@ pub enum DifferenceKind {
     NotCurrent,
     /// It refuses to describe the version, or cannot read its data.
     Unreadable,
+    /// It has the version, but the source cannot read its own data.
+    SourceUnreadable,
 }
 
 /// A version in which a destination differs.
@@ -58,7 +62,7 @@ pub struct ReplicaDifference {
 /// The result of comparing some versions with a destination. Delete markers count as versions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct VerifiedPage {
-    /// The versions that the destination has.
+    /// The versions that the destination has, and whose data neither store knows to be unreadable.
     pub equal: u64,
     /// The versions that wait for their turn.
     pub pending: u64,
@@ -66,6 +70,8 @@ pub struct VerifiedPage {
     pub not_selected: u64,
     /// All others.
     pub differences: Vec<ReplicaDifference>,
+    /// Whether the destination does not tell which data it cannot read. Only Cairn does.
+    pub destination_damage_unknown: bool,
     /// Where the next page begins, if there is one.
     pub next: Option<String>,
 }
@@ -130,7 +136,10 @@ async fn compare_page(
         .collect();
     let findings = stream::iter(findings).buffered(tuning::WALK_LANES);
     let mut findings = pin!(findings.take_until(deadline));
-    let mut page = VerifiedPage::default();
+    let mut page = VerifiedPage {
+        destination_damage_unknown: comparison.known.damage == KnownDamage::NotReported,
+        ..VerifiedPage::default()
+    };
     for version in &listed.versions {
         match findings.next().await {
             Some(Ok(finding)) => page.add(finding),
@@ -191,8 +200,11 @@ impl Replicator {
             not_compared(&destination.arn, "The gateway is starting or stopping.")
         })?;
         let permit = SendPermit::new(&self.service.clock, Duration::MAX);
+        let is_damaged = self.service.path.may_have_unreadable_data().await;
         let comparison = PageComparison {
             service: &self.service,
+            source: &source,
+            is_source_damaged: is_damaged.map_err(error::of_query)?,
             destination: &destination,
             rules: &rules,
             remote: RemoteBucket {

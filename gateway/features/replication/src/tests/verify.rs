@@ -1,6 +1,10 @@
 //! A verification finds what a destination lacks, and a repair sends it without hiding anything.
 
+use std::collections::BTreeMap;
+
 use cairn_objects::Code;
+use cairn_wire::metadata::MarkSuspect;
+use cairn_wire::metadata::entry::Command;
 use http::Method;
 use serde_json::json;
 
@@ -182,4 +186,24 @@ async fn a_replica_whose_data_is_lost_is_a_difference() {
     fixture.there().lost = None;
     repair(&fixture).await;
     assert_eq!(fixture.there().history("k"), "a b");
+}
+
+#[tokio::test]
+async fn a_version_that_the_source_has_lost_is_not_equal_and_its_replica_stays() {
+    let fixture = damaged(&"a".repeat(100_000), "", "").await;
+    assert!(page(&fixture, None).await.destination_damage_unknown);
+    let gateway = &fixture.gateway;
+    gateway.disks.edit(BTreeMap::clear);
+    for chunk in gateway.metadata.chunks() {
+        gateway.metadata.run(Command::MarkSuspect(MarkSuspect {
+            domain: chunk.domain,
+            sha256: chunk.sha256,
+            incarnation: chunk.incarnation,
+            reason: "a scrub".to_owned(),
+        }));
+    }
+    repair(&fixture).await;
+    let found = differences(&fixture).await;
+    assert_eq!(found, [DifferenceKind::SourceUnreadable]);
+    assert_eq!(fixture.there().versions.len(), 1);
 }

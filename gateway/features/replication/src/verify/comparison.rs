@@ -1,11 +1,13 @@
 //! Compares single versions with a destination.
 
+use cairn_data::readability::{Readability, ReadabilityCheck};
+use cairn_model::DomainId;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_objects::VersionId;
 use cairn_objects::settings::Replication;
 use cairn_s3::client::StoredVersion;
 use cairn_service::Service;
-use cairn_service::replication::{replica_of, rule_for};
+use cairn_service::replication::{is_waiting_deletion, replica_of, rule_for};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ListedVersion;
 use cairn_wire::metadata::find_version::Which;
@@ -13,7 +15,7 @@ use cairn_wire::metadata::find_version::Which;
 use super::{DifferenceKind, ReplicaDifference};
 use crate::fault::{CopyFault, FaultKind};
 use crate::key::rule_without_kms_key;
-use crate::presence::{self, KnownVersions};
+use crate::presence::{self, KnownDamage, KnownVersions};
 use crate::remote::RemoteBucket;
 use crate::rows;
 
@@ -46,6 +48,9 @@ fn looks_alike(version: &ListedVersion, there: &StoredVersion) -> bool {
 /// What the versions of a page share.
 pub(super) struct PageComparison<'a> {
     pub(super) service: &'a Service,
+    pub(super) source: &'a wire::Bucket,
+    /// Whether this store may have data that it cannot read.
+    pub(super) is_source_damaged: bool,
     pub(super) destination: &'a wire::Destination,
     pub(super) rules: &'a Replication,
     pub(super) remote: RemoteBucket<'a>,
@@ -109,6 +114,9 @@ impl PageComparison<'_> {
             }
             return missing("The destination no longer has the replica.");
         }
+        if is_waiting_deletion(&row) {
+            return Ok(Finding::Pending);
+        }
         if let Some(failure) = row.failure {
             return missing(&format!("{}: {}", failure.code, failure.message));
         }
@@ -161,14 +169,46 @@ impl PageComparison<'_> {
         Ok(different(version, DifferenceKind::Missing, message))
     }
 
-    /// Checks that the replica with this ID is readable, and current if its source is.
+    /// Returns what this store knows about the data of a version.
+    async fn source_readability(&self, version: &ListedVersion) -> Result<Readability, CopyFault> {
+        if !self.is_source_damaged || version.delete_marker {
+            return Ok(Readability::Readable);
+        }
+        let session = self.service.enter().await?;
+        let which = Which::Version(version.version.clone());
+        let Some(row) = self.find(version, Some(which)).await? else {
+            return Ok(Readability::Readable);
+        };
+        let mut check = ReadabilityCheck::begin(&self.service.path, &session).await?;
+        let domain = DomainId(self.source.domain);
+        let verdict = check.of_object(domain, &row, 0..row.length, Readability::Lost);
+        Ok(verdict.await?)
+    }
+
+    /// Checks that both stores can read a version, and that the replica with this ID is current if its source is.
     async fn compare_current(
         &self,
         version: &ListedVersion,
         id: &str,
     ) -> Result<Finding, CopyFault> {
         let key = String::from_utf8_lossy(&version.key);
-        if self.known.may_be_unreadable
+        // The source comes first, because the advice for a lost replica needs a readable source.
+        let advice = match self.source_readability(version).await? {
+            Readability::Readable => None,
+            Readability::Unavailable => Some(
+                "The source cannot read the data now. Keep the replica. `cairn admin repair` shows the cause.".to_owned(),
+            ),
+            Readability::Lost => Some(format!(
+                "The source has lost the data. Keep the replica, and heal the source from it with `cairn admin job submit \
+                 verify s3://{} --versions all --repair --wait`.",
+                self.source.name
+            )),
+        };
+        if let Some(advice) = advice {
+            let kind = DifferenceKind::SourceUnreadable;
+            return Ok(different(version, kind, &advice));
+        }
+        if self.known.damage == KnownDamage::Possible
             && !version.delete_marker
             && self.remote.is_unreadable(&key, id).await?
         {
