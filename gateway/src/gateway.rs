@@ -81,8 +81,9 @@ fn kinds(
     import: &Arc<Import>,
     receipts: &Arc<Receipts>,
     backups: &Arc<Backups>,
+    replicator: &Arc<Replicator>,
 ) -> Vec<Arc<dyn Kind>> {
-    let mut kinds = cairn_jobs::kinds();
+    let mut kinds = cairn_jobs::kinds(&[replicator.clone(), backups.clone()]);
     kinds.extend(backups.kinds());
     kinds.push(import.clone());
     kinds.push(Arc::new(Compare::new(Arc::clone(import))));
@@ -126,9 +127,10 @@ fn admin_state(
         registry,
     ));
     let backups = Arc::new(Backups::new(Arc::clone(service)));
-    let kinds = kinds(&import, &receipts, &backups);
-    let jobs = Jobs::new(Arc::clone(service), kinds, registry);
     let replicator = Replicator::new(Arc::clone(service), settings.replication_private_addresses);
+    let replicator = Arc::new(replicator);
+    let kinds = kinds(&import, &receipts, &backups, &replicator);
+    let jobs = Jobs::new(Arc::clone(service), kinds, registry);
     let issuers = Issuers::new(Box::new(Network(Arc::clone(clock))), Arc::clone(clock));
     AdminState {
         node: OnceLock::new(),
@@ -144,7 +146,7 @@ fn admin_state(
         backups,
         import,
         notifications,
-        replicator: Arc::new(replicator),
+        replicator,
         exchange: Arc::new(exchange(settings, service)),
         receipts,
         history: Arc::clone(&metrics.history),

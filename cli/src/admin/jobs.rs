@@ -61,6 +61,8 @@ struct Job {
     bytes: u64,
     skipped: u64,
     failures: u64,
+    #[serde(default)]
+    healed: u64,
     expected: Option<u64>,
     /// The bytes that repair or balancing has yet to write. Older servers do not report them.
     bytes_left: Option<u64>,
@@ -287,9 +289,16 @@ fn specify(operation: Operation) -> (JobArgs, &'static str, Value) {
         Operation::Verify {
             job,
             versions: which,
+            repair,
         } => {
             let objects = json!({ "versions": versions(which) });
-            (job, "verify", json!({ "objects": objects }))
+            // An older server refuses the field.
+            let specification = if repair {
+                json!({ "objects": objects, "repair": true })
+            } else {
+                json!({ "objects": objects })
+            };
+            (job, "verify", specification)
         }
     }
 }
@@ -418,6 +427,14 @@ impl Job {
             "objects\t{} done, {} bytes, {} skipped, {} failures",
             self.objects, self.bytes, self.skipped, self.failures
         );
+        let healed = (self.healed > 0).then(|| {
+            let list = if self.reports.is_empty() {
+                format!("`cairn admin job show {} --failures`", self.name)
+            } else {
+                "the report".to_owned()
+            };
+            format!("healed\t{} versions; {list} lists them", self.healed)
+        });
         let specification = (!self.specification.is_null())
             .then(|| format!("specification\t{}", self.specification));
         let lines = [
@@ -432,6 +449,7 @@ impl Job {
             text("ended", &self.ended),
             Some(format!("progress\t{}", self.progress())),
             Some(done),
+            healed,
             rate,
             text("problem", &self.problem),
             specification,

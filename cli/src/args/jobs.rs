@@ -18,7 +18,7 @@ pub(crate) enum JobCommand {
     Show {
         /// Job name
         name: String,
-        /// List the objects that failed instead, as CSV
+        /// List the objects that failed or were healed instead, as CSV
         #[arg(long)]
         failures: bool,
     },
@@ -116,6 +116,9 @@ pub(crate) enum Operation {
         /// Versions to verify. Defaults to current versions only
         #[arg(long)]
         versions: Option<Versions>,
+        /// Heal lost data from replication targets and complete backups
+        #[arg(long)]
+        repair: bool,
     },
 }
 

@@ -12,8 +12,8 @@ use crate::names::DESCRIPTION;
 use crate::tasks::Each;
 use crate::tuning::{self, Tuning};
 use crate::{
-    ArchiveError, Backup, BackupId, BackupInfo, BackupPlan, Connection, ErrorKind, Fault, History,
-    PruneMode, Pruned, Target, TargetId, Writer, prune,
+    ArchiveError, Backup, BackupId, BackupInfo, BackupPlan, ChunkFinder, Connection, ErrorKind,
+    Fault, History, PruneMode, Pruned, Target, TargetId, Writer, prune,
 };
 
 /// An open target.
@@ -214,6 +214,15 @@ impl Archive {
             }
             (manifest, _) => Ok(Backup::new(context, manifest?)),
         }
+    }
+
+    /// Prepares reads of single chunks.
+    ///
+    /// # Errors
+    /// The target cannot be listed.
+    #[boxed]
+    pub async fn finder(&self) -> Result<ChunkFinder, ArchiveError> {
+        ChunkFinder::load(self.context.fresh(self.id())).await
     }
 
     /// Begins a backup, which uses whatever earlier runs have sent.

@@ -2,25 +2,32 @@
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use cairn_archive::{
-    Archive, ArchiveError, BackupId, Connection, ErrorKind, PruneMode, Secret, Target,
+    Archive, ArchiveError, BackupId, ChunkFinder, Connection, ErrorKind, PruneMode, Secret, Target,
 };
 use cairn_backup_jobs::{
     Archiver, BackupError, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder,
     Pruned, Run, TargetAccess,
 };
+use cairn_model::ChunkId;
 use cairn_objects::SecretKey;
 use cairn_service::Service;
 use serde::Deserialize as _;
 use serde_json::Value;
+use tokio::sync::Mutex;
 
 use crate::{copy, own_storage};
 
 /// What to check if the server cannot use a directory.
 const DIRECTORY_ADVICE: &str = "The directory is a path on the server, and the server's user must be able to write there. \
     Under systemd it must be in ReadWritePaths, and in a container it must be a volume: see docs/deployment/backup.md";
+
+/// For how long a read for a lost chunk is repeated during an outage. A job may ask for many chunks.
+const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Writes the backups of the store in which it runs.
 #[derive(Debug)]
@@ -32,6 +39,8 @@ pub struct StoreArchiver {
 struct OpenArchive {
     service: Arc<Service>,
     archive: Archive,
+    /// Is loaded for the first chunk.
+    finder: Mutex<Option<ChunkFinder>>,
 }
 
 pub(crate) fn name_of(id: BackupId) -> BackupName {
@@ -160,8 +169,11 @@ impl Archiver for StoreArchiver {
                  restored, but new ones need another directory or prefix"
             )));
         }
-        let service = Arc::clone(service);
-        Ok(Box::new(OpenArchive { service, archive }))
+        Ok(Box::new(OpenArchive {
+            service: Arc::clone(service),
+            archive,
+            finder: Mutex::default(),
+        }))
     }
 }
 
@@ -179,6 +191,22 @@ impl OpenTarget for OpenArchive {
 
     async fn back_up(&self, run: &Run) -> Result<MadeBackup, BackupError> {
         copy::back_up(&self.service, &self.archive, run).await
+    }
+
+    async fn chunk(
+        &self,
+        chunk: ChunkId,
+        length: u64,
+    ) -> Result<Result<Bytes, String>, BackupError> {
+        let failed = |error: ArchiveError| error_of(self.archive.target(), &error);
+        self.archive.set_patience(CHUNK_PATIENCE);
+        let mut loaded = self.finder.lock().await;
+        let finder = match loaded.take() {
+            Some(finder) => finder,
+            None => self.archive.finder().await.map_err(failed)?,
+        };
+        let read = loaded.insert(finder).read(chunk, length).await;
+        Ok(read.map_err(failed)?.map_err(|loss| loss.to_string()))
     }
 
     async fn prune(&self, order: PruneOrder) -> Result<Pruned, BackupError> {

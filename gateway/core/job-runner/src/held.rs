@@ -223,7 +223,7 @@ impl Held<'_> {
     async fn finish_step(&mut self, step: Step, took: Duration) -> bool {
         self.progress.is_partial = step.is_partial;
         self.metrics.add(&step.tally);
-        let mut pages = self.report.add(&step.tally.failures);
+        let mut pages = self.report.add(&step.tally.failures, &step.tally.healed);
         let last = pages.pop();
         for page in pages {
             let page = wire::StepJob {

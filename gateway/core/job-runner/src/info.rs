@@ -90,6 +90,8 @@ pub struct JobInfo {
     pub skipped: u64,
     /// The objects for which it has failed.
     pub failures: u64,
+    /// The versions whose lost data it has replaced.
+    pub healed: u64,
     /// The objects that it will have looked at when it is complete, if this is known.
     pub expected: Option<u64>,
     /// The bytes of shards that repair or balancing has yet to write, if this is known.
@@ -126,6 +128,7 @@ impl JobInfo {
             bytes: 0,
             skipped: 0,
             failures: 0,
+            healed: 0,
             expected: None,
             bytes_left: None,
             seconds_left: None,
@@ -166,6 +169,7 @@ impl JobInfo {
             bytes: progress.bytes,
             skipped: progress.skipped,
             failures: progress.failures,
+            healed: progress.healed,
             expected: progress.expected,
             bytes_left: None,
             seconds_left: None,

@@ -378,6 +378,21 @@ pub struct Tally {
     pub expected: Option<u64>,
     /// The objects for which the job has failed. They are listed in its report.
     pub failures: Vec<Failure>,
+    /// The versions whose lost data was replaced. They are listed in its report too.
+    pub healed: Vec<HealedVersion>,
+}
+
+/// A version whose lost data a job has replaced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HealedVersion {
+    /// The bucket.
+    pub bucket: String,
+    /// The key.
+    pub key: String,
+    /// The version.
+    pub version_id: String,
+    /// Where the data has come from.
+    pub message: String,
 }
 
 /// An object for which a job has failed.

@@ -34,7 +34,9 @@ mod system;
 mod tuning;
 
 pub use info::{JobInfo, JobStatus};
-pub use kind::{AfterRest, Failure, Interim, Kind, Next, Prepared, Step, Submission, Tally, Work};
+pub use kind::{
+    AfterRest, Failure, HealedVersion, Interim, Kind, Next, Prepared, Step, Submission, Tally, Work,
+};
 pub use manage::{JobError, NewJob, Steer};
 pub use progress::Destination;
 pub use report::ENCODED;

@@ -53,6 +53,7 @@ pub(super) struct Progress {
     pub(super) bytes: u64,
     pub(super) skipped: u64,
     pub(super) failures: u64,
+    pub(super) healed: u64,
     pub(super) expected: Option<u64>,
     /// The rates of the last steps.
     pub(super) objects_per_second: f64,
@@ -84,6 +85,7 @@ impl Progress {
         self.bytes += tally.bytes;
         self.skipped += tally.skipped;
         self.failures += u64::try_from(tally.failures.len()).unwrap_or(u64::MAX);
+        self.healed += tally.healed.len() as u64;
         self.expected = tally.expected.or(self.expected);
         self.problem = None;
         self.add_rates(tally, took);

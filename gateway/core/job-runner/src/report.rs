@@ -1,4 +1,4 @@
-//! The report of a job: a CSV file that lists the objects for which it has failed.
+//! The report of a job: a CSV file that lists the objects for which it has failed, and the versions that it has healed.
 //!
 //! ```text
 //!   bucket,key,version_id,code,message
@@ -9,8 +9,6 @@
 //! job. It is stored in pages beside the job, together with the steps. At the end it is written to an object if the
 //! submitter asked for this, and before that when there is no room left for more pages.
 
-use std::fmt::Write as _;
-
 use bytes::Bytes;
 use cairn_identity::Origin;
 use cairn_model::limits;
@@ -20,7 +18,7 @@ use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::kind::Failure;
+use super::kind::{Failure, HealedVersion};
 use super::pages;
 use super::progress::Destination;
 
@@ -63,14 +61,21 @@ impl Report {
         self.length
     }
 
-    /// Adds the failures of a step. Returns the pages that have changed. What there is no room for is left out.
-    pub(super) fn add(&mut self, failures: &[Failure]) -> Vec<wire::JobPage> {
+    /// Adds the lines of a step. Returns the pages that have changed. What there is no room for is left out.
+    pub(super) fn add(
+        &mut self,
+        failures: &[Failure],
+        healed: &[HealedVersion],
+    ) -> Vec<wire::JobPage> {
         let mut added = String::new();
-        if self.length == 0 && !failures.is_empty() {
+        if self.length == 0 && failures.len() + healed.len() != 0 {
             added.push_str(HEADER);
         }
-        for failure in failures {
-            let line = line(failure);
+        for line in failures
+            .iter()
+            .map(line)
+            .chain(healed.iter().map(healed_line))
+        {
             if self.length + len(&added) + len(&line) <= pages::SERIES {
                 added.push_str(&line);
             }
@@ -111,19 +116,25 @@ fn len(text: &str) -> u64 {
 }
 
 fn line(failure: &Failure) -> String {
-    let key = utf8_percent_encode(&failure.key, &ENCODED);
     let version = failure.version_id.as_deref().unwrap_or_default();
-    let message = failure.error.message().replace('"', "\"\"");
-    let code = failure.error.code().as_str();
-    let mut line = String::new();
-    // Writing to a string cannot fail.
-    writeln!(
-        line,
-        "{},{key},{version},{code},\"{message}\"",
-        failure.bucket
-    )
-    .ok();
-    line
+    let (code, message) = (failure.error.code().as_str(), failure.error.message());
+    record([&failure.bucket, &failure.key, version, code, message])
+}
+
+fn healed_line(one: &HealedVersion) -> String {
+    record([
+        &one.bucket,
+        &one.key,
+        &one.version_id,
+        "Healed",
+        &one.message,
+    ])
+}
+
+fn record([bucket, key, version, code, message]: [&str; 5]) -> String {
+    let key = utf8_percent_encode(key, &ENCODED);
+    let message = message.replace('"', "\"\"");
+    format!("{bucket},{key},{version},{code},\"{message}\"\n")
 }
 
 /// Returns the whole report of a job, as far as it was not written to objects.
@@ -217,7 +228,7 @@ mod tests {
             failures
                 .iter()
                 .for_each(|one| expected.push_str(&line(one)));
-            for page in report.add(&failures) {
+            for page in report.add(&failures, &[]) {
                 stored.insert(page.number, page.document);
             }
         }
@@ -227,6 +238,6 @@ mod tests {
             expected.as_bytes()
         );
         assert_eq!(report.length(), len(&expected));
-        assert!(report.add(&[]).is_empty());
+        assert!(report.add(&[], &[]).is_empty());
     }
 }

@@ -26,7 +26,10 @@ pub trait CopyKeeper: Debug + Send + Sync {
 /// A place that may have a copy of a version.
 #[async_trait]
 pub trait SpareCopy: Send + Sync {
-    /// Returns the words by which a report names the place.
+    /// Returns the words by which a report names the place for anybody.
+    fn kind(&self) -> &'static str;
+
+    /// Returns the words by which a report names the place for the operator.
     fn name(&self) -> String;
 
     /// Returns a chunk of the version without compression. An encrypted chunk stays encrypted.

@@ -4,6 +4,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bytes::Bytes;
+use cairn_model::ChunkId;
 use cairn_objects::{S3Error, SecretKey};
 use cairn_service::Service;
 use serde::{Deserialize, Serialize};
@@ -44,6 +46,13 @@ pub trait OpenTarget: Send + Sync {
 
     /// Takes a backup with fresh rows. It calls [`Run::announce`] before it writes the manifest.
     async fn back_up(&self, run: &Run) -> Result<MadeBackup, BackupError>;
+
+    /// Returns the verified content of a chunk, which has `length` bytes without compression, or why no backup has it.
+    async fn chunk(
+        &self,
+        chunk: ChunkId,
+        length: u64,
+    ) -> Result<Result<Bytes, String>, BackupError>;
 
     /// Deletes old backups, and the data that only they need.
     async fn prune(&self, order: PruneOrder) -> Result<Pruned, BackupError>;

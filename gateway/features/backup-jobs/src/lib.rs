@@ -19,6 +19,7 @@ mod requests;
 mod run;
 mod schedule;
 mod scheduler;
+mod spare_backups;
 mod status;
 mod supervisor;
 mod target;
@@ -48,6 +49,8 @@ pub struct Backups {
     archiver: OnceLock<Arc<dyn Archiver>>,
     /// Limits the runs of this gateway, and with them their memory.
     places: Semaphore,
+    /// The targets from which this gateway has lately read lost chunks.
+    read_targets: spare_backups::ReadTargets,
 }
 
 impl Backups {
@@ -58,6 +61,7 @@ impl Backups {
             service,
             archiver: OnceLock::new(),
             places: Semaphore::new(tuning::RUNS_AT_ONCE),
+            read_targets: spare_backups::ReadTargets::default(),
         }
     }
 

@@ -41,6 +41,8 @@ pub(crate) const ATTEMPTS_MAX: u32 = 8;
 pub(crate) const ATTEMPT_PAUSE_MAX: Duration = MINUTE;
 /// An attempt that has lasted this long starts the count of failures again.
 pub(crate) const LONG_ATTEMPT: Duration = MINUTE.saturating_mul(20);
+/// How long a target that was opened for lost chunks stays open without a read.
+pub(crate) const READ_TARGET_KEPT: Duration = Duration::from_secs(300);
 /// How long a request waits for a target.
 pub(crate) const OPEN_WITHIN: Duration = Duration::from_secs(20);
 /// How long a gateway looks for a directory before it decides whether to take a job. Other jobs wait meanwhile.

@@ -11,6 +11,7 @@
 mod conditions;
 mod copy;
 mod delete;
+mod healing;
 mod inventory;
 mod manifest;
 mod objects;
@@ -25,8 +26,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cairn_identity::Origin;
+use cairn_job_runner::HealedVersion;
 use cairn_objects::{BucketName, S3Error, Timestamp};
 use cairn_service::objects::to_bytes;
+use cairn_service::spare_copies::CopyKeeper;
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use serde::Serialize;
@@ -41,14 +44,14 @@ const AT_ONCE: usize = 32;
 const TRIES: u32 = 5;
 
 /// Returns the kinds of batch jobs.
-pub(super) fn kinds() -> Vec<Arc<dyn Kind>> {
+pub(super) fn kinds(keepers: &[Arc<dyn CopyKeeper>]) -> Vec<Arc<dyn Kind>> {
     vec![
         Arc::new(BatchKind::<copy::Specification>(PhantomData)),
         Arc::new(BatchKind::<delete::Specification>(PhantomData)),
         Arc::new(BatchKind::<rename::Specification>(PhantomData)),
         Arc::new(BatchKind::<restore::Specification>(PhantomData)),
         Arc::new(BatchKind::<tag::Specification>(PhantomData)),
-        Arc::new(BatchKind::<verify::Specification>(PhantomData)),
+        Arc::new(verify::VerifyKind::new(keepers)),
     ]
 }
 
@@ -120,6 +123,8 @@ impl<S: Specified> Kind for BatchKind<S> {
 enum Outcome {
     /// It was processed. Contains its length.
     Done(u64),
+    /// It was processed after its lost data was replaced.
+    Healed(u64, Box<HealedVersion>),
     /// There was nothing to do.
     Skipped,
     /// It is none of the job's objects, although it has their prefix.
@@ -203,6 +208,8 @@ async fn step(
         for items in page.items.chunks(operation.at_once(&batch)) {
             batch.counted = work.counted + tally.objects;
             let outcomes = operation.apply(&batch, items).await;
+            // A repetition of these items would find nothing to heal.
+            tally.healed.extend(outcomes.iter().filter_map(healed));
             // If the snapshot is gone, the job fails, and not each of its remaining objects.
             if batch.access.snapshot().is_some()
                 && outcomes.iter().any(|one| matches!(one, Outcome::Failed(_)))
@@ -237,7 +244,14 @@ async fn step(
 }
 
 fn has_progress(tally: &Tally) -> bool {
-    tally.objects + tally.skipped != 0 || !tally.failures.is_empty()
+    tally.objects + tally.skipped != 0 || !tally.failures.is_empty() || !tally.healed.is_empty()
+}
+
+fn healed(outcome: &Outcome) -> Option<HealedVersion> {
+    match outcome {
+        Outcome::Healed(_, version) => Some(HealedVersion::clone(version)),
+        Outcome::Done(_) | Outcome::Skipped | Outcome::Unrelated | Outcome::Failed(_) => None,
+    }
 }
 
 /// Returns the error of an item that may succeed later.
@@ -253,7 +267,7 @@ fn passing_error(outcome: &Outcome) -> Option<S3Error> {
 fn add(tally: &mut Tally, bucket: &str, items: &[Item], outcomes: Vec<Outcome>) {
     for (item, outcome) in items.iter().zip(outcomes) {
         match outcome {
-            Outcome::Done(length) => {
+            Outcome::Done(length) | Outcome::Healed(length, _) => {
                 tally.objects += 1;
                 tally.bytes += length;
             }

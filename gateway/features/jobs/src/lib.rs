@@ -16,6 +16,8 @@ mod tuning;
 
 use std::sync::Arc;
 
+use cairn_service::spare_copies::CopyKeeper;
+
 pub use cairn_job_runner::{
     AfterRest, Destination, Failure, JobError, JobInfo, JobStatus, Jobs, Kind, NewJob, Next,
     Prepared, Steer, Step, Submission, Tally, UnfinishedJob, Work, names_of_kind, unfinished,
@@ -24,10 +26,10 @@ pub use compression::{BucketCompression, CompressedBytes, CompressionControl, Sp
 pub use import::{Compare, Import, ImportSettings, OtherStore, PassedOn};
 pub use notifications::Notifications;
 
-/// Returns the kinds that need nothing but the object service.
+/// Returns the kinds that need nothing but the object service. `verify` heals lost data from the `keepers`, in their order.
 #[must_use]
-pub fn kinds() -> Vec<Arc<dyn Kind>> {
-    let mut kinds = batch::kinds();
+pub fn kinds(keepers: &[Arc<dyn CopyKeeper>]) -> Vec<Arc<dyn Kind>> {
+    let mut kinds = batch::kinds(keepers);
     kinds.push(Arc::new(inventory::Inventories));
     kinds.push(Arc::new(lifecycle::Lifecycle));
     kinds.push(Arc::new(recoding::Recoding));

@@ -25,6 +25,7 @@ mod replicator;
 mod report;
 mod rows;
 mod sites;
+mod spare_replicas;
 mod targets;
 #[cfg(test)]
 mod tests;

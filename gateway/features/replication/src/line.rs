@@ -128,6 +128,11 @@ impl StoreLine {
         self.bandwidth.admit(bytes, self.clock.monotonic())
     }
 
+    /// Waits until the limit allows an answer of this length.
+    pub(crate) async fn admit_answer(&self, length: u64) {
+        self.bandwidth.wait(length, self.clock.as_ref()).await;
+    }
+
     /// Sends a request. `moved` counts the pieces of long bodies.
     ///
     /// # Errors

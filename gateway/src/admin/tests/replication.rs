@@ -281,3 +281,62 @@ async fn a_disabled_rule_needs_a_destination_with_versioning_too() {
     assert_eq!(refused.await.refusal(), (400, "InvalidRequest".to_owned()));
     call(&site, Method::PUT, "/from?replication=", &disabled("copy")).await;
 }
+
+/// Runs `verify` with `repair` on the source, and returns the numbers of healed and failed versions with the report.
+async fn heal(site: &Site) -> ([Value; 2], String) {
+    let job = r#"{"kind":"verify","specification":{"objects":{"bucket":"from"},"repair":true}}"#;
+    let submitted = call(site, Method::POST, "/v1/jobs", job).await.text();
+    let submitted: Value = serde_json::from_str(&submitted).unwrap();
+    let route = format!("/v1/jobs/{}", submitted["name"].as_str().unwrap());
+    for _ in 0..20_000 {
+        let mut job = json(site, &route).await;
+        if job["status"] == "done" {
+            let report = call(site, Method::GET, &format!("{route}/failures"), "").await;
+            return (
+                [job["healed"].take(), job["failures"].take()],
+                report.text(),
+            );
+        }
+        tokio::task::yield_now().await;
+    }
+    panic!("{}", json(site, &route).await);
+}
+
+#[tokio::test]
+async fn a_replica_heals_the_parts_of_an_encrypted_object_unless_it_is_lost_too() {
+    let site = site().await;
+    call(&site, Method::PUT, "/from?replication=", &rules("copy", "")).await;
+    let encrypted = [("x-amz-server-side-encryption", "AES256")];
+    let body = crate::fakes::pattern((5 << 20) + 100_000);
+    let begun = site.call_with(Method::POST, "/from/a?uploads", &encrypted, "");
+    let upload = format!("/from/a?uploadId={}", begun.await.element("UploadId"));
+    let mut parts = String::new();
+    for (number, part) in (1..).zip(body.chunks(5 << 20)) {
+        let target = format!("{upload}&partNumber={number}");
+        let got = site.call(Method::PUT, &target, part.to_vec()).await;
+        let etag = got.header("etag");
+        parts += &format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
+    }
+    let parts = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
+    call(&site, Method::POST, &upload, &parts).await;
+    call(&site, Method::PUT, "/from/b", &"b".repeat(100_000)).await;
+    let lost = site.disks.sealed();
+    let gateway = site.gateway.clone();
+    let jobs = tokio::spawn(async move { gateway.inner.jobs.keep().await });
+    let working = work(&site);
+    caught_up(&site).await;
+    // A plain replica in the same account shares the chunk, and is lost with it.
+    site.disks
+        .edit(|all| all.retain(|place, _| !lost.contains_key(place)));
+
+    let (counts, report) = heal(&site).await;
+    assert_eq!(counts, [1, 1], "{report}");
+    assert!(
+        report.contains(",Healed,\"Healed from a replica."),
+        "{report}"
+    );
+    assert!(report.contains("from,b,,DataLost,"), "{report}");
+    assert!(call(&site, Method::GET, "/from/a", "").await.body == body);
+    working.abort();
+    jobs.abort();
+}

@@ -187,3 +187,28 @@ async fn verify_reports_rows_without_any_copy() {
         assert_eq!((verified.lost_pieces, verified.files.len()), (1, 2));
     }
 }
+
+#[tokio::test]
+async fn a_single_chunk_is_found_without_an_index_and_is_never_returned_damaged() {
+    let (rig, mut store) = (Rig::new().await, Store::of(1..5));
+    let text = b"compressed ".repeat(50);
+    store.add_compressed(&text);
+    let chunk = store.add_row(&text, ChunkState::Live);
+    store.back_up(&rig.archive).await.unwrap();
+    let read = async |chunk: ChunkId| {
+        let mut finder = rig.archive.finder().await.unwrap();
+        finder.read(chunk, text.len() as u64).await.unwrap()
+    };
+    assert_eq!(read(chunk).await.unwrap(), text);
+    let newer = store.add_row(b"newer", ChunkState::Live);
+    assert_eq!(read(newer).await, Err(Loss::Missing { file: None }));
+    for pack in rig.names("packs/") {
+        rig.edit(&pack, |bytes| bytes.iter_mut().for_each(|byte| *byte ^= 1));
+    }
+    assert!(matches!(read(chunk).await, Err(Loss::Damaged { .. })));
+    for pack in rig.names("packs/") {
+        rig.edit(&pack, |bytes| bytes.iter_mut().for_each(|byte| *byte ^= 1));
+    }
+    rig.delete("index/");
+    assert_eq!(read(chunk).await.unwrap(), text);
+}

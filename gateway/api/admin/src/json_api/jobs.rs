@@ -86,6 +86,7 @@ pub(super) fn render(job: &JobInfo) -> Value {
         "bytes": job.bytes,
         "skipped": job.skipped,
         "failures": job.failures,
+        "healed": job.healed,
         "expected": job.expected,
         "bytes_left": job.bytes_left,
         "seconds_left": job.seconds_left,

@@ -143,6 +143,14 @@ impl OpenTarget for FakeTarget {
         })
     }
 
+    async fn chunk(
+        &self,
+        _: cairn_model::ChunkId,
+        _: u64,
+    ) -> Result<Result<bytes::Bytes, String>, BackupError> {
+        Ok(Err("this target keeps no chunks".to_owned()))
+    }
+
     async fn prune(&self, order: PruneOrder) -> Result<Pruned, BackupError> {
         let _at_work = self.work();
         sleep(TAKES).await;

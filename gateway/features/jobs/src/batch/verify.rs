@@ -3,19 +3,31 @@
 //! Every read compares each cell with the cell table of its chunk, and each chunk with its checksum. Damage that is found
 //! makes the chunk suspect, which starts its repair. An object that was written in one piece is also compared with its own
 //! checksum. Objects with SSE-C are checked without decrypting them, because only the client has the key.
+//!
+//! With `repair`, an object with lost data is [healed](super::healing) and read again.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use cairn_data::reader::Reader;
+use cairn_data::session::Entered;
 use cairn_data::{error, layout};
+use cairn_identity::Origin;
+use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_service::access::Request;
+use cairn_service::spare_copies::CopyKeeper;
+use cairn_service::{BucketAccess, Service};
+use cairn_wire::metadata as wire;
 use cairn_wire::metadata::EncryptionMode;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects};
-use super::{Batch, Operation, Outcome, Specified};
+use super::{Batch, BatchKind, Operation, Outcome, Specified, healing};
+use crate::{Kind, Prepared, Step, Submission, Work};
 
 /// The objects that are read at the same time.
 const READS: usize = 4;
@@ -24,9 +36,38 @@ const READS: usize = 4;
 #[serde(deny_unknown_fields)]
 pub(super) struct Specification {
     objects: Objects,
+    /// Whether lost data is healed. An older gateway refuses the field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    repair: bool,
 }
 
-async fn verify(batch: &Batch<'_>, item: &Item, objects: &Objects) -> Result<Outcome, S3Error> {
+/// The kind of the job, with the features that have copies.
+#[derive(Debug)]
+pub(super) struct VerifyKind {
+    keepers: Vec<Arc<dyn CopyKeeper>>,
+}
+
+/// The operation of a job.
+struct Verification<'a> {
+    objects: &'a Objects,
+    /// Is set if lost data is healed.
+    keepers: Option<&'a [Arc<dyn CopyKeeper>]>,
+}
+
+impl VerifyKind {
+    pub(super) fn new(keepers: &[Arc<dyn CopyKeeper>]) -> Self {
+        Self {
+            keepers: keepers.to_vec(),
+        }
+    }
+}
+
+async fn verify(
+    batch: &Batch<'_>,
+    item: &Item,
+    how: &Verification<'_>,
+) -> Result<Outcome, S3Error> {
+    let objects = how.objects;
     let service = batch.work.service;
     // What the row refers to is kept from here on.
     let session = service.enter().await?;
@@ -52,13 +93,34 @@ async fn verify(batch: &Batch<'_>, item: &Item, objects: &Objects) -> Result<Out
             Ok(Outcome::Skipped)
         };
     };
+    match (read(service, &session, &access, &row).await, how.keepers) {
+        (Err(error), Some(keepers)) if error.code() == Code::DataLost => {
+            let healed = healing::heal(batch, keepers, &session, &access, &row);
+            let healed = Box::pin(healed).await?;
+            read(service, &session, &access, &row).await?;
+            Ok(match healed {
+                Some(healed) => Outcome::Healed(row.length, Box::new(healed)),
+                None => Outcome::Done(row.length),
+            })
+        }
+        (read, _) => read.map(|()| Outcome::Done(row.length)),
+    }
+}
+
+/// Reads a version and checks its bytes.
+async fn read(
+    service: &Service,
+    session: &Entered,
+    access: &BucketAccess,
+    row: &wire::Object,
+) -> Result<(), S3Error> {
     let domain = access.domain();
     let attributes = row.attributes.clone().unwrap_or_default();
     let sealed = attributes.encryption.as_ref();
     let has_key = sealed.is_none_or(|sealed| sealed.mode() != EncryptionMode::Customer);
-    let reader = Reader::new(&service.path, session, domain, &row, 0..row.length);
+    let reader = Reader::new(&service.path, session.clone(), domain, row, 0..row.length);
     let mut reader = if has_key {
-        reader.with_key(service.object_key(&access, sealed).await?)
+        reader.with_key(service.object_key(access, sealed).await?)
     } else {
         reader.encrypted()
     };
@@ -73,7 +135,7 @@ async fn verify(batch: &Batch<'_>, item: &Item, objects: &Objects) -> Result<Out
     let stored = layout::crc64nvme(&attributes.checksums);
     let is_same = stored.is_none_or(|stored| stored == digest.finalize());
     if !has_key || is_same && length == row.length {
-        Ok(Outcome::Done(row.length))
+        Ok(())
     } else {
         let message = "The bytes of the object do not match its checksum.";
         Err(S3Error::because(Code::BadDigest, message))
@@ -81,14 +143,53 @@ async fn verify(batch: &Batch<'_>, item: &Item, objects: &Objects) -> Result<Out
 }
 
 #[async_trait]
-impl Operation for Specification {
+impl Operation for Verification<'_> {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let mut outcomes = Vec::with_capacity(items.len());
         for items in items.chunks(READS) {
-            let verified = items.iter().map(|item| verify(batch, item, &self.objects));
+            let verified = items.iter().map(|item| verify(batch, item, self));
             outcomes.extend(join_all(verified).await.into_iter().map(Outcome::from));
         }
         outcomes
+    }
+}
+
+#[async_trait]
+impl Operation for Specification {
+    async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
+        let only_reading = Verification {
+            objects: &self.objects,
+            keepers: None,
+        };
+        only_reading.apply(batch, items).await
+    }
+}
+
+#[async_trait]
+impl Kind for VerifyKind {
+    fn name(&self) -> &'static str {
+        Specification::NAME
+    }
+
+    async fn prepare(
+        &self,
+        service: &Service,
+        submission: &Submission<'_>,
+    ) -> Result<Prepared, S3Error> {
+        let batch = BatchKind::<Specification>(PhantomData);
+        batch.prepare(service, submission).await
+    }
+
+    async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
+        let specification: Specification = work.specification()?;
+        if !specification.repair {
+            return specification.step(work).await;
+        }
+        let repairing = Verification {
+            objects: &specification.objects,
+            keepers: Some(&self.keepers),
+        };
+        super::step(work, &specification.objects, &repairing).await
     }
 }
 
@@ -104,5 +205,14 @@ impl Specified for Specification {
 
     fn objects_mut(&mut self) -> &mut Objects {
         &mut self.objects
+    }
+
+    async fn check(&mut self, service: &Service, _: &Origin) -> Result<(), S3Error> {
+        if !self.repair {
+            return Ok(());
+        }
+        let (what, refused) = ("Repairs by `verify`", "upload lost objects again");
+        let views = &service.path.views;
+        views.require_level(LEVEL_OF_ROUNDS, what, refused).await
     }
 }

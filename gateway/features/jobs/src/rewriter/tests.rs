@@ -60,7 +60,7 @@ impl Store {
         }
         let jobs = Jobs::new(
             Arc::clone(&gateway.service),
-            crate::kinds(),
+            crate::kinds(&[]),
             &Registry::default(),
         );
         Self {

@@ -1,0 +1,141 @@
+//! Replaces the lost chunks of a version with bytes from its replicas and from complete backups.
+//!
+//! Each chunk comes from the first place that has it, so places that are damaged themselves can add up. A chunk is stored
+//! only if its hash fits, and the version itself does not change.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_data::lost_chunks::{LostChunk, LostChunks};
+use cairn_data::session::Entered;
+use cairn_job_runner::HealedVersion;
+use cairn_objects::{Code, S3Error, VersionId};
+use cairn_service::BucketAccess;
+use cairn_service::spare_copies::{CopyKeeper, CopyMiss, SpareCopy};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::EncryptionMode;
+
+use super::Batch;
+
+const ADVICE: &str = "Repeat the job if a copy can be made readable. Otherwise upload the original again, fetch it from a \
+                      store that has it with `cairn admin import`, or delete the version.";
+
+/// A place with a copy, and its last refusal.
+struct AskedCopy<'k> {
+    copy: Box<dyn SpareCopy + 'k>,
+    miss: Option<CopyMiss>,
+}
+
+/// The healing of one version.
+struct Healing<'k> {
+    copies: Vec<AskedCopy<'k>>,
+    /// Only the operator may learn where the copies are.
+    names_places: bool,
+    /// The places that have supplied a chunk.
+    used: BTreeSet<String>,
+}
+
+impl Healing<'_> {
+    /// Returns a chunk from the first place that has it, and the name of that place.
+    async fn fetch(&mut self, lost: &LostChunk) -> Option<(Bytes, String)> {
+        for AskedCopy { copy, miss } in &mut self.copies {
+            if matches!(miss, Some(CopyMiss::Unreachable(_))) {
+                continue;
+            }
+            match copy.chunk(lost).await {
+                Ok(bytes) if self.names_places => return Some((bytes, copy.name())),
+                Ok(bytes) => return Some((bytes, copy.kind().to_owned())),
+                Err(why) => *miss = Some(why),
+            }
+        }
+        None
+    }
+
+    fn sources(&self) -> String {
+        let used: Vec<&str> = self.used.iter().map(String::as_str).collect();
+        used.join(" and ")
+    }
+
+    /// Says why each place has not helped.
+    fn reasons(&self) -> String {
+        if self.copies.is_empty() {
+            return "The bucket has no replication rule, and the store has no backup target."
+                .to_owned();
+        }
+        let reason = |asked: &AskedCopy<'_>| {
+            let (CopyMiss::Lacks(why) | CopyMiss::Unreachable(why)) = asked.miss.as_ref()?;
+            let why = why.trim_end_matches('.').replace(char::is_control, " ");
+            Some(format!("Tried {}: {why}.", asked.copy.name()))
+        };
+        let reasons: Vec<String> = self.copies.iter().filter_map(reason).collect();
+        reasons.join(" ")
+    }
+
+    fn failure(&self, left: u64) -> S3Error {
+        let mut message = format!("Lost chunks that were not healed: {left}. ");
+        if !self.used.is_empty() {
+            message.push_str(&format!("Others were healed from {}. ", self.sources()));
+        }
+        let reasons = self.reasons();
+        if self.names_places {
+            message.push_str(&reasons);
+        } else {
+            tracing::warn!(reasons, "a job cannot heal a version");
+            message.push_str("The log of the server tells the operator why.");
+        }
+        S3Error::because(Code::DataLost, format!("{message} {ADVICE}"))
+    }
+}
+
+/// Heals as many chunks of a version as possible. Returns `None` if it has no lost chunk any more.
+///
+/// # Errors
+/// `DataLost` with the reasons and the advice if a lost chunk is left, and those of writes.
+pub(super) async fn heal(
+    batch: &Batch<'_>,
+    keepers: &[Arc<dyn CopyKeeper>],
+    session: &Entered,
+    access: &BucketAccess,
+    row: &wire::Object,
+) -> Result<Option<HealedVersion>, S3Error> {
+    let service = batch.work.service;
+    let mut healing = Healing {
+        copies: Vec::new(),
+        names_places: batch.work.origin.user.is_operator(),
+        used: BTreeSet::new(),
+    };
+    for keeper in keepers {
+        for copy in keeper.copies_of(access.bucket(), row).await? {
+            healing.copies.push(AskedCopy { copy, miss: None });
+        }
+    }
+    let attributes = row.attributes.as_ref();
+    let sealed = attributes.and_then(|attributes| attributes.encryption.as_ref());
+    let sealed = sealed.filter(|sealed| sealed.mode() != EncryptionMode::Customer);
+    let key = match sealed {
+        Some(_) => service.object_key(access, sealed).await?,
+        None => None,
+    };
+    let mut chunks = LostChunks::new(&service.path, session, access.domain(), row, key);
+    let mut left = 0;
+    while let Some(lost) = chunks.next().await.map_err(error::of_query)? {
+        match healing.fetch(&lost).await {
+            Some((bytes, place)) => {
+                service.heal_chunk(lost.chunk, vec![bytes]).await?;
+                healing.used.insert(place);
+            }
+            None => left += 1,
+        }
+    }
+    if left != 0 {
+        return Err(healing.failure(left));
+    }
+    Ok((!healing.used.is_empty()).then(|| HealedVersion {
+        bucket: access.bucket().name.clone(),
+        key: String::from_utf8_lossy(&row.key).into_owned(),
+        version_id: VersionId::of_row(row.versioned, &row.version).to_string(),
+        message: format!("Healed from {}.", healing.sources()),
+    }))
+}
