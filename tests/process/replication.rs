@@ -11,6 +11,7 @@
 pub(crate) mod bucket;
 mod contents;
 mod failures;
+mod healing;
 mod kills;
 mod outages;
 pub(crate) mod pair;
