@@ -243,6 +243,7 @@ impl Gateway {
     /// Connects the health checks with the health of the process `node`. A gateway has one board, so a second call has no effect.
     pub fn watch_health(&self, node: NodeId, board: Arc<HealthBoard>) {
         self.inner.node.get_or_init(|| node);
+        self.inner.exchange.belong_to(node.0);
         self.inner.service.health.get_or_init(|| board);
     }
 

@@ -56,6 +56,10 @@ struct Judged {
     away: BTreeSet<DiskId>,
     /// Whether the metadata does not answer.
     is_silent: bool,
+    /// Why load balancers should use another site, although this one can serve.
+    site_unready: Option<&'static str>,
+    /// Whether the store should replicate with other sites, but does not.
+    is_cut_off: bool,
 }
 
 impl Judged {
@@ -68,6 +72,8 @@ impl Judged {
             writes: Err(why),
             away: BTreeSet::new(),
             is_silent: false,
+            site_unready: None,
+            is_cut_off: false,
         }
     }
 
@@ -245,6 +251,12 @@ async fn decide(inner: Arc<AppState>) -> Checked {
         () = inner.clock.sleep(tuning::READY_PATIENCE) => Judged::silent(&inner),
     };
     let own = ability(&inner, &judged);
+    inner.exchange.note_ability(own >= Ability::ReadsAll);
+    if let Some(why) = judged.site_unready {
+        inner.publish(Fitness::Unable);
+        let ready = Err(format!("{why}: `cairn site list` shows what is missing").into());
+        return Checked { judged, ready };
+    }
     inner.publish(own.fitness());
     let best = match own {
         Ability::Nothing | Ability::Full => own,
@@ -338,11 +350,11 @@ async fn check(inner: &AppState) -> Judged {
             Err(_) => Judged::silent(inner),
         };
     };
-    let Ok(site) = inner.exchange.state().await else {
+    let Ok(site) = inner.exchange.standing().await else {
         return Judged::silent(inner);
     };
-    if let Some(why) = site.refusal()
-        && site.is_closed()
+    if let Some(why) = site.state.refusal()
+        && site.state.is_closed()
     {
         return Judged::nothing(why);
     }
@@ -375,9 +387,10 @@ async fn check(inner: &AppState) -> Judged {
     if judged.writes.is_err() && path.nodes.lacks_descriptors() {
         judged.writes = Err(NO_DESCRIPTORS.into());
     }
-    if let Some(why) = site.refusal() {
+    if let Some(why) = site.state.refusal() {
         judged.writes = Err(why.into());
     }
+    (judged.site_unready, judged.is_cut_off) = (site.unready, site.cut_off.is_some());
     judged
 }
 

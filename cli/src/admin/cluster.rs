@@ -25,6 +25,8 @@ struct Cluster {
     /// Whether the store was restored from a complete backup, and waits for its release.
     #[serde(default)]
     restore_unreleased: bool,
+    /// Why the store does not replicate with its sites.
+    site_warning: Option<String>,
     /// What waits because of the clock.
     clock_notice: Option<String>,
     /// The faulty parts. Older gateways do not report them.
@@ -310,6 +312,8 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         );
     }
     lines.extend(cluster.faults.iter().map(fault_line));
+    let cut_off = cluster.site_warning.iter();
+    lines.extend(cut_off.map(|why| format!("WARNING: {why}")));
     lines.extend(cluster.nodes.iter().filter_map(not_heard_yet));
     lines.extend(cluster.repair.iter().flat_map(RepairState::summary));
     lines.extend(cluster.capacity.iter().flat_map(capacity_lines));

@@ -74,6 +74,8 @@ pub(super) fn judge(
         writes,
         away: with_slots.filter(|disk| !answers(*disk)).collect(),
         is_silent: false,
+        site_unready: None,
+        is_cut_off: false,
     }
 }
 

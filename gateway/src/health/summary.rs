@@ -19,6 +19,7 @@ const METADATA_UNREADABLE: &str =
     "some metadata cannot be read: `cairn admin cluster` says whether it is being repaired";
 const DATA_LOST: &str = "some data is lost: `cairn admin lost` lists the affected objects";
 const PART_FAULTY: &str = "a part is faulty: `cairn admin cluster` names it and the remedy";
+const CUT_OFF: &str = "nothing is replicated to or from other sites: `cairn site list` says why";
 const LESS_TOLERANT: &str =
     "the store survives fewer failures than usual: `cairn admin cluster` says what is missing";
 const COMMITS_STALLED: &str =
@@ -92,6 +93,8 @@ pub(super) fn status(
         degraded(DATA_UNREADABLE)
     } else if let Err(why) = &judged.writes {
         ("read-only", Some(why.clone()))
+    } else if judged.is_cut_off {
+        degraded(CUT_OFF)
     } else if leader.has_faults {
         degraded(PART_FAULTY)
     } else if leader.least_spare.is_some() || leader.lacks_voter || !judged.away.is_empty() {
@@ -114,6 +117,8 @@ mod tests {
             writes: Ok(()),
             away: BTreeSet::new(),
             is_silent: false,
+            site_unready: None,
+            is_cut_off: false,
         }
     }
 

@@ -27,6 +27,7 @@ use crate::error::ExchangeFault;
 use crate::members::SiteMembers;
 use crate::routes::PeerRoutes;
 use crate::sender::PeerServer;
+use crate::standing::StandingMemory;
 use crate::{SiteError, holder, metrics, offers, tuning};
 
 /// The part of a gateway that knows other sites.
@@ -39,6 +40,11 @@ pub struct Exchange {
     local_options: Vec<LocalOption>,
     /// Whether requests of clients have to read the state of the site.
     pub(crate) may_be_closed: AtomicBool,
+    pub(crate) memory: Mutex<StandingMemory>,
+    /// The process of the gateway.
+    pub(crate) node: OnceLock<u64>,
+    /// Notified while the cluster is a site.
+    pub(crate) is_site: Notify,
     network: OnceLock<Arc<dyn SiteNetwork>>,
     key: OnceCell<NodeKey>,
     members: Mutex<Option<CachedMembers>>,
@@ -69,6 +75,9 @@ impl Exchange {
             name,
             local_options: Vec::new(),
             may_be_closed: AtomicBool::new(false),
+            memory: Mutex::default(),
+            node: OnceLock::new(),
+            is_site: Notify::new(),
             network: OnceLock::new(),
             key: OnceCell::new(),
             members: Mutex::default(),
@@ -118,7 +127,12 @@ impl Exchange {
         let mut tasks = JoinSet::new();
         tasks.spawn(crate::healing::publish_hints(Arc::clone(self)));
         let Some(network) = self.network.get() else {
-            return self.watch_state().await;
+            let metrics = async {
+                self.is_site.notified().await;
+                metrics::run(self, registry).await;
+            };
+            tokio::join!(self.watch_state(), metrics);
+            return;
         };
         tasks.spawn(Arc::clone(self).serve(Arc::clone(network)));
         tasks.spawn(holder::run(Arc::clone(self)));

@@ -56,7 +56,7 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
             tokio::select! {
                 biased;
                 () = exchange.news.notified() => {}
-                () = service.clock.sleep(tuning::RENEW) => {}
+                () = service.clock.sleep(exchange.pause_of_looks()) => {}
             }
         }
     };

@@ -103,6 +103,8 @@ impl Exchange {
             owner: String::new(),
         };
         let mut first = None;
+        let inbox = self.service.first_queues(peer.member).await?.inbox;
+        let arrived = inbox.unwrap_or_default().revision;
         loop {
             let Outcome::Digest(digest) = self.call_peer(peer, Call::Digest(query.clone())).await?
             else {
@@ -116,7 +118,10 @@ impl Exchange {
                 .site_progress(GetSiteProgress {})
                 .await?;
             let wanted = first.get_or_insert_with(|| there.clone());
-            if there.covers_all(own) && vector(&here.vector).covers_all(wanted) {
+            // A third site can have moved the vector.
+            let queues = self.service.first_queues(peer.member).await?.queues;
+            let is_merged = queues.iter().all(|queue| queue.first > arrived);
+            if is_merged && there.covers_all(own) && vector(&here.vector).covers_all(wanted) {
                 return Ok(());
             }
             self.service.clock.sleep(tuning::PULL_LOOK).await;

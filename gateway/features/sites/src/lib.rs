@@ -14,6 +14,7 @@
 //! The vector in the metadata says what a site has, and it moves only when all rows before it are merged.
 //! `docs/internals/sites.md` and `site-rounds.md` explain the rules.
 
+mod absence;
 mod addresses;
 mod admission;
 mod audit;
@@ -36,6 +37,7 @@ mod holds;
 mod invitation;
 mod join_check;
 mod joining;
+mod lacks;
 mod leaving;
 mod line;
 mod local_options;
@@ -63,6 +65,7 @@ mod routes;
 mod secrets;
 mod sender;
 mod sharing;
+mod standing;
 #[cfg(test)]
 mod tests;
 mod token;
@@ -78,9 +81,11 @@ pub use error::SiteError;
 pub use exchange::Exchange;
 pub use join_check::{JoinCheck, JoinKind, NumberChange};
 pub use joining::Joining;
+pub use lacks::{IncompleteBucket, MissingChanges, OwedChange, OwedReason};
 pub use leaving::{LeaveRequest, SiteDeparture};
 pub use membership::NewSite;
 pub use orders::RepairRequest;
-pub use report::{PeerReport, Report, ShadowedBucket, SiteName, State};
+pub use report::{LostChanges, PeerReport, Report, ShadowedBucket, SiteName, State};
 pub use restrictions::MergeRestriction;
 pub use sharing::{DefaultsChange, LocalBucket, NewBuckets, ShareRequest};
+pub use standing::SiteStanding;

@@ -12,11 +12,12 @@ use cairn_wire::metadata::{
 };
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
-use cairn_wire::sites::{ReadPiece, RepairOrder, SiteNotes};
+use cairn_wire::sites::{Batch, ReadPiece, RepairOrder, SiteNotes};
 use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedMutexGuard, Semaphore, watch};
 
+use crate::absence::STANDSTILL_MS;
 use crate::audit::DigestPair;
 use crate::error::ExchangeFault;
 use crate::exchange::{PeerAnswer, UNEXPECTED, printable};
@@ -86,6 +87,12 @@ pub(crate) struct LineState {
     pub(crate) problem: Option<String>,
     /// Why a version does not arrive although others do.
     pub(crate) stuck: Option<String>,
+    /// Whether the peer was not ready for clients at the last contact.
+    pub(crate) is_unready: bool,
+    /// Otherwise, since when it had been ready, by the clock of this site. 0 if its release does not tell that.
+    pub(crate) ready_since_ms: u64,
+    /// When this was first stored again after the last standstill of this site.
+    pub(crate) resumed_ms: u64,
     /// Whether the peer has said that this site was removed.
     pub(crate) is_removed: bool,
     /// The feature level of the peer in its last batch, or 0 if its release does not tell it.
@@ -110,6 +117,29 @@ pub(crate) struct LineState {
 }
 
 impl LineState {
+    /// Returns whether the peer has said that this site was removed, since it has the number `own`.
+    pub(crate) fn has_removed(&self, own: u32) -> bool {
+        self.is_removed
+            && (self.membership.is_empty() || self.membership.starts_with(&members::id(own)))
+    }
+
+    /// Notes what a batch tells about its sender. It was asked for at `sent_ms`, and has arrived at `now_ms`.
+    fn note_contact(&mut self, batch: &Batch, sent_ms: u64, now_ms: u64) {
+        let notes = batch.notes.as_ref();
+        let asked_ms = notes.map(|notes| notes.asked_ms).filter(|time| *time != 0);
+        // Either direction of the line can be slow, so the offset lies between these. The one nearest to 0 is certain.
+        let least = batch.time_ms.wrapping_sub(now_ms).cast_signed();
+        let most = asked_ms
+            .unwrap_or(batch.time_ms)
+            .wrapping_sub(sent_ms)
+            .cast_signed();
+        self.clock_offset_ms = least.max(most.min(0));
+        self.contact_ms = now_ms;
+        let ready_for_ms = notes.and_then(|notes| notes.ready_for_ms);
+        self.is_unready = ready_for_ms == Some(0);
+        self.ready_since_ms = ready_for_ms.map_or(0, |span| sent_ms.saturating_sub(span));
+    }
+
     /// Returns the state without what was heard in an earlier membership, such as a removal.
     pub(crate) fn within(self, membership: &str) -> Self {
         let is_current = self.membership.is_empty() || self.membership == membership;
@@ -167,7 +197,10 @@ impl PeerLine {
     /// Returns the state that is stored. `oldest_ms` is as in [`LineState`].
     pub(crate) fn state_now(&self, oldest_ms: u64) -> LineState {
         let mut state = lock(&self.state);
-        state.stored_ms = self.service().clock.wall();
+        let now_ms = self.service().clock.wall();
+        if std::mem::replace(&mut state.stored_ms, now_ms) + STANDSTILL_MS < now_ms {
+            state.resumed_ms = now_ms;
+        }
         let routes = &self.all.exchange.routes;
         let key = self.address.key;
         state.lacks_connection = state.problem.is_some() && routes.offered_by(key).is_none();
@@ -203,6 +236,7 @@ impl PeerLine {
     pub(crate) async fn pull(&self, request: GetDelta) -> Result<Vec<SiteDelta>, ExchangeFault> {
         self.all.pacer.before_batch().await;
         let receiver = request.member;
+        let sent_ms = self.service().clock.wall();
         let PeerAnswer::Batch(sealed) = self
             .all
             .exchange
@@ -221,8 +255,7 @@ impl PeerLine {
         }
         let mut state = lock(&self.state);
         state.received_bytes += length;
-        state.contact_ms = now_ms;
-        state.clock_offset_ms = batch.time_ms.wrapping_sub(now_ms).cast_signed();
+        state.note_contact(&batch, sent_ms, now_ms);
         state.is_removed = false;
         if let Some(head) = batch.deltas.last().and_then(|delta| delta.head.as_ref()) {
             state.level = head.sender_level;
@@ -333,5 +366,32 @@ impl PeerLine {
                 Err(fault) => return Err(fault),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_delay_of_a_line_is_no_clock_offset() {
+        // The request needs 40 ms, and waits a second for rows.
+        let offset = |ahead_ms: i64, delay_ms: u64| {
+            let there = |time_ms: u64| time_ms.saturating_add_signed(ahead_ms);
+            let batch = Batch {
+                time_ms: there(101_040),
+                notes: Some(SiteNotes {
+                    asked_ms: there(100_040),
+                    ..SiteNotes::default()
+                }),
+                ..Batch::default()
+            };
+            let mut state = LineState::default();
+            state.note_contact(&batch, 100_000, 101_040 + delay_ms);
+            state.clock_offset_ms
+        };
+        assert_eq!(offset(0, 7_000), 0);
+        assert_eq!(offset(-500, 7_000), -460);
+        assert_eq!(offset(45_000, 40), 44_960);
     }
 }

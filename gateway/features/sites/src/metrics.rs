@@ -1,11 +1,12 @@
-//! The metrics of sites. Every gateway with a port for other sites shows the numbers of its whole site.
+//! The metrics of sites. Every gateway of a site shows the numbers of its whole site.
 
 use std::collections::BTreeSet;
 
+use cairn_objects::Timestamp;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_world::StepOutcome;
 
-use crate::{Exchange, PeerReport, Report, State, tuning};
+use crate::{Exchange, MissingChanges, PeerReport, Report, State, tuning};
 
 /// A metric, and how to read its value. Without a value there is no series.
 struct Series<T, const LABELS: usize> {
@@ -13,7 +14,15 @@ struct Series<T, const LABELS: usize> {
     value: fn(&T) -> Option<i64>,
 }
 
-const OF_SITE: [Series<Report, 0>; 5] = [
+const OF_SITE: [Series<Report, 0>; 7] = [
+    Series {
+        metric: catalog::SITE_RETURNING,
+        value: |site| Some(site.unready.is_some().into()),
+    },
+    Series {
+        metric: catalog::SITE_CUT_OFF,
+        value: |site| Some(site.cut_off.is_some().into()),
+    },
     Series {
         metric: catalog::SITE_RESTRICTIONS,
         value: |site| site.restrictions.len().try_into().ok(),
@@ -36,7 +45,15 @@ const OF_SITE: [Series<Report, 0>; 5] = [
     },
 ];
 
-const OF_PEERS: [Series<PeerReport, 1>; 9] = [
+const OF_PEERS: [Series<PeerReport, 1>; 11] = [
+    Series {
+        metric: catalog::SITE_OWED_VERSIONS,
+        value: |peer| peer.missing.as_ref()?.owed_versions.try_into().ok(),
+    },
+    Series {
+        metric: catalog::SITE_HELD_BYTES,
+        value: |peer| peer.held_bytes.try_into().ok(),
+    },
     Series {
         metric: catalog::SITE_ACCOUNTS_DIFFER,
         value: |peer| Some(peer.accounts_differ.into()),
@@ -102,6 +119,25 @@ fn show(registry: &Registry, report: &Report) {
     catalog::SITE_HEALED_CHUNKS_TOTAL.retain(registry, &names);
 }
 
+fn show_incompleteness(registry: &Registry, report: &Report, now_ms: u64) {
+    let (metric, mut shown) = (catalog::SITE_INCOMPLETE_SECONDS, BTreeSet::new());
+    for peer in &report.peers {
+        let until = peer
+            .missing
+            .as_ref()
+            .and_then(MissingChanges::all_complete_until);
+        let Some(until) = until.and_then(Timestamp::from_iso8601) else {
+            continue;
+        };
+        let seconds = now_ms.saturating_sub(until.millis()) / 1_000;
+        metric
+            .series(registry, [&peer.site.name])
+            .set(seconds.cast_signed());
+        shown.insert(vec![peer.site.name.clone()]);
+    }
+    metric.retain(registry, &shown);
+}
+
 fn show_lifecycle_delay(registry: &Registry, seconds: Option<u64>) {
     let metric = catalog::SITE_LIFECYCLE_DELAY_SECONDS;
     match seconds {
@@ -116,7 +152,10 @@ pub(crate) async fn run(exchange: &Exchange, registry: &Registry) {
     loop {
         let report = exchange.report().await;
         match &report {
-            Ok(report) => show(registry, report),
+            Ok(report) => {
+                show(registry, report);
+                show_incompleteness(registry, report, exchange.service.clock.wall());
+            }
             Err(error) => tracing::debug!(?error, "the numbers of sites cannot be read now"),
         }
         let delay = exchange.service.lifecycle_delay().await;

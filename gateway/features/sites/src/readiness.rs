@@ -7,8 +7,10 @@ use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_SITES;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::{GetSiteProgress, SiteProgress};
+use cairn_world::lock;
 
-use crate::{Exchange, State, tuning};
+use crate::line::LineState;
+use crate::{Exchange, SiteStanding, State, documents};
 
 impl State {
     /// Returns why a site in this state accepts no writes, if it does not.
@@ -38,6 +40,10 @@ impl Exchange {
     /// The metadata cannot be reached.
     #[boxed]
     pub async fn state(&self) -> Result<State, S3Error> {
+        Ok(self.read_state().await?.1)
+    }
+
+    pub(crate) async fn read_state(&self) -> Result<(SiteProgress, State), S3Error> {
         let path = &self.service.path;
         let mut progress = SiteProgress::default();
         if path.views.has_level(LEVEL_OF_SITES).await? {
@@ -47,7 +53,7 @@ impl Exchange {
         let state = self.state_of(&progress).await?;
         self.may_be_closed
             .store(state.is_closed(), Ordering::Relaxed);
-        Ok(state)
+        Ok((progress, state))
     }
 
     async fn state_of(&self, progress: &SiteProgress) -> Result<State, S3Error> {
@@ -58,7 +64,9 @@ impl Exchange {
             return Ok(State::Joining);
         }
         for peer in &progress.peers {
-            if self.service.peer_contact(peer.member).await?.is_removed {
+            let line: LineState =
+                documents::read(&self.service, &documents::of_line(peer.member)).await?;
+            if line.has_removed(progress.member) {
                 return Ok(State::Removed);
             }
         }
@@ -94,13 +102,35 @@ impl Exchange {
     /// Notices what other gateways have done or learnt.
     pub(crate) async fn watch_state(&self) {
         let status = self.service.tasks.task("site-state");
+        lock(&self.memory).is_watched = true;
+        let mut before = SiteStanding::default();
         loop {
-            let state = self.state().await;
-            status.end_with(&state);
-            if let Err(error) = state {
-                tracing::debug!(%error, "the state of the site cannot be read now");
+            let standing = self.standing().await;
+            status.end_with(&standing);
+            match standing {
+                Ok(standing) => {
+                    log_change(&before, &standing);
+                    if standing.state != State::Alone {
+                        self.is_site.notify_one();
+                    }
+                    before = standing;
+                }
+                Err(error) => tracing::debug!(%error, "the state of the site cannot be read now"),
             }
-            self.service.clock.sleep(tuning::RENEW).await;
+            self.service.clock.sleep(self.pause_of_looks()).await;
         }
+    }
+}
+
+fn log_change(before: &SiteStanding, now: &SiteStanding) {
+    match (&before.cut_off, &now.cut_off) {
+        (None, Some(why)) => tracing::warn!("{why}"),
+        (Some(_), None) => tracing::info!("this store is no longer cut off from other sites"),
+        (None, None) | (Some(_), Some(_)) => {}
+    }
+    match (before.unready, now.unready) {
+        (None, Some(why)) => tracing::info!("not ready: {why}"),
+        (Some(_), None) => tracing::info!("this site no longer waits for other sites"),
+        (None, None) | (Some(_), Some(_)) => {}
     }
 }

@@ -2,15 +2,16 @@
 
 use cairn_boxed::boxed;
 use cairn_objects::Timestamp;
-use cairn_wire::metadata::{SharedMember, SiteBacklog};
+use cairn_wire::metadata::{QueuesAnswer, SharedMember, SiteBacklog};
 use cairn_wire::sites::RepairOrder;
 use serde::{Deserialize, Serialize};
 
+use crate::lacks::{self, OwedList};
 use crate::line::LineState;
 use crate::members::{self, SiteMembers};
 use crate::{
-    Bandwidth, Exchange, LocalBucket, MergeRestriction, NewBuckets, SiteError, documents, orders,
-    restrictions, tuning,
+    Bandwidth, Exchange, LocalBucket, MergeRestriction, MissingChanges, NewBuckets, SiteError,
+    documents, orders, restrictions, tuning,
 };
 
 /// The sites as one of them sees them.
@@ -18,6 +19,15 @@ use crate::{
 pub struct Report {
     /// Whether this cluster is a site, and accepts writes.
     pub state: State,
+    /// Why `/health/ready` fails at this gateway, although it answers requests.
+    #[serde(default)]
+    pub unready: Option<String>,
+    /// Why the state or the options of this cluster keep it from replicating, with the remedy.
+    #[serde(default)]
+    pub cut_off: Option<String>,
+    /// The removed sites whose owed versions have never arrived.
+    #[serde(default)]
+    pub lost: Vec<LostChanges>,
     /// This site.
     pub site: Option<SiteName>,
     /// The other sites.
@@ -45,6 +55,15 @@ pub struct Report {
     /// The buckets of this site whose sharing is unfinished. What the other sites lack is unknown meanwhile.
     #[serde(default)]
     pub sharing_buckets: Vec<String>,
+}
+
+/// The owed versions of a site that was removed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LostChanges {
+    /// The name that the site had.
+    pub site: String,
+    /// Its buckets with owed versions.
+    pub buckets: Vec<crate::IncompleteBucket>,
 }
 
 /// The state of a cluster among the sites.
@@ -100,6 +119,15 @@ pub struct PeerReport {
     pub waiting_versions: u64,
     /// Their length.
     pub waiting_bytes: u64,
+    /// What this site lacks of it. Older releases do not tell that.
+    #[serde(default)]
+    pub missing: Option<MissingChanges>,
+    /// The deleted and overwritten versions that this site keeps until the peer has fetched them.
+    #[serde(default)]
+    pub held_versions: u64,
+    /// Their length.
+    #[serde(default)]
+    pub held_bytes: u64,
     /// Why its changes, or one of them, do not arrive.
     pub problem: Option<String>,
     /// The site through which it is reached, if neither it nor this one has an address.
@@ -180,6 +208,9 @@ fn peer_report(
         received_bytes: line.received_bytes,
         waiting_versions: line.waiting_versions,
         waiting_bytes: line.waiting_bytes,
+        missing: None,
+        held_versions: 0,
+        held_bytes: 0,
         problem,
         relay: line.relay,
         different_options: line.different_options,
@@ -192,6 +223,47 @@ fn peer_report(
 }
 
 impl Exchange {
+    /// Describes the peers, and what is lost of removed sites.
+    async fn report_others(
+        &self,
+        members: &SiteMembers,
+    ) -> Result<(Vec<PeerReport>, Vec<LostChanges>), SiteError> {
+        let service = &self.service;
+        // A change moves from the line to a queue and then to the owed versions, so none is missed in this order.
+        let mut lines = Vec::new();
+        for peer in members.peers() {
+            let line: LineState =
+                documents::read(service, &documents::of_line(peer.member)).await?;
+            lines.push((peer, line, service.first_queues(peer.member).await?));
+        }
+        let (owed, holds) = (OwedList::read(service).await?, lacks::holds(service).await?);
+        let mut peers = Vec::new();
+        for (peer, line, queues) in lines {
+            let missing = Some(owed.missing(peer.member, &line, queues));
+            let order = orders::read(service, peer.member).await?;
+            let held = holds.iter().filter(|hold| hold.member == peer.member);
+            peers.push(PeerReport {
+                missing,
+                held_versions: held.clone().map(|hold| hold.versions).sum(),
+                held_bytes: held.map(|hold| hold.bytes).sum(),
+                ..peer_report(members, peer, line, &order, service.clock.wall())
+            });
+        }
+        peers.sort_by(|one, other| one.site.name.cmp(&other.site.name));
+        let removed = members.answer.members.iter();
+        let lost = removed
+            .filter(|row| row.removed && owed.names(row.member))
+            .map(|row| {
+                let missing =
+                    owed.missing(row.member, &LineState::default(), QueuesAnswer::default());
+                LostChanges {
+                    site: row.name.clone(),
+                    buckets: missing.buckets,
+                }
+            });
+        Ok((peers, lost.collect()))
+    }
+
     /// Describes the sites.
     ///
     /// # Errors
@@ -200,25 +272,16 @@ impl Exchange {
     pub async fn report(&self) -> Result<Report, SiteError> {
         let service = &self.service;
         let bandwidth = documents::read(service, documents::BANDWIDTH).await?;
-        let Some(members) = self.read_members().await? else {
+        let members = self.read_members().await?;
+        let standing = self.standing().await?;
+        let Some(members) = members else {
             return Ok(Report {
+                cut_off: standing.cut_off,
                 bandwidth,
                 ..Report::default()
             });
         };
-        let mut peers = Vec::new();
-        for peer in members.peers() {
-            let line = documents::read(service, &documents::of_line(peer.member)).await?;
-            let order = orders::read(service, peer.member).await?;
-            peers.push(peer_report(
-                &members,
-                peer,
-                line,
-                &order,
-                service.clock.wall(),
-            ));
-        }
-        peers.sort_by(|one, other| one.site.name.cmp(&other.site.name));
+        let (peers, lost) = self.report_others(&members).await?;
         let shadowed = members.answer.shadowed.iter();
         let shadowed_buckets = shadowed
             .map(|row| ShadowedBucket {
@@ -227,7 +290,10 @@ impl Exchange {
             })
             .collect();
         Ok(Report {
-            state: self.state().await?,
+            state: standing.state,
+            unready: standing.unready.map(str::to_owned),
+            cut_off: standing.cut_off,
+            lost,
             site: Some(name_of(&members.own)),
             peers,
             tombstones: members.answer.tombstones,

@@ -119,6 +119,9 @@ impl SiteServer for PeerServer {
         let members = match self.exchange.members().await {
             Ok(Some(members)) => members,
             Ok(None) => {
+                if let Call::Pull(request) = &call {
+                    exchange.note_unknown_caller(request.member);
+                }
                 return last(refusal(
                     "the cluster is no site yet, has left, or was restored from before its join",
                 ));
@@ -133,6 +136,9 @@ impl SiteServer for PeerServer {
                 .filter(|row| *row.public_key == caller.key.0),
             _ => members.with_key(&caller.key.0),
         };
+        if let (None, Call::Pull(request)) = (row, &call) {
+            exchange.note_unknown_caller(request.member);
+        }
         let member = match admitted(row) {
             Ok(member) => member,
             // The site behind a relay would take the refusal for the news of its own removal.
@@ -277,6 +283,7 @@ impl PeerServer {
     ) -> Result<Bytes, ExchangeFault> {
         let service = &self.exchange.service;
         let receiver = request.member;
+        let (asked_ms, ready_for_ms) = (service.clock.wall(), self.exchange.ready_for_ms());
         let mut deltas = self.deltas(request).await?;
         let keys = SiteKeys::open(service, &members.answer.sealed_key).await?;
         for delta in &mut deltas {
@@ -287,6 +294,8 @@ impl PeerServer {
             options: self.exchange.compared_options().await,
             repair: Some(orders::read(service, receiver).await?),
             repaired: line.repaired_asked,
+            asked_ms,
+            ready_for_ms: Some(ready_for_ms),
             unreadable_chunks: line.unreadable_here,
             ..failover::notes(service, members, &keys).await?
         };

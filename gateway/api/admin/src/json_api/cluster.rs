@@ -28,6 +28,8 @@ pub(crate) async fn show(
         // The state of the disks must be shown even if that of the backups cannot be read.
         let backups = gateway.backups.status().await.ok();
         fields.insert("backups".to_owned(), json!(backups));
+        let site = gateway.exchange.standing().await.unwrap_or_default();
+        fields.insert("site_warning".to_owned(), json!(site.cut_off));
     }
     Ok(json::answer(StatusCode::OK, &shown))
 }

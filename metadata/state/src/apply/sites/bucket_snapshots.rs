@@ -93,7 +93,11 @@ fn before_owed(
     };
     let numbers = match progress.peers.iter().find(|one| one.member == owed.member) {
         Some(peer) => peer.positions.clone(),
-        None => txn.get(&MemberKey(owed.member))?.unwrap_or_default().numbers,
+        None => {
+            txn.get(&MemberKey(owed.member))?
+                .unwrap_or_default()
+                .numbers
+        }
     };
     let numbers = encoding::vector(&numbers)?;
     let lowered = vector.stamps().map(|mut stamp| {
