@@ -662,6 +662,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'cairn_site_catching_up{job="cairn",instance="gateway1"}', values: 1x70 0x20}
+      - {series: 'cairn_site_cut_off{job="cairn",instance="gateway1"}', values: 1x70 0x20}
+      - {series: 'cairn_site_owed_versions{job="cairn",instance="gateway1",site="west"}', values: 2x70 0x20}
       - {series: 'cairn_site_undecided_conflicts{job="cairn",instance="gateway1"}', values: 3x70 0x20}
       - {series: 'cairn_site_undecided_conflicts{job="cairn",instance="gateway2"}', values: 3x70 0x20}
       - {series: 'cairn_site_shadowed_buckets{job="cairn",instance="gateway1"}', values: 2x70 0x20}
@@ -693,6 +695,24 @@ tests:
               summary: 2 buckets from other sites are hidden at this site by name collisions.
               description: "`cairn site list` shows the names that collide. Delete one bucket of each name."
               runbook: docs/runbooks/troubleshoot.md
+      - eval_time: 65m
+        alertname: CairnSiteCutOff
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: This store replicates nothing to or from its sites.
+              description: It runs without the options for sites, was removed, or was restored from an old backup. `cairn site list` names the remedy.
+              runbook: docs/runbooks/lost-site.md
+      - eval_time: 65m
+        alertname: CairnSiteVersionsOwed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, site: west}
+            exp_annotations:
+              summary: Buckets are incomplete because the site west cannot read some versions.
+              description: "`cairn site list` names the versions. Upload them again or delete them at that site."
+              runbook: docs/runbooks/lost-site.md
+      - {eval_time: 80m, alertname: CairnSiteCutOff, exp_alerts: []}
+      - {eval_time: 80m, alertname: CairnSiteVersionsOwed, exp_alerts: []}
       - {eval_time: 80m, alertname: CairnSiteCatchingUp, exp_alerts: []}
       - {eval_time: 80m, alertname: CairnSiteConflictsUndecided, exp_alerts: []}
       - {eval_time: 80m, alertname: CairnSiteBucketsShadowed, exp_alerts: []}

@@ -387,6 +387,24 @@ groups:
           description: The site is waiting for changes from the other sites. `cairn site list` shows whether they are arriving.
           runbook: docs/runbooks/lost-site.md
 
+      - alert: CairnSiteCutOff
+        expr: max by (job) (cairn_site_cut_off) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: This store replicates nothing to or from its sites.
+          description: It runs without the options for sites, was removed, or was restored from an old backup. `cairn site list` names the remedy.
+          runbook: docs/runbooks/lost-site.md
+
+      - alert: CairnSiteVersionsOwed
+        expr: max by (job, site) (cairn_site_owed_versions) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Buckets are incomplete because the site {{ $labels.site }} cannot read some versions.
+          description: "`cairn site list` names the versions. Upload them again or delete them at that site."
+          runbook: docs/runbooks/lost-site.md
+
       - alert: CairnSiteConflictsUndecided
         expr: max by (job) (cairn_site_undecided_conflicts) > 0
         for: 15m

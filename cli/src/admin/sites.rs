@@ -2,6 +2,7 @@
 
 mod compare;
 mod joining;
+mod lacks;
 mod unreadable;
 
 use cairn_exchange::{
@@ -39,11 +40,9 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
         SiteCommand::List => show(&client.fetch("/v1/sites")?),
         SiteCommand::Remove { site } => {
             let before: Report = client.fetch("/v1/sites")?;
-            show(&read(&client.call(
-                "DELETE",
-                &of_site(&site),
-                Vec::new(),
-            )?)?);
+            let after: Report = read(&client.call("DELETE", &of_site(&site), Vec::new())?)?;
+            show(&after);
+            lacks::show_parted(&before, &after.peers);
             unreadable::warn_of_parting(&before, Some(&site));
         }
         SiteCommand::Address { site, addresses } => {
@@ -130,6 +129,9 @@ fn defaults(client: &Client, versioning: Option<bool>, local: Option<bool>) -> R
 }
 
 fn show(report: &Report) {
+    if let Some(why) = &report.cut_off {
+        console::notice(format_args!("WARNING: {}.", printable(why)));
+    }
     let Some(own) = &report.site else {
         return console::notice(
             "This cluster is no site. `cairn site token` or `cairn site join` makes it one.",
@@ -155,6 +157,12 @@ fn show(report: &Report) {
             "restored: it accepts no writes until it has heard from all other sites"
         }
         State::Removed => "removed: it accepts no writes, and gets no changes",
+        State::Ready | State::Alone if report.cut_off.is_some() => {
+            "cut off: it accepts writes, but replicates nothing"
+        }
+        State::Ready | State::Alone if report.unready.is_some() => {
+            "returning: it answers requests, but is not ready until it has caught up"
+        }
         State::Ready | State::Alone => "ready",
     };
     console::line(format_args!(
@@ -177,6 +185,7 @@ fn show(report: &Report) {
         let message = printable(&restriction.message);
         console::notice(format_args!("{}: {message}", restriction.time));
     }
+    lacks::show(report);
     unreadable::show(report);
     show_buckets(report);
 }
@@ -243,6 +252,7 @@ fn line_of(peer: &PeerReport) -> String {
         state.push_str("; other options: ");
         state.push_str(&peer.different_options.join(", "));
     }
+    state.push_str(&lacks::summary(peer));
     let fields = [
         peer.site.name.clone(),
         peer.site.id.clone(),

@@ -39,7 +39,7 @@ pub(super) fn join(client: &Client, args: SiteJoinArgs) -> Result<(), Fatal> {
     let request = Value::Object(request);
     let report: Report = client.submit("POST", "/v1/site/join", &request)?;
     console::notice(if report.state == State::Uniting {
-        "This store has joined, and goes on serving its buckets. Use them at other sites when `cairn site list` here shows it as ready, with a lag of 0."
+        "This store has joined, and goes on serving the buckets that only it has. Use them at other sites when `cairn site list` here shows it as ready, with a lag of 0."
     } else {
         "This cluster has joined and copies the other sites. Send clients to it when `cairn site list` shows it as ready."
     });
@@ -108,6 +108,10 @@ pub(super) fn leave(client: &Client, force: bool) -> Result<(), Fatal> {
     );
     if force {
         console::notice("Its buckets lack what had not arrived from the other sites.");
+    }
+    let mut missing = before.peers.iter().flat_map(|peer| &peer.missing);
+    if force || missing.any(|missing| missing.owed_versions > 0) {
+        super::lacks::show_parted(&before, &[]);
     }
     super::unreadable::warn_of_parting(&before, None);
     if departure.needs_removal {

@@ -1,8 +1,8 @@
-// The sites as this one sees them: what each of the others lacks, and what arrives from it.
+// The sites as this one sees them: what each of the others lacks, and what this one lacks of it.
 
 import { json } from './api.js'
 import { h, show, table, tile } from './dom.js'
-import { bytes, duration, moment, number, plural } from './format.js'
+import { bytes, duration, exactTime, moment, number, plural } from './format.js'
 
 const EVERY = 5_000
 // The alert rules have the same limits.
@@ -20,10 +20,16 @@ const STATES = {
 
 const below = (...content) => h('div', { class: 'quiet small' }, content)
 
-const tiles = ({ state, site, undecided_conflicts: undecided }) =>
+const stateOf = ({ state, unready, cut_off: cutOff }) => {
+  if (state === 'ready' && cutOff) return ['cut off', 'accepts writes, but replicates nothing', 'bad']
+  if (state === 'ready' && unready) return ['returning', 'answers requests, but is not ready until it has caught up', 'warn']
+  return STATES[state] ?? [state]
+}
+
+const tiles = ({ site, undecided_conflicts: undecided, ...report }) =>
   h('dl', { class: 'tiles wrap' },
     tile('This site', site.name, site.addresses.join(', ') || 'no address'),
-    tile('State', ...STATES[state] ?? [state]),
+    tile('State', ...stateOf(report)),
     tile('Unresolved conflicts', undecided ? number(undecided) : 'none',
       undecided ? 'listed in the settings of each bucket' : 'in buckets with manual conflict resolution', undecided ? 'warn' : undefined))
 
@@ -44,12 +50,34 @@ const offset = ({ clock_offset_ms: millis }) => {
 const receiving = ({ waiting_versions: versions, waiting_bytes: length, received_bytes: received }) =>
   [versions ? `${plural(versions, 'version')}, ${bytes(length)}` : 'nothing', below(`${bytes(received)} received`)]
 
+const until = (time) => (time ? exactTime(time) : h('span', { class: 'warn' }, 'unknown'))
+
+// A gateway of 0.2.0 behind the same load balancer does not report what is missing.
+const completeness = ({ missing }) => {
+  if (!missing) return 'unknown'
+  const times = [missing.complete_until, ...missing.buckets.map((bucket) => bucket.complete_until)]
+  const earliest = times.includes(null) ? null : times.sort()[0]
+  return [until(earliest), missing.bytes > 0 && below(`${missing.is_truncated ? 'at least ' : ''}${bytes(missing.bytes)} missing`)]
+}
+
+const held = ({ held_versions: versions, held_bytes: length }) => (versions ? `${plural(versions, 'version')}, ${bytes(length)}` : 'nothing')
+
+const OWED = { unreadable: 'unreadable at its site', overwrite: 'delayed overwrite', deletion: 'delayed deletion' }
+const INCOMPLETE = [
+  ['Bucket', (bucket) => bucket.name || `Users and policies of ${bucket.owner}`, 'name'],
+  ['Complete up to', (bucket) => until(bucket.complete_until), 'number'],
+  ['Missing', (bucket) => bytes(bucket.missing_bytes), 'number'],
+  ['Owed versions', ({ owed }) => (owed.length ? owed.map((one) => h('div', {}, one.key, below(`${one.version_id}, ${OWED[one.reason]}`))) : 'none'), 'wrap'],
+]
+
 const PEERS = [
   ['Site', (peer) => [peer.name, below(peer.addresses.join(', ') || 'no address')], 'name'],
   ['Lag behind this site', lag, 'number'],
   ['Clock offset', offset, 'number'],
   ['Last contact', (peer) => (peer.last_contact ? moment(peer.last_contact) : 'never'), 'number'],
   ['Inbound transfers', receiving, 'number'],
+  ['This site is complete up to', completeness, 'number'],
+  ['Held for it', held, 'number'],
   ['Problem', (peer) => (peer.problem ? h('span', { class: 'bad' }, peer.problem) : '–'), 'name'],
 ]
 
@@ -67,12 +95,20 @@ const limits = ({ limit, schedule }) => h('dl', { class: 'card padded facts' },
   schedule.length > 0 && [h('dt', {}, 'Periods, in UTC'), h('dd', {}, schedule.map((period) => h('div', {}, period)))],
   h('dt', {}, schedule.length ? 'At other times' : 'At all times'), h('dd', {}, !limit || /^\s*(none|off|unlimited)\s*$/i.test(limit) ? 'no limit' : limit))
 
+const incomplete = ({ peers, lost = [] }) => [
+  peers.filter(({ missing }) => missing?.buckets.length > 0).map(({ name, missing }) => part(`Missing changes from ${name}`,
+    table(`Missing changes from ${name}`, INCOMPLETE, missing.buckets),
+    h('p', { class: 'quiet' }, missing.is_truncated && 'This list is not complete. ', 'All other buckets are complete up to ', until(missing.complete_until), '.'))),
+  lost.map(({ site, buckets }) => part(`Lost changes from the removed site ${site}`, table(`Lost changes from ${site}`, INCOMPLETE, buckets))),
+].flat()
+
 const ofSite = (report) => [
   tiles(report),
   unreadable(report),
   part('Other sites', report.peers.length
     ? table('Other sites', PEERS, report.peers)
     : h('p', { class: 'note' }, 'There are no other sites. To add a cluster, create a token with ', h('code', {}, 'cairn site token'), '.')),
+  incomplete(report),
   report.sharing_buckets?.length > 0 && h('p', { class: 'note' }, `The lag is unknown while these buckets are being shared: ${report.sharing_buckets.join(', ')}.`),
   report.local_buckets?.length > 0 && part('Local buckets', table('Local buckets', LOCAL, report.local_buckets)),
   report.shadowed_buckets.length > 0 && part('Shadowed buckets',
@@ -89,7 +125,8 @@ export const open = async ({ main, signal }) => {
   const [outdated, place] = [h('p', { class: 'note warn', role: 'alert', hidden: true }), h('div', { class: 'stack' })]
   const draw = async () => {
     const report = await json('GET', '/v1/sites', undefined, signal)
-    show(place, report.state === 'alone' ? alone() : ofSite(report))
+    const cutOff = report.cut_off && h('p', { class: 'note warn' }, `Warning: ${report.cut_off}.`)
+    show(place, cutOff, report.state === 'alone' ? alone() : ofSite(report))
     outdated.hidden = true
   }
   // An old lag must not pass for the present one.

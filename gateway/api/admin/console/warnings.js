@@ -110,6 +110,14 @@ export const warnings = (cluster, clock) => {
       command: 'cairn admin clock accept',
     })
   }
+  if (cluster.site_warning) {
+    found.push({
+      title: 'Nothing is replicated to or from other sites',
+      text: `${cluster.site_warning.charAt(0).toUpperCase()}${cluster.site_warning.slice(1)}.`,
+      command: 'cairn site list',
+      isBad: true,
+    })
+  }
   if (cluster.restore_unreleased) {
     found.push({
       title: 'This store was restored from a backup and is not released',

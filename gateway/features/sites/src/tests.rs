@@ -1,6 +1,7 @@
 //! The rules of the exchange between two sites.
 
 mod order;
+mod status;
 
 use cairn_fakes::DiskFault;
 use cairn_fakes::keyspace::site::ProgressKey;
