@@ -1,5 +1,7 @@
 //! Decides whether two versions of a key conflict.
 
+use cairn_model::RowVersion;
+
 use crate::vector::{Stamp, Vector};
 
 /// When a version was written, and what its site had then.
@@ -27,6 +29,35 @@ impl Written {
             || other == Stamp::default()
             || self.knew.as_ref().is_none_or(|knew| knew.covers(other));
         is_known && other <= self.stamp
+    }
+}
+
+/// What the sites have found out about a version that a concurrent version hides. A site sees a conflict only if it has both
+/// versions at some time, so the finding travels with the version. No part is ever taken back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Defeat {
+    /// The version that has won.
+    pub winner: Option<RowVersion>,
+    /// A client that did not know the winner has replaced the version, so the conflict belongs to its successor.
+    pub is_superseded: bool,
+    /// The version was a null version, and has its ID permanently. No other null version replaces it.
+    pub keeps_id: bool,
+}
+
+impl Defeat {
+    /// Adds the findings of another site. Returns whether any of them is new.
+    pub fn merge(&mut self, other: Self) -> bool {
+        let before = *self;
+        self.winner = self.winner.max(other.winner);
+        self.is_superseded |= other.is_superseded;
+        self.keeps_id |= other.keeps_id;
+        *self != before
+    }
+
+    /// Returns whether the version is listed as a conflict.
+    #[must_use]
+    pub fn is_listed(self) -> bool {
+        self.keeps_id || self.winner.is_some() && !self.is_superseded
     }
 }
 

@@ -119,6 +119,19 @@ impl Lock {
             | self.protections.join(&other.protections)
     }
 
+    /// Returns this lock without the changes that release a legal hold or end a retention before `until_ms`.
+    #[must_use]
+    pub fn without_releases(&self, until_ms: u64) -> Self {
+        let extends = |change: &Stamped<Option<Retention>>| {
+            change.value.is_some_and(|one| one.until_ms >= until_ms)
+        };
+        Self {
+            retention: self.retention.filter(extends),
+            legal_hold: self.legal_hold.filter(|change| change.value),
+            ..self.clone()
+        }
+    }
+
     /// Sets the protections of `weakened` again that a later change of `other` has shortened or released without knowing
     /// them. This lock has merged both, and `draw` returns a new stamp. Returns whether it has changed.
     pub fn restore_unseen(

@@ -13,11 +13,14 @@ use crate::policy::{self, items};
 pub const CREATION: u32 = 0;
 /// The kind of the ownership controls.
 pub const OWNERSHIP: u32 = 3;
-const PUBLIC_ACCESS_BLOCK: u32 = 4;
+/// The kind of the public access block.
+pub const PUBLIC_ACCESS_BLOCK: u32 = 4;
 /// The kind of the bucket policy.
 pub const POLICY: u32 = 5;
 /// The kind of the access control list.
 pub const ACL: u32 = 6;
+/// The kind of the website configuration.
+pub const WEBSITE: u32 = 7;
 const ENCRYPTION: u32 = 9;
 /// The kind of the lifecycle rules.
 pub const LIFECYCLE: u32 = 10;
@@ -59,6 +62,24 @@ pub fn stricter(kind: u32, earlier: &[u8], later: &[u8]) -> Vec<u8> {
     } else {
         bytes(&combined)
     }
+}
+
+/// The kinds that a deleted bucket replaces by [`private`] documents.
+pub const ACCESS: [u32; 3] = [PUBLIC_ACCESS_BLOCK, POLICY, ACL];
+
+/// Returns a document without its grants. The public access block also covers the access control lists of objects.
+#[must_use]
+pub fn private(kind: u32, document: &[u8]) -> Vec<u8> {
+    if kind != PUBLIC_ACCESS_BLOCK {
+        return stricter(kind, &[], document);
+    }
+    let all = json!({
+        "BlockPublicAcls": "true",
+        "BlockPublicPolicy": "true",
+        "IgnorePublicAcls": "true",
+        "RestrictPublicBuckets": "true",
+    });
+    stricter(kind, &bytes(&all), document)
 }
 
 /// What the state machine has to know about a replication rule.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cairn_model::RowVersion;
 use cairn_model::planted::{Bug, planted};
 
+use crate::conflict::Defeat;
 use crate::lock::Lock;
 use crate::row::{Row, Stamped, keep_each_newer};
 use crate::vector::{Stamp, Vector};
@@ -51,8 +52,11 @@ pub struct Version<C, V> {
     /// For each site, its last null version of this key that clients have overwritten or deleted with this one. These have
     /// no tombstones, so no site can lose an object before it has the next one.
     pub replaced: Vector,
-    /// When the bucket was shared, if it was local before. Vectors can cover all other stamps although the version was never sent.
+    /// When the bucket was shared, if it was local before, and when sites have changed `defeat`. Vectors can cover all other
+    /// stamps although the version was never sent in this form.
     pub shared: Vector,
+    /// The conflict that the version has lost.
+    pub defeat: Defeat,
 }
 
 impl<C: Content, V: Clone> Version<C, V> {
@@ -68,6 +72,7 @@ impl<C: Content, V: Clone> Version<C, V> {
             annotated: Vector::default(),
             replaced: Vector::default(),
             shared: Vector::default(),
+            defeat: Defeat::default(),
         }
     }
 
@@ -102,7 +107,19 @@ impl<C: Content, V: Clone> Version<C, V> {
             !other.lock.protections.is_empty() && !planted(Bug::SiteOverwriteBreaksLock);
         let is_named = self.replaced.covers(other.id.timed().unwrap_or_default())
             || planted(Bug::SiteLoserReplaced);
-        other.id < self.id && is_named && !is_locked
+        other.id < self.id && is_named && !is_locked && !other.defeat.keeps_id
+    }
+
+    /// Adds to what is known about the conflict of this version, so that all sites learn it.
+    pub fn note_defeat(&mut self, stamp: Stamp, defeat: Defeat) {
+        self.defeat.merge(defeat);
+        self.shared.include(stamp);
+    }
+
+    /// Returns whether this is a tombstone with a deletion that the other row lacks.
+    #[must_use]
+    pub fn is_deleted_unknown_to(&self, other: &Self) -> bool {
+        self.is_tombstone() && !other.deletions.covers_all(&self.deletions)
     }
 
     fn drop_content(&mut self) {
@@ -131,7 +148,8 @@ impl<C: Content, V: Clone> Row for Version<C, V> {
             | self.lifted.join(&other.lifted)
             | self.annotated.join(&other.annotated)
             | self.replaced.join(&other.replaced)
-            | self.shared.join(&other.shared);
+            | self.shared.join(&other.shared)
+            | self.defeat.merge(other.defeat);
         if self.is_tombstone() {
             self.drop_content();
         } else if self.content.is_none() {

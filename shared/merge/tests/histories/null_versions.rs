@@ -1,9 +1,9 @@
-//! Three sites overwrite, delete and lock one key without versioning. Single rows arrive in any order, and any number of times.
+//! Three sites overwrite, delete and lock one key without versioning, and keep some losers. Single rows arrive in any order, and any number of times.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::RowVersion;
-use cairn_sites::{Content, Row as _, Stamp, Version};
+use cairn_sites::{Content, Defeat, Row as _, Stamp, Version};
 
 use crate::random::Random;
 
@@ -49,6 +49,7 @@ pub(crate) fn run(seed: u64) -> Result<(), String> {
     let mut sent: Vec<NullVersion> = Vec::new();
     let mut expected = BTreeSet::new();
     let mut locked = BTreeSet::new();
+    let mut kept = BTreeSet::new();
     for time_ms in 1..30 {
         let place = random.index(sites.len());
         let site = &mut sites[place];
@@ -65,6 +66,18 @@ pub(crate) fn run(seed: u64) -> Result<(), String> {
                 site.merge(row);
             }
             continue;
+        }
+        versions.retain(|row| !row.defeat.keeps_id);
+        if event >= 9 && versions.len() > 1 {
+            let mut loser = versions.remove(0);
+            let defeat = Defeat {
+                keeps_id: true,
+                ..Defeat::default()
+            };
+            loser.note_defeat(stamp, defeat);
+            kept.insert(loser.id);
+            site.merge(&loser);
+            sent.push(loser);
         }
         let mut row = NullVersion::new(stamp.into(), Body);
         if event < 4
@@ -90,6 +103,17 @@ pub(crate) fn run(seed: u64) -> Result<(), String> {
         sent.push(row);
     }
     expected.extend(locked);
+    // Only a deletion of the version itself removes a loser that keeps its ID.
+    kept.retain(|id| !sent.iter().any(|row| row.id == *id && row.is_tombstone()));
+    expected.extend(kept);
+    check(sites, sent, &expected)
+}
+
+fn check(
+    mut sites: [Site; 3],
+    sent: Vec<NullVersion>,
+    expected: &BTreeSet<RowVersion>,
+) -> Result<(), String> {
     // The late rows follow what the sites have at the end.
     let last: Vec<_> = sites
         .iter()
@@ -99,7 +123,7 @@ pub(crate) fn run(seed: u64) -> Result<(), String> {
         for rows in [&last, &sent] {
             rows.iter().for_each(|row| site.merge(row));
             let found: BTreeSet<_> = site.versions().iter().map(|row| row.id).collect();
-            if found != expected {
+            if found != *expected {
                 return Err(format!(
                     "a key has the null versions {found:?} instead of {expected:?}"
                 ));

@@ -71,6 +71,7 @@ impl Content for Etag {
 
 /// A row of any kind. Each value is the number of the change that has written it.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "most rows are versions")]
 pub(crate) enum AnyRow {
     Bucket(Bucket<u8>),
     /// Whether a site is still a member. Such a row is never purged.
