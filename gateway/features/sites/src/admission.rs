@@ -330,6 +330,7 @@ impl Exchange {
             sum_key: members.answer.sum_key.clone(),
             key: Bytes::copy_from_slice(keys.shared.as_bytes()),
             returned: returned.map(Box::new),
+            options: self.compared_options().await,
         })
     }
 }

@@ -44,6 +44,12 @@ fn message(row: &SiteRestriction) -> String {
                 settings.join(", ")
             )
         }
+        RestrictionKind::Returned => format!(
+            "The bucket {name} of {account} was deleted at one site while another site wrote to it. It is back with the new objects, and private. Check its objects, and delete the bucket or set these again: publicAccessBlock, policy, acl."
+        ),
+        RestrictionKind::ObjectAcl => format!(
+            "Two sites have changed the same objects in the bucket {name} of {account}. These objects have only the grants that both sites gave them, and none if one site deleted them. Set their ACLs again."
+        ),
         RestrictionKind::Policy => format!(
             "Two sites have changed the permissions of {name} in the account {account}. Only what both allow is allowed. Set them again."
         ),

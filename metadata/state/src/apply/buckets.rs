@@ -132,7 +132,7 @@ pub(super) fn delete(
         let stamp = changes::stamp(txn, context);
         note_deletion(txn, &bucket, stamp)?;
         if let Some(stamp) = stamp.filter(|_| context.shares(&bucket)) {
-            sites::buckets::note_deletion(txn, &bucket, stamp)?;
+            sites::buckets::note_deletion(txn, context, &bucket, stamp)?;
         }
         let record = changes::of_bucket(ChangeEvent::BucketDeleted, &bucket);
         changes::log_stamped(txn, context, stamp, record, command.origin.as_ref())?;

@@ -86,14 +86,17 @@ pub(super) fn delete_one(
     let key: &[u8] = &item.key;
     let current = objects::current(txn, bucket.id, key)?;
     let existed = current.is_some();
-    let knew = sites::conflicts::knowledge(txn, context, current.as_ref())?;
-    let allowed = conditions::check(item.conditions.as_ref(), current.as_ref());
-    let decided = allowed.and_then(|()| versions::succession(txn, context, bucket, key, current));
-    let succession = match decided {
+    let knew = sites::conflicts::knowledge(txn, context, bucket, current.as_ref())?;
+    if let Err(stop) = conditions::check(item.conditions.as_ref(), current.as_ref()) {
+        return refused(stop);
+    }
+    let current = sites::losers::keep_undecided(txn, context, bucket, key, current)?;
+    let is_unversioned = bucket.versioning() == Versioning::None
+        && !sites::losers::need_marker(txn, context, bucket, key, current.as_ref())?;
+    let succession = match versions::succession(txn, context, bucket, key, current) {
         Ok(succession) => succession,
         Err(stop) => return refused(stop),
     };
-    let is_unversioned = bucket.versioning() == Versioning::None;
     if is_unversioned && context.has_merged(bucket) {
         return delete_shared(txn, context, bucket, key, cause);
     }
@@ -206,6 +209,7 @@ pub(super) fn delete_versions(
         }
         if let Some(item) = items.first() {
             deletion.complete(txn, context, &bucket, &item.key)?;
+            sites::losers::remove_lone_marker(txn, context, &bucket, &item.key, &cause)?;
         }
     }
     Ok(reply)
@@ -227,10 +231,11 @@ fn delete_version(
     let Some(found) = found else {
         return Ok(DeleteOutcome::default());
     };
-    match conditions::check(item.conditions.as_ref(), Some(&found.row)) {
-        Ok(()) => remove_version(txn, context, bucket, &item.key, found, cause, deletion),
-        Err(stop) => refused(stop),
+    if let Err(stop) = conditions::check(item.conditions.as_ref(), Some(&found.row)) {
+        return refused(stop);
     }
+    let found = sites::losers::before_deletion_by_id(txn, context, bucket, &item.key, found)?;
+    remove_version(txn, context, bucket, &item.key, found, cause, deletion)
 }
 
 /// Deletes a version for good, unless a lock or a snapshot protects it. The caller completes the deletion.

@@ -186,6 +186,7 @@ pub(super) fn put_acl(
     let bucket = buckets::require(txn, command.bucket)?;
     let mut found = versions::require(txn, bucket.id, &command.key, &command.version)?;
     check_acl(command.acl.as_ref())?;
+    sites::access::note_acl(context, &bucket, &mut found.row)?;
     found.row.attributes.get_or_insert_default().acl = command.acl;
     let change = Change {
         event: ChangeEvent::AclChanged,
@@ -211,6 +212,7 @@ pub(super) fn put_tags(
     } else {
         ChangeEvent::TagsChanged
     };
+    sites::access::note_tags(context, &bucket, &mut found.row, &command.tags)?;
     found.row.attributes.get_or_insert_default().tags = command.tags;
     let change = Change {
         event,
@@ -268,12 +270,13 @@ pub(super) fn replace(
     row: ObjectRow,
 ) -> Result<Reply, Stop> {
     let Write { bucket, key, .. } = write;
+    let knew = sites::conflicts::knowledge(txn, context, bucket, write.current.as_ref())?;
+    let current = sites::losers::before_overwrite(txn, context, bucket, key, write.current)?;
     let mut usage = Delta::default();
-    if write.current.is_none() {
+    if current.is_none() {
         usage.objects += 1;
     }
-    let knew = sites::conflicts::knowledge(txn, context, write.current.as_ref())?;
-    let mut succession = versions::succession(txn, context, bucket, key, write.current)?;
+    let mut succession = versions::succession(txn, context, bucket, key, current)?;
     if planted(Bug::ReferencesLeak) {
         succession = succession.leaking();
     }

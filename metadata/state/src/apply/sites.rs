@@ -1,6 +1,7 @@
 //! The commands of a cluster that is one of several sites. `cairn_sites` decides, and these modules read and write the rows
 //! (`docs/internals/sites.md`).
 
+pub(crate) mod access;
 pub(crate) mod account_row;
 pub(crate) mod accounts;
 pub(crate) mod annotations;
@@ -17,6 +18,7 @@ mod joining;
 pub(crate) mod kms_keys;
 mod leaving;
 pub(crate) mod local_buckets;
+pub(crate) mod losers;
 pub(crate) mod members;
 pub(crate) mod names;
 pub(crate) mod null_versions;
@@ -240,7 +242,7 @@ fn merge_row(
             return buckets::merge(txn, context, source, vectors, &row).map(RowOutcome::InBucket);
         }
         Row::Version(row) => {
-            return versions::merge(txn, context, source, *row).map(RowOutcome::InBucket);
+            return versions::merge(txn, context, source, vectors, *row).map(RowOutcome::InBucket);
         }
         Row::BucketSnapshot(row) if bucket_snapshots::exist(context) => {
             return bucket_snapshots::merge(txn, context, source, *row).map(RowOutcome::InBucket);

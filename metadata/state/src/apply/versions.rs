@@ -211,6 +211,21 @@ impl Found {
         }
     }
 
+    /// Like [`Found::save`], and makes a null version or a loser an ordinary version with an id.
+    pub(super) fn save_with_id(
+        &mut self,
+        txn: &mut Transaction<'_>,
+        bucket: u64,
+        key: &[u8],
+    ) -> Result<(), Stop> {
+        if !self.is_newest && !self.row.versioned {
+            txn.delete(&null_key(bucket, key));
+        }
+        self.row.is_loser = false;
+        self.row.versioned = true;
+        self.save(txn, bucket, key)
+    }
+
     /// Writes the changed row in place of the old one, and logs the change.
     pub(super) fn change(
         &mut self,

@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
-use cairn_sites::settings::CREATION;
+use cairn_sites::settings::{ACCESS, CREATION, private};
 use cairn_sites::{Progress, Row as _, SiteVectors, Stamp, Stamped};
 use cairn_wire::metadata::{
     Bucket, BucketPart, ChangeEvent, ChangeRecord, ConflictPolicy, PutSiteOptions, Refusal, Reply,
-    SharedBucket, SharedSetting, Versioning,
+    RestrictionKind, SharedBucket, SharedSetting, SiteRestriction, Versioning,
 };
 use prost::Message as _;
 
 use super::encoding::{optional_stamp, stamp, stamp_bytes, timed};
 use super::names::{self, find as local};
 use super::versioning::{self, VERSIONING};
-use super::{Source, local_buckets, progress, tombstones, uniting};
+use super::{Source, access, local_buckets, progress, restrictions, tombstones, uniting};
 use crate::apply::{
     Context, Stop, Transaction, buckets, changes, malformed, refuse, replication, settings, stamps,
 };
@@ -222,15 +222,31 @@ pub(in crate::apply) fn note_versioning(
 /// Notes that a client deletes a bucket, whose rows still exist.
 pub(in crate::apply) fn note_deletion(
     txn: &mut Transaction<'_>,
+    context: &Context,
     bucket: &Bucket,
     position: RowVersion,
 ) -> Result<(), Stop> {
     let key = SharedBucketKey::of(bucket);
     if let Some(mut shared) = read(txn, &key)? {
         shared.delete(timed(position));
+        if access::is_guarded(context) {
+            make_private(&mut shared, || timed(position));
+        }
         put(txn, &key, &shared, false, position)?;
     }
     Ok(())
+}
+
+/// Revokes the grants that a deleted bucket had before its deletion, because a version of another site can bring it back.
+/// Settings that it lacks get a stamp too, so that a concurrent grant is a conflict.
+pub(super) fn make_private(shared: &mut Shared, mut draw: impl FnMut() -> Stamp) {
+    for kind in ACCESS {
+        let setting = shared.settings.get(&kind);
+        if setting.is_none_or(|setting| setting.stamp < shared.exists.stamp) {
+            let document = setting.map(|one| one.value.clone()).unwrap_or_default();
+            shared.set(draw(), kind, private(kind, &document).into());
+        }
+    }
 }
 
 /// Replaces the options of a bucket.
@@ -264,13 +280,7 @@ pub(super) fn merge(
     vectors: SiteVectors<'_>,
     message: &SharedBucket,
 ) -> Result<SharedBucketKey, Stop> {
-    let key = checked_key(&message.name, &message.owner)?;
-    let received = of_message(message)?;
-    source.check(received.stamps())?;
-    received
-        .settings
-        .iter()
-        .try_for_each(|(kind, setting)| check_setting(context, *kind, &setting.value))?;
+    let (key, received) = checked(context, source, message)?;
     // A long row arrives in pieces. The one with its creation has all settings for which conflicts matter.
     let is_guarded = context.merges_safely() && received.settings.contains_key(&CREATION);
     match read(txn, &key)? {
@@ -286,6 +296,21 @@ pub(super) fn merge(
         uniting::note_seen(txn, &key, message)?;
     }
     Ok(key)
+}
+
+/// Reads and checks a bucket of another site.
+pub(super) fn checked(
+    context: &Context,
+    source: Source,
+    message: &SharedBucket,
+) -> Result<(SharedBucketKey, Shared), Stop> {
+    let key = checked_key(&message.name, &message.owner)?;
+    let received = of_message(message)?;
+    source.check(received.stamps())?;
+    for (kind, setting) in &received.settings {
+        check_setting(context, *kind, &setting.value)?;
+    }
+    Ok((key, received))
 }
 
 pub(super) fn checked_key(name: &str, owner: &str) -> Result<SharedBucketKey, Stop> {
@@ -375,6 +400,17 @@ pub(super) fn keep_if_needed(
     let is_kept =
         shared.must_be_kept(progress, timed(position)) && buckets::has_content(txn, bucket.id)?;
     if is_kept {
+        if access::is_guarded(context) {
+            // A site of an older release leaves the grants in its tombstone.
+            make_private(&mut shared, || timed(txn.next_version()));
+            let restriction = SiteRestriction {
+                kind: RestrictionKind::Returned.into(),
+                account: key.owner.clone(),
+                name: key.name.clone(),
+                ..SiteRestriction::default()
+            };
+            restrictions::report(txn, context, restriction)?;
+        }
         shared.keep(timed(txn.next_version()));
         write(txn, context, key, &shared, 0, true)?;
     }

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use cairn_model::RowVersion;
 use cairn_sites::{Stamp, Written};
+use cairn_wire::metadata::Bucket;
 
 use super::encoding::{timed, vector, vector_bytes};
 use crate::apply::{Context, Stop, Transaction, versions};
 use crate::keyspace::object::ObjectRow;
-use crate::keyspace::site::{ConflictKey, ConflictRow, ProgressKey};
+use crate::keyspace::site::{ConflictKey, ConflictRow, ProgressKey, SharedBucketKey};
 use crate::keyspace::{KeyKind as _, rows_of_key};
 
 /// The newest conflicts of a key that a new one is compared with. Each site has at most one that is not superseded.
@@ -17,12 +18,19 @@ const COMPARED: usize = cairn_model::limits::SITE_PEERS_MAX + 1;
 pub(in crate::apply) fn knowledge(
     txn: &Transaction<'_>,
     context: &Context,
+    bucket: &Bucket,
     current: Option<&ObjectRow>,
 ) -> Result<Option<Bytes>, Stop> {
     if !context.is_site() {
         return Ok(None);
     }
-    let merged = vector(&txn.get(&ProgressKey)?.unwrap_or_default().vector)?;
+    // The vector of the site stays behind this bucket while another bucket has a backlog. That matters only for a key
+    // with versions.
+    let merged = if !bucket.is_local && (current.is_some() || txn.counters().conflicts > 0) {
+        super::rounds::vector_of(txn, &SharedBucketKey::of(bucket))?
+    } else {
+        vector(&txn.get(&ProgressKey)?.unwrap_or_default().vector)?
+    };
     let current = current.map(|row| stamp_of(&row.version));
     Ok(Some(vector_bytes(&Written::knowledge(
         context.cluster()?.site,
@@ -51,7 +59,8 @@ pub(crate) fn written(row: &ObjectRow) -> Result<Written, Stop> {
 }
 
 /// Lists the conflict between a received version and the highest one so far, if they have one. A delete marker that loses is
-/// no conflict, and neither is equal content, because nothing is hidden then.
+/// no conflict, and neither is equal content, because nothing is hidden then. From feature level 22 on,
+/// [`note_arrival`](super::losers::note_arrival) does this.
 pub(super) fn note(
     txn: &mut Transaction<'_>,
     (bucket, key): (u64, &[u8]),
@@ -82,7 +91,7 @@ pub(super) fn note(
             txn.delete(&place);
         }
     }
-    list(txn, (bucket, key), older, newer)
+    list(txn, (bucket, key), older, newer.version.clone())
 }
 
 /// Lists a null version that a newer one hides. It takes space that clients do not expect, so equal content is listed too.
@@ -100,17 +109,17 @@ pub(super) fn note_loser(
     if loser.delete_marker || listed.is_some_and(|row| row.newer == null.version) {
         return Ok(());
     }
-    list(txn, (bucket, key), loser, null)
+    list(txn, (bucket, key), loser, null.version.clone())
 }
 
-fn list(
+pub(super) fn list(
     txn: &mut Transaction<'_>,
     (bucket, key): (u64, &[u8]),
     older: &ObjectRow,
-    newer: &ObjectRow,
+    newer: Bytes,
 ) -> Result<(), Stop> {
     let row = ConflictRow {
-        newer: newer.version.clone(),
+        newer,
         knew: older.knew.clone(),
     };
     txn.put(&ConflictKey(versions::older_key(bucket, key, older)?), &row);

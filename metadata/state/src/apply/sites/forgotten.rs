@@ -6,14 +6,14 @@
 use crate::query::retention::retentions;
 use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_sites::settings::{ACL, LIFECYCLE, POLICY, SHARED_REPLICATION, stricter};
-use cairn_sites::{Head, Mode, PartedRow, Row as _, Stamp, Vector};
+use cairn_sites::{Head, Mode, PartedRow, Row as _, SiteVectors, Stamp, Vector};
 use cairn_wire::metadata::{HeldRow, SharedVersion, Stamps};
 
 use super::account_row::SharedAccountRow;
 use super::bucket_snapshots::BucketSnapshotName;
 use super::denials::DenialKeeper;
 use super::encoding::{stamp_bytes, vector_bytes};
-use super::{Source, annotations, bucket_snapshots, buckets, version_row, versions};
+use super::{Source, access, annotations, bucket_snapshots, buckets, version_row, versions};
 use crate::apply::{Context, Stop, Transaction, malformed, stamps};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::annotation::AnnotationRow;
@@ -90,6 +90,9 @@ impl Dropping<'_> {
             return Ok(());
         };
         bucket.delete(self.deleted);
+        if access::is_guarded(self.context) {
+            buckets::make_private(&mut bucket, || self.deleted);
+        }
         for (kind, setting) in &mut bucket.settings {
             if [POLICY, ACL, LIFECYCLE, SHARED_REPLICATION].contains(kind) {
                 setting.value = stricter(*kind, &[], &setting.value).into();
@@ -127,7 +130,11 @@ impl Dropping<'_> {
             }),
             ..SharedVersion::default()
         };
-        versions::merge(txn, self.context, self.source, tombstone)?;
+        let vectors = SiteVectors {
+            own: known,
+            sender: known,
+        };
+        versions::merge(txn, self.context, self.source, vectors, tombstone)?;
         txn.delete(key);
         Ok(())
     }

@@ -1,7 +1,8 @@
 //! The null versions of a key at a site.
 //!
 //! A null version names those that it has replaced. If neither of two has replaced the other, both stay: the newer one is the
-//! null version, and the older one is a *loser*, which has an id and is listed as a conflict.
+//! null version, and the older one is a *loser*, which has an id and is listed as a conflict. A loser that
+//! [keeps its id](super::losers) is no null version any more.
 
 use std::ops::Bound;
 
@@ -9,7 +10,7 @@ use bytes::Bytes;
 use cairn_model::RowVersion;
 use cairn_wire::metadata::Bucket;
 
-use super::{conflicts, names, sums, version_row};
+use super::{conflicts, losers, names, sums, version_row};
 use crate::apply::versions::{self, Deletion, Found};
 use crate::apply::{Context, Stop, Transaction, locks, stamps};
 use crate::keyspace::KeyKind as _;
@@ -19,15 +20,18 @@ use crate::keyspace::site::TombstoneKey;
 /// The tombstones of a key that are read at once. Mostly the first one decides.
 const TOMBSTONES_STEP: usize = 8;
 
-fn find_each(
+pub(super) fn find_each(
     txn: &Transaction<'_>,
     bucket: u64,
     key: &[u8],
     ids: &[u8],
 ) -> Result<Vec<Found>, Stop> {
-    ids.chunks(RowVersion::LEN)
-        .filter_map(|id| versions::find(txn, bucket, key, id).transpose())
-        .collect()
+    let mut all = Vec::new();
+    for id in ids.chunks(RowVersion::LEN) {
+        let found = versions::find(txn, bucket, key, id)?;
+        all.extend(found.filter(|found| !version_row::defeat(&found.row).keeps_id));
+    }
+    Ok(all)
 }
 
 /// The null version of a key and its losers, the newest first.
@@ -121,7 +125,7 @@ pub(in crate::apply) fn rank(
         loser.row.losers = Bytes::new();
         loser.save_as_loser(txn, bucket, key, true)?;
     }
-    if null.row.is_loser {
+    if null.row.is_loser && !version_row::defeat(&null.row).is_listed() {
         conflicts::forget(txn, (bucket, key), &null.row)?;
     }
     null.save_as_loser(txn, bucket, key, false)
@@ -135,7 +139,9 @@ pub(super) fn replacement_of(
 ) -> Result<Option<RowVersion>, Stop> {
     let older = version_row::read(row)?;
     if let Some(bucket) = names::find(txn, &key.bucket)? {
-        for found in all(txn, bucket.id, &key.key)? {
+        let mut newer = all(txn, bucket.id, &key.key)?;
+        newer.extend(losers::with_kept_id(txn, bucket.id, &key.key)?);
+        for found in newer {
             let version = version_row::read(&found.row)?;
             if version.replaces(&older) {
                 return Ok(Some(version.id));

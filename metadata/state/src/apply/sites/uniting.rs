@@ -14,7 +14,7 @@ use prost::Message as _;
 use super::buckets::{self, OBJECT_LOCK, Shared};
 use super::encoding::{stamp, stamp_bytes, timed, vector, vector_bytes};
 use super::versioning::{self, VERSIONING};
-use super::{Source, local_buckets, names, restrictions, sums, tombstones, version_row};
+use super::{Source, access, local_buckets, names, restrictions, sums, tombstones, version_row};
 use crate::apply::{Context, Stop, Transaction, stamps};
 use crate::keyspace::site::{FormerBucketKey, SharedBucketKey, SharedBucketRow};
 use crate::keyspace::usage::BucketUsageKey;
@@ -74,7 +74,7 @@ pub(super) fn note_seen(
     Ok(())
 }
 
-fn side(row: Shared, seen: &[u8], site: &Vector) -> Result<Side, Stop> {
+pub(super) fn side(row: Shared, seen: &[u8], site: &Vector) -> Result<Side, Stop> {
     let mut known: Vector = site.stamps().chain(row.stamps()).collect();
     known.join(&vector(seen)?);
     Ok(Side {
@@ -102,14 +102,11 @@ pub(super) fn merge(
         let position = txn.next_version();
         keep_former(txn, &key, &own.row, position);
     }
-    store(
-        txn,
-        context,
-        source,
-        &key,
-        &own.row,
-        own.merge(&received, stricter),
-    )
+    let mut merged = own.merge(&received, stricter);
+    if access::is_guarded(context) {
+        own.break_ties(&received, &mut merged, stricter);
+    }
+    store(txn, context, source, &key, &own.row, merged)
 }
 
 /// Keeps a deleted bucket whose name a new one takes, until no more of its versions can arrive.
@@ -201,7 +198,7 @@ fn has_versions_beyond(
     Ok(versions.len() == most && !known.covers_all(&vector(&usage.stamps)?))
 }
 
-fn stricter(kind: u32, earlier: Option<&Bytes>, later: &Bytes) -> Option<Bytes> {
+pub(super) fn stricter(kind: u32, earlier: Option<&Bytes>, later: &Bytes) -> Option<Bytes> {
     if kind == VERSIONING {
         return Some(versioning::stricter(earlier, later));
     }
@@ -218,7 +215,8 @@ fn stricter(kind: u32, earlier: Option<&Bytes>, later: &Bytes) -> Option<Bytes> 
     fits.then(|| document.into())
 }
 
-fn store(
+/// Writes a merged bucket with its corrections, and reports its conflicts.
+pub(super) fn store(
     txn: &mut Transaction<'_>,
     context: &Context,
     mut source: Source,
@@ -242,7 +240,9 @@ fn store(
     merged
         .conflicts
         .retain(|kind| *kind == OBJECT_LOCK || settings::GUARDED.contains(kind));
-    if !merged.conflicts.is_empty() {
+    // A deleted bucket is reported if it comes back.
+    let is_gone = merged.row.is_tombstone() && access::is_guarded(context);
+    if !merged.conflicts.is_empty() && !is_gone {
         let restriction = SiteRestriction {
             kind: RestrictionKind::Bucket.into(),
             account: key.owner.clone(),

@@ -2,8 +2,8 @@
 
 use crate::query::retention::{retention, stored_retention};
 use cairn_model::RowVersion;
-use cairn_sites::{Attribute, Lock, Stamp, Stamped, Version};
-use cairn_wire::metadata::{Attributes, ObjectLock, Stamps};
+use cairn_sites::{Attribute, Defeat, Lock, Stamp, Stamped, Version};
+use cairn_wire::metadata::{self as wire, Attributes, ObjectLock, Stamps};
 
 use super::encoding::{optional_stamp, stamp_bytes, vector, vector_bytes};
 use crate::apply::{Stop, malformed, stamps};
@@ -60,10 +60,21 @@ pub(crate) fn read(row: &ObjectRow) -> Result<Shared<'_>, Stop> {
     version.annotated = vector(&stamps.annotated)?;
     version.replaced = vector(&stamps.replaced)?;
     version.shared = vector(&stamps.shared)?;
+    version.defeat = defeat(row);
     if cairn_sites::Row::is_tombstone(&version) {
         version.content = None;
     }
     Ok(version)
+}
+
+/// The conflict that a version has lost.
+pub(crate) fn defeat(row: &ObjectRow) -> Defeat {
+    let stored = row.stamps.as_ref().and_then(|one| one.defeat.as_deref());
+    stored.map_or_else(Defeat::default, |stored| Defeat {
+        winner: RowVersion::from_bytes(&stored.winner),
+        is_superseded: stored.is_superseded,
+        keeps_id: stored.keeps_id,
+    })
 }
 
 fn stamped<T: Clone>(stamp: &[u8], value: T) -> Result<Option<Stamped<T>>, Stop> {
@@ -82,9 +93,16 @@ pub(super) fn write(version: &Shared<'_>) -> ObjectRow {
     for (attribute, change) in &version.attributes {
         let from = change.value.attributes.clone().unwrap_or_default();
         let stamp = stamp_bytes(change.stamp);
+        let histories = change.value.stamps.as_ref();
         match attribute {
-            Attribute::Tags => (attributes.tags, stamps.tags) = (from.tags, stamp),
-            Attribute::Acl => (attributes.acl, stamps.acl) = (from.acl, stamp),
+            Attribute::Tags => {
+                (attributes.tags, stamps.tags) = (from.tags, stamp);
+                stamps.tags_history = histories.and_then(|one| one.tags_history.clone());
+            }
+            Attribute::Acl => {
+                (attributes.acl, stamps.acl) = (from.acl, stamp);
+                stamps.acl_history = histories.and_then(|one| one.acl_history.clone());
+            }
             Attribute::Encryption => {
                 (attributes.encryption, stamps.encryption) = (from.encryption, stamp)
             }
@@ -99,6 +117,13 @@ pub(super) fn write(version: &Shared<'_>) -> ObjectRow {
     stamps.annotated = vector_bytes(&version.annotated);
     stamps.replaced = vector_bytes(&version.replaced);
     stamps.shared = vector_bytes(&version.shared);
+    stamps.defeat = (version.defeat != Defeat::default()).then(|| {
+        Box::new(wire::Defeat {
+            winner: stamps::stored(version.defeat.winner),
+            is_superseded: version.defeat.is_superseded,
+            keeps_id: version.defeat.keeps_id,
+        })
+    });
     row.attributes = Some(attributes).filter(|one| *one != Attributes::default());
     row.stamps = Some(stamps).filter(|one| *one != Stamps::default());
     row

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cairn_model::digest_kind::StoredDigest;
 use cairn_model::format_version::LEVEL_OF_ATOMIC_CHANGES;
 use cairn_model::{RowVersion, limits};
-use cairn_sites::Row as _;
+use cairn_sites::{Row as _, SiteVectors};
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, Content, ExaminedVersion, ExtentWrite, Refusal,
@@ -13,8 +13,8 @@ use cairn_wire::metadata::{
 
 use super::encoding::timed;
 use super::{
-    Source, bucket_snapshots, buckets, conflicts, local_buckets, names, null_versions, sums,
-    tombstones, uniting, version_row,
+    Source, access, bucket_snapshots, buckets, conflicts, local_buckets, losers, names,
+    null_versions, sums, tombstones, uniting, version_row,
 };
 use crate::apply::stamps::Part;
 use crate::apply::usage::Delta;
@@ -280,6 +280,7 @@ pub(super) fn merge(
     txn: &mut Transaction<'_>,
     context: &Context,
     source: Source,
+    vectors: SiteVectors<'_>,
     mut message: SharedVersion,
 ) -> Result<SharedBucketKey, Stop> {
     if context.has_digest_kinds() && !message.digest_with_kind.is_empty() {
@@ -290,6 +291,9 @@ pub(super) fn merge(
     {
         // Voters of older builds do not know the field.
         attributes.kept_ms = 0;
+    }
+    if let Some(stamps) = &mut message.stamps {
+        access::admit(context, stamps)?;
     }
     let creation = message.bucket_creation.clone();
     let (key, received) = of_message(message)?;
@@ -308,23 +312,21 @@ pub(super) fn merge(
         .as_ref()
         .map(|(_, found)| &found.row)
         .or(deleted.as_ref());
-    let merged = match own.map(version_row::read).transpose()? {
-        Some(own) => merge_rows(txn, context, own, &other),
-        None => Some(other),
-    };
-    let Some(merged) = merged else {
-        return Ok(key.bucket);
-    };
-    let row = version_row::write(&merged);
-    if !merged.is_tombstone() {
-        super::kms_keys::note_use(txn, context, &row)?;
-    }
     let merging = Merging {
         context,
         source,
         key: &key,
     };
-    merging.store(txn, found, row, creation.as_ref())?;
+    let row = match own {
+        Some(own) => merging.merged_row(txn, vectors, own, &received)?,
+        None => Some(version_row::write(&other)),
+    };
+    if let Some(row) = row {
+        if !version_row::read(&row)?.is_tombstone() {
+            super::kms_keys::note_use(txn, context, &row)?;
+        }
+        merging.store(txn, found, row, creation.as_ref())?;
+    }
     Ok(key.bucket)
 }
 
@@ -346,13 +348,37 @@ fn merge_rows<'r>(
 }
 
 /// A version that a delta changes.
-struct Merging<'a> {
-    context: &'a Context,
-    source: Source,
-    key: &'a TombstoneKey,
+pub(super) struct Merging<'a> {
+    pub(super) context: &'a Context,
+    pub(super) source: Source,
+    pub(super) key: &'a TombstoneKey,
 }
 
 impl Merging<'_> {
+    /// Returns the merged row with its corrections, unless the own row stays as it is.
+    pub(super) fn merged_row(
+        &self,
+        txn: &mut Transaction<'_>,
+        vectors: SiteVectors<'_>,
+        own: &ObjectRow,
+        received: &ObjectRow,
+    ) -> Result<Option<ObjectRow>, Stop> {
+        let other = version_row::read(received)?;
+        let merged = merge_rows(txn, self.context, version_row::read(own)?, &other);
+        let mut row = merged
+            .as_ref()
+            .map_or_else(|| own.clone(), version_row::write);
+        if access::is_guarded(self.context) {
+            let sides = access::Sides {
+                own,
+                received,
+                vectors,
+            };
+            sides.correct(txn, self.context, &self.key.bucket, &mut row)?;
+        }
+        Ok((merged.is_some() || row != *own).then_some(row))
+    }
+
     /// Logs the change, and returns its position.
     fn log(&self, txn: &mut Transaction<'_>, record: ChangeRecord) -> Result<RowVersion, Stop> {
         let record = ChangeRecord {
@@ -389,9 +415,10 @@ impl Merging<'_> {
     fn add(
         &self,
         txn: &mut Transaction<'_>,
-        row: ObjectRow,
+        mut row: ObjectRow,
         creation: Option<&Bytes>,
     ) -> Result<(), Stop> {
+        row.versioned |= version_row::defeat(&row).keeps_id;
         if is_replaced(txn, self.key, &row)? {
             return Ok(());
         }
@@ -429,6 +456,9 @@ impl Merging<'_> {
         // The losers come first, so that none of them becomes the null version in between.
         for found in null_versions::all(txn, bucket.id, key)?.into_iter().rev() {
             if !merged.replaces(&version_row::read(&found.row)?) {
+                continue;
+            }
+            if losers::spare(txn, self.context, &bucket, key, &found.row)? {
                 continue;
             }
             has_removed = true;
@@ -490,7 +520,8 @@ impl Merging<'_> {
         };
         let key = self.key.key.as_slice();
         let place = (bucket.id, key);
-        let usage = self.put_in_order(txn, bucket.id, &mut row)?;
+        let highest = highest(txn, bucket.id, key)?;
+        let usage = self.put_in_order(txn, bucket.id, highest.as_ref(), &mut row)?;
         sums::replace(txn, self.context, place, None, &row)?;
         // Gateways write received chunks with the coding of STANDARD.
         let class = row.attributes.as_ref().map_or("", |one| &one.storage_class);
@@ -509,7 +540,11 @@ impl Merging<'_> {
         };
         self.log(txn, record)?;
         // A snapshot that has arrived covers a new version only if a lock has undone its deletion.
-        bucket_snapshots::mark_holders(txn, self.context, &bucket, key, &row)
+        bucket_snapshots::mark_holders(txn, self.context, &bucket, key, &row)?;
+        if access::is_guarded(self.context) {
+            losers::note_arrival(txn, self.context, &bucket, key, highest.as_ref(), &row)?;
+        }
+        Ok(())
     }
 
     /// Writes the row of a new version among those of its key, and lists its conflicts.
@@ -517,6 +552,7 @@ impl Merging<'_> {
         &self,
         txn: &mut Transaction<'_>,
         bucket: u64,
+        highest: Option<&ObjectRow>,
         row: &mut ObjectRow,
     ) -> Result<Delta, Stop> {
         let key = self.key.key.as_slice();
@@ -531,12 +567,11 @@ impl Merging<'_> {
         // A key has one null version at any time, so the second one begins as a loser.
         row.is_loser = rival.is_some();
         row.versioned |= row.is_loser;
-        let highest = highest(txn, bucket, key)?;
-        if let Some(highest) = &highest {
+        if let Some(highest) = highest.filter(|_| !access::is_guarded(self.context)) {
             conflicts::note(txn, (bucket, key), highest, row)?;
         }
         let mut usage = Delta::unlimited();
-        versions::insert(txn, (bucket, key), highest.as_ref(), row, &mut usage)?;
+        versions::insert(txn, (bucket, key), highest, row, &mut usage)?;
         if let Some(rival) = rival {
             null_versions::rank(txn, bucket, key, &row.version)?;
             row.versioned = row.version < rival.row.version;
@@ -545,7 +580,7 @@ impl Merging<'_> {
     }
 
     /// Replaces the row of a version, and logs each attribute that has changed.
-    fn change(
+    pub(super) fn change(
         &self,
         txn: &mut Transaction<'_>,
         bucket: &Bucket,
@@ -558,7 +593,7 @@ impl Merging<'_> {
         let old = std::mem::replace(&mut found.row, row)
             .attributes
             .unwrap_or_default();
-        found.save(txn, bucket.id, key)?;
+        losers::save(txn, (bucket.id, key), &mut found)?;
         let content = found.row.content.as_ref();
         if recodings::differ(
             self.context,

@@ -295,16 +295,16 @@ fn a_retention_in_compliance_mode_holds_against_a_newer_change_of_another_site()
 }
 
 #[test]
-fn a_bucket_that_gets_a_version_while_another_site_deletes_it_stays_with_its_settings() {
+fn a_bucket_that_gets_a_version_while_another_site_deletes_it_stays_with_its_protections() {
     let mut all = joined::<2>();
     create(&mut all[0], "both", true);
-    set(&mut all[0], "both", 5, "policy");
+    set(&mut all[0], "both", 1, "cors");
     converge(&mut all);
     assert_eq!(delete_bucket(&mut all[0], "both").refusal(), Refusal::None);
     all[1].put("both", "a", &[1]);
     converge(&mut all);
     let (bucket, settings) = &assert_equal(&all).buckets["both"];
-    assert!(bucket.object_lock && settings[0].1.document == "policy");
+    assert!(bucket.object_lock && settings[0].1.document == "cors");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use cairn_wire::metadata::{
 use super::read;
 use crate::apply::sites::conflicts::{stamp_of, written};
 use crate::apply::sites::versions::highest;
+use crate::apply::sites::{losers, version_row};
 use crate::apply::{Stop, Transaction};
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::object::ObjectRow;
@@ -79,14 +80,19 @@ pub(in crate::query) fn spare_open(
 }
 
 /// Whether a version has lost an open conflict. If somebody decides it, the current version is needed too, because its
-/// expiry would count as the decision. Without versioning, it would delete the loser.
+/// expiry would count as the decision. Without versioning, it would delete the loser. Under the manual policy, only a client
+/// deletes a loser, also after later writes.
 fn is_needed(txn: &Transaction<'_>, bucket: &Bucket, due: &DueVersion) -> Result<bool, Stop> {
     let of_key = rows_of_key(ConflictKey::PREFIX, bucket.id, &due.key);
     for (place, row) in txn.scan::<ConflictKey>(&of_key, PAGE)? {
+        let is_loser = *due.version == place.0.version.to_bytes();
+        if is_loser && due.state() != VersionState::Current && losers::is_manual(bucket) {
+            return Ok(true);
+        }
         let is_part = if due.state() == VersionState::Current {
             bucket.versioning() != Versioning::Enabled || has_decisions(txn, bucket)?
         } else {
-            *due.version == place.0.version.to_bytes()
+            is_loser
         };
         if is_part
             && describe(txn, bucket.clone(), place, row)?.is_some_and(|conflict| conflict.is_open)
@@ -122,12 +128,18 @@ fn describe(
     };
     let etag = |row: &ObjectRow| row.attributes.as_ref().map(|one| one.etag.clone());
     let hides_nothing = older.is_loser && etag(&older) == etag(&current);
+    // Two sites can find a conflict with different winners, and agree on the winner in the row of the version.
+    let winner = version_row::defeat(&older).winner;
+    let newer = match winner.filter(|_| !older.is_loser) {
+        Some(winner) => winner.to_bytes().to_vec().into(),
+        None => row.newer,
+    };
     Ok(Some(Conflict {
         bucket: bucket.name,
         key: place.0.key.into(),
         is_open: !hides_nothing && !written(&current)?.supersedes(stamp_of(&older.version)),
         older: Some(listed(older)),
-        newer: row.newer,
+        newer,
         current: Some(listed(current)),
         options: bucket.site_options,
     }))

@@ -465,6 +465,10 @@ impl Site {
             _ => Bytes::new(),
         };
         row.content.get_or_insert_default().place = Some(Place::Inline(bytes));
+        // A site drops these until it is upgraded.
+        if let Some(stamps) = &mut row.stamps {
+            (stamps.acl_history, stamps.tags_history) = (None, None);
+        }
         let bucket = self.state.row(&BucketKey(bucket)).unwrap().name;
         (row.version.clone(), (bucket, key, is_current, row))
     }
