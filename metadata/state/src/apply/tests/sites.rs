@@ -1,11 +1,13 @@
 //! State machines that exchange deltas. The rules themselves are tested in `cairn_sites`.
 
+mod access;
 mod accounts;
 mod bookkeeping;
 mod bucket_snapshots;
 mod histories;
 mod joining;
 mod local_buckets;
+mod losers;
 mod null_versions;
 mod replication;
 mod returning;

@@ -90,6 +90,8 @@ struct History {
     /// The versions that the third site has changed since its backup, and those whose changes a restore may have lost.
     unsaved: BTreeSet<Bytes>,
     doubtful: BTreeSet<Bytes>,
+    /// Whether all sites have had the highest feature level from the beginning.
+    are_all_new: bool,
 }
 
 impl History {
@@ -109,6 +111,7 @@ impl History {
             number: 3,
             unsaved: BTreeSet::new(),
             doubtful: BTreeSet::new(),
+            are_all_new: !are_old.contains(&true),
             all,
             flight: Vec::new(),
             deleted: BTreeSet::new(),
@@ -129,6 +132,9 @@ impl History {
             self.deleted
                 .extend(before.keys().filter(|id| !after.contains_key(*id)).cloned());
         }
+        // A loser that keeps its id outlasts a concurrent overwrite, as a locked version does.
+        let kept = after.iter().filter(|(_, one)| losers::keeps_id(&one.3));
+        self.locked.extend(kept.map(|(id, _)| id.clone()));
         if is_call && at == 2 {
             let all = before.keys().chain(after.keys());
             let changed = all
@@ -154,6 +160,9 @@ impl History {
             .unwrap();
         let (bucket, key) = ([PHOTOS, "videos"][pick % 2], ["a", "old"][pick / 2 % 2]);
         match event {
+            Event::Put if pick.is_multiple_of(5) => {
+                self.written.extend(Some(losers::write(site, bucket, key)))
+            }
             Event::Put => self
                 .written
                 .extend(Some(site.put(bucket, key, &[1, 2][..pick % 3]).version)),
@@ -170,6 +179,12 @@ impl History {
             Event::Set => drop(set(site, bucket, 1 + pick as u32 % 3, &pick.to_string())),
             Event::Create => drop(create(site, bucket, !pick.is_multiple_of(3))),
             Event::DeleteBucket => drop(delete_bucket(site, bucket)),
+            // The rest of the delta arrives later, or never.
+            Event::Ask if pick.is_multiple_of(7) && self.are_all_new => {
+                if let Some(delta) = site.ask(other, 100).delta {
+                    assert_expected(&access::receive_urgent(site, Some(delta)));
+                }
+            }
             Event::Ask => self.flight.extend(
                 site.ask(other, 1 + pick as u32 % 5)
                     .delta
@@ -223,6 +238,9 @@ impl History {
                 site.lock(version, until(RetentionMode::Governance, soon), None),
                 &mut self.locked,
             ),
+            (_, 0 | 1) => {
+                return access::grant(site, version, &["a", "b", "c"][pick % 4 / 2..][..2]);
+            }
             _ => return drop(tag(site, version, &pick.to_string())),
         };
         if refusal == Refusal::None {
@@ -254,6 +272,14 @@ impl History {
             assert_equal(remaining)
         }
         .versions;
+        if self.are_all_new {
+            let listed = |site: &Site| [PHOTOS, "videos"].map(|name| losers::conflicts(site, name));
+            assert!(
+                remaining
+                    .iter()
+                    .all(|site| listed(site) == listed(&remaining[0]))
+            );
+        }
         // A refused write has no version.
         self.written.remove(&Bytes::new());
         for version in self.written.difference(&self.doubtful) {
@@ -292,12 +318,15 @@ proptest! {
     }
 
     #[test]
-    fn without_versioning_exactly_the_versions_stay_that_no_client_has_replaced(events in vec(event(), 1..60)) {
+    fn without_versioning_exactly_the_versions_stay_that_no_client_has_replaced(events in vec(event(), 1..60), is_manual: bool) {
         let mut history = History::new([false; 3]);
         for site in &mut history.all {
             set_defaults(site, true, false);
         }
         create(&mut history.all[0], "videos", false);
+        if is_manual {
+            losers::decide_manually(&mut history.all[0], "videos");
+        }
         converge(&mut history.all);
         history.backup = history.all[2].clone();
         for (event, at, pick) in events {
