@@ -1,3 +1,4 @@
+use cairn_compat_suite::checksums::content_md5;
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::tools::{must_fail, must_run};
 use serde_json::json;
@@ -62,11 +63,23 @@ fn the_policy_of_a_bucket_decides_conflicts_and_the_losing_version_stays_listed(
         must_run(&mut pair.west.site(&["options", "photos", "--prefer", "east"]))
             .contains("prefer east")
     );
-    write_at_both(&pair, "preferred");
+    let on = "<LegalHold><Status>ON</Status></LegalHold>";
+    let hold = |method| object(method, "preferred").query("legal-hold", "");
+    pair.set_cut(true);
+    put(pair.here(), "preferred", "east");
+    must(
+        pair.here(),
+        &hold("PUT")
+            .header("content-md5", &content_md5(on.as_bytes()))
+            .body(on),
+    );
+    put(pair.there(), "preferred", "west");
+    pair.set_cut(false);
     wait_until("the preferred site wins", || {
         both("preferred") == ["east", "east"]
     });
     pair.assert_equal();
+    assert!(must(pair.there(), &hold("GET")).text().contains(">ON<"));
     for list in listed() {
         assert!(
             list.lines().count() == 2 && list.lines().all(|line| line.ends_with("written since")),

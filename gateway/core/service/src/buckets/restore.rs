@@ -349,7 +349,10 @@ fn command(bucket: u64, key: &ObjectKey, step: Step) -> Option<Command> {
             }],
             ..Default::default()
         })),
-        Step::Copy(then, conditions) => Some(copy(bucket, key, *then, conditions)),
+        Step::Copy(then, conditions) => {
+            let attributes = copied(&then);
+            Some(copy(bucket, key, *then, attributes, conditions))
+        }
     }
 }
 
@@ -389,20 +392,28 @@ impl Service {
             return Ok(());
         };
         let conditions = unchanged(Some(now.as_ref()).filter(|now| !now.delete_marker));
-        let outcome = self
-            .enter()
-            .await?
-            .propose(copy(bucket.id, key.clone(), *then, conditions))
-            .await;
+        // The copy stands for the write of a client, so it has the lock that the client asked for.
+        let attributes = wire::Attributes {
+            lock: then.attributes.as_ref().and_then(|row| row.lock),
+            ..copied(&then)
+        };
+        let command = copy(bucket.id, key.clone(), *then, attributes, conditions);
+        let outcome = self.enter().await?.propose(command).await;
         refusal(outcome).map(drop)
     }
 }
 
-fn copy(bucket: u64, key: Bytes, then: wire::Object, conditions: wire::Conditions) -> Command {
+fn copy(
+    bucket: u64,
+    key: Bytes,
+    then: wire::Object,
+    attributes: wire::Attributes,
+    conditions: wire::Conditions,
+) -> Command {
     Command::CopyObject(wire::CopyObject {
         source_bucket: bucket,
         source_key: key.clone(),
-        attributes: Some(copied(&then)),
+        attributes: Some(attributes),
         source_version: then.version,
         bucket,
         key,
