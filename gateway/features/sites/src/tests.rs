@@ -1,6 +1,7 @@
 //! The rules of the exchange between two sites.
 
 mod order;
+mod rounds;
 mod status;
 
 use cairn_fakes::DiskFault;
@@ -52,7 +53,7 @@ async fn changes_of_an_outage_are_counted_and_arrive_in_both_directions() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_version_passes_one_that_waits_unless_the_bucket_is_ordered() {
+async fn no_version_passes_one_that_waits_whatever_the_option_says() {
     for is_ordered in [false, true] {
         let TwoSites {
             east,
@@ -64,7 +65,7 @@ async fn a_version_passes_one_that_waits_unless_the_bucket_is_ordered() {
         east.put("data", long_body()).await;
         east.put("index", "text").await;
         pass(10).await;
-        assert_eq!(west.get("index").await.is_none(), is_ordered);
+        assert_eq!(west.get("index").await, None);
         assert!(west.peer().await.problem.unwrap().contains("bucket/data"));
         assert!(east.peer().await.pending_changes >= Some(2));
         network.set(NetworkState::Up);
@@ -131,13 +132,12 @@ async fn the_exchange_goes_on_after_the_metadata_was_away() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_deletion_of_a_version_on_its_way_does_not_stop_an_ordered_bucket() {
+async fn the_deletion_of_a_version_on_its_way_does_not_stop_its_bucket() {
     let TwoSites {
         east,
         west,
         network,
     } = TwoSites::joined().await;
-    east.set_options(json!({ "ordered": true })).await;
     network.set(NetworkState::WithoutChunks);
     let first = east.put("first", long_body()).await;
     let second = east.put("second", long_body()).await;
@@ -147,20 +147,19 @@ async fn the_deletion_of_a_version_on_its_way_does_not_stop_an_ordered_bucket() 
     pass(5).await;
     assert_eq!(west.get("index").await, None, "it still follows the first");
     east.delete("first", first).await;
-    pass(10).await;
+    pass(20).await;
     assert_eq!(west.get("index").await.unwrap(), "text");
     assert_eq!(west.peer().await.problem, None);
     assert_eq!(east.peer().await.pending_changes, Some(0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_version_that_its_site_has_lost_does_not_stop_an_ordered_bucket() {
+async fn a_version_that_its_site_has_lost_does_not_stop_its_bucket() {
     let TwoSites {
         east,
         west,
         network,
     } = TwoSites::joined().await;
-    east.set_options(json!({ "ordered": true })).await;
     network.set(NetworkState::WithoutChunks);
     let copy = east.snapshot();
     east.put("lost", long_body()).await;
