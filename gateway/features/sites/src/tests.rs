@@ -2,6 +2,7 @@
 
 mod order;
 mod rounds;
+mod sessions;
 mod status;
 
 use cairn_fakes::DiskFault;
