@@ -186,4 +186,7 @@ fn a_site_names_options_that_differ_and_why_it_needs_versioning() {
         listed.contains("options: --encrypt (set only there)"),
         "{listed}"
     );
+    // The objects of east are in clear text at west too.
+    let encryption = Call::new("GET", BUCKET).query("encryption", "");
+    assert_eq!(send(pair.there(), &encryption).status, 404);
 }

@@ -43,6 +43,9 @@ pub(super) fn join(client: &Client, args: SiteJoinArgs) -> Result<(), Fatal> {
     } else {
         "This cluster has joined and copies the other sites. Send clients to it when `cairn site list` shows it as ready."
     });
+    for warning in &report.join_warnings {
+        console::notice(printable(warning));
+    }
     Ok(())
 }
 

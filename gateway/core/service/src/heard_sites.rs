@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
+use cairn_model::format_version::{LEVEL_OF_ROUNDS, LEVEL_OF_SITES};
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -15,6 +15,9 @@ use crate::Service;
 
 /// A site that has sent nothing for so long is away.
 const SILENT_MS: u64 = 30_000;
+
+/// The option that makes a gateway encrypt by default, as sites name it to each other.
+pub const ENCRYPT_OPTION: &str = "--encrypt";
 
 /// Returns the name of the document with the state of the exchange with a peer.
 #[must_use]
@@ -40,6 +43,8 @@ pub struct PeerContact {
     pub received_ms: u64,
     /// Whether the peer has said that this site was removed.
     pub is_removed: bool,
+    /// The options in which the peer differs. Each text begins with the name of its option.
+    pub different_options: Vec<String>,
 }
 
 /// What this site has heard of the others.
@@ -118,6 +123,25 @@ impl Service {
             return Err(S3Error::because(Code::ServiceUnavailable, message));
         }
         Ok(())
+    }
+
+    /// Returns whether all sites that write to a bucket encrypt by default. This site stores their objects as they arrive.
+    pub(crate) async fn do_all_sites_encrypt(
+        &self,
+        bucket: &wire::Bucket,
+    ) -> Result<bool, S3Error> {
+        if !self.encrypts || bucket.is_local || !self.path.views.has_level(LEVEL_OF_SITES).await? {
+            return Ok(self.encrypts);
+        }
+        let progress = self.path.metadata.site_progress(wire::GetSiteProgress {});
+        for peer in progress.await.map_err(error::of_query)?.peers {
+            let contact = self.peer_contact(peer.member).await?;
+            let mut different = contact.different_options.iter();
+            if contact.contact_ms == 0 || different.any(|one| one.starts_with(ENCRYPT_OPTION)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Returns the last answer of a peer.

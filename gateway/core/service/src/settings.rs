@@ -241,9 +241,9 @@ impl Service {
             Kind::DefaultStorageClass => {
                 Some(Setting::DefaultStorageClass(DefaultStorageClass::default()))
             }
-            Kind::BucketEncryption if self.encrypts => {
-                let encryption = BucketEncryption::of_s3().with_flag();
-                Some(Setting::BucketEncryption(encryption))
+            Kind::BucketEncryption => {
+                let applies = self.do_all_sites_encrypt(access.bucket()).await?;
+                applies.then(|| Setting::BucketEncryption(BucketEncryption::of_s3().with_flag()))
             }
             _ => None,
         };

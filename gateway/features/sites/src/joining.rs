@@ -94,12 +94,12 @@ impl Exchange {
         Ok(candidacy.check.judged(joining))
     }
 
-    /// Makes this cluster a peer of the site that has made the token.
+    /// Makes this cluster a peer of the site that has made the token. Returns the warnings for the operator.
     ///
     /// # Errors
     /// See [`SiteError`]. The request can be repeated with the same token.
     #[boxed]
-    pub async fn join(&self, joining: Joining) -> Result<(), SiteError> {
+    pub async fn join(&self, joining: Joining) -> Result<Vec<String>, SiteError> {
         if joining.after.is_some() {
             return Err(SiteError::Invalid(
                 "only the check of a join takes `after`".to_owned(),
@@ -117,8 +117,11 @@ impl Exchange {
         let Outcome::Welcome(welcome) = self.ask_sponsor(&candidacy, call).await? else {
             return Err(UNEXPECTED.into());
         };
+        let own = self.compared_options().await;
+        let warnings = Vec::from_iter(local_options::encryption_warning(&own, &welcome.options));
         if let Some(returned) = welcome.returned {
-            return self.change_sites(Change::Rejoin(returned)).await;
+            self.change_sites(Change::Rejoin(returned)).await?;
+            return Ok(warnings);
         }
         self.renumber(&candidacy.check.renumbered).await?;
         let begin = BeginSite {
@@ -138,7 +141,8 @@ impl Exchange {
             sealed_key: secrets::seal_shared_key(&self.service, &welcome.key).await?,
             data: candidacy.data,
         };
-        self.change_sites(Change::Begin(Box::new(begin))).await
+        self.change_sites(Change::Begin(Box::new(begin))).await?;
+        Ok(warnings)
     }
 
     async fn renumber(&self, changes: &[NumberChange]) -> Result<(), SiteError> {

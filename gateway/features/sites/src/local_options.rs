@@ -1,6 +1,7 @@
 //! Compares the options of gateways. They stay at their site, but the shared settings of buckets depend on them.
 
 use cairn_data::view::View;
+use cairn_service::heard_sites::ENCRYPT_OPTION;
 use cairn_wire::sites::LocalOption;
 
 use crate::exchange::printable;
@@ -42,6 +43,24 @@ pub(crate) fn differences(here: &[LocalOption], there: &[LocalOption]) -> Vec<St
     found
 }
 
+/// Warns if only one of two sites encrypts by default, because a site stores received objects as they arrive. An older
+/// release does not tell its options during a join.
+pub(crate) fn encryption_warning(here: &[LocalOption], there: &[LocalOption]) -> Option<String> {
+    let encrypts = |options: &[LocalOption]| {
+        let option = options.iter().find(|one| one.name == ENCRYPT_OPTION)?;
+        Some(!option.value.is_empty())
+    };
+    let fact = match (encrypts(here)?, encrypts(there)) {
+        (true, Some(false)) => "This site runs with --encrypt, but the other site does not",
+        (true, None) => "This site runs with --encrypt, but the other site may not",
+        (false, Some(true)) => "The other site runs with --encrypt, but this site does not",
+        (true, Some(true)) | (false, Some(false) | None) => return None,
+    };
+    Some(format!(
+        "{fact}. An object that is written without encryption at one site is stored in clear text at all sites. Start every site with --encrypt, and copy the existing objects onto themselves with `--server-side-encryption AES256`."
+    ))
+}
+
 /// Returns the words that another value lacks.
 fn missing(value: &str, other: &str) -> String {
     let mut words: Vec<&str> = value.split_whitespace().collect();
@@ -58,6 +77,20 @@ mod tests {
             name: "--notify".to_owned(),
             value: value.to_owned(),
         }]
+    }
+
+    #[test]
+    fn a_join_warns_unless_both_sites_encrypt_or_neither_does() {
+        let encrypt = |value: &str| {
+            [LocalOption {
+                name: ENCRYPT_OPTION.to_owned(),
+                value: value.to_owned(),
+            }]
+        };
+        let (on, off) = (encrypt("set"), encrypt(""));
+        assert!(encryption_warning(&on, &off).is_some() && encryption_warning(&off, &on).is_some());
+        assert!(encryption_warning(&on, &[]).is_some() && encryption_warning(&off, &[]).is_none());
+        assert!(encryption_warning(&on, &on).is_none() && encryption_warning(&off, &off).is_none());
     }
 
     #[test]

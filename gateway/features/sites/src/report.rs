@@ -55,6 +55,9 @@ pub struct Report {
     /// The buckets of this site whose sharing is unfinished. What the other sites lack is unknown meanwhile.
     #[serde(default)]
     pub sharing_buckets: Vec<String>,
+    /// What the operator must know about a join. Only its response has this field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub join_warnings: Vec<String>,
 }
 
 /// The owed versions of a site that was removed.
@@ -302,6 +305,7 @@ impl Exchange {
             shadowed_buckets,
             new_buckets: Some(members.new_buckets()),
             local_buckets: members.local_buckets(),
+            join_warnings: Vec::new(),
             sharing_buckets: members
                 .progress
                 .sharings

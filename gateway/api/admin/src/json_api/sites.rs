@@ -117,8 +117,11 @@ pub(crate) async fn token(State(gateway): Gateway, request: Request<Body>) -> An
 /// `POST /v1/site/join`
 pub(crate) async fn join(State(gateway): Gateway, request: Request<Body>) -> Answer {
     let joining = read(&gateway, request, "a token and a site").await?;
-    gateway.exchange.join(joining).await?;
-    done(gateway.exchange.report().await)
+    let join_warnings = gateway.exchange.join(joining).await?;
+    done(gateway.exchange.report().await.map(|mut report| {
+        report.join_warnings = join_warnings;
+        report
+    }))
 }
 
 /// `POST /v1/site/join-check`
