@@ -162,6 +162,6 @@ pub(crate) struct SiteOptionsArgs {
 pub(crate) enum ConflictPolicy {
     /// The newer version becomes the current version
     LastWriter,
-    /// Like last-writer, but the conflict is reported as unresolved until the key is written again
+    /// Like last-writer, but the conflict is reported as unresolved until the key is written again, and the older version stays until it is deleted by its ID
     Manual,
 }
