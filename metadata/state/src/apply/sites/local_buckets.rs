@@ -372,7 +372,8 @@ fn stamp(
         Some(&before),
         &found.row,
     )?;
-    found.save(txn, bucket.id, &name.key)?;
+    // A store that joins again has kept its losers, but not their list.
+    super::losers::save(txn, (bucket.id, &name.key), &mut found)?;
     // Without the id of the bucket, the bytes count for the lag, but not as written by a client.
     let record = ChangeRecord {
         bucket: 0,

@@ -10,19 +10,21 @@ use cairn_wire::metadata::{BucketRound, MergingRound, OwedKind, OwedVersion, Sha
 
 use super::inbox::OpenInbox;
 use super::needs::{self, Effect, Need};
-use super::queue::{Queue, row_of};
+use super::queue::{Queue, name_of, row_of};
 use super::receiving::without_chunks;
 use crate::apply::manifests::References;
 use crate::apply::sites::encoding::vector;
 use crate::apply::sites::progress::{self, Exchange};
-use crate::apply::sites::{self, RowOutcome, Source, buckets, names, owed};
+use crate::apply::sites::{self, RowOutcome, Source, buckets, names, owed, urgent};
 use crate::apply::{Context, Stop, Transaction, stamps};
 use crate::keyspace::chunk::ChunkKey;
-use crate::keyspace::round::{QueuedKey, QueuedRow};
+use crate::keyspace::round::{QueuedKey, QueuedNameKey, QueuedRow};
 
 /// The rows that are read at once. A check mostly ends at one of the first.
 const CHECK_STEP: usize = 4;
 const MERGE_STEP: usize = 64;
+/// The waiting rows of one version that are read. A round that was sealed again can have several.
+const FORMS_MAX: usize = 16;
 /// An entry ends after so many rows even within an entry of the sender. An atomic commit has fewer.
 const ENTRY_ROWS_MAX: usize = 8 * limits::SITE_ROUND_ROWS_PER_ENTRY;
 
@@ -255,9 +257,47 @@ impl RoundMerge<'_> {
     ) -> Result<RowOutcome, Stop> {
         let sender = &vector(sender)?;
         let source = self.source(sender);
+        let later = self.later_rows(txn, &row)?;
         let own = &self.own;
         let vectors = SiteVectors { own, sender };
-        sites::merge_row(txn, self.context, &mut self.exchange, source, vectors, row)
+        let outcome =
+            sites::merge_row(txn, self.context, &mut self.exchange, source, vectors, row)?;
+        // When these rows arrived, this site lacked the grants that they revoke, or the version that they lock.
+        for queued in later {
+            let sender = &vector(&queued.vector)?;
+            let (source, vectors) = (self.source(sender), SiteVectors { own, sender });
+            match row_of(&queued) {
+                Some(Row::Bucket(bucket)) => {
+                    urgent::restrict_bucket(txn, self.context, source, vectors, bucket)?;
+                }
+                Some(Row::Version(version)) => {
+                    urgent::restrict_version(txn, self.context, source, vectors, version)?;
+                }
+                _ => {}
+            }
+        }
+        Ok(outcome)
+    }
+
+    /// The later forms of a bucket or a version, which wait for the next round.
+    fn later_rows(&self, txn: &Transaction<'_>, row: &Row) -> Result<Vec<QueuedRow>, Stop> {
+        let mut later = Vec::new();
+        if self.round.followed.is_empty() {
+            return Ok(later);
+        }
+        let bucket = QueuedKey::of_later_bucket(self.queue.id);
+        match (row, name_of(bucket, row)) {
+            (Row::Bucket(_), _) => later.extend(txn.get(&bucket)?),
+            (Row::Version(_), Some(name)) => {
+                for (other, _) in txn.scan::<QueuedNameKey>(&name.keys_of_name(), FORMS_MAX)? {
+                    if !self.queue.is_sealed(other.row.position) {
+                        later.extend(txn.get(&other.row)?);
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(later)
     }
 
     fn merge_bucket(&mut self, txn: &mut Transaction<'_>) -> Result<(), Stop> {

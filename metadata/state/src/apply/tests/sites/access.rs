@@ -9,6 +9,7 @@ use cairn_wire::metadata::{
 use super::null_versions::set_versioning;
 use super::site::assert_equal_rows;
 use super::*;
+use crate::keyspace::round::{InboxKey, QueueKey};
 
 const DATA: &str = "data";
 
@@ -280,4 +281,45 @@ fn protections_arrive_at_once_and_their_releases_wait() {
     converge(&mut all);
     assert_equal(&all);
     assert_eq!(attributes(&all[1], &version).lock, None);
+}
+
+#[test]
+fn a_round_does_not_grant_what_a_later_row_has_revoked_already() {
+    let ([mut east, mut west, _], _) = with_readers();
+    let step = |site: &mut Site, step| {
+        let reply = site.run(Command::ChangeRounds(ChangeRounds { step: Some(step) }));
+        assert_eq!(reply.refusal(), Refusal::None, "{reply:?}");
+    };
+    let receive = |site: &mut Site, delta| {
+        let inbox = site.state.row(&InboxKey(1)).unwrap_or_default();
+        let command = ReceiveDelta {
+            delta: Some(delta),
+            revision: inbox.revision,
+            ..ReceiveDelta::default()
+        };
+        step(site, Step::Receive(Box::new(command)));
+    };
+    allow(&mut east, &["ann", "bob", "eve"]);
+    let version = east.put(DATA, "new", &[]).version;
+    grant(&mut east, &version, &["eve"]);
+    let whole = west.ask(&east, 100).delta.unwrap();
+    // Rows without the end of the log must wait.
+    let (mut first, mut last) = (whole.clone(), whole);
+    first.extent = None;
+    last.rows.clear();
+    receive(&mut west, first);
+    receive(&mut west, last);
+    let (_, queue) = west.state.rows_of::<QueueKey>().remove(0);
+    let name = queue.name.unwrap();
+    step(&mut west, Step::Seal(name.clone()));
+
+    allow(&mut east, &["ann", "bob"]);
+    grant(&mut east, &version, &[]);
+    east.lock(&version, None, Some(true));
+    let later = west.ask(&east, 100).delta.unwrap();
+    receive(&mut west, later);
+    step(&mut west, Step::Advance(name));
+    assert_eq!(allowed(&west), ["ann", "bob"]);
+    assert!(readers(&west, &version).is_empty());
+    assert_eq!(west.delete(&version), Refusal::ObjectLocked);
 }
