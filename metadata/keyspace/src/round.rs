@@ -8,11 +8,14 @@
 //!   0x7f   (name, owner, kind, key, version) -> an owed version
 //!   0x80   bucket -> its holds
 //!   0x81   (hold, number) -> a content that a hold keeps
+//!   0x82   (name, owner, member) -> settings that wait for owed deletions
 //! ```
 
 use bytes::Bytes;
 use cairn_model::RowVersion;
-use cairn_wire::metadata::{BucketQueue, Content, Inbox, OwedKind, OwedVersion, SharedRow};
+use cairn_wire::metadata::{
+    BucketQueue, Content, Inbox, OwedKind, OwedVersion, SharedBucket, SharedRow,
+};
 
 use super::site::{SharedBucketKey, TombstoneKey};
 use super::{KeyKind, Present, last, read_escaped, read_u32, read_u64, write_escaped};
@@ -374,5 +377,56 @@ impl KeyKind for KeptKey {
         let (hold, rest) = read_position(fields)?;
         let number = read_u64(rest).and_then(last)?;
         Some(Self { hold, number })
+    }
+}
+
+/// The settings that a peer has sent for a bucket with owed deletions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WithheldKey {
+    /// The bucket.
+    pub bucket: SharedBucketKey,
+    /// The peer.
+    pub member: u32,
+}
+
+impl WithheldKey {
+    /// The start of the keys of a bucket.
+    #[must_use]
+    pub fn keys_of(bucket: &SharedBucketKey) -> Vec<u8> {
+        let mut prefix = vec![Self::PREFIX];
+        bucket.write(&mut prefix);
+        prefix
+    }
+}
+
+/// A bucket row that grants access, and is merged once the deletions before it are.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct WithheldRow {
+    /// The row as the peer has sent it.
+    #[prost(message, optional, tag = "1")]
+    pub bucket: Option<SharedBucket>,
+    /// The vector of the peer when it read the row.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub sender: Bytes,
+    /// The vector of this site before it covered the row.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub own: Bytes,
+}
+
+impl KeyKind for WithheldKey {
+    const PREFIX: u8 = 0x82;
+    type Row = WithheldRow;
+
+    fn write(&self, out: &mut Vec<u8>) {
+        self.bucket.write(out);
+        out.extend_from_slice(&self.member.to_be_bytes());
+    }
+
+    fn read(fields: &[u8]) -> Option<Self> {
+        let (name, rest) = read_text(fields)?;
+        let (owner, rest) = read_text(rest)?;
+        let member = read_u32(rest).and_then(last)?;
+        let bucket = SharedBucketKey { name, owner };
+        Some(Self { bucket, member })
     }
 }

@@ -34,6 +34,7 @@ mod urgent;
 pub(crate) mod version_row;
 pub(crate) mod versioning;
 pub(crate) mod versions;
+mod withheld;
 
 use std::collections::BTreeSet;
 
@@ -239,7 +240,8 @@ fn merge_row(
         |txn: &mut Transaction<'_>, row| histories::merge(txn, context, source, vectors, row);
     match row {
         Row::Bucket(row) => {
-            return buckets::merge(txn, context, source, vectors, &row).map(RowOutcome::InBucket);
+            return withheld::merge_bucket(txn, context, source, vectors, row)
+                .map(RowOutcome::InBucket);
         }
         Row::Version(row) => {
             return versions::merge(txn, context, source, vectors, *row).map(RowOutcome::InBucket);

@@ -10,7 +10,7 @@ use cairn_keyspace::job::{JobKey, JobPageKey};
 use cairn_keyspace::object::{ObjectKey, ObjectRow};
 use cairn_keyspace::recoding::RecodingKey;
 use cairn_keyspace::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
-use cairn_keyspace::round::{HoldsKey, InboxKey, OwedKey, QueueKey, QueuedNameKey};
+use cairn_keyspace::round::{HoldsKey, InboxKey, OwedKey, QueueKey, QueuedNameKey, WithheldKey};
 use cairn_keyspace::site::{
     ConflictKey, FormerBucketKey, HistoryKey, MemberKey, ProgressKey, PurgeKey, RegisterKey,
     RestrictionsKey, ShadowedKey, SharedBucketKey, TombstoneKey,
@@ -94,6 +94,7 @@ impl Audit {
             QueuedNameKey::PREFIX => drop(decode::<QueuedNameKey>(key, value)?),
             OwedKey::PREFIX => drop(decode::<OwedKey>(key, value)?),
             HoldsKey::PREFIX => drop(decode::<HoldsKey>(key, value)?),
+            WithheldKey::PREFIX => drop(decode::<WithheldKey>(key, value)?),
             RecodingKey::PREFIX => drop(decode::<RecodingKey>(key, value)?),
             DestinationKey::PREFIX => drop(decode::<DestinationKey>(key, value)?),
             ReplicaKey::PREFIX => drop(decode::<ReplicaKey>(key, value)?),

@@ -62,7 +62,7 @@ fn fate(prefix: u8) -> Option<Fate> {
         // Buckets, objects, manifests and leases.
         0x20..=0x27 | 0x30..=0x38 | 0x40 | 0x41 | 0x43 | 0x52 | 0x53 | 0x5b | 0x5c => Fate::Copied,
         // The change log, replication and sites.
-        0x60 | 0x61 | 0x67..=0x6a | 0x70..=0x81 => Fate::Copied,
+        0x60 | 0x61 | 0x67..=0x6a | 0x70..=0x82 => Fate::Copied,
         // The rows of Raft, the cluster row, partitions, nodes and join tokens.
         0x00 | 0x01 | 0x04 | 0x07 | 0x08 => Fate::Dropped,
         // Replies and pins of sessions.

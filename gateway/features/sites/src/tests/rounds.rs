@@ -86,16 +86,19 @@ async fn pruned_into_a_bad_sector() -> (TwoSites, impl FnOnce(&TestSite)) {
 async fn an_unreadable_version_is_owed_and_only_the_deletions_of_its_round_wait_for_it() {
     let (TwoSites { east, west, .. }, restore) = pruned_into_a_bad_sector().await;
     east.put("later", body(3)).await;
+    put_policy(&east, "*").await;
     // The regular comparison finds a difference meanwhile, and its repair must not merge the deletion.
     pass(400).await;
     assert_eq!(west.get("later").await, Some(body(3)));
     assert_eq!(west.get("old").await, Some(body(1)));
     assert_eq!(east.get("old").await, None);
+    assert!(!is_public(&west).await, "that would expose the kept object");
     restore(&east);
     pass(60).await;
     assert_eq!(west.get("bad").await, Some(body(99)));
     assert_eq!(west.get("old").await, None);
     assert_eq!(owed(&west), []);
+    assert!(is_public(&west).await);
     assert_nothing_is_left(&west);
 }
 
@@ -319,7 +322,9 @@ async fn a_site_without_an_inbox_exchanges_rows_and_takes_revocations_at_once() 
         .change_row(&ClusterKey, |row| row.level = LEVEL_OF_ROUNDS - 1);
     east.metadata.add_user("eve", "eve", "evesecret", false);
     east.put("first", body(1)).await;
-    pass(60).await;
+    let views = &west.gateway.service.path.views;
+    let before = views.get().await.unwrap();
+    views.newer_than(Some(&before)).await.unwrap();
     sites.join().await;
     west.put("back", body(2)).await;
     pass(5).await;

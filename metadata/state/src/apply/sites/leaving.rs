@@ -19,7 +19,7 @@ use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
 use crate::keyspace::bucket_snapshot::BucketSnapshotTombstoneKey;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
-use crate::keyspace::round::OwedKey;
+use crate::keyspace::round::{OwedKey, WithheldKey};
 use crate::keyspace::site::{
     ConflictKey, FormerBucketKey, HistoryKey, MemberKey, ProgressKey, PurgeKey, RegisterKey,
     RestrictionsKey, ShadowedKey, SharedBucketKey, TombstoneKey,
@@ -136,7 +136,8 @@ pub(super) fn delete_next(txn: &mut Transaction<'_>) -> Result<Reply, Stop> {
         &[]
     };
     delete_kind::<BucketSnapshotTombstoneKey>(txn, &mut from, then)?;
-    delete_kind::<OwedKey>(txn, &mut from, &[])?;
+    delete_kind::<OwedKey>(txn, &mut from, &[WithheldKey::PREFIX])?;
+    delete_kind::<WithheldKey>(txn, &mut from, &[])?;
     let has_more = !from.is_empty();
     cluster.site_rows_from = from.into();
     txn.put(&ClusterKey, &cluster);

@@ -2,6 +2,8 @@
 //!
 //! They belong to the state that this site shares, so a third site gets them too, and a returning site does not drop them.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use cairn_model::{Incarnation, limits};
 use cairn_sites::Row as _;
@@ -10,7 +12,7 @@ use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, OwedKind, OwedVersion, SettleOwed, SharedVersion,
 };
 
-use super::{Source, version_row, versions};
+use super::{Source, version_row, versions, withheld};
 use crate::apply::{Context, Stop, Transaction, changes, malformed};
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::round::OwedKey;
@@ -121,10 +123,15 @@ fn remove(txn: &mut Transaction<'_>, key: &OwedKey) {
 }
 
 /// Forgets versions, unless they have changed since the gateway read them.
-pub(super) fn settle(txn: &mut Transaction<'_>, command: SettleOwed) -> Result<(), Stop> {
+pub(super) fn settle(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: SettleOwed,
+) -> Result<(), Stop> {
     if command.versions.len() > limits::SITE_ROWS_PER_ENTRY {
         return malformed("too many rows for one entry");
     }
+    let mut buckets = BTreeSet::new();
     for settled in command.versions {
         let (name, version) = version_of(&settled)?;
         let kind = settled.kind();
@@ -133,7 +140,11 @@ pub(super) fn settle(txn: &mut Transaction<'_>, command: SettleOwed) -> Result<(
             && version_of(&stored)?.1.stamps == version.stamps
         {
             remove(txn, &key);
+            buckets.insert(key.name.bucket);
         }
+    }
+    for bucket in &buckets {
+        withheld::release(txn, context, bucket)?;
     }
     Ok(())
 }

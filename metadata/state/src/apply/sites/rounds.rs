@@ -42,7 +42,7 @@ pub(in crate::apply) fn change(
         }
         Step::Advance(name) => return advance(txn, context, &name, |_, _| Ok(())),
         Step::Restart(member) => txn.delete(&InboxKey(member)),
-        Step::Settle(command) => owed::settle(txn, command)?,
+        Step::Settle(command) => owed::settle(txn, context, command)?,
         Step::Hold(command) => holds::put(txn, &command)?,
         Step::Release(bucket) => holds::release(txn, bucket)?,
         Step::EndHolds(bucket) => holds::end_all(txn, bucket)?,

@@ -20,7 +20,7 @@ pub(crate) enum Need {
 
 /// What merging a version does to the objects of this site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Effect {
+pub(crate) enum Effect {
     /// No object goes away.
     Keeps,
     /// The current version becomes a noncurrent one.
@@ -106,7 +106,7 @@ pub(crate) fn wanted(row: &QueuedRow) -> Option<SharedVersion> {
     })
 }
 
-pub(super) fn effect(txn: &Transaction<'_>, message: &SharedVersion) -> Result<Effect, Stop> {
+pub(crate) fn effect(txn: &Transaction<'_>, message: &SharedVersion) -> Result<Effect, Stop> {
     let (key, row) = versions::of_message(message.clone())?;
     let Some(bucket) = names::find(txn, &key.bucket)? else {
         return Ok(Effect::Keeps);

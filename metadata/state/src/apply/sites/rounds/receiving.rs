@@ -16,7 +16,7 @@ use super::{needs, staging};
 use crate::apply::sites::encoding::{self, vector};
 use crate::apply::sites::progress::{self, Exchange};
 use crate::apply::sites::{
-    self, Source, annotations, buckets, grants, returning, urgent, version_row, versions,
+    self, Source, annotations, buckets, grants, returning, urgent, version_row, versions, withheld,
 };
 use crate::apply::{Context, Stop, Transaction, malformed};
 use crate::keyspace::round::InboxKey;
@@ -188,6 +188,7 @@ impl Reception<'_> {
         match row {
             Row::Bucket(bucket) => {
                 source.check(buckets::of_message(bucket)?.stamps())?;
+                withheld::supersede(txn, source, bucket)?;
                 urgent::restrict_bucket(txn, self.context, source, vectors, bucket)
             }
             Row::Version(version) => {
@@ -306,7 +307,14 @@ impl Reception<'_> {
                 Queue::begin(txn, inbox, bucket, self.complete_ms)?
             }
         };
+        let progress = &self.exchange.progress;
+        let is_first_copy =
+            progress.is_joining && progress.returning.is_none() && inbox.row.latest.is_none();
         for row in rows {
+            // The clients of a store that joins with data must learn that the name is taken. The bucket stays closed.
+            if is_first_copy && matches!(row, Row::Bucket(_)) {
+                self.merge(txn, row.clone())?;
+            }
             if planted(Bug::ExchangeDeletionPassesCopy)
                 && matches!(&row, Row::Version(version) if version.domain == 0)
             {
