@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use cairn_compat_suite::Call;
+use cairn_compat_suite::{Call, Signing};
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_tests::cluster::{Cluster, GATEWAYS};
 use cairn_tests::content::Piece;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::put;
 use cairn_tests::sites::{DisputeSet, SiteLine, SitePair};
 use serde_json::{Value, json};
@@ -46,6 +47,18 @@ impl ClusterSite {
         process.stop();
         process.add_argument(format!("--site-listen={}", line.site));
         self.cluster.restart_gateway(gateway);
+    }
+
+    /// Waits until `/health/ready` of a gateway has this status.
+    fn wait_for_readiness(&self, gateway: usize, status: u16) {
+        let call = Call::new("GET", "health/ready").signing(Signing::None);
+        eventually("the readiness of a gateway", HANG_LIMIT, || {
+            match self.cluster.client(gateway).send(&call) {
+                Ok(answer) if answer.status == status => Ok(()),
+                Ok(answer) => Err(answer.text()),
+                Err(error) => Err(error.to_string()),
+            }
+        });
     }
 
     fn addresses(&self) -> [String; GATEWAYS] {
@@ -113,4 +126,39 @@ fn clusters_agree_after_a_cut_although_the_pulling_gateway_and_the_leaders_die()
         assert!(get("v1/buckets/photos/conflicts").text().contains("both"));
     }
     pair.revoke_keys(&disputes);
+}
+
+#[test]
+#[ignore = "long: runs two clusters; the tests of `absence` in cairn-exchange cover the rule"]
+fn a_site_with_a_backlog_stays_ready_through_a_rolling_restart_but_not_after_an_outage() {
+    let (east, mut west) = (ClusterSite::start(), ClusterSite::start());
+    let pair = through(PULLING, &east, &west);
+    pair.join(&east.addresses(), &west.addresses());
+    SitePair::must(&pair.east, Call::new("PUT", "photos"));
+    pair.settle();
+    // The backlog lasts for twice as long as the test may wait.
+    limit_west(&pair, &json!({"limit": "16KiB"}));
+    SitePair::must(&pair.east, put("photos/large", LARGE.bytes()));
+    let missing = "/peers/0/missing/bytes";
+    SitePair::wait_for(&pair.west, "v1/sites", missing, &json!(LARGE.length));
+    for gateway in [PULLING, SPARE] {
+        west.cluster.restart_gateway(gateway);
+        west.wait_for_readiness(gateway, 200);
+    }
+
+    for gateway in [PULLING, SPARE] {
+        west.cluster.gateway(gateway).process.stop();
+    }
+    for gateway in [PULLING, SPARE] {
+        west.cluster.restart_gateway(gateway);
+        west.wait_for_readiness(gateway, 503);
+    }
+    limit_west(&through(PULLING, &east, &west), &json!({}));
+    for gateway in [PULLING, SPARE] {
+        west.wait_for_readiness(gateway, 200);
+        SitePair::must(
+            &west.cluster.client(gateway),
+            Call::new("HEAD", "photos/large"),
+        );
+    }
 }

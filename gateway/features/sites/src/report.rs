@@ -284,7 +284,12 @@ impl Exchange {
                 ..Report::default()
             });
         };
-        let (peers, lost) = self.report_others(&members).await?;
+        let (mut peers, lost) = self.report_others(&members).await?;
+        // The stored state of the lines can be from just before the restart.
+        for peer in peers.iter_mut().filter(|_| standing.cut_off.is_some()) {
+            peer.problem
+                .get_or_insert_with(|| "this site is cut off".to_owned());
+        }
         let shadowed = members.answer.shadowed.iter();
         let shadowed_buckets = shadowed
             .map(|row| ShadowedBucket {
