@@ -18,6 +18,8 @@ mod null_versions;
 mod random;
 #[cfg(test)]
 mod returns;
+#[cfg(test)]
+mod revocations;
 mod rows;
 mod site;
 #[cfg(test)]
@@ -51,6 +53,7 @@ fn run_all_models(seed: u64, is_shown: bool) -> Result<(), String> {
         null_versions::run(seed)?;
         credential_keys::run(seed)?;
         returns::run(seed)?;
+        revocations::run(seed)?;
         users::run(seed)?;
         united_buckets::run(seed, is_shown)?;
     }
