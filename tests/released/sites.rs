@@ -7,6 +7,7 @@
 
 mod account_numbers;
 mod membership;
+mod rounds;
 mod sharing;
 mod upgrade;
 
