@@ -293,7 +293,10 @@ impl Replicator {
         snapshot: &DestinationSnapshot,
         rules: &Replication,
     ) -> Result<Vec<RuleReport>, S3Error> {
-        let mut missed = Some(&snapshot.reading.compared_after).filter(|after| !after.is_empty());
+        let progress = StoredProgress::of(snapshot);
+        // The age of a rule that has just arrived is no lag.
+        let has_gap = progress.open_pass().is_some_and(|pass| pass.is_comparison);
+        let mut missed = has_gap.then_some(&snapshot.reading.compared_after);
         let mut waiting = BTreeMap::new();
         if missed.is_none() && snapshot.end.changes != snapshot.reading.changes {
             let mut reader =
@@ -305,7 +308,6 @@ impl Replicator {
             missed = next.is_gap.then_some(&snapshot.reading.position);
             waiting = pending(snapshot, rules, &next.changes);
         }
-        let progress = StoredProgress::of(snapshot);
         let now_ms = self.service.clock.wall();
         let report = |rule: &ReplicationRule| {
             let pending = waiting.get(rule.id()).copied().unwrap_or_default();

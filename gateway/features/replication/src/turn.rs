@@ -428,7 +428,9 @@ impl<'a> DestinationTurn<'a> {
     async fn store(&mut self, held: bool) -> Result<bool, S3Error> {
         let step = self.pack();
         let done = self.window.done();
-        let comparison = self.progress.open_pass().filter(|pass| pass.is_comparison);
+        // The versions that such a pass may send count as pending, so lifecycle rules keep them.
+        let pass = self.progress.open_pass();
+        let comparison = pass.filter(|pass| pass.is_comparison || pass.is_catch_up);
         let reading = wire::Reading {
             position: done.position.clone(),
             changes: done.changes,
