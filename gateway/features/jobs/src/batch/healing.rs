@@ -22,6 +22,10 @@ use super::Batch;
 const ADVICE: &str = "Repeat the job if a copy can be made readable. Otherwise upload the original again, fetch it from a \
                       store that has it with `cairn admin import`, or delete the version.";
 
+const ADVICE_FOR_SITES: &str = "Another site may still have the data, and this site fetches it from there by itself. Do not \
+                                delete the version, because that deletes it at all sites. Check with `cairn site list` that \
+                                the sites are connected, and repeat the job in a minute.";
+
 /// A place with a copy, and its last refusal.
 struct AskedCopy<'k> {
     copy: Box<dyn SpareCopy + 'k>,
@@ -73,7 +77,7 @@ impl Healing<'_> {
         reasons.join(" ")
     }
 
-    fn failure(&self, left: u64) -> S3Error {
+    fn failure(&self, left: u64, advice: &str) -> S3Error {
         let mut message = format!("Lost chunks that were not healed: {left}. ");
         if !self.used.is_empty() {
             message.push_str(&format!("Others were healed from {}. ", self.sources()));
@@ -85,7 +89,7 @@ impl Healing<'_> {
             tracing::warn!(reasons, "a job cannot heal a version");
             message.push_str("The log of the server tells the operator why.");
         }
-        S3Error::because(Code::DataLost, format!("{message} {ADVICE}"))
+        S3Error::because(Code::DataLost, format!("{message} {advice}"))
     }
 }
 
@@ -130,7 +134,17 @@ pub(super) async fn heal(
         }
     }
     if left != 0 {
-        return Err(healing.failure(left));
+        let sites = service
+            .path
+            .metadata
+            .site_progress(wire::GetSiteProgress {});
+        let has_peers = !sites.await.map_err(error::of_query)?.peers.is_empty();
+        let advice = if has_peers && !access.bucket().is_local {
+            ADVICE_FOR_SITES
+        } else {
+            ADVICE
+        };
+        return Err(healing.failure(left, advice));
     }
     Ok((!healing.used.is_empty()).then(|| HealedVersion {
         bucket: access.bucket().name.clone(),
