@@ -128,7 +128,14 @@ fn a_removed_site_sends_nothing_to_the_archive_when_it_starts_again() {
     pair.set_cut(false);
     archive.server = site.start();
     archive.relay.lead_to(Some(archive.client().authority()));
-    pair.west = places[1].site.start();
+    // A removed site is not ready, or only until it learns of its removal.
+    pair.west = places[1].site.launch();
+    wait_until("the site responds", || {
+        let numbers = Call::new("GET", "v1/buckets/photos/replication");
+        pair.there()
+            .send(&numbers)
+            .is_ok_and(|got| got.status == 200)
+    });
     wait_for(pair.there(), "the rules rest", |numbers| {
         numbers
             .problem
