@@ -67,19 +67,28 @@ pub fn stricter(kind: u32, earlier: &[u8], later: &[u8]) -> Vec<u8> {
 /// The kinds that a deleted bucket replaces by [`private`] documents.
 pub const ACCESS: [u32; 3] = [PUBLIC_ACCESS_BLOCK, POLICY, ACL];
 
-/// Returns a document without its grants. The public access block also covers the access control lists of objects.
+/// Returns a document without its grants. The public access block makes the public lists of objects void, and does not keep
+/// the owner from setting a policy again.
 #[must_use]
 pub fn private(kind: u32, document: &[u8]) -> Vec<u8> {
     if kind != PUBLIC_ACCESS_BLOCK {
         return stricter(kind, &[], document);
     }
-    let all = json!({
-        "BlockPublicAcls": "true",
-        "BlockPublicPolicy": "true",
+    let block = json!({
+        "BlockPublicAcls": "false",
+        "BlockPublicPolicy": "false",
         "IgnorePublicAcls": "true",
-        "RestrictPublicBuckets": "true",
+        "RestrictPublicBuckets": "false",
     });
-    stricter(kind, &bytes(&all), document)
+    stricter(kind, &bytes(&block), document)
+}
+
+/// Returns whether a bucket policy can decide by the tags of an object.
+#[must_use]
+pub fn tests_object_tags(policy: &[u8]) -> bool {
+    let document = json(policy);
+    let text = text(&document, "/Policy").unwrap_or_default();
+    text.to_ascii_lowercase().contains("s3:existingobjecttag")
 }
 
 /// What the state machine has to know about a replication rule.

@@ -308,10 +308,12 @@ impl Puller {
     }
 }
 
-/// Whether the ACL or the lock of a version has changed since its creation.
+/// Whether the ACL, the tags or the lock of a version has changed since its creation.
 fn may_restrict(version: &SharedVersion) -> bool {
     let stamps = version.stamps.as_ref();
-    stamps.is_some_and(|stamps| !stamps.acl.is_empty() || !stamps.protections.is_empty())
+    stamps.is_some_and(|stamps| {
+        !stamps.acl.is_empty() || !stamps.tags.is_empty() || !stamps.protections.is_empty()
+    })
 }
 
 /// Stores deltas that follow each other.

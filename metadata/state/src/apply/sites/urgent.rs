@@ -4,8 +4,10 @@
 //! grants access takes effect in part.
 
 use bytes::Bytes;
-use cairn_sites::settings::{CREATION, GUARDED, SHARED_REPLICATION, WEBSITE};
-use cairn_sites::{Row as _, SiteVectors, interim_stamp};
+use cairn_sites::settings::{
+    CREATION, GUARDED, POLICY, SHARED_REPLICATION, WEBSITE, tests_object_tags,
+};
+use cairn_sites::{Attribute, Row as _, SiteVectors, interim_stamp};
 use cairn_wire::metadata::{SharedBucket, SharedVersion, Stamps};
 
 use super::access::{self, Sides};
@@ -14,7 +16,7 @@ use super::encoding::{stamp, stamp_bytes};
 use super::versioning::VERSIONING;
 use super::versions::{self, Merging};
 use super::{Source, names, uniting, version_row};
-use crate::apply::{Context, Stop, Transaction, objects};
+use crate::apply::{Context, Stop, Transaction, objects, settings};
 use crate::keyspace::object::ObjectRow;
 use crate::query::retention::retentions;
 
@@ -63,7 +65,8 @@ fn stricter(kind: u32, earlier: Option<&Bytes>, later: Option<&Bytes>) -> Option
     }
 }
 
-/// Applies the revoked grants, the legal hold and a longer retention of a version.
+/// Applies the revoked grants, the legal hold and a longer retention of a version, and its tags if the policy of its bucket
+/// tests tags. Nothing tells whether a tag grants or denies, but a grant by a tag exposes no version that its author has deleted.
 pub(super) fn restrict_version(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -71,7 +74,9 @@ pub(super) fn restrict_version(
     vectors: SiteVectors<'_>,
     received: &SharedVersion,
 ) -> Result<(), Stop> {
-    let may_restrict = |stamps: &Stamps| !stamps.acl.is_empty() || !stamps.protections.is_empty();
+    let may_restrict = |stamps: &Stamps| {
+        !stamps.acl.is_empty() || !stamps.tags.is_empty() || !stamps.protections.is_empty()
+    };
     if !received.stamps.as_ref().is_some_and(may_restrict) {
         return Ok(());
     }
@@ -88,6 +93,12 @@ pub(super) fn restrict_version(
     if !other.is_tombstone() {
         let until_ms = retentions(&found.row).newest.map_or(0, |one| one.until_ms);
         restricted.lock = other.lock.without_releases(until_ms);
+    }
+    if let Some(tags) = other.attributes.get(&Attribute::Tags)
+        && let Some(policy) = txn.get(&settings::key(bucket.id, POLICY)?)?
+        && tests_object_tags(&policy.document)
+    {
+        restricted.attributes.insert(Attribute::Tags, *tags);
     }
     let mut restricted = version_row::write(&restricted);
     let sides = Sides {

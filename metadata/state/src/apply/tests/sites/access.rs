@@ -323,3 +323,22 @@ fn a_round_does_not_grant_what_a_later_row_has_revoked_already() {
     assert!(readers(&west, &version).is_empty());
     assert_eq!(west.delete(&version), Refusal::ObjectLocked);
 }
+
+#[test]
+fn tags_arrive_at_once_only_if_the_policy_of_the_bucket_tests_them() {
+    let ([mut east, mut west, _], version) = with_readers();
+    set_tags(&mut east, &version, &["secret"]);
+    restrict(&mut west, &east);
+    assert_eq!(attributes(&west, &version).tags, []);
+    let policy = r#"{"Statement":{"Effect":"Deny","Condition":{"Null":{"s3:ExistingObjectTag/secret":"false"}}}}"#;
+    set(
+        &mut east,
+        DATA,
+        POLICY,
+        &format!(r#"{{"Policy":{policy:?}}}"#),
+    );
+    west.pull(&east);
+    set_tags(&mut east, &version, &["secret", "red"]);
+    restrict(&mut west, &east);
+    assert_eq!(attributes(&west, &version).tags.len(), 2);
+}
