@@ -15,12 +15,14 @@ use crate::line::LineState;
 
 /// How long a returning site waits for the first answer of a peer.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The same while no gateway pulls yet. Taking over from a dead one takes 25 seconds.
-const PATIENCE_WITHOUT_HOLDER: Duration = Duration::from_secs(35);
-/// A peer whose last answer is this old is gone.
-const SILENT_MS: u64 = 20_000;
-/// The same if calls have failed since.
-const FAILING_MS: u64 = 5_000;
+/// The same while no call has failed. Taking over from a dead gateway takes 25 seconds, and each dead address of the peer 10.
+const PATIENCE_WITHOUT_FAILURE: Duration = Duration::from_secs(40);
+/// How long a site looks at its lines often.
+const YOUTH: Duration = Duration::from_secs(15);
+/// A peer is gone if a call has failed, and its last answer is this old.
+const FAILING_MS: u64 = 10_000;
+/// The same without a failure. One batch can take long on a slow line.
+const SILENT_MS: u64 = 120_000;
 /// A site that has not reached its metadata for this long was down.
 pub(crate) const STANDSTILL_MS: u64 = 30_000;
 
@@ -91,9 +93,9 @@ impl Comeback {
         }
     }
 
-    /// Returns whether the peers still have time for their first answer.
+    /// Returns whether the site has only just returned.
     pub(crate) fn is_young(&self, now: Duration) -> bool {
-        now < self.at.monotonic + PATIENCE
+        now < self.at.monotonic + YOUTH
     }
 
     /// Returns whether nothing can make the site wait any more.
@@ -124,10 +126,9 @@ impl Comeback {
 
 fn judge(line: &LineState, before: PeerBefore, at: Moment, now: Moment) -> Verdict {
     if line.contact_ms < at.wall_ms {
-        let patience = if line.stored_ms < at.wall_ms {
-            PATIENCE_WITHOUT_HOLDER
-        } else {
-            PATIENCE
+        let patience = match before {
+            PeerBefore::Answered if line.failed_ms < at.wall_ms => PATIENCE_WITHOUT_FAILURE,
+            PeerBefore::Answered | PeerBefore::Failed => PATIENCE,
         };
         return match before {
             _ if now.monotonic < at.monotonic + patience => Verdict::Wait,
@@ -142,7 +143,7 @@ fn judge(line: &LineState, before: PeerBefore, at: Moment, now: Moment) -> Verdi
         return Verdict::Never;
     }
     let is_silent = now.wall_ms > line.contact_ms + SILENT_MS
-        || line.problem.is_some() && line.stored_ms > line.contact_ms + FAILING_MS;
+        || line.failed_ms > line.contact_ms && now.wall_ms > line.contact_ms + FAILING_MS;
     if line.is_unready || is_silent {
         Verdict::NotNow
     } else if line.ready_since_ms > at.wall_ms {
@@ -169,7 +170,6 @@ mod tests {
     fn heard(seconds: u64) -> LineState {
         LineState {
             contact_ms: after(seconds).wall_ms,
-            stored_ms: after(seconds).wall_ms,
             ..LineState::default()
         }
     }
@@ -177,6 +177,7 @@ mod tests {
     fn unheard() -> LineState {
         LineState {
             contact_ms: 1,
+            failed_ms: after(1).wall_ms,
             ..heard(0)
         }
     }
@@ -208,7 +209,12 @@ mod tests {
         let mut site = comeback(unheard());
         assert!(!waits(&mut site, 11, unheard()));
         assert!(waits(&mut site, 60, heard(60)), "the link has come up");
-        assert!(!waits(&mut site, 90, heard(60)), "the peer has died");
+        assert!(waits(&mut site, 90, heard(60)), "a batch is slow");
+        let dead = LineState {
+            failed_ms: after(89).wall_ms,
+            ..heard(60)
+        };
+        assert!(!waits(&mut site, 90, dead));
         let unready = LineState {
             is_unready: true,
             ..heard(100)
@@ -219,6 +225,13 @@ mod tests {
             ..heard(110)
         };
         assert!(!waits(&mut site, 110, restarted) && site.is_over());
+    }
+
+    #[test]
+    fn a_call_that_first_tries_a_dead_address_is_awaited_but_not_for_ever() {
+        let mut site = comeback(LineState::default());
+        assert!(waits(&mut site, 20, LineState::default()));
+        assert!(!waits(&mut site, 41, LineState::default()));
     }
 
     #[test]

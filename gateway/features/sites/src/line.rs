@@ -87,6 +87,8 @@ pub(crate) struct LineState {
     pub(crate) problem: Option<String>,
     /// Why a version does not arrive although others do.
     pub(crate) stuck: Option<String>,
+    /// When a request for a batch has last failed, or 0.
+    pub(crate) failed_ms: u64,
     /// Whether the peer was not ready for clients at the last contact.
     pub(crate) is_unready: bool,
     /// Otherwise, since when it had been ready, by the clock of this site. 0 if its release does not tell that.
@@ -237,12 +239,15 @@ impl PeerLine {
         self.all.pacer.before_batch().await;
         let receiver = request.member;
         let sent_ms = self.service().clock.wall();
-        let PeerAnswer::Batch(sealed) = self
+        let answer = self
             .all
             .exchange
             .call(&self.address, Call::Pull(request))
-            .await?
-        else {
+            .await;
+        if answer.is_err() {
+            lock(&self.state).failed_ms = self.service().clock.wall();
+        }
+        let PeerAnswer::Batch(sealed) = answer? else {
             return Err(UNEXPECTED);
         };
         let length = sealed.len() as u64;
