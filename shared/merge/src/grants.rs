@@ -3,11 +3,16 @@
 //! Every doubt counts as a revocation. Tags, names and paths can decide a condition or a bucket policy either way, for example.
 
 use crate::denials::{self, Reference, denials_in, policy_in};
-use crate::parts::{self, DEFAULT_VERSION, GROUP, POLICY, PROVIDER, PartValues, ROLE, USER};
+use crate::parts::{
+    self, DEFAULT_VERSION, GROUP, POLICY, PROVIDER, PartConflict, PartValues, ROLE, USER,
+};
 use crate::policy;
 
 /// The ID of the root user's record. That user works without the record, which can only restrict it in its own account.
 const ROOT_ID: &str = "root";
+
+/// The lists whose items can be removed before the rest of a change.
+const REMOVABLE: [&str; 4] = ["attached", "groups", "inline", "keys"];
 
 /// A record of another site, and the same record at this site.
 #[derive(Clone, Copy, Debug)]
@@ -57,8 +62,47 @@ impl RecordChange<'_> {
         Ok(grants)
     }
 
-    /// Returns whether a group or a policy may deny more than before. Memberships and attachments that seemed to only add
-    /// rights must not wait any longer then.
+    /// Returns this site's parts with only the revocations of the change, if the rest of the change then only grants.
+    ///
+    /// # Errors
+    /// Those of `find`.
+    pub fn revocations<E>(
+        &self,
+        find: &dyn Fn(&Reference) -> Result<Option<PartValues>, E>,
+    ) -> Result<Option<PartValues>, E> {
+        let Some((own, received)) = self.own.zip(self.received) else {
+            return Ok(None);
+        };
+        let mut revoked = own.clone();
+        for (name, value) in own {
+            let new = received.get(name);
+            if effect(name, Some(value), new, find)? != Effect::MayRevoke {
+                continue;
+            }
+            match new {
+                None if REMOVABLE.contains(&parts::field_of(name)) => drop(revoked.remove(name)),
+                Some(new) if policy_in(name, value).is_some() => {
+                    let both = PartConflict {
+                        name,
+                        earlier: new,
+                        later: value,
+                        is_added_twice: false,
+                    };
+                    revoked.insert(name.clone(), both.resolve());
+                }
+                _ => return Ok(None),
+            }
+        }
+        let rest = RecordChange {
+            own: Some(&revoked),
+            ..*self
+        };
+        let is_divided = revoked != *own && !self.may_deny(find)? && rest.only_grants(find)?;
+        Ok(is_divided.then_some(revoked))
+    }
+
+    /// Returns whether a group or a policy with denials has changed. Joining or leaving it may then no longer only add rights,
+    /// so such changes must not wait any longer.
     ///
     /// # Errors
     /// Those of `find`.
@@ -66,10 +110,9 @@ impl RecordChange<'_> {
         &self,
         find: &dyn Fn(&Reference) -> Result<Option<PartValues>, E>,
     ) -> Result<bool, E> {
-        match self.received {
-            Some(received) if [GROUP, POLICY].contains(&self.kind) => {
-                let is_changed = self.own.is_some_and(|own| own != received);
-                Ok(is_changed && !denies_nothing(received, find)?)
+        match self.own.zip(self.received) {
+            Some((own, received)) if [GROUP, POLICY].contains(&self.kind) && own != received => {
+                Ok(!denies_nothing(own, find)? || !denies_nothing(received, find)?)
             }
             _ => Ok(false),
         }
@@ -102,6 +145,8 @@ fn effect<E>(
             // Built-in policies only allow.
             None => true,
         },
+        ("inline", Some(removed), None) => is_only_denials(&text(removed)),
+        ("attached" | "groups", Some(_), None) => only_denies(name, find)?,
         _ => false,
     };
     Ok(if grants {
@@ -109,6 +154,33 @@ fn effect<E>(
     } else {
         Effect::MayRevoke
     })
+}
+
+fn is_only_denials(policy: &str) -> bool {
+    denials::only_denials(policy).is_some_and(|denials| denials == policy)
+}
+
+/// Returns whether the group or the policy in a part is known to have Deny statements and no others.
+fn only_denies<E>(
+    name: &str,
+    find: &dyn Fn(&Reference) -> Result<Option<PartValues>, E>,
+) -> Result<bool, E> {
+    let Some(reference) = Reference::in_part(name) else {
+        return Ok(false);
+    };
+    let mut denies = false;
+    for (part, value) in &find(&reference)?.unwrap_or_default() {
+        let is_denial = match policy_in(part, value) {
+            Some(policy) => is_only_denials(&policy),
+            None if parts::field_of(part) != "attached" => continue,
+            None => reference.kind == GROUP && only_denies(part, find)?,
+        };
+        if !is_denial {
+            return Ok(false);
+        }
+        denies = true;
+    }
+    Ok(denies)
 }
 
 fn is_inactive(key: &[u8]) -> bool {
@@ -206,9 +278,48 @@ mod tests {
             (json!({"trust": text("Allow", "*")}), false),
         ] {
             assert_eq!(waits(&none, &added), expected, "{added}");
-            assert!(!waits(&added, &none) && !waits(&added, &Value::Null));
+            assert!(!waits(&added, &Value::Null));
             assert!(!waits(&added, &added), "it can revoke what still waits");
         }
+    }
+
+    #[test]
+    fn a_removal_waits_only_if_it_is_known_to_lift_nothing_but_denials() {
+        for (removed, expected) in [
+            (attached(&["deny"]), true),
+            (attached(&["allow"]), false),
+            (attached(&["unknown"]), false),
+            (attached(&["arn:aws:iam::aws:policy/ReadOnlyAccess"]), false),
+            (json!({"groups": ["guests"]}), true),
+            (json!({"groups": ["interns"]}), false),
+            (inline(&text("Deny", "*")), true),
+            (inline(&text("Allow", "*")), false),
+            (json!({"tags": [{"key": "k"}]}), false),
+        ] {
+            assert_eq!(waits(&removed, &json!({})), expected, "{removed}");
+        }
+    }
+
+    #[test]
+    fn the_revocations_of_a_change_come_first_unless_it_adds_a_denial() {
+        let revoked = |own: &Value, received: &Value| {
+            let (own, received) = (values(own), values(received));
+            let change = RecordChange {
+                kind: USER,
+                id: "anna",
+                own: own.as_ref(),
+                received: received.as_ref(),
+            };
+            change.revocations(&find).unwrap()
+        };
+        let groups = |ids: &[&str]| json!({"groups": ids});
+        let own = groups(&["guests", "interns"]);
+        assert_eq!(
+            revoked(&own, &groups(&["readers"])),
+            values(&groups(&["guests"]))
+        );
+        assert_eq!(revoked(&own, &groups(&["guests"])), None);
+        assert_eq!(revoked(&groups(&["readers"]), &groups(&["interns"])), None);
     }
 
     #[test]

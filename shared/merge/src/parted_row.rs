@@ -6,6 +6,7 @@
 //! A result that differs from the newer row is a change of the merging site, and gets a stamp. Rows with the same stamp
 //! therefore have the same parts, also at sites that only keep the newest row.
 
+mod interim;
 mod policy_versions;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -192,9 +192,14 @@ async fn is_public(site: &TestSite) -> bool {
 }
 
 fn add_reader(site: &TestSite) {
+    put_user_with(site, "ReadOnlyAccess");
+}
+
+fn put_user_with(site: &TestSite, policy: &str) {
     let account = site.metadata.row(&AccountKey("bob".to_owned())).unwrap();
-    let document =
-        r#"{"name":"anna","policies":{"attached":["arn:aws:iam::aws:policy/ReadOnlyAccess"]}}"#;
+    let document = format!(
+        r#"{{"name":"anna","policies":{{"attached":["arn:aws:iam::aws:policy/{policy}"]}}}}"#
+    );
     site.metadata.run(Command::ChangeAccount(ChangeAccount {
         account: "bob".to_owned(),
         revision: account.revision,
@@ -273,6 +278,24 @@ async fn a_new_user_follows_the_deletions_in_the_buckets_of_its_account() {
     network.set(NetworkState::Up);
     pass(30).await;
     assert_eq!(west.metadata.rows::<RecordKey>().len(), 1);
+
+    let has = |site: &TestSite, policy: &str| {
+        let (_, row) = site.metadata.rows::<RecordKey>().remove(0);
+        String::from_utf8_lossy(&row.document).contains(policy)
+    };
+    network.set(NetworkState::WithoutChunks);
+    put(body(2)).await.unwrap();
+    put_user_with(&east, "AmazonS3FullAccess");
+    pass(10).await;
+    assert!(!has(&west, "ReadOnlyAccess") && !has(&west, "AmazonS3FullAccess"));
+    assert!(has(&east, "AmazonS3FullAccess"));
+    network.set(NetworkState::Up);
+    pass(30).await;
+    assert!(has(&west, "AmazonS3FullAccess"));
+    assert_eq!(
+        west.metadata.rows::<RecordKey>(),
+        east.metadata.rows::<RecordKey>()
+    );
     assert_nothing_is_left(&west);
 }
 

@@ -168,10 +168,13 @@ fn merge_parts(
         mut row,
         is_restricted,
     } = merge_within_limit(txn, &key, &before, &other, vectors);
-    if matches!(&key, HistoryKey::Record(record) if u32::from(record.kind) == parts::POLICY)
+    if let HistoryKey::Record(record) = &key
         && context.cluster()?.has_level(LEVEL_OF_ROUNDS)
     {
-        row.keep_versions(&before, &other, || timed(txn.next_version()));
+        row.keep_interim(&before, &other, || timed(txn.next_version()));
+        if u32::from(record.kind) == parts::POLICY {
+            row.keep_versions(&before, &other, || timed(txn.next_version()));
+        }
     }
     if row == before {
         return Ok(());

@@ -200,6 +200,12 @@ impl Reception<'_> {
         }
     }
 
+    /// Applies the revocations in a record, and returns whether only grants are left.
+    fn may_wait(&self, txn: &mut Transaction<'_>, record: &SharedRecord) -> Result<bool, Stop> {
+        grants::revoke_first(txn, self.context, Source::of(&self.head), record)?;
+        grants::only_grants(txn, record)
+    }
+
     /// Merges a record that must not wait. A new denial can apply through a membership or an attachment that waits, so
     /// those stop waiting.
     fn merge_record(
@@ -242,7 +248,7 @@ impl Reception<'_> {
             self.restrict(txn, row)?;
         }
         for record in rows.records {
-            if !grants::only_grants(txn, &record)? {
+            if !self.may_wait(txn, &record)? {
                 self.merge_record(txn, record)?;
             }
         }
@@ -280,8 +286,8 @@ impl Reception<'_> {
         for record in rows.records {
             let (account, now) = (account_of(&record), inbox::draw(txn));
             let must_wait = inbox.row.queues > 0
-                && grants::only_grants(txn, &record)?
-                && queue::has_removals(txn, inbox.id()?, &account.owner, &now)?;
+                && queue::has_removals(txn, inbox.id()?, &account.owner, &now)?
+                && self.may_wait(txn, &record)?;
             if must_wait {
                 self.enqueue(txn, inbox, account, vec![Row::Record(record)])?;
             } else {
