@@ -1,6 +1,8 @@
-//! Tells the changes of IAM records that only add rights, and may therefore wait, from those that may revoke something.
+//! Divides the change of an IAM record into its revocations, which take effect at once, and its grants, which may wait.
 //!
 //! Every doubt counts as a revocation. Tags, names and paths can decide a condition or a bucket policy either way, for example.
+
+use std::collections::BTreeSet;
 
 use crate::denials::{self, Reference, denials_in, policy_in};
 use crate::parts::{
@@ -11,8 +13,19 @@ use crate::policy;
 /// The ID of the root user's record. That user works without the record, which can only restrict it in its own account.
 const ROOT_ID: &str = "root";
 
-/// The lists whose items can be removed before the rest of a change.
-const REMOVABLE: [&str; 4] = ["attached", "groups", "inline", "keys"];
+/// The inline policy of an interim record with the denials of the policies and groups that it gains or loses.
+pub(crate) const INTERIM_DENIALS: &str = "inline/denials.from-other-site";
+
+/// When a record of another site is merged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RecordTiming {
+    /// It grants nothing, or cannot be divided.
+    AtOnce,
+    /// It only grants, and may wait.
+    Waits,
+    /// It may wait once this site's record has these parts.
+    WaitsAfter(PartValues),
+}
 
 /// A record of another site, and the same record at this site.
 #[derive(Clone, Copy, Debug)]
@@ -36,73 +49,48 @@ enum Effect {
 }
 
 impl RecordChange<'_> {
-    /// Returns whether the change adds rights and takes none away. `find` returns a group or a policy as this site has it.
+    /// Decides when the change is merged. `find` returns a group or a policy as this site has it.
     ///
     /// # Errors
     /// Those of `find`.
-    pub fn only_grants<E>(
+    pub fn timing<E>(
         &self,
         find: &dyn Fn(&Reference) -> Result<Option<PartValues>, E>,
-    ) -> Result<bool, E> {
-        let Some(received) = self.received else {
-            return Ok(false);
+    ) -> Result<RecordTiming, E> {
+        // Nobody can use these before they exist. A new group or policy can have members that are merged already.
+        let is_inert = [USER, ROLE, PROVIDER].contains(&self.kind) && self.id != ROOT_ID;
+        let (own, received) = match (self.own, self.received) {
+            (Some(own), Some(received)) => (own, received),
+            (None, Some(_)) if is_inert => return Ok(RecordTiming::Waits),
+            _ => return Ok(RecordTiming::AtOnce),
         };
-        let Some(own) = self.own else {
-            // Nobody can use these before they exist. A new group or policy can have members that are merged already.
-            return Ok([USER, ROLE, PROVIDER].contains(&self.kind) && self.id != ROOT_ID);
+        let mut interim = Interim {
+            parts: own.clone(),
+            denying: Vec::new(),
+            withholds: false,
         };
-        let mut grants = false;
-        for name in own.keys().chain(received.keys()) {
-            match effect(name, own.get(name), received.get(name), find)? {
+        for name in own.keys().chain(received.keys()).collect::<BTreeSet<_>>() {
+            let (old, new) = (own.get(name), received.get(name));
+            match effect(name, old, new, find)? {
                 Effect::None => {}
-                Effect::Grants => grants = true,
-                Effect::MayRevoke => return Ok(false),
+                Effect::Grants => interim.withholds = true,
+                Effect::MayRevoke if interim.revoke(name, old, new, find)? => {}
+                Effect::MayRevoke => return Ok(RecordTiming::AtOnce),
             }
         }
-        Ok(grants)
-    }
-
-    /// Returns this site's parts with only the revocations of the change, if the rest of the change then only grants.
-    ///
-    /// # Errors
-    /// Those of `find`.
-    pub fn revocations<E>(
-        &self,
-        find: &dyn Fn(&Reference) -> Result<Option<PartValues>, E>,
-    ) -> Result<Option<PartValues>, E> {
-        let Some((own, received)) = self.own.zip(self.received) else {
-            return Ok(None);
-        };
-        let mut revoked = own.clone();
-        for (name, value) in own {
-            let new = received.get(name);
-            if effect(name, Some(value), new, find)? != Effect::MayRevoke {
-                continue;
-            }
-            match new {
-                None if REMOVABLE.contains(&parts::field_of(name)) => drop(revoked.remove(name)),
-                Some(new) if policy_in(name, value).is_some() => {
-                    let both = PartConflict {
-                        name,
-                        earlier: new,
-                        later: value,
-                        is_added_twice: false,
-                    };
-                    revoked.insert(name.clone(), both.resolve());
-                }
-                _ => return Ok(None),
-            }
+        if !interim.withholds {
+            return Ok(RecordTiming::AtOnce);
         }
-        let rest = RecordChange {
-            own: Some(&revoked),
-            ..*self
-        };
-        let is_divided = revoked != *own && !self.may_deny(find)? && rest.only_grants(find)?;
-        Ok(is_divided.then_some(revoked))
+        let parts = interim.into_parts();
+        Ok(if parts == *own {
+            RecordTiming::Waits
+        } else {
+            RecordTiming::WaitsAfter(parts)
+        })
     }
 
-    /// Returns whether a group or a policy with denials has changed. Joining or leaving it may then no longer only add rights,
-    /// so such changes must not wait any longer.
+    /// Returns whether a group or a policy with denials has changed. The timing of the records that wait to join or
+    /// leave it must then be decided again.
     ///
     /// # Errors
     /// Those of `find`.
@@ -116,6 +104,89 @@ impl RecordChange<'_> {
             }
             _ => Ok(false),
         }
+    }
+}
+
+/// A record while the revocations of a change are applied to it.
+struct Interim {
+    parts: PartValues,
+    /// The policies and groups that the change adds or removes. Their denials apply meanwhile.
+    denying: Vec<PartValues>,
+    /// Whether the change may allow something that this record does not.
+    withholds: bool,
+}
+
+impl Interim {
+    /// Applies what the change of a part may revoke. Returns `false` if that is unknown.
+    fn revoke<E>(
+        &mut self,
+        name: &str,
+        old: Option<&Vec<u8>>,
+        new: Option<&Vec<u8>>,
+        find: &dyn Fn(&Reference) -> Result<Option<PartValues>, E>,
+    ) -> Result<bool, E> {
+        let text = |value: Option<&Vec<u8>>| policy_in(name, value?);
+        if text(new).is_some_and(|text| !policy::has_statements(&text)) {
+            return Ok(false);
+        }
+        if let Some((later, earlier)) = old.zip(new)
+            && let Some((before, after)) = text(old).zip(text(new))
+        {
+            let both = PartConflict {
+                name,
+                earlier,
+                later,
+                is_added_twice: false,
+            };
+            self.parts.insert(name.to_owned(), both.resolve());
+            self.withholds |= !policy::only_widens(&after, &before);
+            return Ok(true);
+        }
+        let value = new.or(old).cloned().unwrap_or_default();
+        let part = PartValues::from([(name.to_owned(), value)]);
+        let mut records = vec![part];
+        // The first step finds a group or a policy, and the second one the policies of a group.
+        for step in 0..2 {
+            for reference in records
+                .get(step)
+                .map(denials::references)
+                .unwrap_or_default()
+            {
+                match find(&reference)? {
+                    Some(record) => records.push(record),
+                    None if new.is_some() => return Ok(false),
+                    None => {}
+                }
+            }
+        }
+        match new {
+            None => {
+                self.parts.remove(name);
+                self.withholds |= denials_in(&records).is_some();
+            }
+            Some(_) if ["attached", "groups"].contains(&parts::field_of(name)) => {
+                self.withholds |= !only_denies(name, find)?;
+            }
+            Some(value) => match text(new) {
+                Some(policy) => self.withholds |= !is_only_denials(&policy),
+                None => drop(self.parts.insert(name.to_owned(), value.clone())),
+            },
+        }
+        self.denying.extend(records);
+        Ok(true)
+    }
+
+    fn into_parts(mut self) -> PartValues {
+        let earlier = self.parts.get_key_value(INTERIM_DENIALS);
+        let earlier: PartValues = earlier
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .into_iter()
+            .collect();
+        if let Some(denials) = denials_in([&earlier].into_iter().chain(&self.denying)) {
+            let value = parts::bytes(&denials.into());
+            self.parts.insert(INTERIM_DENIALS.to_owned(), value);
+        }
+        self.parts
     }
 }
 
@@ -248,7 +319,7 @@ mod tests {
             own: own.as_ref(),
             received: received.as_ref(),
         };
-        let waits = change.only_grants(&find).unwrap();
+        let waits = change.timing(&find).unwrap() == RecordTiming::Waits;
         (waits, change.may_deny(&find).unwrap())
     }
 
@@ -301,8 +372,8 @@ mod tests {
     }
 
     #[test]
-    fn the_revocations_of_a_change_come_first_unless_it_adds_a_denial() {
-        let revoked = |own: &Value, received: &Value| {
+    fn the_revocations_and_denials_of_a_change_come_first() {
+        let timing = |own: &Value, received: &Value| {
             let (own, received) = (values(own), values(received));
             let change = RecordChange {
                 kind: USER,
@@ -310,16 +381,41 @@ mod tests {
                 own: own.as_ref(),
                 received: received.as_ref(),
             };
-            change.revocations(&find).unwrap()
+            change.timing(&find).unwrap()
         };
+        let after = |record: &Value| RecordTiming::WaitsAfter(values(record).unwrap());
         let groups = |ids: &[&str]| json!({"groups": ids});
-        let own = groups(&["guests", "interns"]);
-        assert_eq!(
-            revoked(&own, &groups(&["readers"])),
-            values(&groups(&["guests"]))
-        );
-        assert_eq!(revoked(&own, &groups(&["guests"])), None);
-        assert_eq!(revoked(&groups(&["readers"]), &groups(&["interns"])), None);
+        let denying =
+            json!({"policies": {"inline": {"denials.from-other-site": text("Deny", "*")}}});
+        let tagged = json!({"tags": [{"key": "k"}]});
+        for (own, received, expected) in [
+            (
+                groups(&["readers"]),
+                attached(&["allow"]),
+                after(&json!({})),
+            ),
+            (groups(&["readers"]), groups(&["interns"]), after(&denying)),
+            (denying.clone(), groups(&["interns"]), RecordTiming::Waits),
+            (groups(&["interns"]), json!({}), after(&denying)),
+            (json!({}), attached(&["allow", "deny"]), after(&denying)),
+            (
+                json!({}),
+                json!({"groups": ["readers"], "tags": [{"key": "k"}]}),
+                after(&tagged),
+            ),
+            (
+                groups(&["readers"]),
+                groups(&["guests"]),
+                RecordTiming::AtOnce,
+            ),
+            (
+                json!({}),
+                groups(&["readers", "newcomers"]),
+                RecordTiming::AtOnce,
+            ),
+        ] {
+            assert_eq!(timing(&own, &received), expected, "{own} to {received}");
+        }
     }
 
     #[test]

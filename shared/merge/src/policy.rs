@@ -60,6 +60,11 @@ pub(crate) fn only_widens(before: &str, after: &str) -> bool {
         && new.iter().all(|one| allows(one) || is_within(one, &old))
 }
 
+/// Returns whether a text can be read as a policy.
+pub(crate) fn has_statements(text: &str) -> bool {
+    !statements(&parse(text)).is_empty()
+}
+
 fn parse(text: &str) -> Map<String, Value> {
     serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default()
 }

@@ -1,16 +1,17 @@
 //! Applies the revocations in a record of another site, while its grants wait for their round.
 //!
-//! The interim record is a change of the receiving site, so it is relayed and stays if the sender is lost. Its parts keep their
-//! stamps, so the sender's change still replaces them without a conflict. A policy can therefore have two texts with the same
-//! stamps, and a merge keeps what both allow.
+//! The interim record is a change of the receiving site, so it is relayed and stays if the sender is lost. Its parts have only
+//! stamps that the sender has seen, so the sender's change still replaces them without a conflict. A policy can therefore have
+//! two texts with the same stamps, and a merge keeps what both allow.
 
-use super::PartedRow;
+use super::{PartStamps, PartedRow};
 use crate::denials::policy_in;
+use crate::grants::INTERIM_DENIALS;
 use crate::parts::{PartConflict, PartValues};
 use crate::vector::Stamp;
 
 impl PartedRow {
-    /// Returns this row with fewer or narrower parts. Returns `None` unless `received` replaces all that is changed, because
+    /// Returns this row with interim parts. Returns `None` unless `received` replaces all that is changed, because
     /// the result would last then. `draw` returns a new stamp of this site.
     #[must_use]
     pub fn until_merge_of(
@@ -24,6 +25,9 @@ impl PartedRow {
         if !is_comparable || !self.outlives(received) || !received.outlives(self) {
             return None;
         }
+        if !self.history.is_unseen(received.stamp) {
+            return None;
+        }
         for (name, value) in self.values.as_ref()? {
             let stamps = self.part(name)?.stamps;
             let mut all = stamps.added.stamps().chain(stamps.changed.stamps());
@@ -31,7 +35,29 @@ impl PartedRow {
                 return None;
             }
         }
-        Some(self.with_old_stamps(values, draw()))
+        let mut taken = Vec::new();
+        for (name, value) in &values {
+            if self.part(name).is_some_and(|own| own.value == *value) {
+                continue;
+            }
+            if name == INTERIM_DENIALS {
+                taken.push((name.clone(), PartStamps::at(received.stamp)));
+            } else if policy_in(name, value).is_none() {
+                let stamps = received.part(name)?.stamps;
+                // This site may have removed the part.
+                if !stamps
+                    .changed
+                    .stamps()
+                    .any(|one| self.history.is_unseen(one))
+                {
+                    return None;
+                }
+                taken.push((name.clone(), stamps));
+            }
+        }
+        let mut interim = self.with_old_stamps(values, draw());
+        interim.history.parts.extend(taken);
+        Some(interim)
     }
 
     /// Restricts this result of a merge by the interim texts in its two rows. `draw` returns a new stamp of this site.
@@ -80,7 +106,7 @@ mod tests {
     use super::*;
     use crate::parts::{self, USER};
     use crate::vector::{Vector, stamp};
-    use crate::{RecordChange, SiteVectors};
+    use crate::{RecordChange, RecordTiming, SiteVectors};
 
     fn changed(row: &PartedRow, at: Stamp, name: &str, resources: &[&str]) -> PartedRow {
         let policy = json!({"Statement": [{"Effect": "Allow", "Resource": resources}]});
@@ -110,7 +136,9 @@ mod tests {
             own: own.values.as_ref(),
             received: received.values.as_ref(),
         };
-        let values = change.revocations::<()>(&|_| Ok(None)).unwrap()?;
+        let RecordTiming::WaitsAfter(values) = change.timing::<()>(&|_| Ok(None)).unwrap() else {
+            return None;
+        };
         own.until_merge_of(received, values, || stamp(2, 10))
     }
 
@@ -136,6 +164,21 @@ mod tests {
         assert_eq!(merged(&renamed, &both, stamp(3, 40)).stamp, both.stamp);
         let complete = changed(&base, stamp(9, 9), "ann", &["b", "c"]);
         assert_eq!(merged(&both, &sent, stamp(2, 50)).values, complete.values);
+    }
+
+    #[test]
+    fn interim_denials_are_relayed_and_end_with_the_merge() {
+        let base = changed(&PartedRow::default(), stamp(1, 1), "anna", &["a"]);
+        let both = json!({"Statement": [{"Effect": "Allow"}, {"Effect": "Deny"}]}).to_string();
+        let user = json!({"name": "ann", "policies": {"inline": {"q": both}}});
+        let mut sent = base.clone();
+        sent.write(stamp(1, 2), Some(parts::split(USER, &parts::bytes(&user))));
+        let waiting = interim(&base, &sent).unwrap();
+        let names: Vec<_> = waiting.values.as_ref().unwrap().keys().collect();
+        assert_eq!(names, [INTERIM_DENIALS, "name"]);
+        assert_eq!(merged(&base, &waiting, stamp(3, 30)).values, waiting.values);
+        assert_eq!(merged(&waiting, &sent, stamp(2, 30)).values, sent.values);
+        assert_eq!(merged(&sent, &waiting, stamp(1, 30)).values, sent.values);
     }
 
     #[test]

@@ -300,6 +300,53 @@ async fn a_new_user_follows_the_deletions_in_the_buckets_of_its_account() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_denial_applies_through_a_membership_that_waits() {
+    let TwoSites {
+        east,
+        west,
+        network,
+    } = TwoSites::joined().await;
+    let store = |kind, name: &str, document: &str| {
+        let owner = east.metadata.row(&AccountKey("root".to_owned())).unwrap();
+        east.metadata.run(Command::ChangeAccount(ChangeAccount {
+            account: "root".to_owned(),
+            revision: owner.revision,
+            records: vec![AccountRecord {
+                kind,
+                name: name.to_owned(),
+                document: document.to_owned().into(),
+            }],
+            ..ChangeAccount::default()
+        }));
+    };
+    let group = |effect: &str| {
+        let policy = serde_json::json!({"Statement": [{"Effect": "Allow"}, {"Effect": effect}]});
+        serde_json::json!({"name": "g", "policies": {"inline": {"p": policy.to_string()}}})
+            .to_string()
+    };
+    store(2, "guests", &group("Allow"));
+    store(1, "anna", r#"{"name":"anna"}"#);
+    let secret = east.put("secret", "text").await;
+    pass(5).await;
+    network.set(NetworkState::WithoutChunks);
+    east.put("long", body(1)).await;
+    east.delete("secret", secret).await;
+    store(1, "anna", r#"{"groups":["guests"],"name":"anna"}"#);
+    pass(5).await;
+    store(2, "guests", &group("Deny"));
+    pass(5).await;
+    let (_, anna) = west.metadata.rows::<RecordKey>().remove(0);
+    let anna = String::from_utf8_lossy(&anna.document);
+    assert!(anna.contains("Deny") && !anna.contains("guests"), "{anna}");
+    network.set(NetworkState::Up);
+    pass(30).await;
+    let records = west.metadata.rows::<RecordKey>();
+    assert_eq!(records, east.metadata.rows::<RecordKey>());
+    assert!(!String::from_utf8_lossy(&records[0].1.document).contains("Deny"));
+    assert!(west.report().await.restrictions.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lost_peer_leaves_neither_waiting_rows_nor_held_chunks() {
     let TwoSites {
         east,

@@ -1,5 +1,6 @@
 //! Decides for each row of a delta whether it is merged at once or waits in a queue.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -202,39 +203,40 @@ impl Reception<'_> {
 
     /// Applies the revocations in a record, and returns whether only grants are left.
     fn may_wait(&self, txn: &mut Transaction<'_>, record: &SharedRecord) -> Result<bool, Stop> {
-        grants::revoke_first(txn, self.context, Source::of(&self.head), record)?;
-        grants::only_grants(txn, record)
+        grants::may_wait(txn, self.context, Source::of(&self.head), record)
     }
 
-    /// Merges a record that must not wait. A new denial can apply through a membership or an attachment that waits, so
-    /// those stop waiting.
-    fn merge_record(
+    /// Applies the revocations in the waiting records of an account again. A new denial in a group or a policy can apply
+    /// through a membership or an attachment that waits.
+    fn revisit_records(
         &mut self,
         txn: &mut Transaction<'_>,
-        record: SharedRecord,
+        account: &SharedBucketKey,
     ) -> Result<(), Stop> {
         let inbox = OpenInbox::read(txn, &self.exchange.progress, self.head.from.0)?;
-        let account = account_of(&record);
-        let queue = inbox.map(|inbox| inbox.queue(txn, &account)).transpose()?;
-        let queue = match queue.flatten() {
-            Some(queue) if grants::may_deny(txn, &record)? => Some(queue),
-            Some(_) | None => None,
-        };
-        self.merge(txn, Row::Record(record))?;
-        let Some(mut queue) = queue else {
+        let queue = inbox.map(|inbox| inbox.queue(txn, account)).transpose()?;
+        let Some(mut queue) = queue.flatten() else {
             return Ok(());
         };
         let most = limits::COUNT_OBJECTS_PER_ENTRY;
-        for (place, queued) in queue.rows_between(txn, &queue.row.done, &queue.row.last, most)? {
-            if let Some(row) = queue::row_of(&queued).cloned() {
+        let mut rows = queue.rows_between(txn, &queue.row.done, &queue.row.last, most)?;
+        // Groups pass the denials of their policies on to users, so the higher kinds come first.
+        rows.sort_by_key(|(_, queued)| match queue::row_of(queued) {
+            Some(Row::Record(row)) => row.record.as_ref().map(|one| Reverse(one.kind)),
+            _ => None,
+        });
+        for (place, queued) in rows {
+            if let Some(Row::Record(record)) = queue::row_of(&queued).cloned()
+                && !self.may_wait(txn, &record)?
+            {
                 let vectors = SiteVectors {
                     own: &self.own,
                     sender: &vector(&queued.vector)?,
                 };
-                let source = Source::of(&self.head);
+                let (source, row) = (Source::of(&self.head), Row::Record(record));
                 sites::merge_row(txn, self.context, &mut self.exchange, source, vectors, row)?;
+                queue.remove(txn, place, queued)?;
             }
-            queue.remove(txn, place, queued)?;
         }
         queue.store(txn);
         Ok(())
@@ -248,8 +250,12 @@ impl Reception<'_> {
             self.restrict(txn, row)?;
         }
         for record in rows.records {
+            let (account, may_deny) = (account_of(&record), grants::may_deny(txn, &record)?);
             if !self.may_wait(txn, &record)? {
-                self.merge_record(txn, record)?;
+                self.merge(txn, Row::Record(record))?;
+            }
+            if may_deny {
+                self.revisit_records(txn, &account)?;
             }
         }
         Ok(())
@@ -285,15 +291,19 @@ impl Reception<'_> {
         }
         for record in rows.records {
             let (account, now) = (account_of(&record), inbox::draw(txn));
+            let may_deny = inbox.row.queues > 0 && grants::may_deny(txn, &record)?;
             let must_wait = inbox.row.queues > 0
                 && queue::has_removals(txn, inbox.id()?, &account.owner, &now)?
                 && self.may_wait(txn, &record)?;
             if must_wait {
-                self.enqueue(txn, inbox, account, vec![Row::Record(record)])?;
+                self.enqueue(txn, inbox, account.clone(), vec![Row::Record(record)])?;
             } else {
+                self.merge(txn, Row::Record(record))?;
+            }
+            if may_deny {
                 // The queues that this delta has begun must be found.
                 inbox.store(txn);
-                self.merge_record(txn, record)?;
+                self.revisit_records(txn, &account)?;
             }
         }
         Ok(merged)
