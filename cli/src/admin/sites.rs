@@ -40,7 +40,9 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
         SiteCommand::List => show(&client.fetch("/v1/sites")?),
         SiteCommand::Remove { site } => {
             let before: Report = client.fetch("/v1/sites")?;
-            let after: Report = read(&client.call("DELETE", &of_site(&site), Vec::new())?)?;
+            let mut after: Report = read(&client.call("DELETE", &of_site(&site), Vec::new())?)?;
+            // The owed versions of this site follow below.
+            after.lost.clone_from(&before.lost);
             show(&after);
             lacks::show_parted(&before, &after.peers);
             unreadable::warn_of_parting(&before, Some(&site));
@@ -230,6 +232,7 @@ fn line_of(peer: &PeerReport) -> String {
         (Some(problem), Some(contact)) => format!("last heard at {contact}; {problem}"),
         (Some(problem), None) => format!("not heard yet; {problem}"),
         (None, None) => "not heard yet".to_owned(),
+        (None, Some(contact)) if peer.is_silent => format!("last heard at {contact}"),
         (None, Some(_)) if peer.waiting_versions > 0 => format!(
             "connected; receiving {} versions with {} bytes",
             peer.waiting_versions, peer.waiting_bytes

@@ -44,19 +44,22 @@ pub(super) fn summary(peer: &PeerReport) -> String {
         let mut names: Vec<String> = named.map(name_of).collect();
         names.extend((missing.buckets.len() > NAMED_IN_LINE).then(|| "...".to_owned()));
         let place = if names.is_empty() { "" } else { " of " };
-        parts.push(format!(
-            "it lacks {}{} bytes{place}{}",
-            at_least(missing),
-            missing.bytes,
-            names.join(", ")
-        ));
+        let what = match missing.bytes {
+            0 => "changes".to_owned(),
+            bytes => format!("at least {bytes} bytes"),
+        };
+        parts.push(format!("it lacks {what}{place}{}", names.join(", ")));
     }
-    let mut buckets = missing.buckets.iter();
-    if let Some((bucket, first)) = buckets.find_map(|bucket| Some((bucket, bucket.owed.first()?))) {
+    let unreadable = missing.buckets.iter().flat_map(|bucket| {
+        let owed = bucket.owed.iter();
+        owed.filter(|one| one.reason == OwedReason::Unreadable)
+            .map(move |one| (bucket, one))
+    });
+    if let Some((bucket, first)) = unreadable.clone().next() {
         parts.push(format!(
             "owed versions: {}{}, such as {}/{}",
             at_least(missing),
-            missing.owed_versions,
+            unreadable.count(),
             name_of(bucket),
             printable(&first.key)
         ));
@@ -72,21 +75,24 @@ pub(super) fn summary(peer: &PeerReport) -> String {
 
 fn describe_bucket(bucket: &IncompleteBucket, lines: &mut Vec<String>) {
     let name = name_of(bucket);
-    let later = if bucket.owed.is_empty() {
+    let later = if bucket.is_merging {
+        ". Later changes are being merged, which needs no other site, so the bucket will reach a later moment"
+    } else if bucket.owed.is_empty() {
         ""
     } else {
         ", and has only a part of the later changes"
     };
-    lines.push(format!(
-        "  {name}: {}{later}; {} bytes are missing",
-        until(bucket.complete_until.as_deref()),
-        bucket.missing_bytes
-    ));
+    let size = match bucket.missing_bytes {
+        0 => String::new(),
+        bytes => format!("; at least {bytes} bytes are missing"),
+    };
+    let time = until(bucket.complete_until.as_deref());
+    lines.push(format!("  {name}: {time}{later}{size}"));
     for owed in &bucket.owed {
         let why = match owed.reason {
             OwedReason::Unreadable => "unreadable at its site",
-            OwedReason::Overwrite => "an overwrite that waits for the unreadable versions",
-            OwedReason::Deletion => "a deletion that waits for the unreadable versions",
+            OwedReason::Overwrite => "an overwrite that was not applied; the older object is kept",
+            OwedReason::Deletion => "a deletion that was not applied; the object is kept",
         };
         lines.push(format!(
             "    {name}/{} (version {}): {why}",
@@ -96,8 +102,15 @@ fn describe_bucket(bucket: &IncompleteBucket, lines: &mut Vec<String>) {
     }
 }
 
-fn describe(site: &str, missing: &MissingChanges) -> Vec<String> {
-    let mut lines = vec![format!("The changes from {site} at this site:")];
+/// `peers` is the number of other sites. With several, each passes on the changes of the others.
+fn describe(site: &str, missing: &MissingChanges, peers: usize) -> Vec<String> {
+    let mut lines = vec![if peers > 1 {
+        format!(
+            "The changes from or through {site} at this site. Later ones may have come through another site:"
+        )
+    } else {
+        format!("The changes from {site} at this site:")
+    }];
     for bucket in &missing.buckets {
         describe_bucket(bucket, &mut lines);
     }
@@ -121,12 +134,12 @@ pub(super) fn show(report: &Report) {
     let mut lines = Vec::new();
     for peer in &report.peers {
         if let Some(missing) = peer.missing.as_ref().filter(|one| !one.buckets.is_empty()) {
-            lines.extend(describe(&peer.site.name, missing));
+            lines.extend(describe(&peer.site.name, missing, report.peers.len()));
         }
     }
     for lost in &report.lost {
         lines.push(format!(
-            "These changes from the removed site {} are lost:",
+            "These changes from the removed site {} are lost, unless another site has them:",
             lost.site
         ));
         for bucket in &lost.buckets {
@@ -141,12 +154,23 @@ pub(super) fn show_parted(before: &Report, remaining: &[PeerReport]) {
     for peer in &before.peers {
         let remains = remaining.iter().any(|one| one.site.id == peer.site.id);
         if let Some(missing) = peer.missing.as_ref().filter(|_| !remains) {
-            describe(&peer.site.name, missing)
+            describe(&peer.site.name, missing, before.peers.len())
                 .into_iter()
                 .for_each(console::notice);
+            let is_open =
+                |one: &IncompleteBucket| one.waiting_changes > 0 && one.missing_bytes == 0;
+            if missing.buckets.iter().any(is_open) {
+                console::notice(
+                    "Changes that have arrived with all their data may still be merged, so their buckets can reach a later moment than shown.",
+                );
+            }
+            let known = match missing.bytes {
+                0 => String::new(),
+                bytes => format!(" They have at least {bytes} bytes."),
+            };
             console::notice(format_args!(
-                "Later changes from {} are missing here, with {} bytes as far as this site knows.",
-                peer.site.name, missing.bytes
+                "Changes from {} that have not arrived stay missing.{known}",
+                peer.site.name
             ));
         }
     }
@@ -179,7 +203,7 @@ mod tests {
             is_truncated: false,
         };
         assert_eq!(
-            describe("east", &missing)[3],
+            describe("east", &missing, 1)[3],
             "  all other buckets: complete up to 11:00"
         );
         let peer = PeerReport {
@@ -188,7 +212,7 @@ mod tests {
         };
         assert_eq!(
             summary(&peer),
-            r"; this site is complete up to 10:00; it lacks 7 bytes of data; owed versions: 1, such as data/bad\u{1b}"
+            r"; this site is complete up to 10:00; it lacks at least 7 bytes of data; owed versions: 1, such as data/bad\u{1b}"
         );
     }
 }

@@ -62,11 +62,11 @@ const completeness = ({ missing }) => {
 
 const held = ({ held_versions: versions, held_bytes: length }) => (versions ? `${plural(versions, 'version')}, ${bytes(length)}` : 'nothing')
 
-const OWED = { unreadable: 'unreadable at its site', overwrite: 'delayed overwrite', deletion: 'delayed deletion' }
+const OWED = { unreadable: 'unreadable at its site', overwrite: 'overwrite not applied', deletion: 'deletion not applied' }
 const INCOMPLETE = [
   ['Bucket', (bucket) => bucket.name || `Users and policies of ${bucket.owner}`, 'name'],
-  ['Complete up to', (bucket) => until(bucket.complete_until), 'number'],
-  ['Missing', (bucket) => bytes(bucket.missing_bytes), 'number'],
+  ['Complete up to', (bucket) => [until(bucket.complete_until), bucket.is_merging && below('merging later changes')], 'number'],
+  ['Missing', (bucket) => bytes(bucket.missing_bytes || null), 'number'],
   ['Owed versions', ({ owed }) => (owed.length ? owed.map((one) => h('div', {}, one.key, below(`${one.version_id}, ${OWED[one.reason]}`))) : 'none'), 'wrap'],
 ]
 
@@ -98,7 +98,8 @@ const limits = ({ limit, schedule }) => h('dl', { class: 'card padded facts' },
 const incomplete = ({ peers, lost = [] }) => [
   peers.filter(({ missing }) => missing?.buckets.length > 0).map(({ name, missing }) => part(`Missing changes from ${name}`,
     table(`Missing changes from ${name}`, INCOMPLETE, missing.buckets),
-    h('p', { class: 'quiet' }, missing.is_truncated && 'This list is not complete. ', 'All other buckets are complete up to ', until(missing.complete_until), '.'))),
+    h('p', { class: 'quiet' }, peers.length > 1 && 'These include changes that it passes on. Later changes may have come through another site. ',
+      missing.is_truncated && 'This list is not complete. ', 'All other buckets are complete up to ', until(missing.complete_until), '.'))),
   lost.map(({ site, buckets }) => part(`Lost changes from the removed site ${site}`, table(`Lost changes from ${site}`, INCOMPLETE, buckets))),
 ].flat()
 

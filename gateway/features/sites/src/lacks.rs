@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::SiteError;
 use crate::line::LineState;
+use crate::members::SiteMembers;
 
 /// The pages of owed versions that a report reads. Long rows make short pages.
 const PAGES_MAX: usize = 8;
@@ -22,7 +23,7 @@ pub struct MissingChanges {
     pub complete_until: Option<String>,
     /// The length of its versions that are known to be missing. It may have made further changes since.
     pub bytes: u64,
-    /// Its owed versions, of the first 1,000 of all sites.
+    /// Its unreadable versions and the changes that wait for them, of the first 1,000 of all sites.
     pub owed_versions: u64,
     /// The buckets that are behind or incomplete.
     pub buckets: Vec<IncompleteBucket>,
@@ -43,6 +44,9 @@ pub struct IncompleteBucket {
     pub waiting_changes: u64,
     /// The length of the versions that are missing.
     pub missing_bytes: u64,
+    /// Whether a round is being merged. That needs no other site, and leads to a later time.
+    #[serde(default)]
+    pub is_merging: bool,
     /// Its owed versions. With any of them, the bucket is in no state that the other site has had.
     pub owed: Vec<OwedChange>,
 }
@@ -136,6 +140,16 @@ impl OwedList {
         Ok((versions, query.after))
     }
 
+    /// Gives the versions of a site that has returned to its new member.
+    pub(crate) fn follow_returns(&mut self, members: &SiteMembers) {
+        for owed in &mut self.versions {
+            let before = members.numbered(owed.member);
+            if let Some(now) = before.and_then(|row| members.with_key(&row.public_key)) {
+                owed.member = now.member;
+            }
+        }
+    }
+
     pub(crate) fn names(&self, member: u32) -> bool {
         self.versions.iter().any(|one| one.member == member)
     }
@@ -166,6 +180,7 @@ impl OwedList {
                 complete_until: time(queue.complete_ms.max(all_ms)),
                 waiting_changes: queue.rows,
                 missing_bytes: queue.missing_bytes,
+                is_merging: queue.round.is_some_and(|round| round.is_merging),
                 ..IncompleteBucket::default()
             };
             buckets.insert((name.bucket, name.owner), bucket);

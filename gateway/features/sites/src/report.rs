@@ -14,6 +14,9 @@ use crate::{
     documents, orders, restrictions, tuning,
 };
 
+/// A peer answers every second, and that is stored every five seconds.
+const CONTACT_VALID_MS: u64 = 12_000;
+
 /// The sites as one of them sees them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -114,6 +117,9 @@ pub struct PeerReport {
     pub lag_seconds: Option<u64>,
     /// When its last batch has arrived.
     pub last_contact: Option<String>,
+    /// Whether that is longer ago than on a working line, or a call has failed since.
+    #[serde(default)]
+    pub is_silent: bool,
     /// How far its clock was ahead of that of this site then.
     pub clock_offset_ms: Option<i64>,
     /// The bytes of batches and chunks that have arrived from it.
@@ -207,6 +213,7 @@ fn peer_report(
         pending_bytes: backlog.map(|backlog| backlog.written),
         lag_seconds,
         last_contact: has_contact.then(|| Timestamp::from_millis(line.contact_ms).to_iso8601()),
+        is_silent: line.failed_ms > line.contact_ms || now_ms > line.contact_ms + CONTACT_VALID_MS,
         clock_offset_ms: has_contact.then_some(line.clock_offset_ms),
         received_bytes: line.received_bytes,
         waiting_versions: line.waiting_versions,
@@ -239,7 +246,8 @@ impl Exchange {
                 documents::read(service, &documents::of_line(peer.member)).await?;
             lines.push((peer, line, service.first_queues(peer.member).await?));
         }
-        let (owed, holds) = (OwedList::read(service).await?, lacks::holds(service).await?);
+        let (mut owed, holds) = (OwedList::read(service).await?, lacks::holds(service).await?);
+        owed.follow_returns(members);
         let mut peers = Vec::new();
         for (peer, line, queues) in lines {
             let missing = Some(owed.missing(peer.member, &line, queues));

@@ -25,7 +25,7 @@ const CALLS_AT_LEAST: Duration = Duration::from_secs(10);
 /// How long its last call counts.
 const CALL_VALID: Duration = Duration::from_secs(60);
 
-const CATCHES_UP: &str = "this site was down, and is catching up with a site that is ready";
+const CATCHES_UP: &str = "this site was down, and may lack changes of the other sites";
 const MERGES: &str = "this site is finishing a merge that was interrupted";
 const JOINS_AGAIN: &str = "this store is joining its sites again, and has not caught up with them";
 const NO_NETWORK: &str = "this site has other sites, but no server or gateway of it runs with --sites or --site-listen, so nothing is replicated in either direction. Restart it with one of these options";

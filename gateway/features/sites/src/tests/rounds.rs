@@ -24,7 +24,7 @@ fn body(byte: u8) -> Bytes {
 }
 
 /// Writes an object whose shards are then lost. The returned function brings them back.
-async fn put_unreadable(site: &TestSite, name: &str) -> impl FnOnce(&TestSite) + use<> {
+pub(super) async fn put_unreadable(site: &TestSite, name: &str) -> impl FnOnce(&TestSite) + use<> {
     let disks = &site.gateway.disks;
     let before = disks.sealed();
     site.put(name, body(99)).await;

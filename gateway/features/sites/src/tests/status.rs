@@ -223,3 +223,29 @@ async fn the_check_of_a_return_lists_the_deletions_that_it_would_apply() {
     let check = west.exchange.check_join(&joining).await.unwrap();
     assert_eq!(check.dropped, ["a version of bucket/deleted"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_owed_version_is_lost_with_its_site_and_owed_again_after_the_return() {
+    let sites = TwoSites::joined().await;
+    let TwoSites { east, west, .. } = &sites;
+    drop(super::rounds::put_unreadable(west, "bad").await);
+    let owed = async || east.peer().await.missing.unwrap().owed_versions;
+    pass(30).await;
+    assert_eq!(owed().await, 1);
+    east.exchange.remove("west").await.unwrap();
+    assert_eq!(east.report().await.lost[0].buckets[0].owed[0].key, "bad");
+    pass(15).await;
+    sites.join().await;
+    assert!(east.report().await.lost.is_empty());
+    assert_eq!(owed().await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_is_silent_from_the_first_failed_call() {
+    let sites = TwoSites::joined().await;
+    let TwoSites { west, network, .. } = &sites;
+    assert!(!west.peer().await.is_silent);
+    network.set(NetworkState::Cut);
+    pass(7).await;
+    assert!(west.peer().await.is_silent);
+}
