@@ -4,20 +4,30 @@
 //! only if its hash fits, and the version itself does not change.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_data::error;
 use cairn_data::lost_chunks::{LostChunk, LostChunks};
 use cairn_data::session::Entered;
 use cairn_job_runner::HealedVersion;
+use cairn_model::ChunkId;
 use cairn_objects::{Code, S3Error, VersionId};
-use cairn_service::BucketAccess;
 use cairn_service::spare_copies::{CopyKeeper, CopyMiss, SpareCopy};
+use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::EncryptionMode;
+use cairn_world::lock;
 
 use super::Batch;
+
+/// How long a site waits for the next chunk from the other sites.
+const SITE_PATIENCE: Duration = Duration::from_secs(15);
+/// The time between two looks at such a chunk.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// For how long no version waits after one has waited in vain. A job may meet many that no site has.
+const IMPATIENT_FOR: Duration = Duration::from_secs(60);
 
 const ADVICE: &str = "Repeat the job if a copy can be made readable. Otherwise upload the original again, fetch it from a \
                       store that has it with `cairn admin import`, or delete the version.";
@@ -25,6 +35,48 @@ const ADVICE: &str = "Repeat the job if a copy can be made readable. Otherwise u
 const ADVICE_FOR_SITES: &str = "Another site may still have the data, and this site fetches it from there by itself. Do not \
                                 delete the version, because that deletes it at all sites. Check with `cairn site list` that \
                                 the sites are connected, and repeat the job in a minute.";
+
+/// Where the jobs of a gateway get lost chunks.
+#[derive(Debug)]
+pub(super) struct HealingSources {
+    keepers: Vec<Arc<dyn CopyKeeper>>,
+    /// By the monotonic clock.
+    impatient_until: Mutex<Duration>,
+}
+
+impl HealingSources {
+    pub(super) fn new(keepers: &[Arc<dyn CopyKeeper>]) -> Self {
+        Self {
+            keepers: keepers.to_vec(),
+            impatient_until: Mutex::default(),
+        }
+    }
+
+    /// Removes the chunks that the other sites heal. The read that has found them lost has started that.
+    async fn wait_for_sites(
+        &self,
+        service: &Service,
+        left: &mut Vec<ChunkId>,
+    ) -> Result<(), S3Error> {
+        let clock = &service.clock;
+        let is_impatient = clock.monotonic() < *lock(&self.impatient_until);
+        let mut deadline = clock.monotonic() + SITE_PATIENCE;
+        while let Some(chunk) = left.last().copied() {
+            if !service.is_chunk_unreadable(chunk).await? {
+                left.pop();
+                deadline = clock.monotonic() + SITE_PATIENCE;
+            } else if is_impatient {
+                break;
+            } else if clock.monotonic() >= deadline {
+                *lock(&self.impatient_until) = clock.monotonic() + IMPATIENT_FOR;
+                break;
+            } else {
+                clock.sleep(LOOK_EVERY).await;
+            }
+        }
+        Ok(())
+    }
+}
 
 /// A place with a copy, and its last refusal.
 struct AskedCopy<'k> {
@@ -77,7 +129,7 @@ impl Healing<'_> {
         reasons.join(" ")
     }
 
-    fn failure(&self, left: u64, advice: &str) -> S3Error {
+    fn failure(&self, left: usize, advice: &str) -> S3Error {
         let mut message = format!("Lost chunks that were not healed: {left}. ");
         if !self.used.is_empty() {
             message.push_str(&format!("Others were healed from {}. ", self.sources()));
@@ -99,7 +151,7 @@ impl Healing<'_> {
 /// `DataLost` with the reasons and the advice if a lost chunk is left, and those of writes.
 pub(super) async fn heal(
     batch: &Batch<'_>,
-    keepers: &[Arc<dyn CopyKeeper>],
+    sources: &HealingSources,
     session: &Entered,
     access: &BucketAccess,
     row: &wire::Object,
@@ -110,7 +162,7 @@ pub(super) async fn heal(
         names_places: batch.work.origin.user.is_operator(),
         used: BTreeSet::new(),
     };
-    for keeper in keepers {
+    for keeper in &sources.keepers {
         for copy in keeper.copies_of(access.bucket(), row).await? {
             healing.copies.push(AskedCopy { copy, miss: None });
         }
@@ -123,28 +175,26 @@ pub(super) async fn heal(
         None => None,
     };
     let mut chunks = LostChunks::new(&service.path, session, access.domain(), row, key);
-    let mut left = 0;
+    let mut left = Vec::new();
     while let Some(lost) = chunks.next().await.map_err(error::of_query)? {
         match healing.fetch(&lost).await {
             Some((bytes, place)) => {
                 service.heal_chunk(lost.chunk, vec![bytes]).await?;
                 healing.used.insert(place);
             }
-            None => left += 1,
+            None => left.push(lost.chunk),
         }
     }
-    if left != 0 {
-        let sites = service
-            .path
-            .metadata
-            .site_progress(wire::GetSiteProgress {});
-        let has_peers = !sites.await.map_err(error::of_query)?.peers.is_empty();
-        let advice = if has_peers && !access.bucket().is_local {
-            ADVICE_FOR_SITES
-        } else {
-            ADVICE
-        };
-        return Err(healing.failure(left, advice));
+    let (lacking, mut advice) = (left.len(), ADVICE);
+    if lacking != 0 && is_at_other_sites(service, access).await? {
+        sources.wait_for_sites(service, &mut left).await?;
+        advice = ADVICE_FOR_SITES;
+    }
+    if left.len() < lacking {
+        healing.used.insert("another site".to_owned());
+    }
+    if !left.is_empty() {
+        return Err(healing.failure(left.len(), advice));
     }
     Ok((!healing.used.is_empty()).then(|| HealedVersion {
         bucket: access.bucket().name.clone(),
@@ -152,4 +202,13 @@ pub(super) async fn heal(
         version_id: VersionId::of_row(row.versioned, &row.version).to_string(),
         message: format!("Healed from {}.", healing.sources()),
     }))
+}
+
+async fn is_at_other_sites(service: &Service, access: &BucketAccess) -> Result<bool, S3Error> {
+    let sites = service
+        .path
+        .metadata
+        .site_progress(wire::GetSiteProgress {});
+    let has_peers = !sites.await.map_err(error::of_query)?.peers.is_empty();
+    Ok(has_peers && !access.bucket().is_local)
 }

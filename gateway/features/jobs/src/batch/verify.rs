@@ -25,8 +25,9 @@ use crc_fast::CrcAlgorithm::Crc64Nvme;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
+use super::healing::{self, HealingSources};
 use super::objects::{Item, Objects};
-use super::{Batch, BatchKind, Operation, Outcome, Specified, healing};
+use super::{Batch, BatchKind, Operation, Outcome, Specified};
 use crate::{Kind, Prepared, Step, Submission, Work};
 
 /// The objects that are read at the same time.
@@ -44,20 +45,20 @@ pub(super) struct Specification {
 /// The kind of the job, with the features that have copies.
 #[derive(Debug)]
 pub(super) struct VerifyKind {
-    keepers: Vec<Arc<dyn CopyKeeper>>,
+    sources: HealingSources,
 }
 
 /// The operation of a job.
 struct Verification<'a> {
     objects: &'a Objects,
     /// Is set if lost data is healed.
-    keepers: Option<&'a [Arc<dyn CopyKeeper>]>,
+    sources: Option<&'a HealingSources>,
 }
 
 impl VerifyKind {
     pub(super) fn new(keepers: &[Arc<dyn CopyKeeper>]) -> Self {
         Self {
-            keepers: keepers.to_vec(),
+            sources: HealingSources::new(keepers),
         }
     }
 }
@@ -93,9 +94,9 @@ async fn verify(
             Ok(Outcome::Skipped)
         };
     };
-    match (read(service, &session, &access, &row).await, how.keepers) {
-        (Err(error), Some(keepers)) if error.code() == Code::DataLost => {
-            let healed = healing::heal(batch, keepers, &session, &access, &row);
+    match (read(service, &session, &access, &row).await, how.sources) {
+        (Err(error), Some(sources)) if error.code() == Code::DataLost => {
+            let healed = healing::heal(batch, sources, &session, &access, &row);
             let healed = Box::pin(healed).await?;
             read(service, &session, &access, &row).await?;
             Ok(match healed {
@@ -159,7 +160,7 @@ impl Operation for Specification {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let only_reading = Verification {
             objects: &self.objects,
-            keepers: None,
+            sources: None,
         };
         only_reading.apply(batch, items).await
     }
@@ -187,7 +188,7 @@ impl Kind for VerifyKind {
         }
         let repairing = Verification {
             objects: &specification.objects,
-            keepers: Some(&self.keepers),
+            sources: Some(&self.sources),
         };
         super::step(work, &specification.objects, &repairing).await
     }
