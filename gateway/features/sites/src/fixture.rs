@@ -182,7 +182,7 @@ impl TwoSites {
 }
 
 impl TestSite {
-    fn start(number: u8, network: &Arc<FakeNetwork>) -> Self {
+    pub(crate) fn start(number: u8, network: &Arc<FakeNetwork>) -> Self {
         let metadata = new_metadata();
         metadata.change_row(&ClusterKey, |row| {
             row.cluster = vec![number; 16].into();

@@ -15,7 +15,6 @@ use crate::contents::ChunkTurns;
 use crate::error::ExchangeFault;
 use crate::exchange::{UNEXPECTED, printable};
 use crate::line::PeerLine;
-use crate::puller::{OwnedBucket, bucket_of};
 use crate::round_transfer::path_of;
 use crate::transfer::{self, CurrentVersion};
 use crate::{entries, tuning};
@@ -31,31 +30,30 @@ pub(crate) async fn run(line: Arc<PeerLine>) {
         status.end_with(&swept);
         let took = clock.monotonic().saturating_sub(begun);
         let pause = (10 * took).clamp(tuning::OWED_PAUSE, tuning::OWED_PAUSE_MAX);
-        clock.sleep(pause).await;
+        // The changes that have waited for a settled version can follow at once.
+        let has_settled = swept == Ok(true);
+        clock
+            .sleep(if has_settled {
+                tuning::PULL_WAIT
+            } else {
+                pause
+            })
+            .await;
     }
 }
 
-/// The bucket and the kind that a sweep is at.
-struct Stage {
-    bucket: OwnedBucket,
-    kind: OwedKind,
-    /// Whether a version of an earlier kind is still owed in this bucket.
-    is_blocked: bool,
-    has_failed: bool,
-}
-
-/// Visits all owed versions once. `known` is the number of unreadable ones in the last sweep.
-async fn sweep(line: &PeerLine, known: &mut u64) -> Result<(), ExchangeFault> {
+/// Visits all owed versions once, and returns whether any was settled. `known` is the number of unreadable ones in the last sweep.
+async fn sweep(line: &PeerLine, known: &mut u64) -> Result<bool, ExchangeFault> {
     let service = line.service();
     let is_down = lock(&line.state).problem.is_some();
     if is_down || !service.path.views.has_level(LEVEL_OF_ROUNDS).await? {
-        return Ok(());
+        return Ok(false);
     }
     let mut query = ListOwed {
         limit: limits::SITE_ROWS_PER_ENTRY as u32,
         ..ListOwed::default()
     };
-    let mut last: Option<Stage> = None;
+    let mut has_settled = false;
     loop {
         let page = service.path.metadata.owed(query.clone()).await?;
         if page.unreadable > std::mem::replace(known, page.unreadable)
@@ -68,50 +66,20 @@ async fn sweep(line: &PeerLine, known: &mut u64) -> Result<(), ExchangeFault> {
                 "another site cannot read versions that it owes"
             );
         }
-        let place_of = |row: &OwedVersion| (row.version.as_ref().map(bucket_of), row.kind());
-        let runs: Vec<&[OwedVersion]> = page
-            .versions
-            .chunk_by(|one, other| place_of(one) == place_of(other))
-            .collect();
-        for rows in runs {
-            let Some((Some(bucket), kind)) = rows.first().map(place_of) else {
-                return Err(UNEXPECTED);
-            };
-            let mut stage = next_stage(last.take(), bucket, kind);
-            stage.has_failed |= !settle(line, rows, &stage).await?;
-            last = Some(stage);
-        }
+        has_settled |= settle(line, &page.versions).await?;
         if page.next.is_empty() {
-            return Ok(());
+            return Ok(has_settled);
         }
         query.after = page.next;
     }
 }
 
-fn next_stage(last: Option<Stage>, bucket: OwnedBucket, kind: OwedKind) -> Stage {
-    let is_blocked = match last.filter(|last| last.bucket == bucket) {
-        Some(last) if last.kind == kind => return last,
-        Some(last) => last.is_blocked || last.has_failed,
-        None => false,
-    };
-    Stage {
-        bucket,
-        kind,
-        is_blocked,
-        has_failed: false,
-    }
-}
-
-/// Merges versions of one stage, and forgets those that are no longer owed. Returns whether that is all of them.
-async fn settle(
-    line: &PeerLine,
-    rows: &[OwedVersion],
-    stage: &Stage,
-) -> Result<bool, ExchangeFault> {
+/// Merges versions, and forgets those that are no longer owed. Returns whether there were any.
+async fn settle(line: &PeerLine, rows: &[OwedVersion]) -> Result<bool, ExchangeFault> {
     let turns = ChunkTurns::default();
     let mut attempts = Vec::new();
     for row in rows {
-        attempts.push(attempt(line, &turns, row, stage.is_blocked));
+        attempts.push(attempt(line, &turns, row));
     }
     let mut versions = Vec::new();
     for (row, outcome) in rows.iter().zip(join_all(attempts).await) {
@@ -122,12 +90,12 @@ async fn settle(
             Err(error) => tracing::debug!(%error, "an owed version does not arrive"),
         }
     }
-    let is_complete = versions.len() == rows.len();
-    if !versions.is_empty() {
-        let session = line.service().enter().await?;
-        entries::change_rounds(&session, Step::Settle(SettleOwed { versions })).await?;
+    if versions.is_empty() {
+        return Ok(false);
     }
-    Ok(is_complete)
+    let session = line.service().enter().await?;
+    entries::change_rounds(&session, Step::Settle(SettleOwed { versions })).await?;
+    Ok(true)
 }
 
 fn name_of(row: &OwedVersion) -> OwedVersion {
@@ -148,10 +116,9 @@ async fn attempt(
     line: &PeerLine,
     turns: &ChunkTurns,
     row: &OwedVersion,
-    is_blocked: bool,
 ) -> Result<bool, ExchangeFault> {
     let version = row.version.as_ref().ok_or(UNEXPECTED)?;
-    if row.is_settled || is_blocked {
+    if row.is_settled || row.is_blocked {
         return Ok(row.is_settled);
     }
     let is_sender = row.member == line.peer.member;
@@ -165,7 +132,7 @@ async fn attempt(
     } else if has_rounds {
         match CurrentVersion::ask(line, version).await? {
             Some(current) if current.is(version) => current,
-            // A round brings the deletion.
+            // The peer is owed the version too, or a round brings its deletion.
             Some(_) => return Ok(false),
             // The sender has gone back to a state without the version.
             None => return Ok(is_sender),

@@ -285,7 +285,11 @@ impl Puller {
         let pulled = self.next(&mut position, &progress).await?;
         let session = self.line.service().enter().await?;
         for delta in pulled.deltas {
-            let Parts { head, mut rows, .. } = Parts::of(delta)?;
+            let Parts {
+                head,
+                mut rows,
+                extent,
+            } = Parts::of(delta)?;
             rows.retain(|row| match row {
                 Row::Version(version) => has_rounds && may_restrict(version),
                 Row::Annotation(_) | Row::BucketSnapshot(_) => false,
@@ -295,7 +299,13 @@ impl Puller {
                 entries::merge(&session, &head, rows, None).await?;
                 continue;
             }
-            for delta in entries::split(&head, rows, None) {
+            // The vector of the peer tells what the peer lacks, which this site shows also while it is full.
+            let is_heard = progress
+                .peers
+                .iter()
+                .any(|peer| peer.member == head.member && peer.heard == head.vector);
+            let extent = (extent == Extent::Whole(true) && !is_heard).then_some(extent);
+            for delta in entries::split(&head, rows, extent) {
                 let command = ReceiveDelta {
                     delta: Some(delta),
                     only_urgent: true,

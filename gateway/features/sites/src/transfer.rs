@@ -84,11 +84,12 @@ impl CurrentVersion {
 
     /// Whether the peer still has this version.
     pub(crate) fn is(&self, asked: &SharedVersion) -> bool {
-        self.version.version == asked.version && !is_tombstone(&self.version)
+        let version = &self.version;
+        version.version == asked.version && version.owed.is_none() && !is_tombstone(version)
     }
 }
 
-pub(crate) fn is_tombstone(version: &SharedVersion) -> bool {
+fn is_tombstone(version: &SharedVersion) -> bool {
     version.domain == 0
 }
 

@@ -21,6 +21,7 @@ use cairn_wire::metadata::{
 };
 
 use super::QueryError;
+use crate::apply::sites::rounds::needs::{self, Effect};
 use crate::apply::sites::{encoding, kms_keys, owed, progress, tombstones, version_row, versions};
 use crate::apply::{ApplyError, Stop, Transaction};
 
@@ -61,7 +62,8 @@ pub(super) fn examine(
             let (key, row) = versions::of_message(version.clone())?;
             Ok(ExaminedVersion {
                 may_repair: version_row::read(&row)?.is_known_to(&vector)
-                    && !owed::is_incomplete(txn, &key.bucket)?,
+                    && (!owed::is_incomplete(txn, &key.bucket)?
+                        || needs::effect(txn, &version)? == Effect::Keeps),
                 ..versions::examine(txn, version)?
             })
         })

@@ -138,6 +138,40 @@ async fn a_returning_site_keeps_the_version_that_it_owes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_replacement_of_a_lost_site_gets_the_kept_objects_until_the_owed_key_is_written_again()
+{
+    let (
+        TwoSites {
+            east,
+            west,
+            network,
+        },
+        _,
+    ) = pruned_into_a_bad_sector().await;
+    drop(east);
+    west.exchange.remove("east").await.unwrap();
+    let north = TestSite::start(3, &network);
+    pass(1).await;
+    let joining = Joining {
+        token: west.exchange.token(NewSite::default()).await.unwrap(),
+        name: "north".to_owned(),
+        addresses: vec!["north.example:1".to_owned()],
+        ..Joining::default()
+    };
+    north.exchange.join(joining).await.unwrap();
+    pass(60).await;
+    assert_eq!(north.report().await.state, State::Ready);
+    assert_eq!(north.get("old").await, Some(body(1)));
+    assert_eq!((owed(&north).len(), owed(&north)), (2, owed(&west)));
+    west.put("bad", body(4)).await;
+    pass(60).await;
+    for site in [&west, &north] {
+        assert_eq!((owed(site), site.get("old").await), (Vec::new(), None));
+        assert_eq!(site.get("bad").await, Some(body(4)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_site_joins_although_one_version_is_unreadable() {
     let sites = TwoSites::apart().await;
     let _restore = put_unreadable(&sites.east, "bad").await;

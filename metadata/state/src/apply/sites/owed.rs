@@ -1,23 +1,20 @@
 //! The versions and deletions that the vector covers although they are not merged.
 //!
-//! They belong to the state that this site shares, so a third site gets them too, and a returning site does not drop them.
+//! They belong to the state that this site shares, so a third site is owed them too, and a returning site does not drop them.
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
-use cairn_model::{Incarnation, limits};
+use cairn_model::limits;
 use cairn_sites::Row as _;
-use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, OwedKind, OwedVersion, SettleOwed, SharedVersion,
 };
 
-use super::{Source, version_row, versions, withheld};
+use super::{Source, names, version_row, versions, withheld};
 use crate::apply::{Context, Stop, Transaction, changes, malformed};
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::round::OwedKey;
-use crate::keyspace::site::{SharedBucketKey, TombstoneKey};
-use crate::keyspace::user::AccountKey;
+use crate::keyspace::site::{MemberKey, ProgressKey, SharedBucketKey, TombstoneKey};
 
 const KINDS: [OwedKind; 3] = [
     OwedKind::Unreadable,
@@ -149,7 +146,7 @@ pub(super) fn settle(
     Ok(())
 }
 
-/// Whether the version has arrived in another way, or was deleted or replaced here.
+/// Whether the version has arrived in another way, was deleted or replaced here, or was given up.
 pub(crate) fn is_settled(txn: &Transaction<'_>, row: &OwedVersion) -> Result<bool, Stop> {
     let (name, version) = version_of(row)?;
     Ok(if row.lacks_annotations {
@@ -158,38 +155,42 @@ pub(crate) fn is_settled(txn: &Transaction<'_>, row: &OwedVersion) -> Result<boo
         matches!(versions::read_with_domain(txn, &name)?, Some((None, _)))
     } else {
         !versions::examine(txn, row.version.clone().unwrap_or_default())?.needs_content
+            || is_given_up(txn, row.member, &name)?
     })
 }
 
-/// The row that other sites get instead of the merged one, if a version or its deletion is owed.
+/// Whether the site that owes a version was removed, and a client has since written the key. Nobody can delete the
+/// version any more, so this is the only way to end the wait.
+fn is_given_up(txn: &Transaction<'_>, member: u32, name: &TombstoneKey) -> Result<bool, Stop> {
+    let removed = txn.get(&MemberKey(member))?.filter(|row| row.removed);
+    let (Some(removed), Some(bucket)) = (removed, names::find(txn, &name.bucket)?) else {
+        return Ok(false);
+    };
+    let highest = versions::highest(txn, bucket.id, &name.key)?;
+    Ok(highest.is_some_and(|row| row.version > removed.stamp))
+}
+
+/// Whether a row must wait for those of an earlier kind. A round that is being merged can still add such rows.
+pub(crate) fn is_blocked(txn: &Transaction<'_>, key: &OwedKey) -> Result<bool, Stop> {
+    if key.kind == OwedKind::Unreadable {
+        return Ok(false);
+    }
+    let (bucket, progress) = (&key.name.bucket, txn.get(&ProgressKey)?.unwrap_or_default());
+    let is_merging = progress.merging.iter().any(|one| one.bucket == bucket.name);
+    let first = txn.scan::<OwedKey>(&OwedKey::keys_of(bucket), 1)?.pop();
+    Ok(progress.is_joining || is_merging || first.is_some_and(|(first, _)| first.kind != key.kind))
+}
+
+/// The row that tells another site of an owed version or deletion.
 pub(crate) fn relayed(
     txn: &Transaction<'_>,
     name: &TombstoneKey,
 ) -> Result<Option<SharedVersion>, Stop> {
-    let Some(owed) = find(txn, name)?.filter(|row| !row.lacks_annotations) else {
-        return Ok(None);
-    };
-    let (_, row) = version_of(&owed)?;
-    let mut version = version_row::read(&row)?;
-    if let Some(own) = versions::read(txn, name)? {
-        // A lock of this site may have undone the deletion.
-        version.merge(&version_row::read(&own)?);
-        let tombstone = version.is_tombstone().then(|| version_row::write(&version));
-        return tombstone
-            .map(|row| versions::to_message(txn, name, 0, row))
-            .transpose();
-    }
-    let mut message = owed.version.unwrap_or_default();
-    if !version.is_tombstone() {
-        let account = txn.get(&AccountKey(name.bucket.owner.clone()))?;
-        message.domain = account.map_or(0, |account| account.domain);
-    }
-    // The id of the peer's manifest could name another manifest here.
-    let no_manifest = Bytes::from_static(&[0; Incarnation::LEN]);
-    match message.content.as_mut().and_then(|one| one.place.as_mut()) {
-        Some(Place::Pages(list)) => list.manifest = no_manifest,
-        Some(Place::PartPages(list)) => list.manifest = no_manifest,
-        Some(Place::Inline(_) | Place::Extents(_)) | None => {}
-    }
-    Ok(Some(message))
+    let owed = find(txn, name)?.filter(|row| !row.lacks_annotations);
+    Ok(owed.map(|row| SharedVersion {
+        owed: Some(row.kind),
+        content: None,
+        has_annotations: false,
+        ..row.version.unwrap_or_default()
+    }))
 }

@@ -159,6 +159,9 @@ fn current_rows(txn: &Transaction<'_>, asked: &SharedVersion) -> Result<Vec<Shar
     let (mut key, _) = versions::of_message(asked.clone())?;
     let nothing = Vector::default();
     let mut found = unknown_version(txn, &key, &nothing)?;
+    if found.is_none() {
+        found = owed::relayed(txn, &key)?;
+    }
     if found.is_none()
         && let Some(version) = null_versions::replacement_of_missing(txn, &key)?
     {
@@ -174,10 +177,6 @@ fn unknown_version(
     key: &TombstoneKey,
     vector: &Vector,
 ) -> Result<Option<SharedVersion>, Stop> {
-    if let Some(version) = owed::relayed(txn, key)? {
-        let (_, row) = versions::of_message(version.clone())?;
-        return Ok((!version_row::read(&row)?.is_known_to(vector)).then_some(version));
-    }
     match versions::read_with_domain(txn, key)? {
         Some((domain, row)) if !version_row::read(&row)?.is_known_to(vector) => {
             versions::to_message(txn, key, domain.unwrap_or_default(), row).map(Some)
@@ -316,7 +315,7 @@ impl Rows<'_> {
         }
         let key = match &name {
             Name::Bucket(key) => return self.add_bucket(key, false),
-            Name::Version(key) => return self.add_version(key),
+            Name::Version(key) => return self.add_version(key).and_then(|()| self.add_owed(key)),
             Name::BucketSnapshot(name) => return self.add_bucket_snapshot(name),
             // Its stamps do not tell whether a site has lost versions with a deletion that was undone.
             Name::KmsKey(id) => return self.add_kms_key(id, true),
@@ -451,6 +450,18 @@ impl Rows<'_> {
             self.rows.extend(with_annotations(self.txn, version)?);
         } else {
             self.push(name, Row::Version(Box::new(version)));
+        }
+        Ok(())
+    }
+
+    /// Adds the change of a version that this site is owed. The vector of the receiver will cover it too.
+    fn add_owed(&mut self, key: &TombstoneKey) -> Result<(), Stop> {
+        if self.in_rounds
+            && let Some(version) = owed::relayed(self.txn, key)?
+            && !version_row::read(&versions::of_message(version.clone())?.1)?
+                .is_known_to(self.vector)
+        {
+            self.push(Name::Version(key.clone()), Row::Version(Box::new(version)));
         }
         Ok(())
     }

@@ -148,6 +148,7 @@ pub(in crate::query) fn owed(view: &dyn View, query: &ListOwed) -> Result<OwedAn
                 key.encode()
             };
             row.is_settled = sites::owed::is_settled(txn, &row)?;
+            row.is_blocked = sites::owed::is_blocked(txn, &key)?;
             length += row.encoded_len();
             answer.versions.push(row);
         }

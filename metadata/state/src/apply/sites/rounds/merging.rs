@@ -335,6 +335,11 @@ impl RoundMerge<'_> {
         let is_missing = needs::of(txn, queued, &self.round)? != Need::Nothing;
         let mut row = row.clone();
         match &mut row {
+            Row::Version(version) if version.owed.is_some() => {
+                let kind = version.owed.take().map(OwedKind::try_from);
+                let kind = kind.and_then(Result::ok).unwrap_or_default();
+                return self.owe(txn, kind, (**version).clone(), false);
+            }
             Row::Version(version) => {
                 if version.domain != 0 {
                     self.create_bucket(txn)?;
@@ -396,9 +401,11 @@ impl RoundMerge<'_> {
             member: self.queue.row.member,
             complete_ms: self.queue.row.complete_ms,
             lacks_annotations,
-            is_settled: false,
+            ..OwedVersion::default()
         };
-        owed::add(txn, self.context, self.source(&Vector::default()), row)?;
+        if !owed::is_settled(txn, &row)? {
+            owed::add(txn, self.context, self.source(&Vector::default()), row)?;
+        }
         Ok(RowOutcome::Merged)
     }
 }

@@ -226,6 +226,8 @@ pub(super) fn row_of(row: &QueuedRow) -> Option<&Row> {
 /// The key by which later rows find a version, an annotation or a record.
 pub(super) fn name_of(place: QueuedKey, row: &Row) -> Option<QueuedNameKey> {
     let (key, version, annotation) = match row {
+        // What the peer is owed itself supersedes nothing.
+        Row::Version(one) if one.owed.is_some() => return None,
         Row::Version(one) => (&one.key, &one.version, String::new()),
         Row::Annotation(one) => (&one.key, &one.version, one.name.clone()),
         Row::Record(one) => {

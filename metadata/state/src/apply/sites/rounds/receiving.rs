@@ -106,6 +106,10 @@ pub(super) fn receive(
     };
     if command.only_urgent {
         reception.take_urgent(txn, rows)?;
+        if delta.extent.is_some() {
+            let positions = vector(&reception.message.positions)?;
+            reception.exchange.hear(&reception.head, positions);
+        }
         return progress::store(txn, &reception.exchange).map(|()| Reply::default());
     }
     let Some(mut inbox) = reception.open_inbox(txn, &command.revision, &basis)? else {
@@ -385,7 +389,9 @@ fn account_of(record: &SharedRecord) -> SharedBucketKey {
 /// Whether the rows can be merged in this entry. An annotation can need several.
 fn fit_into_entry(txn: &Transaction<'_>, rows: &[Row]) -> Result<bool, Stop> {
     for row in rows {
-        if matches!(row, Row::Annotation(_)) || needs::missing_bytes(txn, row)?.is_some() {
+        let is_owed = matches!(row, Row::Version(version) if version.owed.is_some());
+        if is_owed || matches!(row, Row::Annotation(_)) || needs::missing_bytes(txn, row)?.is_some()
+        {
             return Ok(false);
         }
     }

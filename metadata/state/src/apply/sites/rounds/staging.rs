@@ -33,6 +33,7 @@ pub(super) fn add(
     };
     let row = match (name_of(place, &row), row) {
         (_, Row::Bucket(bucket)) => return add_bucket(txn, queue, bucket, queued),
+        (None, Row::Version(version)) if version.owed.is_some() => Row::Version(version),
         (Some(name), Row::Version(mut version)) => {
             if needs::effect(txn, &version)? != Effect::Keeps {
                 queue.row.last_removal = queue.row.last.clone();
