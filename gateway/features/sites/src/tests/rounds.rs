@@ -148,6 +148,8 @@ async fn the_replacement_of_a_lost_site_gets_the_kept_objects_until_the_owed_key
         },
         _,
     ) = pruned_into_a_bad_sector().await;
+    put_policy(&east, "*").await;
+    pass(5).await;
     drop(east);
     west.exchange.remove("east").await.unwrap();
     let north = TestSite::start(3, &network);
@@ -168,6 +170,7 @@ async fn the_replacement_of_a_lost_site_gets_the_kept_objects_until_the_owed_key
     for site in [&west, &north] {
         assert_eq!((owed(site), site.get("old").await), (Vec::new(), None));
         assert_eq!(site.get("bad").await, Some(body(4)));
+        assert!(!is_public(site).await, "the lost site has made this grant");
     }
 }
 

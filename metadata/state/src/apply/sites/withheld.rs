@@ -12,7 +12,7 @@ use super::{Source, buckets, names, urgent};
 use crate::apply::manifests::References;
 use crate::apply::{Context, Stop, Transaction};
 use crate::keyspace::round::{OwedKey, WithheldKey, WithheldRow};
-use crate::keyspace::site::SharedBucketKey;
+use crate::keyspace::site::{MemberKey, SharedBucketKey};
 
 /// Whether a bucket has objects that an owed change would take away. In doubt it has.
 fn keeps_objects(txn: &Transaction<'_>, bucket: &SharedBucketKey) -> Result<bool, Stop> {
@@ -86,8 +86,11 @@ pub(super) fn release(
     }
     for (key, row) in rows {
         txn.delete(&key);
-        // The tombstone of the bucket may have been purged since.
+        // Nobody expects a grant of a removed site any more, and the tombstone of the bucket may have been purged since.
         if let Some(message) = row.bucket
+            && txn
+                .get(&MemberKey(key.member))?
+                .is_some_and(|member| !member.removed)
             && names::find(txn, bucket)?.is_some()
         {
             let (own, sender) = (&vector(&row.own)?, &vector(&row.sender)?);
