@@ -125,7 +125,12 @@ impl Interim {
         new: Option<&Vec<u8>>,
         find: &dyn Fn(&Reference) -> Result<Option<PartValues>, E>,
     ) -> Result<bool, E> {
-        let text = |value: Option<&Vec<u8>>| policy_in(name, value?);
+        let text = |value: Option<&Vec<u8>>| match name {
+            "trust" if old.is_some() && new.is_some() => {
+                parts::json(value?).as_str().map(str::to_owned)
+            }
+            _ => policy_in(name, value?),
+        };
         if text(new).is_some_and(|text| !policy::has_statements(&text)) {
             return Ok(false);
         }
@@ -352,6 +357,32 @@ mod tests {
             assert!(!waits(&added, &Value::Null));
             assert!(!waits(&added, &added), "it can revoke what still waits");
         }
+    }
+
+    #[test]
+    fn a_role_trusts_a_further_principal_only_after_the_deletions() {
+        let trusting = |users: &[&str]| {
+            let statement = |user| json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": user}});
+            let statements: Vec<Value> = users.iter().map(statement).collect();
+            values(&json!({"trust": json!({"Statement": statements}).to_string()}))
+        };
+        let timing = |own: &[&str], received: &[&str]| {
+            let (own, received) = (trusting(own), trusting(received));
+            let change = RecordChange {
+                kind: ROLE,
+                id: "backup",
+                own: own.as_ref(),
+                received: received.as_ref(),
+            };
+            change.timing(&find).unwrap()
+        };
+        assert_eq!(timing(&["anna", "bob"], &["anna"]), RecordTiming::AtOnce);
+        assert_ne!(timing(&["anna"], &["anna", "bob"]), RecordTiming::AtOnce);
+        let RecordTiming::WaitsAfter(interim) = timing(&["anna"], &["bob"]) else {
+            panic!("the revocation must not wait");
+        };
+        let trust = String::from_utf8_lossy(&interim["trust"]);
+        assert!(!trust.contains("anna") && !trust.contains("bob"), "{trust}");
     }
 
     #[test]
