@@ -13,11 +13,14 @@ use crate::test::{Job, JobResult, Length, Tally, TestId};
 const PARTS: usize = 6;
 /// The programs of the jobs are this text and the number of their part.
 const SUITE: &str = "suite/hunt-";
-/// Bugs whose situations are too rare in a storm. The model of `tests/explorer` finds them in every short run.
-const RARE: [&str; 6] = [
+/// Bugs whose situations are too rare in a storm. The model of `tests/explorer` finds them in every short run, except
+/// those of the exchange, which the histories of `cairn-exchange` find.
+const RARE: [&str; 8] = [
     "bypass-ignores-holds",
     "clock-counter-overflows",
     "clock-falls",
+    "exchange-relays-half-round",
+    "exchange-seals-early",
     "past-border-off-by-one",
     "retention-ends-in-clock-jump",
     "shared-annotations-changed",
