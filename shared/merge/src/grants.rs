@@ -125,12 +125,7 @@ impl Interim {
         new: Option<&Vec<u8>>,
         find: &dyn Fn(&Reference) -> Result<Option<PartValues>, E>,
     ) -> Result<bool, E> {
-        let text = |value: Option<&Vec<u8>>| match name {
-            "trust" if old.is_some() && new.is_some() => {
-                parts::json(value?).as_str().map(str::to_owned)
-            }
-            _ => policy_in(name, value?),
-        };
+        let text = |value: Option<&Vec<u8>>| text_in(name, value?);
         if text(new).is_some_and(|text| !policy::has_statements(&text)) {
             return Ok(false);
         }
@@ -205,12 +200,12 @@ fn effect<E>(
     if own == received || ["versions", "last_version", "updated_ms"].contains(&field) {
         return Ok(Effect::None);
     }
-    let text = |value: &[u8]| policy_in(name, value).unwrap_or_default();
+    let text = |value: &[u8]| text_in(name, value).unwrap_or_default();
     let grants = match (field, own, received) {
         // The row of the key decides. An inactive key can disable the service accounts of its user.
         ("keys", None, Some(key)) if !is_inactive(key) => return Ok(Effect::None),
         ("inline", None, Some(added)) => policy::only_widens("{}", &text(added)),
-        ("inline" | DEFAULT_VERSION, Some(own), Some(received)) => {
+        ("inline" | "trust" | DEFAULT_VERSION, Some(own), Some(received)) => {
             policy::only_widens(&text(own), &text(received))
         }
         ("attached" | "groups", None, Some(_)) => match Reference::in_part(name) {
@@ -230,6 +225,14 @@ fn effect<E>(
     } else {
         Effect::MayRevoke
     })
+}
+
+/// Returns the policy in a part, which can also be the trust policy of a role.
+pub(crate) fn text_in(name: &str, value: &[u8]) -> Option<String> {
+    match name {
+        "trust" => parts::json(value).as_str().map(str::to_owned),
+        _ => policy_in(name, value),
+    }
 }
 
 fn is_only_denials(policy: &str) -> bool {
@@ -362,9 +365,9 @@ mod tests {
     #[test]
     fn a_role_trusts_a_further_principal_only_after_the_deletions() {
         let trusting = |users: &[&str]| {
-            let statement = |user| json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": user}});
-            let statements: Vec<Value> = users.iter().map(statement).collect();
-            values(&json!({"trust": json!({"Statement": statements}).to_string()}))
+            let statement =
+                json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": users}});
+            values(&json!({"trust": json!({"Statement": statement}).to_string()}))
         };
         let timing = |own: &[&str], received: &[&str]| {
             let (own, received) = (trusting(own), trusting(received));
@@ -377,7 +380,7 @@ mod tests {
             change.timing(&find).unwrap()
         };
         assert_eq!(timing(&["anna", "bob"], &["anna"]), RecordTiming::AtOnce);
-        assert_ne!(timing(&["anna"], &["anna", "bob"]), RecordTiming::AtOnce);
+        assert_eq!(timing(&["anna"], &["anna", "bob"]), RecordTiming::Waits);
         let RecordTiming::WaitsAfter(interim) = timing(&["anna"], &["bob"]) else {
             panic!("the revocation must not wait");
         };

@@ -49,7 +49,7 @@ pub(crate) fn stricter(earlier: &str, later: &str) -> Option<String> {
 /// Returns whether the second policy is known to allow all that the first one allows, and to deny nothing else.
 pub(crate) fn only_widens(before: &str, after: &str) -> bool {
     let (before, after) = (parse(before), parse(after));
-    let (old, new) = (statements(&before), statements(&after));
+    let (old, new) = (per_principal(&before), per_principal(&after));
     let is_within =
         |one: &Statement, all: &[Statement]| all.iter().any(|wider| includes(wider, one));
     // The version decides whether variables are replaced.
@@ -81,6 +81,26 @@ pub(crate) fn items(field: Option<&Value>) -> &[Value] {
 fn statements(document: &Map<String, Value>) -> Vec<Statement> {
     let listed = items(document.get("Statement")).iter();
     listed.filter_map(Value::as_object).cloned().collect()
+}
+
+/// Returns the statements of a policy, divided so that each has at most one principal.
+fn per_principal(document: &Map<String, Value>) -> Vec<Statement> {
+    let mut all = Vec::new();
+    for statement in statements(document) {
+        let Some(Value::Object(kinds)) = statement.get("Principal") else {
+            all.push(statement);
+            continue;
+        };
+        for (kind, principals) in kinds {
+            for principal in items(Some(principals)) {
+                let only = Map::from_iter([(kind.clone(), principal.clone())]);
+                let mut one = statement.clone();
+                one.insert("Principal".to_owned(), only.into());
+                all.push(one);
+            }
+        }
+    }
+    all
 }
 
 fn allows(statement: &Statement) -> bool {

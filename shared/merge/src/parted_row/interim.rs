@@ -5,8 +5,7 @@
 //! two texts with the same stamps, and a merge keeps what both allow.
 
 use super::{PartStamps, PartedRow};
-use crate::denials::policy_in;
-use crate::grants::INTERIM_DENIALS;
+use crate::grants::{INTERIM_DENIALS, text_in};
 use crate::parts::{PartConflict, PartValues};
 use crate::vector::Stamp;
 
@@ -42,7 +41,7 @@ impl PartedRow {
             }
             if name == INTERIM_DENIALS {
                 taken.push((name.clone(), PartStamps::at(received.stamp)));
-            } else if policy_in(name, value).is_none() {
+            } else if text_in(name, value).is_none() {
                 let stamps = received.part(name)?.stamps;
                 // This site may have removed the part.
                 if !stamps
@@ -69,7 +68,7 @@ impl PartedRow {
             if let Some((one, other)) = own.part(name).zip(received.part(name))
                 && one.stamps.changed == other.stamps.changed
                 && one.value != other.value
-                && policy_in(name, value).is_some()
+                && text_in(name, value).is_some()
             {
                 let earlier = if *value == one.value { other } else { one };
                 let conflict = PartConflict {
@@ -164,6 +163,22 @@ mod tests {
         assert_eq!(merged(&renamed, &both, stamp(3, 40)).stamp, both.stamp);
         let complete = changed(&base, stamp(9, 9), "ann", &["b", "c"]);
         assert_eq!(merged(&both, &sent, stamp(2, 50)).values, complete.values);
+    }
+
+    #[test]
+    fn an_interim_trust_policy_gives_way_to_the_change_at_both_sites() {
+        let trusting = |row: &PartedRow, at, user: &str| {
+            let policy = json!({"Statement": {"Effect": "Allow", "Principal": {"AWS": user}}});
+            let role = json!({"name": "backup", "trust": policy.to_string()});
+            let mut row = row.clone();
+            row.write(at, Some(parts::split(USER, &parts::bytes(&role))));
+            row
+        };
+        let base = trusting(&PartedRow::default(), stamp(1, 1), "anna");
+        let sent = trusting(&base, stamp(1, 2), "bob");
+        let waiting = interim(&base, &sent).unwrap();
+        assert_eq!(merged(&waiting, &sent, stamp(2, 30)).values, sent.values);
+        assert_eq!(merged(&sent, &waiting, stamp(1, 30)).values, sent.values);
     }
 
     #[test]
