@@ -165,7 +165,23 @@ async fn the_replacement_of_a_lost_site_gets_the_kept_objects_until_the_owed_key
     assert_eq!(north.report().await.state, State::Ready);
     assert_eq!(north.get("old").await, Some(body(1)));
     assert_eq!((owed(&north).len(), owed(&north)), (2, owed(&west)));
-    west.put("bad", body(4)).await;
+    let debtors = |site: &TestSite| {
+        let rows = site.metadata.rows::<OwedKey>().into_iter();
+        rows.map(|(_, row)| row.member).collect::<Vec<u32>>()
+    };
+    let lost = west.exchange.require_members().await.unwrap();
+    let lost = lost
+        .answer
+        .members
+        .iter()
+        .find(|row| row.removed)
+        .unwrap()
+        .member;
+    assert_eq!(
+        (debtors(&north), debtors(&west)),
+        (vec![lost; 2], vec![lost; 2])
+    );
+    north.put("bad", body(4)).await;
     pass(60).await;
     for site in [&west, &north] {
         assert_eq!((owed(site), site.get("old").await), (Vec::new(), None));

@@ -48,6 +48,29 @@ pub(crate) fn find(
     Ok(None)
 }
 
+/// Records what a peer is owed itself, unless this site knows it already.
+pub(super) fn add_relayed(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    source: Source,
+    mut version: SharedVersion,
+    complete_ms: u64,
+) -> Result<(), Stop> {
+    let row = OwedVersion {
+        kind: version.owed.take().unwrap_or_default(),
+        member: std::mem::take(&mut version.owed_by),
+        version: Some(version),
+        complete_ms,
+        ..OwedVersion::default()
+    };
+    let (name, received) = version_of(&row)?;
+    let known = find(txn, &name)?.as_ref().map(version_of).transpose()?;
+    if known.is_some_and(|(_, known)| known.stamps == received.stamps) {
+        return Ok(());
+    }
+    add(txn, context, source, row)
+}
+
 /// Records a version, and logs it for third sites.
 pub(super) fn add(
     txn: &mut Transaction<'_>,
@@ -55,10 +78,13 @@ pub(super) fn add(
     source: Source,
     mut row: OwedVersion,
 ) -> Result<(), Stop> {
+    if is_settled(txn, &row)? {
+        return Ok(());
+    }
     let (name, version) = version_of(&row)?;
     if row.lacks_annotations {
         // A version that is owed as a whole comes with its annotations.
-        if versions::find(txn, &name)?.is_none() || find(txn, &name)?.is_some() {
+        if find(txn, &name)?.is_some() {
             return Ok(());
         }
         let message = row.version.get_or_insert_default();
@@ -189,6 +215,7 @@ pub(crate) fn relayed(
     let owed = find(txn, name)?.filter(|row| !row.lacks_annotations);
     Ok(owed.map(|row| SharedVersion {
         owed: Some(row.kind),
+        owed_by: row.member,
         content: None,
         has_annotations: false,
         ..row.version.unwrap_or_default()

@@ -104,6 +104,7 @@ pub(crate) fn to_message(
         stamps: row.stamps.and_then(without_annotations),
         entry: 0,
         owed: None,
+        owed_by: 0,
     })
 }
 

@@ -336,9 +336,10 @@ impl RoundMerge<'_> {
         let mut row = row.clone();
         match &mut row {
             Row::Version(version) if version.owed.is_some() => {
-                let kind = version.owed.take().map(OwedKind::try_from);
-                let kind = kind.and_then(Result::ok).unwrap_or_default();
-                return self.owe(txn, kind, (**version).clone(), false);
+                let (source, complete_ms) =
+                    (self.source(&Vector::default()), self.queue.row.complete_ms);
+                owed::add_relayed(txn, self.context, source, (**version).clone(), complete_ms)?;
+                return Ok(RowOutcome::Merged);
             }
             Row::Version(version) => {
                 if version.domain != 0 {
@@ -403,9 +404,7 @@ impl RoundMerge<'_> {
             lacks_annotations,
             ..OwedVersion::default()
         };
-        if !owed::is_settled(txn, &row)? {
-            owed::add(txn, self.context, self.source(&Vector::default()), row)?;
-        }
+        owed::add(txn, self.context, self.source(&Vector::default()), row)?;
         Ok(RowOutcome::Merged)
     }
 }
