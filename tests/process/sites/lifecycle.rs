@@ -83,7 +83,7 @@ fn no_rule_deletes_a_version_of_an_undecided_conflict() {
     );
     pair.set_cut(true);
     let older = write(pair.here(), &short_lived("disputed", "east"));
-    write(pair.there(), &short_lived("disputed", "west"));
+    let newer = write(pair.there(), &short_lived("disputed", "west"));
     let of_east = write(pair.here(), &short_lived("of-east", ""));
     let of_west = write(pair.there(), &short_lived("of-west", ""));
     pair.set_cut(false);
@@ -96,7 +96,14 @@ fn no_rule_deletes_a_version_of_an_undecided_conflict() {
     assert_eq!(current(pair.here(), "disputed").unwrap(), "west");
 
     put(pair.here(), "disputed", "decided");
-    wait_until("the rule applies after the decision", || {
+    wait_until("the rule applies to the winner after a later write", || {
+        !exists(&pair, "disputed", &newer)
+    });
+    assert!(exists(&pair, "disputed", &older));
+
+    let default = ["options", "photos", "--conflicts", "last-writer"];
+    must_run(&mut pair.east.site(&default));
+    wait_until("the rule applies to the loser by default", || {
         !exists(&pair, "disputed", &older)
     });
 }
