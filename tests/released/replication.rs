@@ -72,6 +72,13 @@ fn write(client: &Client) {
     must_put(client, "originals/a", b"two");
     must_put(client, "originals/gone", b"gone");
     send(client, &Call::new("DELETE", "originals/gone"), 204);
+    // A marker that waits for the copy of the existing objects would wait for the next failure too.
+    eventually("the delete marker arrives", HANG_LIMIT, || {
+        let markers = replicas(client, "DeleteMarker");
+        (markers == ["gone"])
+            .then_some(())
+            .ok_or_else(|| format!("{markers:?}"))
+    });
     let key = [7; 32];
     let secret = put("originals/secret", b"secret".to_vec())
         .header("x-amz-server-side-encryption-customer-algorithm", "AES256")
