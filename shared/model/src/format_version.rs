@@ -29,11 +29,12 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// Level 17: compressed chunks. Level 18: sites have local buckets and buckets without versioning, need one open port, and take
 /// over from each other. Level 19: a store with data can join sites, and a site can leave and return. Level 20:
 /// rollbacks are detected, and there are complete backups. Level 21: parts that half work are isolated. Level 22: sites
-/// merge the changes of a bucket in rounds, and heal each other.
+/// merge the changes of a bucket in rounds, and heal each other. Level 23: named administrators, access keys that expire, and
+/// the users of identity providers and directories.
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.
-pub const FEATURE_LEVEL: u32 = 22;
+pub const FEATURE_LEVEL: u32 = 23;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -108,6 +109,9 @@ pub const LEVEL_OF_COMPLETE_BACKUPS: u32 = 20;
 pub const LEVEL_OF_ISOLATION: u32 = 21;
 /// From this level on, sites merge the changes of a bucket in rounds, and heal each other.
 pub const LEVEL_OF_ROUNDS: u32 = 22;
+/// From this level on, policies can grant operator actions, access keys can expire, and the users of identity providers and
+/// directories can sign in.
+pub const LEVEL_OF_ORGANISATIONS: u32 = 23;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].
