@@ -78,8 +78,10 @@ use options::Options;
 
 fn main() -> ExitCode {
     if options::asks_for_bugs(std::env::args().skip(1)) {
-        let bugs = Bug::ALL.iter().filter(|bug| {
-            bug.area() != Area::SiteRules || sites::BUGS.iter().any(|(found, _)| found == *bug)
+        let bugs = Bug::ALL.iter().filter(|bug| match bug.area() {
+            Area::Cluster | Area::Exchange | Area::Receipts => true,
+            Area::SiteRules => sites::BUGS.iter().any(|(found, _)| found == *bug),
+            Area::Access => false,
         });
         bugs.for_each(|bug| console::say(bug.name()));
         return ExitCode::SUCCESS;

@@ -320,9 +320,21 @@ bugs! {
     ReceiptLogOutlivesRestore = "receipt-log-outlives-restore",
     /// A witness does not check that a checkpoint extends the last one.
     WitnessSignsEveryHistory = "witness-signs-every-history",
+
+    // Entry points. The names begin with `access-`.
+    /// A gRPC call is decided without the address of its client.
+    AccessGrpcForgetsClient = "access-grpc-forgets-client",
+    /// A read of the past ignores a Deny of the plain action.
+    AccessPastIgnoresDeny = "access-past-ignores-deny",
+    /// The parts of an upload are decided without the encryption of the upload.
+    AccessPartForgetsEncryption = "access-part-forgets-encryption",
+    /// A job is decided without the address from which it was submitted.
+    AccessJobForgetsClient = "access-job-forgets-client",
+    /// A request below `/cas` has no line in the access log.
+    AccessChunksNotLogged = "access-chunks-not-logged",
 }
 
-/// The kind of simulation that can find a bug.
+/// The kind of test that can find a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Area {
     /// One cluster.
@@ -333,6 +345,8 @@ pub enum Area {
     Exchange,
     /// Several clusters that are witnesses of each other.
     Receipts,
+    /// The gateway's table of rules against entry points.
+    Access,
 }
 
 impl Bug {
@@ -343,6 +357,7 @@ impl Bug {
             Some("site") => Area::SiteRules,
             Some("exchange") => Area::Exchange,
             Some("receipt" | "witness") => Area::Receipts,
+            Some("access") => Area::Access,
             _ => Area::Cluster,
         }
     }
