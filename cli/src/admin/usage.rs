@@ -25,6 +25,8 @@ struct Usage {
     bytes: u64,
     #[serde(default)]
     leased_bytes: u64,
+    open_uploads: Option<u64>,
+    open_upload_bytes: Option<u64>,
     quota: Quota,
     counting: bool,
 }
@@ -124,6 +126,8 @@ fn line(usage: &Usage) -> String {
         delete_markers,
         bytes,
         leased_bytes,
+        open_uploads,
+        open_upload_bytes,
         quota,
         counting,
     } = usage;
@@ -137,9 +141,13 @@ fn line(usage: &Usage) -> String {
         0 => String::new(),
         bytes => format!("\t{bytes} bytes in chunks without an object"),
     };
+    let open = match open_uploads.zip(*open_upload_bytes) {
+        None | Some((0, _)) => String::new(),
+        Some((count, bytes)) => format!("\t{bytes} bytes in {count} open uploads"),
+    };
     let counting = if *counting { "\tstill counting" } else { "" };
     format!(
-        "{name}\t{account}\t{objects} objects\t{versions} versions\t{delete_markers} delete markers\t{bytes} bytes\tquota {quota}{leased}{counting}"
+        "{name}\t{account}\t{objects} objects\t{versions} versions\t{delete_markers} delete markers\t{bytes} bytes\tquota {quota}{leased}{open}{counting}"
     )
 }
 
@@ -154,6 +162,15 @@ mod tests {
         assert_eq!(
             line(&read(answer).unwrap()),
             "photos\talice\t2 objects\t3 versions\t1 delete markers\t70 bytes\tquota 100 bytes, - versions"
+        );
+        let open = answer.replace(
+            "\"counting",
+            r#""open_uploads":2,"open_upload_bytes":30,"counting"#,
+        );
+        let shown = line(&read(&open).unwrap());
+        assert!(
+            shown.ends_with("- versions\t30 bytes in 2 open uploads"),
+            "{shown}"
         );
     }
 }

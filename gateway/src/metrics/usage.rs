@@ -10,22 +10,28 @@ use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 /// A gauge, and how to read its value. Without a value there is no series.
 type Series = (Metric<Gauge, 1>, fn(&Usage) -> Option<u64>);
 
-const OF_BUCKETS: [Series; 4] = [
+const OF_BUCKETS: [Series; 5] = [
     (catalog::BUCKET_BYTES, |usage| Some(usage.bytes)),
     (catalog::BUCKET_OBJECTS, |usage| Some(usage.objects)),
     (catalog::BUCKET_VERSIONS, |usage| Some(usage.versions)),
+    (catalog::BUCKET_OPEN_UPLOAD_BYTES, open_upload_bytes),
     (catalog::BUCKET_QUOTA_BYTES, |usage| usage.quota.bytes),
 ];
 
-const OF_ACCOUNTS: [Series; 5] = [
+const OF_ACCOUNTS: [Series; 6] = [
     (catalog::ACCOUNT_LEASED_BYTES, |usage| {
         Some(usage.leased_bytes)
     }),
     (catalog::ACCOUNT_BYTES, |usage| Some(usage.bytes)),
     (catalog::ACCOUNT_OBJECTS, |usage| Some(usage.objects)),
     (catalog::ACCOUNT_VERSIONS, |usage| Some(usage.versions)),
+    (catalog::ACCOUNT_OPEN_UPLOAD_BYTES, open_upload_bytes),
     (catalog::ACCOUNT_QUOTA_BYTES, |usage| usage.quota.bytes),
 ];
+
+fn open_upload_bytes(usage: &Usage) -> Option<u64> {
+    usage.open_uploads.map(|open| open.bytes)
+}
 
 /// Replaces the series of the buckets or accounts.
 pub(super) fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
@@ -49,7 +55,7 @@ pub(super) fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
 
 #[cfg(test)]
 mod tests {
-    use cairn_service::usage::Quota;
+    use cairn_service::usage::{OpenUploads, Quota};
     use cairn_telemetry::prometheus;
 
     use super::*;
@@ -58,6 +64,7 @@ mod tests {
         Usage {
             name: name.to_owned(),
             bytes: 7,
+            open_uploads: Some(OpenUploads { count: 1, bytes: 3 }),
             quota: Quota {
                 bytes: quota,
                 versions: None,
@@ -77,6 +84,7 @@ mod tests {
             "cairn_bucket_bytes{bucket=\"a\"} 7",
             "cairn_bucket_bytes{bucket=\"b\"} 7",
             "cairn_bucket_quota_bytes{bucket=\"a\"} 9",
+            "cairn_bucket_open_upload_bytes{bucket=\"a\"} 3",
             "cairn_account_bytes{account=\"b\"} 7",
         ] {
             assert!(text.lines().any(|shown| shown == line), "{line}: {text}");

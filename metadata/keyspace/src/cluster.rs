@@ -113,6 +113,9 @@ pub struct ClusterRow {
     /// Whether the versions have yet to be searched for chunks that are [due](super::due_chunk).
     #[prost(bool, tag = "53")]
     pub searches_classes: bool,
+    /// The key from which on the uploads from before feature level 23 are still to be counted, or nothing.
+    #[prost(bytes = "bytes", tag = "260")]
+    pub uncounted_uploads_from: Bytes,
 }
 
 /// The layout of rows that this build reads and writes.

@@ -44,6 +44,9 @@ pub struct UploadRow {
     /// The domain of the bucket, which is needed even after the bucket is deleted.
     #[prost(uint64, tag = "7")]
     pub domain: u64,
+    /// The length of the parts, if the usage counters include the upload. They do from feature level 23 on.
+    #[prost(uint64, optional, tag = "260")]
+    pub counted_bytes: Option<u64>,
 }
 
 impl UploadKey {

@@ -47,6 +47,12 @@ pub struct UsageRow {
     /// The length of the chunks that only leases keep. Only accounts have this, from feature level 13 on.
     #[prost(uint64, tag = "9")]
     pub leased_bytes: u64,
+    /// The open multipart uploads that [are counted](super::upload::UploadRow::counted_bytes).
+    #[prost(uint64, tag = "260")]
+    pub open_uploads: u64,
+    /// The length of their parts.
+    #[prost(uint64, tag = "261")]
+    pub open_upload_bytes: u64,
 }
 
 impl UsageRow {

@@ -1,4 +1,4 @@
-//! Counts the objects of buckets that are older than the usage counters, once after the feature level has risen.
+//! Counts the objects and the open uploads that are older than the usage counters, once after the feature level has risen.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,8 +39,13 @@ impl LeaderTask for CountObjects {
 
     async fn step(&mut self) -> Result<Duration, StepError> {
         let cluster = self.metadata.cluster_applied()?;
-        let is_due = cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_VERSIONS));
-        if self.is_done || !is_due {
+        let cluster = cluster.unwrap_or_default();
+        if !cluster.uncounted_uploads_from.is_empty() {
+            let command = Command::CountUsage(CountUsage { bucket: 0 });
+            self.metadata.propose(0, 0, command).await?;
+            return Ok(PAUSE);
+        }
+        if self.is_done || !cluster.has_level(LEVEL_OF_VERSIONS) {
             return Ok(Self::POLL);
         }
         match self.next().await? {

@@ -66,6 +66,7 @@ mod missing;
 mod moves;
 mod nodes;
 mod objects;
+mod open_uploads;
 mod pins;
 mod pools;
 mod recodings;
@@ -340,7 +341,7 @@ fn carry_out(
         Command::PutVersioning(command) => versions::put_versioning(txn, context, &command),
         Command::PutLockConfiguration(command) => locks::put_configuration(txn, context, &command),
         Command::PutQuota(command) => usage::put_quota(txn, context, &command),
-        Command::CountUsage(command) => usage::count(txn, &command),
+        Command::CountUsage(command) => usage::count(txn, context, &command),
         Command::TrimChanges(command) => changes::trim(txn, &command),
         Command::PutReader(command) => changes::put_reader(txn, context, command),
         Command::SubmitJob(command) => jobs::submit(txn, context, command),

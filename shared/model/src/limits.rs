@@ -320,7 +320,8 @@ pub const STORAGE_CLASSES_MAX: usize = 16;
 pub const STORAGE_CLASS_LEN_MAX: usize = 32;
 /// Versions in one answer about those that wait for another coding.
 pub const RECODINGS_PER_ANSWER: u32 = 16;
-/// Older objects that one entry adds to the usage counters.
+/// Older objects that one entry adds to the usage counters. An entry that counts uploads stops after as many rows, once it has
+/// finished an upload.
 pub const COUNT_OBJECTS_PER_ENTRY: usize = 1_024;
 /// Changes that one entry deletes from the change log.
 pub const TRIM_CHANGES_PER_ENTRY: usize = 1_024;

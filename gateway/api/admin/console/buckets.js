@@ -80,6 +80,7 @@ const columns = (buckets, { caller }) => [
   caller.operator && ['Account', (bucket) => bucket.account],
   ['Objects', (bucket) => number(bucket.objects), 'number'],
   ['Size', usage, 'number'],
+  buckets.some((bucket) => bucket.open_upload_bytes) && ['Open uploads', (bucket) => bytes(bucket.open_upload_bytes), 'number'],
   buckets.some((bucket) => bucket.created) && ['Created', (bucket) => time(bucket.created)],
   caller.arn.endsWith(':root') && ['Settings', ({ name }) => h('a', {
     class: 'button plain', href: address('settings', name), 'aria-label': `Settings for ${name}`,

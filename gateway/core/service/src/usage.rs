@@ -41,6 +41,15 @@ impl From<wire::Quota> for Quota {
     }
 }
 
+/// The multipart uploads that are neither completed nor aborted. No quota limits them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OpenUploads {
+    /// Their number.
+    pub count: u64,
+    /// The length of their parts.
+    pub bytes: u64,
+}
+
 /// What a bucket, or all buckets of an account together, contain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
@@ -58,6 +67,8 @@ pub struct Usage {
     pub bytes: u64,
     /// The length of the chunks of an account that belong to no object. They count towards its quota.
     pub leased_bytes: u64,
+    /// The open uploads. They are unknown during an upgrade, until those of the older release are counted.
+    pub open_uploads: Option<OpenUploads>,
     /// The quota.
     pub quota: Quota,
     /// Whether the objects of a bucket from an older release are still being counted.
@@ -75,6 +86,10 @@ impl Usage {
             delete_markers: usage.delete_markers,
             bytes: usage.bytes,
             leased_bytes: answer.leased_bytes,
+            open_uploads: answer.open_uploads.map(|open| OpenUploads {
+                count: open.count,
+                bytes: open.bytes,
+            }),
             quota: answer.quota.unwrap_or_default().into(),
             is_counting: answer.counting,
         }
@@ -200,7 +215,13 @@ impl Service {
             let page = self.list_usage(holders, &after).await?;
             largest.extend(page.usages);
             largest.sort_by_key(|usage: &Usage| {
-                Reverse(usage.bytes.saturating_add(usage.leased_bytes))
+                let open = usage.open_uploads.unwrap_or_default().bytes;
+                Reverse(
+                    usage
+                        .bytes
+                        .saturating_add(usage.leased_bytes)
+                        .saturating_add(open),
+                )
             });
             largest.truncate(most);
             match page.next {

@@ -40,7 +40,8 @@ async fn the_usage_of_buckets_and_accounts_is_shown() {
     put(&site, "b", 40).await;
     let expected = json!({
         "name": "bucket", "account": "alice", "objects": 2, "versions": 2, "delete_markers": 0,
-        "bytes": 70, "leased_bytes": 0, "quota": { "bytes": null, "versions": null }, "counting": false,
+        "bytes": 70, "leased_bytes": 0, "open_uploads": 0, "open_upload_bytes": 0,
+        "quota": { "bytes": null, "versions": null }, "counting": false,
     });
     assert_eq!(
         shown(&site, "alice", "/v1/buckets/bucket/usage").await,
@@ -136,4 +137,34 @@ async fn a_long_body_that_exceeds_a_quota_is_not_received() {
     let upload = upload.element("UploadId");
     let part = format!("/bucket/parts?partNumber=1&uploadId={upload}");
     assert_eq!(begin(&site, &part, "1100001").await, Some(403));
+}
+
+#[tokio::test]
+async fn open_uploads_are_a_figure_of_their_own() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let quota = r#"{"bytes":10}"#;
+    assert_eq!(limit(&site, "/v1/buckets/bucket/quota", quota).await, 200);
+    let begun = call(&site, "alice", Method::POST, "/bucket/big?uploads", "")
+        .await
+        .text();
+    let id = begun
+        .split("UploadId>")
+        .nth(1)
+        .unwrap()
+        .trim_end_matches("</");
+    assert_eq!(
+        put(&site, &format!("big?partNumber=1&uploadId={id}"), 30)
+            .await
+            .0,
+        200
+    );
+    for holder in ["buckets/bucket", "accounts/alice"] {
+        let usage = shown(&site, "root", &format!("/v1/{holder}/usage")).await;
+        let figures = json!([
+            usage["bytes"],
+            usage["open_uploads"],
+            usage["open_upload_bytes"]
+        ]);
+        assert_eq!(figures, json!([0, 1, 30]), "{holder}");
+    }
 }

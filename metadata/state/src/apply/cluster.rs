@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use cairn_model::format_version::{
-    FEATURE_LEVEL, LEVEL_OF_GATEWAYS, LEVEL_OF_GROWTH, LEVEL_OF_ISOLATION, LEVEL_OF_STAMPS,
+    FEATURE_LEVEL, LEVEL_OF_GATEWAYS, LEVEL_OF_GROWTH, LEVEL_OF_ISOLATION, LEVEL_OF_ORGANISATIONS,
+    LEVEL_OF_STAMPS,
 };
 use cairn_model::{Coding, TimedVersion, limits};
 use cairn_wire::metadata::{
@@ -169,6 +170,9 @@ pub(super) fn raise_level(
         }
         if !row.has_level(LEVEL_OF_GROWTH) && level >= LEVEL_OF_GROWTH {
             row.is_indexing = chunk_index::has_chunks(txn)?;
+        }
+        if !row.has_level(LEVEL_OF_ORGANISATIONS) && level >= LEVEL_OF_ORGANISATIONS {
+            row.uncounted_uploads_from = super::open_uploads::first_uncounted(txn)?;
         }
         let learns_classes = !row.has_level(LEVEL_OF_ISOLATION) && level >= LEVEL_OF_ISOLATION;
         row.level = level;

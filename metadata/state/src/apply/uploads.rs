@@ -17,8 +17,8 @@ use cairn_wire::metadata::{
 };
 
 use super::{
-    Context, Stop, Transaction, buckets, conditions, malformed, manifests, objects, recodings,
-    refuse,
+    Context, Stop, Transaction, buckets, conditions, malformed, manifests, objects, open_uploads,
+    recodings, refuse,
 };
 use crate::keyspace::manifest::{PageKey, PagePart, PageRow};
 use crate::keyspace::object::ObjectRow;
@@ -61,7 +61,7 @@ pub(super) fn create(
     if is_taken && context.cluster()?.has_level(3) {
         return malformed("the upload's stamp is in use");
     }
-    let row = UploadRow {
+    let mut row = UploadRow {
         initiated_ms: context.now_ms,
         attributes: objects::attributes(context, command.attributes)?,
         owner: command.owner,
@@ -69,7 +69,9 @@ pub(super) fn create(
         checksum_algorithm: command.checksum_algorithm,
         checksum_composite: command.checksum_composite,
         domain: bucket.domain,
+        counted_bytes: None,
     };
+    open_uploads::begin(txn, context, bucket.id, &mut row)?;
     txn.put(&key, &row);
     Ok(Reply::default())
 }
@@ -123,9 +125,11 @@ pub(super) fn put_part(
         upload: upload_key.upload,
         number: command.number,
     };
-    if let Some(old) = txn.get(&key)?.and_then(|part| part.content) {
-        manifests::release(txn, bucket.domain, &old)?;
+    let old = txn.get(&key)?.unwrap_or_default();
+    if let Some(content) = &old.content {
+        manifests::release(txn, bucket.domain, content)?;
     }
+    open_uploads::replace_part(txn, bucket.id, &mut upload, old.length, length)?;
     let part = PartRow {
         length,
         modified_ms: context.now_ms,
@@ -152,7 +156,7 @@ pub(super) fn complete(
 ) -> Result<Reply, Stop> {
     let bucket = buckets::require(txn, command.bucket)?;
     let current = objects::current(txn, bucket.id, &command.key)?;
-    let (key, upload) = match require(txn, bucket.id, &command.key, &command.upload) {
+    let (key, mut upload) = match require(txn, bucket.id, &command.key, &command.upload) {
         Ok(found) => found,
         Err(stop) => {
             // If the current object was made from this upload, the command is a repetition.
@@ -185,6 +189,7 @@ pub(super) fn complete(
     let digest = digest_of(&parts);
     let content = hand_over(txn, context, &key, parts, length)?;
     txn.delete(&key);
+    open_uploads::end(txn, bucket.id, &mut upload)?;
     leave_rest(txn, &bucket, &key)?;
     let mut attributes = objects::attributes(context, command.attributes)?;
     if let Some(encryption) = upload.attributes.and_then(|begun| begun.encryption) {
@@ -351,8 +356,9 @@ pub(super) fn abort(txn: &mut Transaction<'_>, command: &AbortUpload) -> Result<
     let domain = match txn.get(&dead)? {
         Some(row) => row.domain,
         None => {
-            let (key, row) = require(txn, command.bucket, &command.key, &command.upload)?;
+            let (key, mut row) = require(txn, command.bucket, &command.key, &command.upload)?;
             txn.delete(&key);
+            open_uploads::end(txn, key.bucket, &mut row)?;
             row.domain
         }
     };

@@ -13,7 +13,9 @@ use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, CountUsage, PutQuota, Quota, Refusal, Reply, Usage,
 };
 
-use super::{Context, Stop, Transaction, buckets, changes, malformed, refuse, versions};
+use super::{
+    Context, Stop, Transaction, buckets, changes, malformed, open_uploads, refuse, versions,
+};
 use crate::keyspace::chunk::ChunkRow;
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::usage::{AccountUsageKey, BucketUsageKey, UsageRow};
@@ -252,7 +254,14 @@ pub(super) fn put_quota(
 /// Counts the next objects of a bucket that is older than the counters.
 ///
 /// Versioning is not enabled before this is finished, so each key has one version.
-pub(super) fn count(txn: &mut Transaction<'_>, command: &CountUsage) -> Result<Reply, Stop> {
+pub(super) fn count(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: &CountUsage,
+) -> Result<Reply, Stop> {
+    if command.bucket == 0 && !context.cluster()?.uncounted_uploads_from.is_empty() {
+        return open_uploads::count(txn, context);
+    }
     let bucket = buckets::require(txn, command.bucket)?;
     let bucket_key = BucketUsageKey(bucket.id);
     let row = txn.get(&bucket_key)?.unwrap_or_else(|| UsageRow {

@@ -93,6 +93,8 @@ fn counter(holder: Holder, measure: Measure) -> String {
         Measure::Versions => "versions",
         Measure::DeleteMarkers => "delete markers",
         Measure::LeasedBytes => "leased bytes",
+        Measure::OpenUploads => "open uploads",
+        Measure::OpenUploadBytes => "bytes of open uploads",
         Measure::Bytes => "bytes",
     };
     match holder {

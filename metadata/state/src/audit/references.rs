@@ -54,11 +54,15 @@ impl Audit {
             }
             UploadKey::PREFIX => {
                 let (key, row) = decode::<UploadKey>(key, value)?;
-                self.count_parts(view, row.domain, key.upload)
+                let bytes = self.count_parts(view, row.domain, key.upload)?;
+                if row.counted_bytes.is_some() {
+                    self.count_open_upload(view, key.bucket, row.domain, bytes)?;
+                }
+                Ok(())
             }
             DeadUploadKey::PREFIX => {
                 let (key, row) = decode::<DeadUploadKey>(key, value)?;
-                self.count_parts(view, row.domain, key.0)
+                self.count_parts(view, row.domain, key.0).map(drop)
             }
             StagedKey::PREFIX => {
                 let (key, row) = decode::<StagedKey>(key, value)?;
@@ -211,7 +215,14 @@ impl Audit {
         Ok(domain)
     }
 
-    fn count_parts(&mut self, view: &dyn View, domain: u64, upload: [u8; 16]) -> Result<(), Fault> {
+    /// Counts the parts of an upload, and returns their length.
+    fn count_parts(
+        &mut self,
+        view: &dyn View,
+        domain: u64,
+        upload: [u8; 16],
+    ) -> Result<u64, Fault> {
+        let mut bytes = 0_u64;
         let prefix = PartKey::of(upload);
         let end = prefix_end(&prefix);
         let parts = view.scan(Bound::Included(&prefix), end.as_ref().map(Vec::as_slice));
@@ -219,12 +230,12 @@ impl Audit {
             let (key, value) = part?;
             self.read += 1;
             match self.count_part(view, domain, &key, &value) {
-                Ok(()) => {}
+                Ok(length) => bytes = bytes.saturating_add(length),
                 Err(Fault::Unreadable) => self.wrong(Discrepancy::Unreadable { key }),
                 Err(fault) => return Err(fault),
             }
         }
-        Ok(())
+        Ok(bytes)
     }
 
     fn count_part(
@@ -233,11 +244,12 @@ impl Audit {
         domain: u64,
         key: &Bytes,
         value: &Bytes,
-    ) -> Result<(), Fault> {
+    ) -> Result<u64, Fault> {
         let PartKey { upload, number } = PartKey::decode(key)?;
         self.tally.count(Item::Part { upload, number });
         let row = PartKey::decode_row(value)?;
-        self.count_content(view, domain, row.content.as_ref(), None)
+        self.count_content(view, domain, row.content.as_ref(), None)?;
+        Ok(row.length)
     }
 
     /// Counts the references of an object, a part or an annotation.

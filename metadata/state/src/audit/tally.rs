@@ -98,6 +98,8 @@ pub(super) enum Measure {
     DeleteMarkers,
     Bytes,
     LeasedBytes,
+    OpenUploads,
+    OpenUploadBytes,
 }
 
 impl Item {

@@ -70,6 +70,23 @@ impl Audit {
         }
     }
 
+    /// Counts an upload that the counters include. Only its account has the upload of a deleted bucket.
+    pub(super) fn count_open_upload(
+        &mut self,
+        view: &dyn View,
+        bucket: u64,
+        domain: u64,
+        bytes: u64,
+    ) -> Result<(), Fault> {
+        let bucket = get(view, &BucketKey(bucket))?.map(|_| Holder::Bucket(bucket));
+        for holder in bucket.into_iter().chain([Holder::Account(domain)]) {
+            for (measure, number) in measures_of_uploads(1, bytes) {
+                self.tally.count_times(Item::Usage(holder, measure), number);
+            }
+        }
+        Ok(())
+    }
+
     /// Adds what was counted last to the tally.
     pub(super) fn end_usage(&mut self) {
         if let Some(counted) = self.counted.take() {
@@ -88,7 +105,7 @@ impl Audit {
         key: &Bytes,
         value: &Bytes,
     ) -> Result<(), Fault> {
-        let (holder, usage) = match kind {
+        let (holder, row) = match kind {
             BucketUsageKey::PREFIX => {
                 let (BucketUsageKey(id), row) = decode::<BucketUsageKey>(key, value)?;
                 let usage = row.usage.unwrap_or_default();
@@ -100,7 +117,7 @@ impl Audit {
                     let item = Item::Usage(Holder::Account(bucket.domain), measure);
                     self.tally.count_times(item, number);
                 }
-                (Holder::Bucket(id), usage)
+                (Holder::Bucket(id), row)
             }
             AccountUsageKey::PREFIX => {
                 let (AccountUsageKey(domain), row) = decode::<AccountUsageKey>(key, value)?;
@@ -108,11 +125,12 @@ impl Audit {
                     let item = Item::Usage(Holder::Account(domain), Measure::LeasedBytes);
                     self.tally.record(item, row.leased_bytes);
                 }
-                (Holder::Account(domain), row.usage.unwrap_or_default())
+                (Holder::Account(domain), row)
             }
             _ => return Ok(()),
         };
-        for (measure, number) in measures(usage) {
+        let uploads = measures_of_uploads(row.open_uploads, row.open_upload_bytes);
+        for (measure, number) in measures(row.usage.unwrap_or_default()).chain(uploads) {
             self.tally.record(Item::Usage(holder, measure), number);
         }
         Ok(())
@@ -126,6 +144,15 @@ fn measures(usage: Usage) -> impl Iterator<Item = (Measure, u64)> {
         (Measure::Versions, usage.versions),
         (Measure::DeleteMarkers, usage.delete_markers),
         (Measure::Bytes, usage.bytes),
+    ];
+    all.into_iter().filter(|(_, number)| *number != 0)
+}
+
+/// The counters of open uploads that are not 0.
+fn measures_of_uploads(count: u64, bytes: u64) -> impl Iterator<Item = (Measure, u64)> {
+    let all = [
+        (Measure::OpenUploads, count),
+        (Measure::OpenUploadBytes, bytes),
     ];
     all.into_iter().filter(|(_, number)| *number != 0)
 }

@@ -3,13 +3,15 @@
 
 use std::ops::Bound;
 
+use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
 use cairn_model::limits;
-use cairn_wire::metadata::{GetUsage, ListUsage, NamedUsage, UsageAnswer, UsagePage};
+use cairn_wire::metadata::{GetUsage, ListUsage, NamedUsage, OpenUploads, UsageAnswer, UsagePage};
 
 use super::{QueryError, Rows, page_size};
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
+use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::usage::{AccountUsageKey, BucketUsageKey, UsageRow};
 use crate::keyspace::user::AccountKey;
 
@@ -28,7 +30,7 @@ pub(crate) fn get(rows: &Rows<'_>, query: GetUsage) -> Result<UsageAnswer, Query
             None => return Ok(UsageAnswer::default()),
         },
     };
-    Ok(answer(row))
+    Ok(answer(row, has_counted_uploads(rows)?))
 }
 
 fn of_account(rows: &Rows<'_>, domain: u64) -> Result<UsageRow, ApplyError> {
@@ -44,12 +46,22 @@ fn of_bucket(rows: &Rows<'_>, bucket: u64) -> Result<UsageRow, ApplyError> {
     }))
 }
 
-fn answer(row: UsageRow) -> UsageAnswer {
+/// Whether the counters include all open uploads.
+fn has_counted_uploads(rows: &Rows<'_>) -> Result<bool, ApplyError> {
+    let cluster = rows.get(&ClusterKey)?.unwrap_or_default();
+    Ok(cluster.has_level(LEVEL_OF_ORGANISATIONS) && cluster.uncounted_uploads_from.is_empty())
+}
+
+fn answer(row: UsageRow, has_counted_uploads: bool) -> UsageAnswer {
     UsageAnswer {
         usage: Some(row.usage.unwrap_or_default()),
         quota: row.quota,
         counting: row.counting,
         leased_bytes: row.leased_bytes,
+        open_uploads: has_counted_uploads.then_some(OpenUploads {
+            count: row.open_uploads,
+            bytes: row.open_upload_bytes,
+        }),
     }
 }
 
@@ -58,6 +70,7 @@ pub(crate) fn list(rows: &Rows<'_>, query: &ListUsage) -> Result<UsagePage, Quer
     let after = query.after.clone();
     let mut page = Page {
         limit: page_size(query.limit, limits::LIST_KEYS_MAX),
+        has_counted_uploads: has_counted_uploads(rows)?,
         answer: UsagePage::default(),
     };
     if query.accounts {
@@ -86,6 +99,7 @@ pub(crate) fn list(rows: &Rows<'_>, query: &ListUsage) -> Result<UsagePage, Quer
 /// A page that is being filled.
 struct Page {
     limit: usize,
+    has_counted_uploads: bool,
     answer: UsagePage,
 }
 
@@ -97,7 +111,7 @@ impl Page {
     }
 
     fn add(&mut self, name: String, account: String, row: UsageRow) {
-        let usage = Some(answer(row));
+        let usage = Some(answer(row, self.has_counted_uploads));
         self.answer.usages.push(NamedUsage {
             name,
             account,

@@ -336,6 +336,7 @@ fn cluster_row(former: ClusterRow, fresh: ClusterRow) -> ClusterRow {
         is_summing: former.is_summing,
         former_numbers: former.former_numbers,
         site_rows_from: former.site_rows_from,
+        uncounted_uploads_from: former.uncounted_uploads_from,
         coding_changes: former.coding_changes,
         classes: former.classes.into_iter().map(class).collect(),
         repair,

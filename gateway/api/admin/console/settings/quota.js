@@ -24,6 +24,7 @@ export default {
     const versions = h('input', { type: 'number', min: '1', value: quota.versions, placeholder: 'no limit' })
     const element = h('div', { class: 'stack' },
       h('p', {}, `The bucket has ${number(present.versions)} versions of ${number(present.objects)} objects, ${bytes(present.bytes)} in total.`),
+      present.open_uploads > 0 && h('p', {}, `Open multipart uploads take another ${bytes(present.open_upload_bytes)}, which the quota does not limit.`),
       h('div', { class: 'pair' }, field('GiB', size), field('Object versions', versions)))
     const read = () => ({ bytes: size.value ? Math.round(count(size) * GIB) : null, versions: count(versions) ?? null })
     return { element, source: () => source(read()) }

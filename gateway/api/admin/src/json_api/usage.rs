@@ -60,6 +60,8 @@ fn render(usage: &Usage) -> Value {
         "delete_markers": usage.delete_markers,
         "bytes": usage.bytes,
         "leased_bytes": usage.leased_bytes,
+        "open_uploads": usage.open_uploads.map(|open| open.count),
+        "open_upload_bytes": usage.open_uploads.map(|open| open.bytes),
         "quota": { "bytes": usage.quota.bytes, "versions": usage.quota.versions },
         "counting": usage.is_counting,
     })

@@ -1,6 +1,9 @@
 //! Multipart uploads.
 
-use cairn_wire::metadata::{AbortUpload, CompleteUpload, CreateUpload, DeleteBucket, PutPart};
+use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
+use cairn_wire::metadata::{
+    AbortUpload, CompleteUpload, CountUsage, CreateUpload, DeleteBucket, GetUsage, PutPart,
+};
 
 use super::*;
 use crate::keyspace::manifest::PageKey;
@@ -295,4 +298,79 @@ fn a_digest_has_a_kind_only_from_its_level_on_and_if_all_parts_have_one() {
             "{level} {kinds:?}"
         );
     }
+}
+
+/// The number and the bytes of the open uploads of a bucket, or of the account for the bucket 0.
+fn open_uploads(state: &State, bucket: u64) -> Option<(u64, u64)> {
+    audit::check(state);
+    let account = "alice".to_owned();
+    match state.answer(Asked::GetUsage(GetUsage { bucket, account })) {
+        Kind::Usage(answer) => answer.open_uploads.map(|open| (open.count, open.bytes)),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn abortion(upload: &Upload) -> Command {
+    Command::AbortUpload(AbortUpload {
+        bucket: 1,
+        key: "big".into(),
+        upload: upload.stamp.clone(),
+    })
+}
+
+#[test]
+fn the_usage_has_the_uploads_until_they_end() {
+    let mut state = State::with_bucket().raised();
+    assert_eq!(open_uploads(&state, 1), Some((0, 0)));
+    let (first, second) = (begin(&mut state), begin(&mut state));
+    part(&mut state, &first, 1, 1, 100);
+    part(&mut state, &first, 1, 2, 70);
+    part(&mut state, &first, 2, 3, 5);
+    part(&mut state, &second, 1, 4, 200);
+    assert_eq!(open_uploads(&state, 1), Some((2, 275)));
+    let refused = state.run_in(first.session, complete(&first, 2, &[(1, 70, "part 2")]));
+    assert_eq!(refused.refusal(), Refusal::PartSetChanged);
+    assert_eq!(open_uploads(&state, 0), Some((2, 275)));
+    state.done_in(first.session, complete(&first, 3, &[(1, 70, "part 2")]));
+    assert_eq!(open_uploads(&state, 1), Some((1, 200)));
+    state.done(delete("big"));
+    state.done(Command::DeleteBucket(DeleteBucket {
+        name: "photos".into(),
+        bucket: 1,
+        origin: None,
+    }));
+    assert_eq!(open_uploads(&state, 0), Some((1, 200)));
+    state.done(abortion(&second));
+    assert_eq!(open_uploads(&state, 0), Some((0, 0)));
+}
+
+#[test]
+fn uploads_from_before_the_counters_are_counted_while_they_change() {
+    let mut state = State::with_bucket().raised_to(LEVEL_OF_ORGANISATIONS - 1);
+    let (early, aborted) = (begin(&mut state), begin(&mut state));
+    let others = limits::COUNT_OBJECTS_PER_ENTRY;
+    for _ in 0..others {
+        let create = CreateUpload {
+            bucket: 1,
+            key: "other".into(),
+            upload: state.stamp(early.session),
+            ..Default::default()
+        };
+        state.done_in(early.session, Command::CreateUpload(create));
+    }
+    part(&mut state, &early, 1, 1, 100);
+    part(&mut state, &aborted, 1, 2, 30);
+    assert_eq!(open_uploads(&state, 1), None);
+    let mut state = state.raised();
+    part(&mut state, &early, 2, 3, 10);
+    state.done(abortion(&aborted));
+    let late = begin(&mut state);
+    part(&mut state, &late, 1, 4, 1);
+    let count = || Command::CountUsage(CountUsage { bucket: 0 });
+    assert_eq!(state.done(count()).number, 1);
+    assert_eq!(open_uploads(&state, 1), None, "the figure would be too low");
+    part(&mut state, &early, 1, 5, 200);
+    assert_eq!(state.done(count()).number, 0);
+    let all = Some((u64::try_from(others).unwrap() + 2, 211));
+    assert_eq!([open_uploads(&state, 1), open_uploads(&state, 0)], [all; 2]);
 }
