@@ -103,6 +103,12 @@ operations! {
     GET "get-bucket-quota" quotas::show;
 }
 
+/// Returns the names of all operations.
+#[must_use]
+pub fn operation_names() -> Vec<&'static str> {
+    OPERATIONS.iter().map(|operation| operation.name).collect()
+}
+
 /// Returns whether a request has a path of this API. The host may still name a bucket.
 pub fn has_path<B>(request: &Request<B>) -> bool {
     request.uri().path().starts_with(PATH)

@@ -78,6 +78,12 @@ impl Jobs {
         &self.service
     }
 
+    /// Returns the names of all kinds that this gateway works on.
+    #[must_use]
+    pub fn kind_names(&self) -> Vec<&'static str> {
+        self.kinds.keys().copied().collect()
+    }
+
     pub(super) fn kind(&self, name: &str) -> Option<&Known> {
         self.kinds.get(name)
     }
