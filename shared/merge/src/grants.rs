@@ -354,7 +354,8 @@ mod tests {
                 json!({"groups": ["readers"], "tags": [{"key": "k"}]}),
                 false,
             ),
-            (json!({"trust": text("Allow", "*")}), false),
+            (json!({"trust": text("Allow", "*")}), true),
+            (json!({"trust": text("Deny", "*")}), false),
         ] {
             assert_eq!(waits(&none, &added), expected, "{added}");
             assert!(!waits(&added, &Value::Null));
