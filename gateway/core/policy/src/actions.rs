@@ -1,7 +1,9 @@
 //! The `Action` and `NotAction` elements.
 
+pub(crate) mod operator;
 pub(crate) mod s3;
 
+use self::operator::OperatorAction;
 use crate::fault::quoted;
 use crate::pattern::{Pattern, Syntax};
 use crate::place::Place;
@@ -17,6 +19,8 @@ pub(crate) struct ActionPattern {
     pattern: Pattern,
     /// Whether it names a service that Cairn does not have, so that no request matches.
     pub(crate) is_foreign: bool,
+    /// Whether it spells the namespace of the [`operator`] actions.
+    pub(crate) names_operator: bool,
 }
 
 impl ActionPattern {
@@ -41,15 +45,27 @@ impl ActionPattern {
         Ok(Self {
             pattern: Pattern::parse(&text.to_ascii_lowercase(), syntax)?,
             is_foreign,
+            names_operator: operator::is_spelled(text),
         })
     }
 
-    /// Checks that S3 has an action that matches. Stored policies are not checked, because they may come
+    /// Checks that an action of S3 or of the operator matches. Stored policies are not checked, because they may come
     /// from a release that knows more actions.
     ///
     /// # Errors
     /// As [`ActionPattern::parse`].
     pub(crate) fn check_known(&self, text: &str) -> Result<(), String> {
+        if operator::is_misspelled(text) {
+            let text = quoted(text);
+            return Err(format!(
+                "must begin with cairn.admin: to name an operator action, unlike {text}"
+            ));
+        }
+        let is_operator =
+            |action: &OperatorAction| self.matches(action.name().to_ascii_lowercase().as_bytes());
+        if self.names_operator && !OperatorAction::ALL.iter().any(is_operator) {
+            return Err(format!("matches no operator action: {}", quoted(text)));
+        }
         let is_of_s3 = text
             .get(..3)
             .is_some_and(|start| start.eq_ignore_ascii_case("s3:"));
@@ -82,6 +98,9 @@ fn check(text: &str, place: Place<'_>) -> Result<Option<Service>, String> {
             "must be an action like s3:GetObject, not {}",
             quoted(text)
         ));
+    }
+    if operator::is_spelled(text) && matches!(place, Place::Identity | Place::Session) {
+        return Ok(Some(Service::Cairn));
     }
     let Some(service) = Service::find(service) else {
         return check_foreign(service, place).map(|()| None);

@@ -1,5 +1,6 @@
 //! What a policy allows at most. Denials and conditions are ignored, so an answer can name too much, but never too little.
 
+use crate::actions::operator::OperatorAction;
 use crate::actions::s3;
 use crate::document::Policy;
 use crate::effect::Effect;
@@ -40,6 +41,13 @@ impl Policy {
             .allowing_any(&[action.to_ascii_lowercase()])
             .next()
             .is_some()
+    }
+
+    /// Returns the first operator action that a statement allows.
+    #[must_use]
+    pub fn first_operator_action(&self) -> Option<OperatorAction> {
+        let mut all = OperatorAction::ALL.iter().copied();
+        all.find(|action| self.can_allow(action.name()))
     }
 
     /// Returns the first of some buckets on which, or on whose objects, a statement allows something.

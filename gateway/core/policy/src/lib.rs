@@ -16,6 +16,7 @@
 //!   acl                Acl, Grant, CannedAcl; RequestedAcl: what a client asks for
 //!   public             which statements give access to the public; PublicAccessBlock
 //!   bounds             what a policy allows at most, whatever the request
+//!   actions::operator  OperatorAction: the administration of the cluster, which no wildcard grants
 //!   simulation         which statements apply to a request, for tests of policies
 //!   minio              policies of MinIO, converted
 //!
@@ -57,6 +58,7 @@ pub use account::Account;
 pub use acl::{
     Acl, CannedAcl, Grant, Grantee, Permission, RequestedAcl, RequestedGrant, RequestedGrantee,
 };
+pub use actions::operator::OperatorAction;
 pub use caller::{Caller, Identity, Member};
 pub use conditions::AddressRange;
 pub use document::Policy;

@@ -3,7 +3,7 @@
 //! Statements with the same effect and the same actions form a group. A request compares its action once with each
 //! group, and does not touch the statements of the others.
 
-use crate::actions::ActionPattern;
+use crate::actions::{ActionPattern, operator};
 use crate::effect::Effect;
 use crate::principals::Reach;
 use crate::statement::{Case, Choice, Statement};
@@ -27,6 +27,7 @@ pub(crate) struct Statements {
 /// The statements with these actions, in the order of the policy.
 #[derive(Debug)]
 struct Group {
+    effect: Effect,
     actions: Choice<ActionPattern>,
     statements: Vec<Statement>,
 }
@@ -34,6 +35,10 @@ struct Group {
 impl Group {
     fn has(&self, action: &[u8]) -> bool {
         let mut patterns = self.actions.patterns.iter();
+        if self.effect == Effect::Allow && action.starts_with(operator::NAMESPACE.as_bytes()) {
+            return !self.actions.is_negated
+                && patterns.any(|pattern| pattern.names_operator && pattern.matches(action));
+        }
         patterns.any(|pattern| pattern.matches(action)) != self.actions.is_negated
     }
 }
@@ -48,6 +53,7 @@ impl Statements {
         match groups.iter_mut().find(|group| group.actions == actions) {
             Some(group) => group.statements.push(statement),
             None => groups.push(Group {
+                effect: statement.effect,
                 actions,
                 statements: vec![statement],
             }),

@@ -120,6 +120,9 @@ impl Reader<'_> {
             (None, Place::Trust) | (Some(_), _) => {}
             (None, _) => return Err(element.fault("lacks the element Resource")),
         }
+        if self.is_new && misses_the_cluster(&actions, resources.as_ref()) {
+            return Err(element.fault("names an operator action, so it must have the Resource *"));
+        }
         // A statement about other services decides nothing here, so it may also use their keys.
         let is_foreign = !actions.is_negated && actions.patterns.iter().all(|one| one.is_foreign);
         let conditions = match members.take("Condition") {
@@ -217,6 +220,17 @@ impl Reader<'_> {
         }
         Ok(conditions)
     }
+}
+
+/// Returns whether a statement lists operator actions with resources that these actions never have.
+fn misses_the_cluster(
+    actions: &Choice<ActionPattern>,
+    resources: Option<&Choice<ResourcePattern>>,
+) -> bool {
+    let is_all = |pattern: &ResourcePattern| matches!(pattern, ResourcePattern::All);
+    !actions.is_negated
+        && actions.patterns.iter().any(|one| one.names_operator)
+        && resources.is_some_and(|choice| choice.patterns.iter().any(is_all) == choice.is_negated)
 }
 
 /// Takes one of two elements that exclude each other, and whether it is the second.
