@@ -8,6 +8,7 @@
 //! Only the browser itself can save a file of any length, so a form sends the request. A form cannot send the header with
 //! which the scripts of the console identify themselves. It sends a proof instead, which pages of others cannot know.
 
+mod names;
 mod objects;
 mod stream;
 

@@ -114,3 +114,24 @@ async fn only_a_page_of_the_user_gets_an_archive() {
     let request = http::Request::post("/archive");
     assert_eq!(browser.request(request, form).await.status, 401);
 }
+
+#[tokio::test]
+async fn no_entry_leads_out_of_the_archive() {
+    let mut browser = Browser::signed_in().await;
+    let keys = ["in/../../up.txt", "in//top", "in/fine"];
+    let operations = keys.map(|key| json!({"put": {"key": key, "base64": "MTc="}}));
+    let commit = json!({ "operations": operations }).to_string();
+    let made = browser
+        .send(Method::POST, "/v1/buckets/bucket/commit", &commit)
+        .await;
+    assert_eq!(made.status, 200, "{}", made.text());
+    let got = browser
+        .download(&json!({"bucket": "bucket", "folder": "in/", "folders": [""]}))
+        .await;
+    let expected = [
+        ("_cairn-renamed/%2E%2E/%2E%2E/up.txt", "17"),
+        ("_cairn-renamed/%/top", "17"),
+        ("fine", "17"),
+    ];
+    assert_eq!(unpack(&got), files(&expected));
+}

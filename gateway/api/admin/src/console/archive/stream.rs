@@ -20,6 +20,7 @@ use zip::result::ZipResult;
 use zip::write::{FullFileOptions, StreamWriter};
 use zip::{CompressionMethod, DateTime, ZipWriter};
 
+use super::names;
 use super::objects::Objects;
 
 /// The name by which filters in `CAIRN_LOG` select the lines of this module.
@@ -146,7 +147,9 @@ impl Archive {
         };
         let options = options(answer.headers()).map_err(broken)?;
         if let Some(writer) = &mut self.writer {
-            writer.start_file(name, options).map_err(broken)?;
+            writer
+                .start_file(names::of_entry(name).into_owned(), options)
+                .map_err(broken)?;
         }
         self.current = Some(answer.into_body());
         Ok(())
