@@ -1,6 +1,7 @@
 //! Prints to the terminal: results to standard output, logs and errors to standard error. No other module prints.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
+use std::borrow::Cow;
 use std::io::{IsTerminal as _, Write};
 use std::os::fd::AsFd;
 use std::sync::{Arc, OnceLock};
@@ -115,8 +116,27 @@ pub(crate) fn init_logs(is_json: bool) -> Result<(), Fatal> {
     Ok(())
 }
 
+/// Escapes the characters that would control a terminal, because any message can quote a key or the response of a server.
+/// Tabs and line ends stay. The escapes are those of JSON, so that a document keeps its meaning.
+fn harmless(text: &str) -> Cow<'_, str> {
+    let is_harmful = |letter: char| letter.is_control() && !matches!(letter, '\t' | '\n');
+    if !text.contains(is_harmful) {
+        return Cow::Borrowed(text);
+    }
+    let escaped = |letter: char| {
+        if is_harmful(letter) {
+            format!("\\u{:04x}", u32::from(letter))
+        } else {
+            letter.to_string()
+        }
+    };
+    Cow::Owned(text.replace("\r\n", "\n").chars().map(escaped).collect())
+}
+
 /// Prints a line to standard output. A closed pipe, as with `| head`, is not an error.
 pub(crate) fn line(text: impl std::fmt::Display) {
+    let text = text.to_string();
+    let text = harmless(&text);
     let Some(queues) = QUEUES.get() else {
         let _ = writeln!(std::io::stdout().lock(), "{text}");
         return;
@@ -141,14 +161,15 @@ pub(crate) fn output() -> std::io::StdoutLock<'static> {
 
 /// Prints what the user should know besides the results.
 pub(crate) fn notice(text: impl std::fmt::Display) {
-    let _ = Errors.write_all(format!("{text}\n").as_bytes());
+    let _ = Errors.write_all(harmless(&format!("{text}\n")).as_bytes());
     flush();
 }
 
 /// Replaces the last line of the terminal, if standard error is one.
 pub(crate) fn status(text: impl std::fmt::Display) {
     if std::io::stderr().is_terminal() {
-        let _ = write!(std::io::stderr().lock(), "\r\x1b[K{text}");
+        let text = text.to_string();
+        let _ = write!(std::io::stderr().lock(), "\r\x1b[K{}", harmless(&text));
     }
 }
 
@@ -195,6 +216,16 @@ pub(crate) fn error(error: &Fatal) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_text_controls_the_terminal() {
+        assert_eq!(harmless("a\té\r\nb\n"), "a\té\nb\n");
+        assert_eq!(harmless("a\u{1b}[2J\r\u{9b}"), r"a\u001b[2J\u000d\u009b");
+        let document = serde_json::json!({ "key": "\u{7f}\u{9b}\n" });
+        let read: serde_json::Value =
+            serde_json::from_str(&harmless(&document.to_string())).unwrap();
+        assert_eq!(read, document);
+    }
 
     #[test]
     fn an_empty_answer_is_the_usual_one() {

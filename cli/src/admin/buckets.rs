@@ -119,17 +119,10 @@ impl Tally {
 
 /// The line about a key. Control characters are escaped.
 fn line(Key { key, change, error }: &Key) -> String {
-    let mut line = format!("{change}\t");
-    for character in key.chars() {
-        if character.is_control() {
-            line.extend(character.escape_default())
-        } else {
-            line.push(character)
-        }
-    }
+    let mut line = format!("{change}\t{}", super::printable(key));
     if let Some(error) = error {
         line.push('\t');
-        line.push_str(error);
+        line.push_str(&super::printable(error));
     }
     line
 }
@@ -146,7 +139,7 @@ mod tests {
             error: error.map(str::to_owned),
         };
         assert_eq!(line(&key("a é\n\u{1b}[m", None)), "kept\ta é\\n\\u{1b}[m");
-        assert_eq!(line(&key("a", Some("why"))), "kept\ta\twhy");
+        assert_eq!(line(&key("a", Some("why\n"))), "kept\ta\twhy\\n");
     }
 
     #[test]

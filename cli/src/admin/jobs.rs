@@ -86,7 +86,8 @@ pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
         JobCommand::Show { name, failures } => {
             if failures {
                 let report = client.call("GET", &path(&name, "/failures"), Vec::new())?;
-                report.lines().for_each(console::line);
+                // The reports of older releases have the control characters of keys in their messages.
+                report.lines().map(super::printable).for_each(console::line);
                 Ok(())
             } else {
                 print(&find(client, &name)?)
@@ -408,14 +409,16 @@ impl Job {
         }
         if let Some(problem) = &self.problem {
             line.push('\t');
-            line.push_str(problem);
+            line.push_str(&super::printable(problem));
         }
         line
     }
 
     fn lines(&self) -> Vec<String> {
         let text = |name: &str, value: &Option<String>| {
-            value.as_ref().map(|value| format!("{name}\t{value}"))
+            value
+                .as_ref()
+                .map(|value| format!("{name}\t{}", super::printable(value)))
         };
         let rate = (self.status == "running").then(|| {
             format!(

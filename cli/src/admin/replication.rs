@@ -184,7 +184,7 @@ fn failures(client: &Client, bucket: &str) -> Result<(), Fatal> {
                 one.version_id,
                 one.time,
                 one.code,
-                one.message
+                printable(&one.message)
             ));
         }
         match page.next {

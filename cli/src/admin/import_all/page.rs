@@ -177,6 +177,7 @@ fn line(bucket: &str, difference: &Difference) -> String {
     } else {
         format!(" (version {version})")
     };
+    let message = crate::admin::printable(message);
     format!("{bucket}\t{key}{version}\t{message}")
 }
 

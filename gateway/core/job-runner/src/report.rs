@@ -133,7 +133,13 @@ fn healed_line(one: &HealedVersion) -> String {
 
 fn record([bucket, key, version, code, message]: [&str; 5]) -> String {
     let key = utf8_percent_encode(key, &ENCODED);
-    let message = message.replace('"', "\"\"");
+    // A message can quote a key, whose line ends would look like further records.
+    let escaped = |letter: char| match letter {
+        '"' => "\"\"".to_owned(),
+        _ if letter.is_control() => letter.escape_default().to_string(),
+        _ => letter.to_string(),
+    };
+    let message: String = message.chars().map(escaped).collect();
     format!("{bucket},{key},{version},{code},\"{message}\"\n")
 }
 
@@ -216,6 +222,8 @@ mod tests {
         let line = line(&failure("a, \"b\"\n%/ü"));
         let expected = "photos,a%2C%20%22b%22%0A%25/%C3%BC,,AccessDenied,\"a \"\"reason\"\"\"\n";
         assert_eq!(line, expected);
+        let quoting = record(["photos", "a", "", "AccessDenied", "on a\n\u{1b}[31m"]);
+        assert_eq!(quoting, "photos,a,,AccessDenied,\"on a\\n\\u{1b}[31m\"\n");
     }
 
     #[test]
