@@ -148,6 +148,28 @@ impl TransferRun<'_> {
         Ok(bytes)
     }
 
+    /// Sends the request that makes an object. A policy for write-once objects denies it without `If-None-Match`, so a denied
+    /// request is repeated with this header. The first denial stands if the object exists.
+    pub(crate) fn make_object(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &HeaderList,
+        body: &[u8],
+    ) -> Result<StoreAnswer> {
+        let answer = self.store.send(method, path, headers, body)?;
+        if answer.status != 403 || !answer.refusal().is_denied() {
+            return Ok(answer);
+        }
+        let mut headers = headers.clone();
+        headers.insert("if-none-match".into(), "*".into());
+        let again = self.store.send(method, path, &headers, body)?;
+        Ok(match again.status {
+            403 | 409 | 412 | 501 => answer,
+            _ => again,
+        })
+    }
+
     /// Gives an object the wanted attributes. It keeps its tags, and no content travels. Returns the new ETag.
     pub(crate) fn copy_onto_itself(&self, object: &ObjectName, old: &ObjectHead) -> Result<String> {
         let mut headers = self.wanted.for_same_content(&old.headers);
@@ -281,8 +303,7 @@ impl<'a> MultipartUpload<'a> {
         let headers = self.run.wanted.key_headers();
         let answer = self
             .run
-            .store
-            .send("POST", &self.path, &headers, document.as_bytes())?;
+            .make_object("POST", &self.path, &headers, document.as_bytes())?;
         let etag = written_etag(&answer, "CompleteMultipartUploadResult")?;
         self.is_complete = true;
         Ok(etag)

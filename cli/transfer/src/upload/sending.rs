@@ -184,8 +184,7 @@ impl<'a> ObjectUpload<'a> {
             Pending::Bytes(bytes) => {
                 let answer = self
                     .run
-                    .store
-                    .send("PUT", &path, &self.headers, &bytes)?
+                    .make_object("PUT", &path, &self.headers, &bytes)?
                     .success()?;
                 self.run.progress.add(0, self.size);
                 answer.etag()
@@ -227,8 +226,7 @@ impl<'a> ObjectUpload<'a> {
         let reach = self.chunk_headers(pieces);
         let send = || {
             self.run
-                .store
-                .send("POST", &path, &reach, document.as_bytes())
+                .make_object("POST", &path, &reach, document.as_bytes())
         };
         let mut answer = send()?;
         for _ in 0..REPAIRS_MAX {
