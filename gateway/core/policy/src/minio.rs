@@ -9,11 +9,13 @@
 //! user with a path that names the one to whom it belongs.
 
 mod accepted;
+mod canned;
 mod convert;
 mod elements;
 mod services;
 mod user_name;
 
+pub use canned::{canned, canned_names};
 pub use convert::{Converted, all, convert, denies, limits};
 pub use elements::statements;
 pub use user_name::of_user;

@@ -8,7 +8,7 @@ use cairn_identity::iam::documents::{
     GroupDocument, Holder, ManagedPolicy, PolicySet, Record as _, UserDocument,
 };
 use cairn_identity::iam::{Directory, IamError, Kept, Managed, Target, builtin};
-use cairn_policy::minio;
+use cairn_policy::minio::{self, canned, canned_names};
 use cairn_s3::Timestamp;
 use http::StatusCode;
 use serde::Deserialize;
@@ -18,17 +18,8 @@ use super::access_keys::check_inherited;
 use super::ask::{Ask, Need, Reply};
 use super::error::AdminError;
 use super::groups;
-use super::info::READ_SERVER_INFO;
 use super::users::{self, PER_CHANGE};
 
-/// The policies that every MinIO has. An account gets one when it is attached for the first time.
-const CANNED: [(&str, &[&str]); 5] = [
-    ("consoleAdmin", &["*"]),
-    ("diagnostics", &[READ_SERVER_INFO]),
-    ("readonly", &["s3:GetBucketLocation", "s3:GetObject"]),
-    ("readwrite", &["s3:*"]),
-    ("writeonly", &["s3:PutObject"]),
-];
 /// The maximum number of versions of a policy.
 const VERSIONS_MAX: usize = 5;
 
@@ -64,21 +55,6 @@ pub(super) fn converted(policy: &Value) -> Result<Value, AdminError> {
     converted.policy.ok_or_else(|| AdminError::invalid(message))
 }
 
-/// Returns the document of a policy that every MinIO has.
-fn canned(name: &str) -> Option<Value> {
-    let (_, actions) = CANNED.iter().find(|(known, _)| *known == name)?;
-    let allowing = |resource: &str| {
-        let statement = json!({ "Effect": "Allow", "Action": actions, "Resource": [resource] });
-        json!({ "Version": "2012-10-17", "Statement": [statement] })
-    };
-    if actions.iter().all(|action| action.starts_with("s3:")) {
-        converted(&allowing("arn:aws:s3:::*")).ok()
-    } else {
-        // The administrative actions are those of Cairn already.
-        Some(allowing("*"))
-    }
-}
-
 /// Finds a policy of the account or a built-in one.
 fn find(all: &Directory, name: &str) -> Result<Managed, AdminError> {
     let own = all
@@ -98,9 +74,7 @@ fn document(policy: &Managed) -> Value {
 /// `GET list-canned-policies`
 pub(super) async fn list(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     let all = ask.directory().await?;
-    let canned = CANNED
-        .iter()
-        .filter_map(|(name, _)| Some(((*name).to_owned(), canned(name)?)));
+    let canned = canned_names().filter_map(|name| Some((name.to_owned(), canned(name)?)));
     let built_in = builtin::ALL.iter().map(Managed::BuiltIn);
     let own = all.named::<ManagedPolicy>().cloned().map(Managed::Own);
     let others = built_in
@@ -478,7 +452,7 @@ mod tests {
 
     #[test]
     fn the_policies_of_every_minio_are_valid() {
-        for (name, _) in CANNED {
+        for name in canned_names() {
             let document = canned(name).unwrap().to_string();
             let place = cairn_policy::Place::Identity;
             assert!(
