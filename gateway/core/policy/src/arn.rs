@@ -76,6 +76,13 @@ impl ArnPattern {
             .unwrap_or(Match::Yes)
     }
 
+    pub(crate) fn parts(&self) -> &[Pattern] {
+        match self {
+            Self::Any => &[],
+            Self::Parts(patterns) => patterns.as_slice(),
+        }
+    }
+
     pub(crate) fn is_fixed(&self) -> bool {
         match self {
             Self::Any => false,

@@ -7,7 +7,7 @@ mod values;
 
 use crate::effect::Effect;
 use crate::keys::{Context, Key};
-use crate::pattern::Match;
+use crate::pattern::{Match, Pattern};
 
 pub use address::AddressRange;
 pub(crate) use operator::Operator;
@@ -33,6 +33,11 @@ pub(crate) enum Quantifier {
 }
 
 impl Condition {
+    /// The key, and those of the variables in the values.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        std::iter::once(&self.key).chain(self.values.patterns().flat_map(Pattern::keys))
+    }
+
     /// Whether a request meets the condition.
     pub(crate) fn is_met(&self, context: &dyn Context, effect: Effect) -> bool {
         if let Values::Null(wanted) = &self.values {

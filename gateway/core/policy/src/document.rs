@@ -6,6 +6,7 @@ mod read;
 use crate::actions::ACTION_MAX;
 use crate::bytes::Joined;
 use crate::caller::Caller;
+use crate::claims;
 use crate::fault::Fault;
 use crate::json;
 use crate::place::Place;
@@ -35,9 +36,22 @@ impl Policy {
     /// Parses a policy document that is about to be stored.
     ///
     /// # Errors
-    /// As [`Policy::parse`], and for an action that S3 does not have.
+    /// As [`Policy::parse`], and for an action that S3 does not have or a claim that never has a value.
     pub fn parse_new(text: &str, place: Place<'_>) -> Result<Self, Fault> {
-        Self::read(text, place, true)
+        let policy = Self::read(text, place, true)?;
+        policy.check_claims(place)?;
+        Ok(policy)
+    }
+
+    /// Checks that all claims in a new policy can have a value. Only a trust policy sees the whole token of a provider.
+    ///
+    /// # Errors
+    /// A [`Fault`] that names the claim.
+    pub fn check_claims(&self, place: Place<'_>) -> Result<(), Fault> {
+        if self.is_trust {
+            return Ok(());
+        }
+        claims::check_kept(&self.statements).map_err(|message| Fault::malformed(place, message))
     }
 
     fn read(text: &str, place: Place<'_>, is_new: bool) -> Result<Self, Fault> {

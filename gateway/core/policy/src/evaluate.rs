@@ -44,6 +44,9 @@ pub struct Policies<'a> {
     /// Whether a caller needs the permission of its own account to assume a role of another one, even if the role names
     /// the caller. Accounts from Ceph, which does not ask for it, are exempt.
     pub needs_consent: bool,
+    /// Whether the caller has signed in at an identity provider, but its session does not say as whom. Older releases issue
+    /// such sessions. A statement that denies something to some subjects then applies.
+    pub lacks_claims: bool,
 }
 
 /// The access control lists of a request.
@@ -85,6 +88,9 @@ fn check<'p>(policies: &Policies<'p>, request: &Request<'_>) -> Result<(), Reaso
     let action = Joined::<ACTION_MAX>::lower(request.action);
     let case = request.case(action.as_bytes());
     let policy = refuse(policies, request, &case)?;
+    if policies.lacks_claims {
+        refuse_by_claims(policies, &case)?;
+    }
     let is_trust = policies.resource.is_some_and(|policy| policy.is_trust);
     let resource_type = if is_trust {
         PolicyType::Trust
@@ -150,6 +156,28 @@ fn refuse<'p>(
             refused => refused.map(|()| Some(policy)),
         },
     }
+}
+
+/// Fails if a policy could deny a request, depending on claims that the session lacks.
+fn refuse_by_claims<'p>(policies: &Policies<'p>, case: &Case<'_>) -> Result<(), Reason<'p>> {
+    let of = |list: &'p [Arc<Policy>], kind: PolicyType| {
+        list.iter().map(move |policy| (&**policy, kind))
+    };
+    let session = policies.session.unwrap_or_default();
+    let resource = policies.resource.filter(|policy| !policy.is_trust);
+    let all = of(policies.identity, PolicyType::Identity)
+        .chain(of(session, PolicyType::Session))
+        .chain(resource.map(|policy| (policy, PolicyType::Resource)));
+    for (policy, kind) in all {
+        if let Some(statement) = policy.statements.denial_by_claims(case) {
+            return Err(Reason::ExplicitDeny {
+                policy: kind,
+                sid: statement.sid.as_deref(),
+                number: statement.number,
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Fails if one policy denies a request.

@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use crate::claims;
+
 /// Supplies the values of condition keys. A key is asked for only when a statement needs it.
 pub trait Context {
     /// Returns the value of a key with this index, starting at 0, or `None` after the last one. A
@@ -21,7 +23,7 @@ pub enum Key {
     /// A key that names a tag, for example `aws:PrincipalTag/team`.
     Tag(Tagged, Box<str>),
     /// A claim of an identity provider, for example `accounts.example.com:sub`: the provider
-    /// without `https://`, and the name of the claim.
+    /// without `https://`, or `jwt` or `ldap`, and the name of the claim.
     Claim(Box<str>, Box<str>),
 }
 
@@ -192,6 +194,9 @@ impl Key {
         if let Some((_, what)) = foreign.find(|(start, _)| tail(name, start).is_some()) {
             return Err(format!("belongs to {what}, which Cairn does not have"));
         }
+        if let Some(parsed) = claims::parse(name) {
+            return parsed;
+        }
         match name.rsplit_once(':') {
             Some((issuer, claim)) if is_issuer(issuer) && is_claim(claim) => {
                 Ok(Self::Claim(issuer.into(), claim.into()))
@@ -204,7 +209,11 @@ impl Key {
     pub(crate) fn is_list(&self) -> bool {
         use Plain::{S3RequestObjectTagKeys, StsTransitiveTagKeys, TagKeys};
         let lists = [TagKeys, S3RequestObjectTagKeys, StsTransitiveTagKeys];
-        matches!(self, Self::Plain(key) if lists.contains(key))
+        match self {
+            Self::Plain(key) => lists.contains(key),
+            Self::Claim(source, claim) => claims::is_list(source, claim),
+            Self::Tag(..) => false,
+        }
     }
 }
 

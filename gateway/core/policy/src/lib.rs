@@ -13,6 +13,7 @@
 //!   request            Request: one action of a caller on a resource
 //!   resource           Resource: the bucket, object or other resource of the request
 //!   keys               Key: the condition keys; Context: their values
+//!   claims             the claims about a person that a session keeps
 //!   acl                Acl, Grant, CannedAcl; RequestedAcl: what a client asks for
 //!   public             which statements give access to the public; PublicAccessBlock
 //!   bounds             what a policy allows at most, whatever the request
@@ -32,6 +33,7 @@ mod arn;
 mod bounds;
 mod bytes;
 mod caller;
+mod claims;
 mod conditions;
 mod document;
 mod effect;
@@ -60,6 +62,7 @@ pub use acl::{
 };
 pub use actions::operator::OperatorAction;
 pub use caller::{Caller, Identity, Member};
+pub use claims::{JWT, KEPT_CLAIMS, LDAP};
 pub use conditions::AddressRange;
 pub use document::Policy;
 pub use evaluate::{Acls, Decision, Policies, evaluate};

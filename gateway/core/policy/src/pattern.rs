@@ -111,6 +111,11 @@ impl Pattern {
         matches!(&*self.runs, [run] if run.is_empty())
     }
 
+    /// The keys of the variables.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.variables.iter().map(|variable| &variable.key)
+    }
+
     /// Matches a text for a request.
     pub(crate) fn matches(&self, text: &[u8], context: &dyn Context) -> Match {
         // Most patterns have no variable, and setting up the values would cost more than the match.

@@ -75,6 +75,14 @@ impl ResourcePattern {
         })
     }
 
+    /// The pattern of the name, which can contain variables.
+    pub(crate) fn name(&self) -> Option<&Pattern> {
+        match self {
+            Self::All | Self::Foreign => None,
+            Self::Named { name, .. } => Some(name),
+        }
+    }
+
     pub(crate) fn matches(&self, target: &Target<'_>, context: &dyn Context) -> Match {
         let (service, scope, name) = match self {
             Self::All => return Match::Yes,

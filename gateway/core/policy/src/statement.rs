@@ -3,8 +3,8 @@
 use crate::caller::Caller;
 use crate::conditions::{Condition, any};
 use crate::effect::Effect;
-use crate::keys::Context;
-use crate::pattern::Match;
+use crate::keys::{Context, Key};
+use crate::pattern::{Match, Pattern};
 use crate::principals::{Principal, Reach, exempt};
 use crate::resource::Target;
 use crate::resources::ResourcePattern;
@@ -45,7 +45,40 @@ impl Statement {
         if !self.has_resource(case) {
             return Reach::Nobody;
         }
-        let reach = match &self.principals {
+        let reach = self.reach_of_principals(case);
+        let mut conditions = self.conditions.iter();
+        if reach > Reach::Nobody && conditions.all(|one| one.is_met(case.context, self.effect)) {
+            reach
+        } else {
+            Reach::Nobody
+        }
+    }
+
+    /// Whether the statement could apply to a request with an action that it names, depending on claims of the caller.
+    pub(crate) fn depends_on_claims(&self, case: &Case<'_>) -> bool {
+        let is_claim = |key: &Key| matches!(key, Key::Claim(..));
+        let may_be_met =
+            |one: &Condition| one.keys().any(is_claim) || one.is_met(case.context, self.effect);
+        self.keys().any(is_claim)
+            && (self.keys_of_resources().any(is_claim) || self.has_resource(case))
+            && self.reach_of_principals(case) > Reach::Nobody
+            && self.conditions.iter().all(may_be_met)
+    }
+
+    /// All keys of conditions and variables.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        let of_conditions = self.conditions.iter().flat_map(Condition::keys);
+        self.keys_of_resources().chain(of_conditions)
+    }
+
+    fn keys_of_resources(&self) -> impl Iterator<Item = &Key> {
+        let resources = self.resources.iter().flat_map(|choice| &choice.patterns);
+        let names = resources.filter_map(ResourcePattern::name);
+        names.flat_map(Pattern::keys)
+    }
+
+    fn reach_of_principals(&self, case: &Case<'_>) -> Reach {
+        match &self.principals {
             None => Reach::Caller,
             Some(choice) if choice.is_negated => {
                 if exempt(&choice.patterns, &case.caller) {
@@ -61,12 +94,6 @@ impl Statement {
                     .map(|principal| principal.reach(&case.caller));
                 reaches.max().unwrap_or(Reach::Nobody)
             }
-        };
-        let mut conditions = self.conditions.iter();
-        if reach > Reach::Nobody && conditions.all(|one| one.is_met(case.context, self.effect)) {
-            reach
-        } else {
-            Reach::Nobody
         }
     }
 

@@ -88,6 +88,13 @@ impl Statements {
             .min_by_key(|statement| statement.number)
     }
 
+    /// A statement that could deny a request, depending on claims of the caller.
+    pub(crate) fn denial_by_claims(&self, case: &Case<'_>) -> Option<&Statement> {
+        let groups = self.denying.iter().filter(|group| group.has(case.action));
+        let mut statements = groups.flat_map(|group| &group.statements);
+        statements.find(|statement| statement.depends_on_claims(case))
+    }
+
     /// All statements that apply to a request.
     pub(crate) fn matched(&self, case: &Case<'_>) -> Matched {
         let numbers = |groups: &[Group]| {

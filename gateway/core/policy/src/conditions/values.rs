@@ -75,6 +75,16 @@ impl Values {
         Ok(())
     }
 
+    /// The values that can contain variables.
+    pub(crate) fn patterns(&self) -> impl Iterator<Item = &Pattern> {
+        let (texts, arns): (&[Pattern], &[ArnPattern]) = match self {
+            Self::Text(list) => (list, &[]),
+            Self::Arn(list) => (&[], list),
+            _ => (&[], &[]),
+        };
+        texts.iter().chain(arns.iter().flat_map(ArnPattern::parts))
+    }
+
     /// Whether a value of the request matches one of these.
     pub(super) fn match_text(&self, found: &str, context: &dyn Context) -> Match {
         let is_match = match self {

@@ -165,6 +165,7 @@ impl World {
                 ..PublicAccessBlock::default()
             },
             needs_consent: false,
+            lacks_claims: false,
         };
         let names = Names::new(&self.who);
         let request = Request {
