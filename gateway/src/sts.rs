@@ -8,8 +8,8 @@
 use cairn_iam::{Parameters, QueryError};
 use cairn_identity::Identity;
 use cairn_identity::sts::{
-    AssumeRole, AssumeRoleWithWebIdentity, AssumedRole, Credentials, SessionParameters, StsCode,
-    StsError, Tag, is_same_key,
+    AssumeRole, AssumeRoleWithWebIdentity, AssumedRole, Credentials, PersonSession,
+    SessionParameters, StsCode, StsError, Tag, is_same_key,
 };
 use cairn_requests::trail;
 use cairn_s3::Timestamp;
@@ -130,9 +130,17 @@ async fn assume_role(call: &Call) -> Result<Output, QueryError> {
 async fn assume_role_with_web_identity(call: &Call) -> Result<Output, QueryError> {
     let parameters = &call.parameters;
     let token = parameters.need("WebIdentityToken")?.to_owned();
+    // Clients of MinIO send no role, or a placeholder if their library demands one.
+    let role = parameters
+        .get("RoleArn")
+        .filter(|arn| arn.starts_with("arn:aws:iam:"));
+    let session = match role {
+        Some(_) => parameters.need("RoleSessionName")?,
+        None => "",
+    };
     let input = AssumeRoleWithWebIdentity {
-        role: parameters.need("RoleArn")?.to_owned(),
-        session: parameters.need("RoleSessionName")?.to_owned(),
+        role: role.unwrap_or_default().to_owned(),
+        session: session.to_owned(),
         seconds: parameters.parsed("DurationSeconds")?,
         token: Zeroizing::new(token),
         confirmed: call.confirmed,
@@ -143,6 +151,9 @@ async fn assume_role_with_web_identity(call: &Call) -> Result<Output, QueryError
             ..SessionParameters::default()
         },
     };
+    if role.is_none() {
+        return Box::pin(sign_in_with_web_identity(call, input)).await;
+    }
     let gateway = &call.gateway;
     let service = &gateway.service;
     let session = service.identities.assume_role_with_web_identity(
@@ -151,14 +162,7 @@ async fn assume_role_with_web_identity(call: &Call) -> Result<Output, QueryError
         input,
     );
     let session = session.await?;
-    // The request is not signed, so the audit log names the session.
-    let issued = &session.assumed.credentials;
-    let user = service
-        .identities
-        .session_user(&issued.access_key, &issued.session_token);
-    if let Ok(user) = user.await {
-        trail::user(&user);
-    }
+    note_session(call, &session.assumed.credentials).await;
     let mut output = assumed_role(&session.assumed);
     output.extend([
         ("Provider".to_owned(), session.provider.into()),
@@ -169,6 +173,49 @@ async fn assume_role_with_web_identity(call: &Call) -> Result<Output, QueryError
         ),
     ]);
     Ok(output.into())
+}
+
+/// `AssumeRoleWithWebIdentity` without a role.
+async fn sign_in_with_web_identity(
+    call: &Call,
+    input: AssumeRoleWithWebIdentity,
+) -> Result<Output, QueryError> {
+    let (identities, issuers) = (&call.gateway.service.identities, &call.gateway.issuers);
+    let signed_in = identities.sign_in_with_web_identity(issuers.as_ref(), input);
+    let (person, session) = signed_in.await?;
+    let audience = person.claims.iter().find(|claim| claim.name == "aud");
+    let audience = audience.map_or("", |claim| claim.value.as_str());
+    let mut output = person_session(call, &session).await;
+    output.extend([
+        ("Provider".to_owned(), person.source.as_str().into()),
+        ("Audience".to_owned(), audience.into()),
+        (
+            "SubjectFromWebIdentityToken".to_owned(),
+            person.subject.as_str().into(),
+        ),
+    ]);
+    Ok(output.into())
+}
+
+/// Describes the session of a person to the client, and names it in the audit log.
+async fn person_session(call: &Call, session: &PersonSession) -> Map<String, Value> {
+    note_session(call, &session.credentials).await;
+    assumed_role(&AssumedRole {
+        credentials: session.credentials.clone(),
+        arn: session.arn.clone(),
+        id: session.id.clone(),
+        source_identity: String::new(),
+        packed: session.packed,
+    })
+}
+
+/// Names a new session in the audit log, because the request for it is not signed.
+async fn note_session(call: &Call, issued: &Credentials) {
+    let identities = &call.gateway.service.identities;
+    let user = identities.session_user(&issued.access_key, &issued.session_token);
+    if let Ok(user) = user.await {
+        trail::user(&user);
+    }
 }
 
 fn policy_arns(parameters: &Parameters) -> Vec<String> {

@@ -34,7 +34,7 @@ pub(super) fn create(ask: &Ask<'_>) -> Result<Task, QueryError> {
         created_ms: ask.stamp.now_ms,
         client_ids: ask.parameters.list("ClientIDList"),
         thumbprints: ask.parameters.list("ThumbprintList"),
-        tags: Vec::new(),
+        ..ProviderDocument::default()
     };
     let tags = ask.tags();
     let target = Target::Place("oidc-provider", "/".to_owned(), provider.address.clone());

@@ -6,7 +6,7 @@ mod trust;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_policy::{Decision, Policies, Reason, Request, Resource, evaluate};
 
-use crate::{Identities, Origin, User};
+use crate::{Identities, LimitedKind, Origin, User};
 
 pub use circumstances::Circumstances;
 pub(crate) use trust::{TrustedRole, check_trust};
@@ -19,6 +19,9 @@ pub fn own_policies(user: &User) -> Policies<'_> {
     Policies {
         identity: limited.map_or(user.policies.as_slice(), |limited| &limited.policies),
         session: session.and_then(|session| session.policies.as_deref()),
+        lacks_claims: limited.is_some_and(|limited| {
+            matches!(limited.kind, LimitedKind::RoleSession { claims: None, .. })
+        }),
         ..Policies::default()
     }
 }

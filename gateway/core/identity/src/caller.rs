@@ -9,6 +9,7 @@ use cairn_objects::SecretKey;
 use cairn_policy::{Account, Caller, Context, Identity as PolicyIdentity, Member, Policy};
 use cairn_wire::metadata as wire;
 
+use crate::person::{Claim, Person};
 use crate::rates::RateLimits;
 use crate::users::User;
 
@@ -53,7 +54,14 @@ pub enum LimitedKind {
     RoleSession {
         /// The ARN of the role.
         role: String,
+        /// The claims that the session has kept from the token of an identity provider. `None` if an older release has issued
+        /// the session for such a token.
+        claims: Option<Vec<Claim>>,
     },
+    /// A session of a person.
+    Person(Arc<Person>),
+    /// A personal key, or a session that such a key has started.
+    PersonalKey(Arc<Person>),
     /// A session that a user started for another person or program with `GetFederationToken`.
     FederatedUser {
         /// The ARN of the user, or `None` for the root user.
@@ -62,7 +70,7 @@ pub enum LimitedKind {
 }
 
 /// What a session of a role or a federated user adds to the identity.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Session {
     /// The policies that the session got when it began. `None` does not limit the session.
     pub policies: Option<Vec<Arc<Policy>>>,
@@ -148,7 +156,7 @@ impl User {
         let is_role = self
             .limited()
             .is_some_and(|limited| matches!(limited.kind, LimitedKind::RoleSession { .. }));
-        self.is_temporary() && !is_role
+        self.is_temporary() && !is_role && !self.is_person_session()
     }
 
     /// Returns whether this is the root user of an account.
@@ -179,8 +187,10 @@ impl User {
             Identity::Anonymous => return Caller::Anonymous,
             Identity::Root => PolicyIdentity::Root,
             Identity::Limited(limited) => match &limited.kind {
-                LimitedKind::User => PolicyIdentity::User(&limited.arn),
-                LimitedKind::RoleSession { role } => PolicyIdentity::RoleSession {
+                LimitedKind::User | LimitedKind::Person(_) | LimitedKind::PersonalKey(_) => {
+                    PolicyIdentity::User(&limited.arn)
+                }
+                LimitedKind::RoleSession { role, .. } => PolicyIdentity::RoleSession {
                     role,
                     session: &limited.arn,
                 },

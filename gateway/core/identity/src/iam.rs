@@ -44,6 +44,7 @@ pub use names::Stamp;
 pub(crate) use names::{TAG_RULE, is_tag, letters};
 pub use policies::Managed;
 pub use request::{Account, Request, Target};
+pub(crate) use roles::check_provider;
 pub use simulation::{NamedPolicy, Simulated, Simulation, Statement};
 pub(crate) use store::KnownAccounts;
 pub use users::{Renamable, Who};

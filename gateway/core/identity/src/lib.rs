@@ -5,6 +5,7 @@
 //!                                        │
 //!        ├── users            accounts by their access keys, and the secret keys
 //!        ├── iam              users, groups, roles and policies of an account
+//!        ├── person           people of an identity provider or a directory
 //!        ├── sts              temporary credentials, and sessions of the web console
 //!        ├── bearer_token     tokens for chunks, changes, jobs and the catalog
 //!        └── rates            rate limits of accounts and access keys
@@ -21,6 +22,7 @@ pub mod cache;
 mod caller;
 mod display_names;
 pub mod iam;
+pub mod person;
 pub mod rates;
 pub mod sts;
 pub mod tuning;
@@ -49,6 +51,7 @@ pub use users::User;
 
 use crate::cache::Cache;
 use crate::iam::KnownAccounts;
+use crate::person::ConfiguredProvider;
 use crate::rates::KnownLimits;
 use crate::sts::{KnownOwners, KnownSession, KnownSiteKeys, SignOuts};
 use crate::users::{KeyUses, KnownKey};
@@ -75,6 +78,8 @@ pub struct Identities {
     key_uses: KeyUses,
     /// The users, groups, roles and policies of accounts.
     records: KnownAccounts,
+    /// The identity provider in the settings of this gateway.
+    configured_provider: ConfiguredProvider,
     /// The accounts by number, which the ARNs of roles contain.
     owners: KnownOwners,
     /// The master key, which decrypts secret keys and session tokens.
@@ -108,6 +113,7 @@ impl Identities {
             sign_outs: Cache::default(),
             key_uses: KeyUses::default(),
             records: KnownAccounts::default(),
+            configured_provider: ConfiguredProvider::default(),
             owners: KnownOwners::default(),
             master_key: KnownKey::default(),
             site_keys: KnownSiteKeys::default(),

@@ -3,6 +3,7 @@
 //! ```text
 //!   GetSessionToken, GetFederationToken        a session of the caller, or of a user named by it
 //!   AssumeRole, AssumeRoleWithWebIdentity      a session of a role, if its trust policy allows it
+//!   AssumeRoleWithWebIdentity without a role   a session of a person, with the policies that a claim names
 //!        │
 //!        └─ issue ─> access key ASIA.., secret key, session token      nothing is stored
 //!                                                        │
@@ -20,6 +21,7 @@ mod jwt;
 mod old_numbers;
 mod owners;
 mod parameters;
+mod person_sessions;
 mod roles;
 mod session;
 mod sign_outs;
@@ -37,6 +39,7 @@ pub use error::{StsCode, StsError};
 pub use jwt::KeySet;
 pub(crate) use owners::KnownOwners;
 pub use parameters::{SessionParameters, Tag, is_same_key};
+pub use person_sessions::{PERSON_DURATION_MAX, PersonSession};
 pub use roles::{AssumeRole, AssumedRole};
 pub(crate) use session::KnownSession;
 pub(crate) use sign_outs::SignOuts;

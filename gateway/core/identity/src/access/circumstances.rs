@@ -34,7 +34,12 @@ impl Context for Circumstances<'_> {
             Key::Tag(Tagged::Principal, name) => self.principal_tag(name).map(Cow::Borrowed),
             Key::Tag(Tagged::Bucket, name) => self.bucket_tag(name).map(Cow::Borrowed),
             Key::Tag(Tagged::ExistingObject, name) => self.object_tag(name).map(Cow::Borrowed),
-            Key::Tag(..) | Key::Claim(..) => None,
+            Key::Claim(prefix, name) => {
+                let own = self.origin.user.value_of_claim(prefix, name, index);
+                let of_token = || self.origin.conditions.value(key, index);
+                return own.map(Cow::Borrowed).or_else(of_token);
+            }
+            Key::Tag(..) => None,
         };
         match own {
             Some(value) => (index == 0).then_some(value),
@@ -92,10 +97,11 @@ impl Circumstances<'_> {
         match self.origin.user.limited() {
             None => format!("arn:aws:iam::{}:root", self.account()).into(),
             Some(limited) => match &limited.kind {
-                LimitedKind::RoleSession { role } => Cow::Borrowed(role),
-                LimitedKind::User | LimitedKind::FederatedUser { .. } => {
-                    Cow::Borrowed(&limited.arn)
-                }
+                LimitedKind::RoleSession { role, .. } => Cow::Borrowed(role),
+                LimitedKind::User
+                | LimitedKind::FederatedUser { .. }
+                | LimitedKind::Person(_)
+                | LimitedKind::PersonalKey(_) => Cow::Borrowed(&limited.arn),
             },
         }
     }
@@ -107,7 +113,9 @@ impl Circumstances<'_> {
             Identity::Limited(limited) => match limited.kind {
                 LimitedKind::User => "User",
                 LimitedKind::RoleSession { .. } => "AssumedRole",
-                LimitedKind::FederatedUser { .. } => "FederatedUser",
+                LimitedKind::FederatedUser { .. }
+                | LimitedKind::Person(_)
+                | LimitedKind::PersonalKey(_) => "FederatedUser",
             },
         }
     }

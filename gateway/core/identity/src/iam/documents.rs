@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::person::Person;
+
 /// A kind of record.
 pub trait Record: Clone + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The number of the kind in the metadata. It never changes.
@@ -98,6 +100,9 @@ pub struct UserDocument {
     /// The user whose further access key this user stands for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<ParentUser>,
+    /// The owner of a personal key, as of the latest sign-in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub person: Option<Person>,
 }
 
 /// The user from whom another one has copied its permissions. The copy works only as far as its parent still does.
@@ -243,6 +248,27 @@ pub struct ProviderDocument {
     pub thumbprints: Vec<String>,
     /// The tags.
     pub tags: Vec<Tag>,
+    /// Whether persons sign in without a role. If one site removes this field while another changes the rule, the removal wins.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub maps_claims: bool,
+    /// The rule that gives persons their policies. Sites that set different rules at the same time end up with all of them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub claim_rules: Vec<ClaimRule>,
+}
+
+/// How a token of a provider names policies.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClaimRule {
+    /// A digest of the other fields.
+    pub id: String,
+    /// The claim with the names of policies.
+    pub claim: String,
+    /// Only names that begin with this text count.
+    pub prefix: String,
+    /// The names of the policies of everybody. If there are any, the claim is not read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<String>,
 }
 
 macro_rules! records {

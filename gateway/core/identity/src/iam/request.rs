@@ -62,6 +62,19 @@ pub struct Request {
 }
 
 impl Request {
+    /// Returns a request without tags, a policy or a new name.
+    pub(crate) fn plain(action: &'static str, target: Target) -> Self {
+        Self {
+            action,
+            tagging: None,
+            target,
+            policy_arn: None,
+            tags: Vec::new(),
+            new_path: None,
+            new_name: None,
+        }
+    }
+
     /// Returns the ARN that a user or a group will have, if the request changes its name or path.
     fn renamed(&self, directory: &Directory) -> Option<String> {
         fn place<T: Kept>(directory: &Directory, name: &str, request: &Request) -> Option<String> {

@@ -130,7 +130,7 @@ impl Directory {
     }
 }
 
-fn check_provider(provider: &ProviderDocument) -> Result<(), IamError> {
+pub(crate) fn check_provider(provider: &ProviderDocument) -> Result<(), IamError> {
     let address = &provider.address;
     let is_visible = address
         .bytes()

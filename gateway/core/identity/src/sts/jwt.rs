@@ -10,10 +10,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cairn_keys::{Curve, PublicKey};
 use cairn_objects::Timestamp;
+use cairn_policy::KEPT_CLAIMS;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::error::{StsCode, StsError};
+use crate::person::Claim;
 
 /// The maximum length of a token, as on AWS.
 const TOKEN_LEN_MAX: usize = 20_000;
@@ -21,6 +23,8 @@ const TOKEN_LEN_MAX: usize = 20_000;
 const KEYS_MAX: usize = 100;
 /// The maximum number of keys that are tried for one token. A provider with several keys must name one in the token.
 const CANDIDATES_MAX: usize = 8;
+/// The maximum length of the claims that a session keeps.
+const KEPT_LEN_MAX: usize = 1_280;
 /// How many seconds the clocks of provider and server may differ.
 const SKEW_SECS: u64 = 60;
 
@@ -208,10 +212,36 @@ impl Claims {
     }
 
     /// Returns the texts of a claim that is a text or a list.
-    fn texts(&self, name: &str) -> impl Iterator<Item = &str> {
+    pub(super) fn texts(&self, name: &str) -> impl Iterator<Item = &str> {
         let value = self.all.get(name);
         let list = value.and_then(Value::as_array).into_iter().flatten();
         value.into_iter().chain(list).filter_map(Value::as_str)
+    }
+
+    /// Returns the claims that a session keeps.
+    pub(super) fn kept(&self) -> Result<Vec<Claim>, StsError> {
+        let value = |name: &str| match name {
+            "aud" => Some(self.audience()),
+            _ => self.text(name),
+        };
+        let kept = KEPT_CLAIMS
+            .into_iter()
+            .filter_map(|name| Some(Claim::new(name, value(name)?)));
+        let kept: Vec<Claim> = kept.collect();
+        // Leaving one out would disable the statements that deny something by it.
+        if kept.iter().map(|claim| claim.value.len()).sum::<usize>() > KEPT_LEN_MAX {
+            let names = KEPT_CLAIMS.join(", ");
+            let message =
+                format!("The claims {names} have more than {KEPT_LEN_MAX} bytes together.");
+            return Err(invalid(message));
+        }
+        Ok(kept)
+    }
+
+    /// Returns when the provider issued the token.
+    pub(super) fn issued_ms(&self) -> Option<u64> {
+        let seconds = self.all.get("iat")?.as_u64()?;
+        Some(seconds.saturating_mul(1_000))
     }
 
     /// Returns a claim that is an object.

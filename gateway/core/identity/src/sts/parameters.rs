@@ -61,7 +61,7 @@ impl SessionParameters {
     /// `ValidationError`, `MalformedPolicyDocument`, `PackedPolicyTooLarge`.
     pub(super) fn check(&mut self) -> Result<u64, StsError> {
         if !self.policy.is_empty() {
-            Policy::parse(&self.policy, Place::Session)?;
+            Policy::parse(&self.policy, Place::Session)?.check_claims(Place::Session)?;
             self.policy = without_blanks(&self.policy);
         }
         if self.policy_arns.len() > POLICY_ARNS_MAX {

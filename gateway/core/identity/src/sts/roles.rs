@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_data::error;
+use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_policy::{Account, Caller, Place, Policy};
 
@@ -17,6 +18,7 @@ use crate::Identities;
 use crate::access::{TrustedRole, check_trust};
 use crate::caller::{Identity, Limited, LimitedKind, Origin, Session};
 use crate::iam::{DENY_ALL, Role};
+use crate::person::Claim;
 use crate::users::User;
 
 /// The default duration of a session in seconds.
@@ -116,6 +118,7 @@ impl Identities {
         let session = NewSession {
             name: input.session,
             provider: String::new(),
+            claims: Vec::new(),
             seconds,
             packed,
         };
@@ -191,11 +194,20 @@ impl Identities {
             id: role.document.id.clone(),
             session: session.name,
             provider: session.provider,
+            claims: session.claims,
         };
         let (arn, id) = (described.arn(owner.account()), described.unique_id());
+        // During an upgrade, the gateways of the older release must still accept the session.
+        let subject = if !described.claims.is_empty()
+            && self.views.has_level(LEVEL_OF_ORGANISATIONS).await?
+        {
+            Subject::RoleWithClaims(described)
+        } else {
+            Subject::Role(described)
+        };
         let token = SessionToken {
             parameters: Some(parameters),
-            subject: Some(Subject::Role(described)),
+            subject: Some(subject),
             ..SessionToken::default()
         };
         Ok(AssumedRole {
@@ -232,9 +244,13 @@ impl Identities {
         }
         let some = |text: &String| (!text.is_empty()).then(|| text.clone());
         let transitive = parameters.tags.iter().filter(|tag| tag.is_transitive);
+        let has_claims = session.provider.is_empty() || !session.claims.is_empty();
         let limited = Limited {
             arn: session.arn(owner.account()),
-            kind: LimitedKind::RoleSession { role: role.arn },
+            kind: LimitedKind::RoleSession {
+                role: role.arn,
+                claims: has_claims.then(|| session.claims.clone()),
+            },
             id: session.unique_id(),
             name: None,
             tags,
@@ -323,6 +339,8 @@ pub(super) struct NewSession {
     pub(super) name: String,
     /// The ARN of the identity provider, or an empty text.
     pub(super) provider: String,
+    /// The claims that the session keeps from the token of the provider.
+    pub(super) claims: Vec<Claim>,
     /// The duration.
     pub(super) seconds: u64,
     /// The share of the permitted length that the parameters need, in percent.
@@ -337,7 +355,7 @@ impl FoundRole {
     }
 }
 
-/// Adds what the session of the caller passes on. Returns whether the caller is a session of a role.
+/// Adds what the session of the caller passes on. Returns whether the caller is a session of a role or a person.
 fn inherit(origin: &Origin, parameters: &mut SessionParameters) -> Result<bool, StsError> {
     let limited = match &origin.user.identity {
         Identity::Limited(limited) => limited,
@@ -375,7 +393,10 @@ fn inherit(origin: &Origin, parameters: &mut SessionParameters) -> Result<bool, 
         }
         parameters.source_identity.clone_from(known);
     }
-    Ok(matches!(limited.kind, LimitedKind::RoleSession { .. }))
+    Ok(matches!(
+        limited.kind,
+        LimitedKind::RoleSession { .. } | LimitedKind::Person(_)
+    ))
 }
 
 fn check_external_id(id: Option<&str>) -> Result<(), StsError> {

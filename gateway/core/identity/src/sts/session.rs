@@ -14,6 +14,7 @@ use prost::Message as _;
 use super::parameters::{SessionParameters, Tag};
 use crate::Identities;
 use crate::caller::{Identity, Limited, LimitedKind, Session};
+use crate::person::{Claim, Person};
 use crate::users::ROOT;
 use crate::users::User;
 
@@ -30,7 +31,7 @@ pub(super) struct SessionToken {
     pub(super) end_ms: u64,
     #[prost(message, optional, tag = "4")]
     pub(super) parameters: Option<SessionParameters>,
-    #[prost(oneof = "Subject", tags = "5, 6, 7")]
+    #[prost(oneof = "Subject", tags = "5, 6, 7, 300, 301")]
     pub(super) subject: Option<Subject>,
     /// For a session of the operator, the digest of the sites that had brought buckets. The session ends when it changes.
     #[prost(fixed32, optional, tag = "8")]
@@ -49,6 +50,12 @@ pub(super) enum Subject {
     /// A session of a role.
     #[prost(message, tag = "7")]
     Role(RoleSession),
+    /// A person of an identity provider or the directory.
+    #[prost(message, tag = "300")]
+    Person(Person),
+    /// A session of a role with claims. Older releases refuse it, because they would ignore a Deny for its subject.
+    #[prost(message, tag = "301")]
+    RoleWithClaims(RoleSession),
 }
 
 /// The user that asked for a session.
@@ -109,6 +116,9 @@ pub(super) struct RoleSession {
     /// The drawn number of the account, or 0.
     #[prost(uint64, tag = "8")]
     pub(super) number: u64,
+    /// The claims that the session keeps from the token of the provider.
+    #[prost(message, repeated, tag = "300")]
+    pub(super) claims: Vec<Claim>,
 }
 
 impl RoleSession {
@@ -185,10 +195,10 @@ impl Identities {
             return Err(S3Error::because(Code::InvalidToken, message));
         }
         let ended = || {
-            let message = "The user, the access key or the role of these temporary credentials no longer exists.";
+            let message = "The user, the access key, the role or a policy of these temporary credentials no longer exists.";
             S3Error::because(Code::InvalidToken, message)
         };
-        if let Some(Subject::Role(role)) = &mut content.subject
+        if let Some(Subject::Role(role) | Subject::RoleWithClaims(role)) = &mut content.subject
             && (opened.is_of_peer || role.number < ACCOUNT_NUMBER_MIN && role.account != ROOT)
         {
             // The numbers in the token can belong to another account: each site numbers its domains, and a join can replace
@@ -226,7 +236,10 @@ impl Identities {
                     None => None,
                 }
             }
-            Some(Subject::Role(role)) => self.role_session(role, &parameters).await?,
+            Some(Subject::Role(role) | Subject::RoleWithClaims(role)) => {
+                self.role_session(role, &parameters).await?
+            }
+            Some(Subject::Person(person)) => self.person_session(person, &parameters).await?,
             None => None,
         };
         Ok(known.map(|user| User {

@@ -84,6 +84,11 @@ impl Identities {
         mut parameters: SessionParameters,
     ) -> Result<FederatedSession, StsError> {
         let issuer = issuer(origin, "GetFederationToken")?;
+        if origin.user.person().is_some() {
+            // The federated user would lack the claims, and so escape a Deny for the person.
+            let message = "Cannot call GetFederationToken with a personal key";
+            return Err(StsError::denied(message));
+        }
         check_name("Name", name, 32)?;
         let packed = parameters.check()?;
         let account = origin.user.account();

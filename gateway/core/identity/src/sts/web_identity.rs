@@ -5,6 +5,8 @@
 //!                                                                     │ claims
 //!   role ───────────> trust policy ───────────────────────────────────┴─> session
 //! ```
+//!
+//! Without a role, a claim names the policies of a [person](crate::person).
 
 use std::sync::Arc;
 
@@ -18,11 +20,14 @@ use super::conditions::CallConditions;
 use super::error::StsError;
 use super::jwt::{Claims, KeySet, UnverifiedToken, invalid};
 use super::parameters::{SessionParameters, Tag, check_name, duration};
+use super::person_sessions::PersonSession;
 use super::roles::{AssumedRole, DURATION_DEFAULT, NewSession};
 use crate::Identities;
 use crate::caller::Origin;
 use crate::iam::Directory;
 use crate::iam::documents::ProviderDocument;
+use crate::person::{Person, provider_of};
+use crate::users::{ROOT, User};
 
 /// The claims with which a provider sets session tags and the source identity.
 const TAGS: &str = "https://aws.amazon.com/tags";
@@ -134,13 +139,8 @@ impl Identities {
                 "No OpenIDConnect provider found in your account for {issuer}"
             ))
         })?;
-        let mut known = keys.keys(&found.owner.id, provider, false).await?;
-        if !token.has_key(&known) {
-            known = keys.keys(&found.owner.id, provider, true).await?;
-        }
-        let now = Timestamp::from_millis(self.clock.wall());
-        let valid_at = input.confirmed.map_or(now, |token| token.received);
-        let claims = token.verify(&known, &provider.client_ids, valid_at)?;
+        let received = self.received(input.confirmed);
+        let claims = verify(keys, &found.owner.id, provider, token, received).await?;
         input.parameters.tags = tags(&claims)?;
         let source_identity = claims.text(SOURCE_IDENTITY).unwrap_or_default();
         source_identity.clone_into(&mut input.parameters.source_identity);
@@ -160,8 +160,13 @@ impl Identities {
             role_tags: found.tags(),
             claims: Some((provider.address.clone(), claims.plain())),
         };
+        // The claims of a session that has signed the request must not stand in for those of the token.
+        let user = match origin.user.claims() {
+            [] => Arc::clone(&origin.user),
+            _ => Arc::new(User::anonymous()),
+        };
         let origin = Origin {
-            user: Arc::clone(&origin.user),
+            user,
             conditions: Arc::new(conditions),
         };
         let caller = Caller::WebIdentity(&arn);
@@ -170,6 +175,7 @@ impl Identities {
         let session = NewSession {
             name: input.session,
             provider: arn.clone(),
+            claims: claims.kept()?,
             seconds,
             packed,
         };
@@ -180,18 +186,82 @@ impl Identities {
             audience: claims.audience().to_owned(),
         })
     }
+
+    /// Issues credentials with the policies that a token names. The role and the name of the session in `input` do not count.
+    ///
+    /// # Errors
+    /// As [`Identities::assume_role_with_web_identity`], and `NotImplemented` below the feature level.
+    pub async fn sign_in_with_web_identity(
+        &self,
+        keys: &impl ProviderKeys,
+        input: AssumeRoleWithWebIdentity,
+    ) -> Result<(Person, PersonSession), StsError> {
+        let token = UnverifiedToken::parse(&input.token)?;
+        let issuer = token.issuer()?;
+        let unmapped = || {
+            let issuer: String = issuer.chars().take(255).collect();
+            invalid(format!(
+                "No claim of {issuer} is mapped to policies. Send the RoleArn of a role, or see `cairn admin provider --help`."
+            ))
+        };
+        let account = self.account(ROOT).await?.ok_or_else(unmapped)?;
+        let provider = self.mapped_provider(&account.directory, issuer);
+        let provider = provider.ok_or_else(unmapped)?;
+        let received = self.received(input.confirmed);
+        let claims = verify(keys, ROOT, &provider, token, received).await?;
+        let person = person_of(&account.directory, &provider, &claims, received)?;
+        let session = self.begin_person_session(person.clone(), input.seconds, input.parameters);
+        Ok((person, session.await?))
+    }
+
+    /// Returns the time at which a token must have been valid.
+    fn received(&self, confirmed: Option<ConfirmedToken>) -> Timestamp {
+        let now = Timestamp::from_millis(self.clock.wall());
+        confirmed.map_or(now, |token| token.received)
+    }
 }
 
-/// Returns the provider that signs tokens in the name of an issuer. The letter case counts, because the path of an issuer
-/// can name a tenant.
-fn provider_of<'d>(directory: &'d Directory, issuer: &str) -> Option<&'d Arc<ProviderDocument>> {
-    let (address, is_plain) = match issuer.strip_prefix("https://") {
-        Some(address) => (address, false),
-        None => (issuer.strip_prefix("http://")?, true),
-    };
-    let address = address.trim_end_matches('/');
-    let found = directory.find::<ProviderDocument>(address).ok();
-    found.filter(|provider| provider.is_plain == is_plain && provider.address == address)
+/// Checks a token with the keys of its provider.
+async fn verify(
+    keys: &impl ProviderKeys,
+    account: &str,
+    provider: &ProviderDocument,
+    token: UnverifiedToken<'_>,
+    received: Timestamp,
+) -> Result<Claims, StsError> {
+    let mut known = keys.keys(account, provider, false).await?;
+    if !token.has_key(&known) {
+        known = keys.keys(account, provider, true).await?;
+    }
+    token.verify(&known, &provider.client_ids, received)
+}
+
+/// Returns the person that a token describes.
+fn person_of(
+    all: &Directory,
+    provider: &ProviderDocument,
+    claims: &Claims,
+    received: Timestamp,
+) -> Result<Person, StsError> {
+    let rule = provider.claim_rule().ok_or_else(|| {
+        StsError::denied(format!(
+            "Two sites have changed the claim mapping of {} at the same time. An administrator must set it again.",
+            provider.issuer()
+        ))
+    })?;
+    let mut names = ["preferred_username", "email", "upn", "sub"].into_iter();
+    let name = names.find_map(|name| claims.text(name));
+    let received_ms = received.millis();
+    Ok(Person {
+        source: provider.issuer(),
+        subject: claims.text("sub").unwrap_or_default().to_owned(),
+        name: name.unwrap_or_default().to_owned(),
+        policies: rule.policies(all, claims.texts(&rule.claim)),
+        groups: Vec::new(),
+        claims: claims.kept()?,
+        rule: rule.id.clone(),
+        confirmed_ms: claims.issued_ms().unwrap_or(received_ms),
+    })
 }
 
 /// Returns the session tags that the provider sets.
@@ -218,28 +288,4 @@ fn tags(claims: &Claims) -> Result<Vec<Tag>, StsError> {
         })
     };
     pairs.ok_or_else(malformed)?.iter().map(tag).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_token_names_its_provider_exactly() {
-        let mut all = Directory::default();
-        let provider = ProviderDocument {
-            address: "id.example.com/acme".to_owned(),
-            ..ProviderDocument::default()
-        };
-        all.create_provider(&provider, &[]).unwrap();
-        for (issuer, is_known) in [
-            ("https://id.example.com/acme", true),
-            ("https://id.example.com/acme/", true),
-            ("https://id.example.com/ACME", false),
-            ("http://id.example.com/acme", false),
-            ("id.example.com/acme", false),
-        ] {
-            assert_eq!(provider_of(&all, issuer).is_some(), is_known, "{issuer}");
-        }
-    }
 }
