@@ -58,13 +58,20 @@ fn main() -> ExitCode {
     }
     open_files::raise();
     let outcome = match args.command {
-        Command::Server(arguments) => directories::check(&arguments.dirs)
-            .and_then(|()| block_on(server::run(arguments.settings()))),
+        Command::Server(arguments) => directories::check(&arguments.dirs).and_then(|()| {
+            let mut settings = arguments.settings();
+            minio::add_identity(&mut settings.serve)?;
+            block_on(server::run(settings))
+        }),
         Command::StorageNode(arguments) => directories::check(&arguments.dirs)
             .and_then(|()| arguments.settings())
             .and_then(|settings| block_on(storage_node::run(settings))),
         Command::Gateway(arguments) => directories::check(std::slice::from_ref(&arguments.dir))
-            .and_then(|()| block_on(gateway::run(arguments.settings()))),
+            .and_then(|()| {
+                let mut settings = arguments.settings();
+                minio::add_identity(&mut settings.serve)?;
+                block_on(gateway::run(settings))
+            }),
         Command::Token(arguments) => block_on(token::run(arguments)),
         Command::RootKeys(arguments) => block_on(token::root_keys(arguments)),
         Command::Restore(arguments) => restore::run(&arguments),

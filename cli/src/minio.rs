@@ -2,10 +2,13 @@
 //!
 //! In the image, `minio` and `mc` are links to this program, because scripts and health checks call them.
 
+mod openid;
+
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use cairn_model::typed;
+use cairn_node::settings::ServeSettings;
 use cairn_node::{buckets, text};
 
 use crate::args::{Args, Command};
@@ -13,6 +16,10 @@ use crate::{Fatal, directories};
 
 /// The image sets this switch. On other machines MinIO may run too, and its variables must not open ports of Cairn.
 const SWITCH: &str = "CAIRN_MINIO_VARIABLES";
+/// Lets MinIO's variables for identity providers count. They admit people, so the image does not set this switch.
+const IDENTITY_SWITCH: &str = "CAIRN_MINIO_IDENTITY";
+/// The variables that this switch enables.
+const IDENTITY_VARIABLES: &[&[&str]] = &[&openid::VARIABLES];
 /// Variables of MinIO, and the options of a server for which they stand.
 const OPTIONS: [(&str, &str); 4] = [
     ("MINIO_ADDRESS", "listen"),
@@ -123,6 +130,19 @@ fn reads_variables() -> Result<bool, Fatal> {
     typed::switch(&value).map_err(|why| Fatal::new(SWITCH, why))
 }
 
+fn reads_identity() -> Result<bool, Fatal> {
+    let value = text::variable(IDENTITY_SWITCH)?.unwrap_or_default();
+    typed::switch(&value).map_err(|why| Fatal::new(IDENTITY_SWITCH, why))
+}
+
+/// Adds the identity providers in the variables of MinIO to the settings of a server or a gateway.
+pub(crate) fn add_identity(serve: &mut ServeSettings) -> Result<(), Fatal> {
+    if reads_identity()? {
+        openid::apply(serve, &text::setting)?;
+    }
+    Ok(())
+}
+
 /// Lets the variables of MinIO that are set take the place of those of Cairn, for which the image has defaults.
 pub(crate) fn with_variables(command: clap::Command) -> Result<clap::Command, Fatal> {
     if !reads_variables()? {
@@ -167,11 +187,18 @@ pub(crate) fn warn_of_unread() {
         {
             continue;
         }
+        let has_identity = matches!(reads_identity(), Ok(true));
+        if IDENTITY_VARIABLES.concat().contains(&name.as_ref()) {
+            if is_image && !has_identity {
+                tracing::warn!("{name} has no effect without {IDENTITY_SWITCH}=on");
+            }
+            continue;
+        }
         match OPTIONS.iter().find(|(known, _)| *known == name) {
             Some((_, long)) if !is_image => {
                 tracing::warn!("{name} has no effect without {SWITCH}=on: the option is --{long}")
             }
-            None if is_image => {
+            None if is_image || has_identity && rest.starts_with("IDENTITY_") => {
                 tracing::warn!("{name} has no effect: `cairn server --help` lists the settings")
             }
             _ => {}

@@ -8,13 +8,15 @@ use clap::CommandFactory as _;
 use crate::args::Args;
 
 /// The variables that no option has: those of the log and the clock, and secrets, which other users would see on a command line.
-const WITHOUT_OPTION: [&str; 18] = [
+const WITHOUT_OPTION: [&str; 20] = [
     "CAIRN_CONSOLE_OIDC_SECRET",
     "CAIRN_CLOCK_SYNCHRONISED",
     "CAIRN_LOG",
     "CAIRN_LOG_FORMAT",
     "CAIRN_MASTER_KEY",
     "CAIRN_METRICS_TOKEN",
+    "CAIRN_MINIO_IDENTITY",
+    "CAIRN_MINIO_POLICY_PREFIX",
     "CAIRN_MINIO_VARIABLES",
     "CAIRN_NOTIFY_CREDENTIALS",
     "CAIRN_PARENT_PID",

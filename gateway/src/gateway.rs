@@ -134,6 +134,9 @@ fn admin_state(
     let replicator = Arc::new(replicator);
     let kinds = kinds(&import, &receipts, &backups, &replicator);
     let jobs = Jobs::new(Arc::clone(service), kinds, registry);
+    if let Some(provider) = &settings.identity_provider {
+        service.identities.configure_provider(provider.clone());
+    }
     let issuers = Issuers::new(Box::new(Network(Arc::clone(clock))), Arc::clone(clock));
     AdminState {
         node: OnceLock::new(),

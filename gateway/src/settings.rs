@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_data::memory::RequestMemory;
+use cairn_identity::iam::documents::ProviderDocument;
 use cairn_model::limits;
 use cairn_policy::AddressRange;
 use cairn_remote::VaultSettings;
@@ -35,6 +36,8 @@ pub struct Settings {
     pub customer_keys_over_http: bool,
     /// The connection to HashiCorp Vault or OpenBao, which can have KMS keys.
     pub vault: Option<VaultSettings>,
+    /// An identity provider that maps claims to policies without a record in the store.
+    pub identity_provider: Option<ProviderDocument>,
     /// The addresses of proxies whose headers name the client of a request. Headers of others have no effect.
     pub trusted_proxies: Vec<AddressRange>,
     /// The targets to which buckets can send notifications.
@@ -97,6 +100,7 @@ impl Default for Settings {
             encrypts: false,
             customer_keys_over_http: false,
             vault: None,
+            identity_provider: None,
             trusted_proxies: Vec::new(),
             notification_targets: Vec::new(),
             notify_private_addresses: false,

@@ -55,7 +55,8 @@ impl ConsolePort {
         let mut settings = serve.console.clone();
         settings.s3_port = s3_port;
         if let Some(provider) = &mut settings.provider {
-            provider.secret = secret(serve.console_secret_file.as_deref())?;
+            let own = secret(serve.console_secret_file.as_deref())?;
+            provider.secret = own.or(provider.secret.take());
         }
         Ok(Self::On(listener, address, Box::new(settings)))
     }

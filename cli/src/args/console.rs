@@ -32,7 +32,7 @@ pub(crate) struct ConsoleArgs {
         long = "console-oidc",
         value_name = "URL",
         env = "CAIRN_CONSOLE_OIDC",
-        requires_all = ["client", "role"],
+        requires = "client",
         value_parser = setting::word()
     )]
     provider: Option<String>,
@@ -44,7 +44,8 @@ pub(crate) struct ConsoleArgs {
         value_parser = setting::word()
     )]
     client: Option<String>,
-    /// ARN of the role that single sign-on users assume
+    /// ARN of the role that single sign-on users assume. Without a role, a claim names their policies (see `cairn admin
+    /// provider map`)
     #[arg(
         long = "console-oidc-role",
         value_name = "ARN",
@@ -90,16 +91,15 @@ impl ConsoleArgs {
             );
         }
         let provider = self.provider.clone().zip(self.client.clone());
-        let provider = provider.zip(self.role.clone());
         ConsoleSettings {
             url: self.url.clone(),
             s3_url: self.s3_url.clone(),
             s3_port: 0,
-            provider: provider.map(|((issuer, client), role)| ProviderSettings {
+            provider: provider.map(|(issuer, client)| ProviderSettings {
                 issuer,
                 client,
                 secret: None,
-                role,
+                role: self.role.clone(),
                 scopes: self.scopes.clone(),
                 prompt: self.prompt.clone(),
             }),
@@ -157,18 +157,20 @@ mod tests {
     }
 
     #[test]
-    fn a_provider_needs_a_client_and_a_role() {
+    fn a_provider_needs_a_client() {
         let all = [
             "--console-oidc=https://id.test",
             "--console-oidc-client=c",
             "--console-oidc-role=r",
         ];
-        assert!(settings("server", &all[..2]).is_none());
+        assert!(settings("server", &all[..1]).is_none());
+        let (_, console) = settings("server", &all[..2]).unwrap();
+        assert_eq!(console.provider.unwrap().role, None);
         let (_, console) = settings("server", &all).unwrap();
         let provider = console.provider.unwrap();
         assert_eq!(
-            (provider.client.as_str(), provider.role.as_str()),
-            ("c", "r")
+            (provider.client.as_str(), provider.role.as_deref()),
+            ("c", Some("r"))
         );
         assert_eq!(provider.scopes, "openid email profile");
         assert_eq!(provider.prompt, None);

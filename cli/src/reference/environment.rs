@@ -33,7 +33,7 @@ struct Group {
     variables: &'static [(&'static str, &'static str)],
 }
 
-const GROUPS: [Group; 5] = [
+const GROUPS: [Group; 6] = [
     Group {
         title: "Secrets",
         introduction: "Secrets have no options, because other users of a machine can see command lines.",
@@ -159,6 +159,44 @@ const GROUPS: [Group; 5] = [
             ("MINIO_CONSOLE_ADDRESS", "Sets `--console`."),
             ("MINIO_DEFAULT_BUCKETS", "Sets `--buckets`."),
             ("MINIO_DOMAIN", "Sets `--domain`."),
+        ],
+    },
+    Group {
+        title: "MinIO's identity providers",
+        introduction: "These variables require `CAIRN_MINIO_IDENTITY`, and must be the same on every server and gateway.",
+        variables: &[
+            (
+                "CAIRN_MINIO_IDENTITY",
+                "If `on`, read MinIO's settings for sign-in. The container image leaves this off.",
+            ),
+            (
+                "MINIO_IDENTITY_OPENID_CONFIG_URL MINIO_IDENTITY_OPENID_CLIENT_ID MINIO_IDENTITY_OPENID_CLIENT_SECRET",
+                "The discovery document of an OpenID Connect provider, and the client of the store.",
+            ),
+            (
+                "MINIO_IDENTITY_OPENID_ENABLE",
+                "If `off`, ignore the provider.",
+            ),
+            (
+                "MINIO_IDENTITY_OPENID_CLAIM_NAME MINIO_IDENTITY_OPENID_CLAIM_PREFIX",
+                "The claim that names policies, by default `policy`, and a text that precedes the name of that claim.",
+            ),
+            (
+                "CAIRN_MINIO_POLICY_PREFIX",
+                "The claim can name only policies that begin with this text.",
+            ),
+            (
+                "MINIO_IDENTITY_OPENID_ROLE_POLICY",
+                "Policies for everybody who signs in, instead of a claim.",
+            ),
+            (
+                "MINIO_IDENTITY_OPENID_SCOPES",
+                "The scopes that the console requests, separated by commas.",
+            ),
+            (
+                "MINIO_IDENTITY_OPENID_REDIRECT_URI MINIO_BROWSER_REDIRECT_URL",
+                "The default of `--console-url`, if the console uses this provider.",
+            ),
         ],
     },
     Group {

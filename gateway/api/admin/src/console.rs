@@ -95,7 +95,7 @@ impl Console {
         }
         match path {
             provider::BEGIN if is_read => return Ok(provider::begin(self, gateway, &visit).await),
-            provider::END if is_read => {
+            provider::END | provider::CALLBACK if is_read => {
                 return Ok(provider::end(self, gateway, &visit, request.uri()).await);
             }
             archive::PATH if request.method() == Method::POST => {

@@ -13,6 +13,7 @@
 //! ```
 //!
 //! The role decides about the sign-in and about what is allowed, by its trust policy and its permissions.
+//! Without a role, a claim of the token names the policies, and the browser comes back to `/oauth_callback`.
 //!
 //! If the provider sends a refresh token, the credentials of the role last for an hour. While the user works, the
 //! console exchanges the refresh token for the next web identity token, and assumes the role again. The provider can
@@ -25,7 +26,7 @@ use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use cairn_digest::Sha256;
-use cairn_identity::sts::{ConfirmedToken, ConsoleSession, Renewal, StsError};
+use cairn_identity::sts::{ConfirmedToken, ConsoleSession, PERSON_DURATION_MAX, Renewal, StsError};
 use cairn_remote::identity_providers::fetch::{Form, Wanted};
 use cairn_remote::identity_providers::is_foreign;
 use cairn_s3::sigv4::{Credentials, SecretKey};
@@ -47,6 +48,8 @@ const LOG_TARGET: &str = "cairn_gateway::console::provider";
 pub(super) const BEGIN: &str = "/provider/begin";
 /// The path to which the provider sends the browser back.
 pub(super) const END: &str = "/provider/end";
+/// The same for a sign-in without a role. Providers that have served MinIO know this path.
+pub(super) const CALLBACK: &str = "/oauth_callback";
 /// The path that leads to the sign-out of the provider.
 pub(super) const LEAVE: &str = "/provider/leave";
 /// The time in which the user has to sign in at the provider.
@@ -63,6 +66,8 @@ const NAME_LEN_MAX: usize = 64;
 const REFRESH_TOKEN_LEN_MAX: usize = 4_096;
 /// The room in these cookies for the refresh token and the web identity token together.
 const TOKENS_LEN_MAX: usize = 6_000;
+/// The room for these two and the session token, which grows with the policies of a person.
+const COOKIE_CONTENT_LEN_MAX: usize = 8_200;
 /// The lifetime in seconds of credentials that can be renewed.
 const RENEWABLE_SECS: u64 = 3_600;
 /// The age in seconds from which on the credentials of the role are renewed. The pages ask every ten minutes.
@@ -215,7 +220,7 @@ fn address(
     attempt: &Attempt,
 ) -> String {
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::of(&attempt.verifier));
-    let back = format!("{}{END}", visit.url);
+    let back = redirect_uri(provider, visit);
     let mut fields = vec![
         ("response_type", "code"),
         ("client_id", provider.client.as_str()),
@@ -228,6 +233,15 @@ fn address(
     ];
     fields.extend(provider.prompt.as_deref().map(|prompt| ("prompt", prompt)));
     with_query(&discovery.authorization_endpoint, &form(&fields))
+}
+
+/// Returns the address to which the provider sends the browser back.
+fn redirect_uri(provider: &ProviderSettings, visit: &Visit) -> String {
+    let path = match provider.role {
+        Some(_) => END,
+        None => CALLBACK,
+    };
+    format!("{}{path}", visit.url)
 }
 
 fn with_query(endpoint: &str, query: &str) -> String {
@@ -316,7 +330,7 @@ async fn finish(
         let reason = reason.unwrap_or("it sent no code");
         return Err(failed(provider, reason));
     };
-    let back = format!("{}{END}", visit.url);
+    let back = redirect_uri(provider, visit);
     let grant = [
         ("grant_type", "authorization_code"),
         ("code", code),
@@ -332,18 +346,29 @@ async fn finish(
         return Err(failed(provider, "its token belongs to another sign-in"));
     }
     let renewal = token.renewal(&tokens.refresh_token);
-    let mut seconds = RENEWABLE_SECS;
-    if renewal.is_none() {
-        let longest = gateway
-            .state
-            .service
-            .identities
-            .longest_role_session(&provider.role);
-        // STS explains what is wrong with the role.
-        seconds = longest.await.ok().flatten().unwrap_or(seconds);
-    }
+    let seconds = match (&renewal, &provider.role) {
+        (Some(_), _) => RENEWABLE_SECS,
+        (None, None) => PERSON_DURATION_MAX,
+        (None, Some(role)) => {
+            let longest = gateway.state.service.identities.longest_role_session(role);
+            // STS explains what is wrong with the role.
+            longest.await.ok().flatten().unwrap_or(RENEWABLE_SECS)
+        }
+    };
     let credentials = assume(gateway, provider, visit, &token, seconds).await?;
+    let renewal = renewal.and_then(|renewal| fitting(renewal, &credentials));
     Ok((credentials, renewal))
+}
+
+/// Returns as much of a renewal as the cookies have room for beside these credentials.
+fn fitting(mut renewal: Renewal, credentials: &Credentials) -> Option<Renewal> {
+    let session_token = credentials.session_token.as_deref().unwrap_or_default();
+    let needed = session_token.len() + renewal.token.len() + renewal.subject.len();
+    let room = COOKIE_CONTENT_LEN_MAX.checked_sub(needed)?;
+    if renewal.id_token.len() > room {
+        renewal.id_token.clear();
+    }
+    Some(renewal)
 }
 
 /// Returns the same session with new credentials of the role. Returns `None` if the present ones are recent, or if the
@@ -378,7 +403,7 @@ pub(super) async fn renew(
     let mut next = next.map_err(|error| error.to_string())?;
     next.id.clone_from(&session.id);
     next.end = session.end;
-    next.renewal = Some(renewal);
+    next.renewal = fitting(renewal, &credentials);
     Ok(Some(next))
 }
 
@@ -432,19 +457,7 @@ async fn fetch(
     url: &str,
     form: Option<Form<'_>>,
 ) -> Result<bytes::Bytes, String> {
-    let identities = &gateway.state.service.identities;
-    let registered = identities.provider_thumbprints(&provider.role, &provider.issuer);
-    let thumbprints = registered.await.map_err(|error| {
-        let why = match &error {
-            StsError::Refused(_, why) => why.as_str(),
-            StsError::Other(error) => error.message(),
-        };
-        format!(
-            "the role {} cannot be read: {}",
-            provider.role,
-            why.trim_end_matches('.')
-        )
-    })?;
+    let thumbprints = thumbprints(gateway, provider).await?;
     let wanted = Wanted {
         url,
         is_plain: provider.issuer.starts_with("http://"),
@@ -453,6 +466,32 @@ async fn fetch(
         form,
     };
     gateway.state.issuers.fetch(wanted).await
+}
+
+/// Returns the thumbprints with which the provider is registered.
+async fn thumbprints(
+    gateway: &OwnGateway,
+    provider: &ProviderSettings,
+) -> Result<Vec<String>, String> {
+    let identities = &gateway.state.service.identities;
+    let Some(role) = &provider.role else {
+        let all = identities.root_directory().await;
+        let all = all.map_err(|_| "the store cannot read its settings".to_owned())?;
+        let found = identities.mapped_provider(&all, &provider.issuer);
+        let unmapped = "none of its claims is mapped to policies (cairn admin provider map)";
+        return Ok(found.ok_or(unmapped)?.thumbprints.clone());
+    };
+    let registered = identities.provider_thumbprints(role, &provider.issuer);
+    registered.await.map_err(|error| {
+        let why = match &error {
+            StsError::Refused(_, why) => why.as_str(),
+            StsError::Other(error) => error.message(),
+        };
+        format!(
+            "the role {role} cannot be read: {}",
+            why.trim_end_matches('.')
+        )
+    })
 }
 
 /// Exchanges a code or a refresh token, which `grant` describes, for a web identity token.
@@ -527,7 +566,7 @@ async fn assume(
     let body = form(&[
         ("Action", "AssumeRoleWithWebIdentity"),
         ("Version", "2011-06-15"),
-        ("RoleArn", &provider.role),
+        ("RoleArn", provider.role.as_deref().unwrap_or_default()),
         ("RoleSessionName", &session_name(&token.claims)),
         ("WebIdentityToken", &token.text),
         ("DurationSeconds", &seconds.to_string()),
@@ -568,12 +607,16 @@ fn refusal(provider: &ProviderSettings, error: &str) -> String {
     };
     let ProviderSettings { role, client, .. } = provider;
     let reason = element("Message").unwrap_or("STS has refused the token");
-    match element("Code") {
-        Some("AccessDenied") => format!(
+    match (element("Code"), role) {
+        (Some("AccessDenied"), None) => reason.to_owned(),
+        (_, None) => format!(
+            "This store does not accept the sign-in of your organisation: {reason} (client ID {client})."
+        ),
+        (Some("AccessDenied"), Some(role)) => format!(
             "Your organisation has signed you in, but you have no access to this store. Its administrator can let you \
              assume the role {role}."
         ),
-        _ => format!(
+        (_, Some(role)) => format!(
             "This store does not accept the sign-in of your organisation: {reason} (role {role}, client ID {client})."
         ),
     }

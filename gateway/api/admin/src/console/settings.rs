@@ -21,14 +21,14 @@ pub struct ConsoleSettings {
 /// An identity provider with which users of the console sign in.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ProviderSettings {
-    /// The URL of the provider, which the account of the role has registered.
+    /// The URL of the provider, which the account of the role has registered, or which maps claims to policies.
     pub issuer: String,
     /// The client ID of the console at the provider.
     pub client: String,
     /// The secret of this client, if the provider gave it one.
     pub secret: Option<Zeroizing<String>>,
-    /// The ARN of the role that users assume.
-    pub role: String,
+    /// The ARN of the role that users assume. Without a role, a claim of the provider names their policies.
+    pub role: Option<String>,
     /// The scopes that the console asks for, separated by blanks.
     pub scopes: String,
     /// What the provider shows to users each time they sign in, such as `consent`. By default it decides itself.

@@ -49,7 +49,7 @@ async fn open_with(provider: Provider, thumbprints: &[String]) -> (Browser, Prov
             issuer: provider.url.clone(),
             client: "console".to_owned(),
             secret: Some(Zeroizing::new("s/cret".to_owned())),
-            role: role(&site, &provider, thumbprints).await,
+            role: Some(role(&site, &provider, thumbprints).await),
             scopes: "openid offline_access".to_owned(),
             prompt: Some("consent".to_owned()),
         }),
