@@ -3,6 +3,7 @@
 //! The cause belongs to the task that handles the request or does the work of the job, so that no operation has to pass
 //! it on or can forget it.
 
+use std::any::Any;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
@@ -14,6 +15,8 @@ use cairn_wire::commands;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::{Entropy, lock};
+
+use crate::metadata::CommitError;
 
 /// The principal of requests without a signature.
 const ANONYMOUS: &str = "anonymous";
@@ -29,6 +32,23 @@ pub trait Principal: Send + Sync {
     }
 }
 
+/// The session of a command, and its number in that session.
+pub type CommandId = (u64, u64);
+
+/// Learns the commands of a task and their outcomes.
+pub trait Observer: Any + Send + Sync {
+    /// Learns a command before it is sent. If the task ends first, no outcome follows.
+    fn sending(&self, id: CommandId, command: &Command);
+
+    /// Learns the outcome of a command.
+    fn answered(
+        &self,
+        id: CommandId,
+        command: &Command,
+        outcome: &Result<wire::Reply, CommitError>,
+    );
+}
+
 /// The cause of the commands of a task. It is shared, so that the futures of all requests stay small.
 pub struct Cause {
     request: RequestId,
@@ -38,6 +58,7 @@ pub struct Cause {
     caller: OnceLock<Arc<dyn Principal>>,
     /// The position of the last change that the commands have made.
     position: Mutex<Option<RowVersion>>,
+    observer: OnceLock<Arc<dyn Observer>>,
 }
 
 impl Cause {
@@ -49,6 +70,7 @@ impl Cause {
             job: None,
             caller: OnceLock::new(),
             position: Mutex::default(),
+            observer: OnceLock::new(),
         })
     }
 
@@ -61,6 +83,7 @@ impl Cause {
             job: Some(name.to_owned()),
             caller: OnceLock::from(principal),
             position: Mutex::default(),
+            observer: OnceLock::new(),
         })
     }
 
@@ -68,6 +91,23 @@ impl Cause {
     #[must_use]
     pub fn request(&self) -> RequestId {
         self.request
+    }
+
+    /// Returns the name of the job, if the cause is one.
+    #[must_use]
+    pub fn job(&self) -> Option<&str> {
+        self.job.as_deref()
+    }
+
+    /// Returns the observer of the commands, if there is one.
+    #[must_use]
+    pub fn observer(&self) -> Option<&dyn Observer> {
+        self.observer.get().map(Arc::as_ref)
+    }
+
+    /// Sets the observer of the commands. A second call has no effect.
+    pub fn observe_with(&self, observer: Arc<dyn Observer>) {
+        self.observer.get_or_init(|| observer);
     }
 
     /// Returns the position of the last change that the commands have made so far.
@@ -100,6 +140,21 @@ pub fn keep<F: Future + Send>(work: F) -> impl Future<Output = F::Output> + Send
             None => work.await,
         }
     })
+}
+
+/// Returns the observer of the current task, if it has one.
+#[must_use]
+pub fn observer() -> Option<Arc<dyn Observer>> {
+    CAUSE.try_with(|cause| cause.observer.get().cloned()).ok()?
+}
+
+/// Returns the observer of the current task. If the task handles a request and has none, it gets one.
+pub fn observer_of_request(create: fn() -> Arc<dyn Observer>) -> Option<Arc<dyn Observer>> {
+    let find = |cause: &Arc<Cause>| match cause.job {
+        None => Some(Arc::clone(cause.observer.get_or_init(create))),
+        Some(_) => cause.observer.get().cloned(),
+    };
+    CAUSE.try_with(find).ok()?
 }
 
 /// Notes the caller of the request.

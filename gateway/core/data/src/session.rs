@@ -246,6 +246,11 @@ impl Entered {
             self.name_origin(command);
         }
         let operation = self.session.operations.fetch_add(1, Ordering::Relaxed) + 1;
+        let id = (self.session.id, operation);
+        let observed = origin::observer().map(|observer| {
+            observer.sending(id, &command);
+            (observer, Arc::clone(&command))
+        });
         let (waiter, mut outcome) = oneshot::channel();
         let under_way = Lease::count_command();
         let resolving = self.clone().resolve(operation, command, patience, waiter);
@@ -258,6 +263,9 @@ impl Entered {
             let ended = resolving.poll_unpin(context);
             match outcome.try_recv() {
                 Ok(outcome) => {
+                    if let Some((observer, command)) = &observed {
+                        observer.answered(id, command, &outcome);
+                    }
                     Poll::Ready(outcome.inspect(|reply| origin::note_position(&reply.position)))
                 }
                 Err(_) => ended.map(|()| Err(CommitError::Unknown)),

@@ -164,6 +164,9 @@ impl Held<'_> {
             Some(_) => Cause::of_job(&self.name, Arc::clone(&origin.user)),
             None => Cause::of_job(&self.name, Arc::new(Cluster)),
         };
+        if self.order.submitter.is_some() {
+            service.logs.follow_job(&cause);
+        }
         let step = origin::follow(&cause, self.kind.step(&work));
         let mut step = pin!(self.lease.follow(step));
         let mut last_interim = service.clock.monotonic();
@@ -283,6 +286,7 @@ impl Held<'_> {
         let report = report.await?;
         let name = format!("{}-{}", self.name, self.progress.report_objects + 1);
         let cause = Cause::of_job(&self.name, Arc::clone(&origin.user));
+        self.service.logs.follow_job(&cause);
         let written = report::write(self.service, &origin, destination, &name, report);
         let written = self.lease.follow(origin::follow(&cause, written)).await;
         self.lease.settled().await;

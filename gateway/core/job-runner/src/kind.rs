@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_identity::Origin;
 use cairn_objects::{Code, S3Error, Timestamp};
-use cairn_service::Service;
+use cairn_service::{Service, accesses};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -268,12 +268,14 @@ impl Work<'_> {
     /// Like [`Work::goes_on`], after work that the job does for at most `share` percent of the time.
     #[boxed]
     pub async fn goes_on_within(&self, share: u32) -> bool {
+        accesses::hand_over().await;
         self.pace.goes_on(share, self.service.clock.as_ref()).await
     }
 
     /// Waits for a time that does not count as work, and returns whether the step has time for more.
     #[boxed]
     pub async fn goes_on_after(&self, wait: Duration) -> bool {
+        accesses::hand_over().await;
         self.pace.wait(wait, self.service.clock.as_ref()).await
     }
 }

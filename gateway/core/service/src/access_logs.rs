@@ -28,7 +28,12 @@ pub struct LoggedBucket {
 }
 
 impl LoggedBucket {
-    fn new(bucket: &wire::Bucket, settings: &Arc<BucketSettings>) -> Option<Self> {
+    /// Returns whether a bucket with these settings has access logs.
+    pub(crate) fn is_enabled(settings: &BucketSettings) -> bool {
+        target(settings).is_some()
+    }
+
+    pub(crate) fn new(bucket: &wire::Bucket, settings: &Arc<BucketSettings>) -> Option<Self> {
         target(settings)?;
         Some(Self {
             bucket: bucket.clone(),

@@ -13,6 +13,7 @@
 //!        ├── version_scan             all versions of a bucket, for background work
 //!        ├── lost_objects             the objects whose data is lost, for the operator
 //!        ├── notifications            the events that targets are notified of
+//!        ├── accesses                 what a request or a job has read, changed or been refused
 //!        ├── access_logs              the logs of requests that buckets get
 //!        ├── inventories              regular reports that list the objects of a bucket
 //!        ├── replication              replication rules, and the status of versions
@@ -34,6 +35,7 @@
 
 pub mod access;
 pub mod access_logs;
+pub mod accesses;
 pub mod account_shares;
 pub mod acls;
 pub mod annotations;
@@ -129,6 +131,8 @@ pub struct Service {
     pub tasks: TaskBoard,
     /// The health of the process, if it reports any.
     pub health: OnceLock<Arc<HealthBoard>>,
+    /// The logs of the gateway.
+    pub logs: accesses::Logs,
     /// The counters of object bytes.
     traffic: Traffic,
     /// The keys that encrypt objects.
@@ -237,6 +241,7 @@ impl Service {
             shares: Shares::new(parts.memory.documents),
             tasks: TaskBoard::new(Arc::clone(&clock)),
             health: OnceLock::new(),
+            logs: accesses::Logs::default(),
             traffic: Traffic::new(registry),
             keys: KnownKeys::default(),
             vault: parts.vault,
