@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use cairn_admin::minio_admin::{self, MinioAnswer};
-use cairn_admin::{OwnGateway, RequestHandler};
+use cairn_admin::{Console, OwnGateway, RequestHandler};
+use cairn_requests::trail::{self, SignIn};
 use futures_util::future::BoxFuture;
 use http::{Request, Response};
 
 use crate::gateway::Gateway;
+use crate::request_log::Asked;
 use crate::state::AppState;
 use crate::{app, traces};
 
@@ -32,6 +34,28 @@ pub(crate) async fn answer_minio(inner: &Arc<AppState>, request: Request<Body>) 
 }
 
 impl Gateway {
+    /// Answers a request to the console. Of these, only sign-ins have a line of their own in the audit log.
+    pub(crate) async fn answer_console(
+        &self,
+        console: &Console,
+        request: Request<Body>,
+    ) -> Response<Body> {
+        let own = self.for_console();
+        match self.inner.audit.get() {
+            Some(audit) if Console::is_sign_in(&request) => {
+                let asked = Asked::of(&request);
+                let answered = async {
+                    trail::sign_in(SignIn::Attempted);
+                    console.respond(&own, request).await
+                };
+                audit
+                    .follow(&asked, None, &self.inner.hosts, answered)
+                    .await
+            }
+            _ => console.respond(&own, request).await,
+        }
+    }
+
     /// Returns this gateway as its console reaches it.
     pub(crate) fn for_console(&self) -> OwnGateway {
         OwnGateway::new(Arc::clone(&self.inner.admin), Arc::new(self.clone()))

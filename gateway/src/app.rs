@@ -196,9 +196,9 @@ async fn audited(
 ) -> Response<Body> {
     let asked = Asked::of(&request);
     let routed = origin::follow(&cause, route(inner, router, protocol, request));
-    let (response, trail) = trail::follow(routed).await;
-    audit.record(&asked, trail, response.status(), &inner.hosts);
-    response
+    audit
+        .follow(&asked, Some(&cause), &inner.hosts, routed)
+        .await
 }
 
 /// Creates the response to a request that is refused before it is routed.

@@ -1,8 +1,8 @@
-//! The audit log: a line of JSON for each administrative change and each refused request.
+//! The audit log: a line of JSON for each administrative change, each sign-in and each refusal.
 //!
 //! ```text
 //!   request ──> trail     its caller, its operation, and why it failed
-//!                 │ answered
+//!                 │ answered, or dropped because its client has disconnected
 //!                 ▼
 //!               event ──> repeats ──> waiting lines ──> keep ──> file
 //!                         (refusals)  (at most 4,096)
@@ -12,20 +12,23 @@
 //! dropped, and counted in a metric and in the log itself.
 
 mod event;
+mod path;
 mod repeats;
 
 use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use cairn_requests::trail::Trail;
+use cairn_data::origin::Cause;
+use cairn_requests::trail::Follower;
 use cairn_s3::{Hosts, Timestamp};
+use cairn_service::accesses::{self, Accesses};
 use cairn_telemetry::{Counter, Registry, catalog};
 use cairn_world::{Clock, StepOutcome, TaskBoard, lock};
-use http::StatusCode;
+use http::{Response, StatusCode};
 use tokio::sync::Notify;
 
-use self::event::{Event, Kind};
+use self::event::{Answered, Event, Kind};
 use self::repeats::Repeats;
 use crate::request_log::Asked;
 use crate::tuning;
@@ -50,6 +53,30 @@ struct Waiting {
     repeats: Repeats,
     /// The number of lines that were dropped since the last line was written.
     dropped: u64,
+}
+
+/// A request that is being handled. It is recorded when this is dropped, so that a client cannot hide a change by
+/// disconnecting.
+struct Followed<'a> {
+    audit: &'a Audit,
+    asked: &'a Asked,
+    cause: Option<&'a Cause>,
+    hosts: &'a Hosts,
+    trail: Follower,
+    status: Option<StatusCode>,
+}
+
+impl Drop for Followed<'_> {
+    fn drop(&mut self) {
+        let observer = self.cause.and_then(Cause::observer);
+        self.audit.record(Answered {
+            asked: self.asked,
+            hosts: self.hosts,
+            trail: self.trail.finish(),
+            accesses: observer.map(accesses::of_request).unwrap_or_default(),
+            status: self.status,
+        });
+    }
 }
 
 impl std::fmt::Debug for Audit {
@@ -82,19 +109,49 @@ impl Audit {
         Timestamp::from_millis(self.clock.wall()).to_iso8601()
     }
 
-    /// Records a request that has been answered, if it belongs in the log.
-    pub(crate) fn record(&self, asked: &Asked, trail: Trail, status: StatusCode, hosts: &Hosts) {
-        let Some(event) = Event::of_request(asked, trail, status, hosts) else {
-            return;
+    /// Handles a request, and records it if it belongs in the log.
+    pub(crate) async fn follow<B>(
+        &self,
+        asked: &Asked,
+        cause: Option<&Cause>,
+        hosts: &Hosts,
+        request: impl Future<Output = Response<B>>,
+    ) -> Response<B> {
+        let mut followed = Followed {
+            audit: self,
+            asked,
+            cause,
+            hosts,
+            trail: Follower::default(),
+            status: None,
         };
+        let response = followed.trail.follow(request).await;
+        followed.status = Some(response.status());
+        drop(followed);
+        response
+    }
+
+    fn record(&self, request: Answered<'_>) {
+        for event in Event::of_request(request) {
+            self.add(event);
+        }
+    }
+
+    /// Records the objects that a job was refused.
+    pub(crate) fn record_job(&self, job: &str, accesses: &Accesses) {
+        for event in Event::of_job(job, accesses) {
+            self.add(event);
+        }
+    }
+
+    fn add(&self, event: Event) {
         let event = Event {
             time: self.time(),
             ..event
         };
         let mut waiting = self.waiting();
         let now = self.clock.monotonic();
-        let can_repeat = event.event == Kind::Refusal || event.error.is_some();
-        if can_repeat && !waiting.repeats.is_first(&event, now) {
+        if event.can_repeat() && !waiting.repeats.is_first(&event, now) {
             return;
         }
         if waiting.events.len() >= tuning::AUDIT_LINES {

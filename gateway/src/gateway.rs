@@ -239,6 +239,7 @@ impl Gateway {
         let clock = Arc::clone(&self.inner.clock);
         let log = || Audit::new(file, clock, registry);
         self.inner.audit.get_or_init(log);
+        self.inner.service.logs.enable_audit_log();
     }
 
     /// Records the traces of requests from now on. A gateway has one recorder, so a second call has no effect.

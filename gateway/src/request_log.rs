@@ -231,7 +231,8 @@ impl Asked {
     }
 }
 
-fn cut(text: &str) -> String {
+/// Returns the beginning of a long key.
+pub(crate) fn cut(text: &str) -> String {
     match text.char_indices().nth(KEY_LEN_MAX) {
         Some((end, _)) => format!("{}...", text.get(..end).unwrap_or_default()),
         None => text.to_owned(),

@@ -96,6 +96,10 @@ pub(crate) const USAGE_SERIES: usize = 100;
 pub(crate) const AUDIT_LINES: usize = 4_096;
 /// The maximum number of refusals that are told apart when the audit log counts repeated ones.
 pub(crate) const AUDIT_GROUPS: usize = 1_024;
+/// The maximum number of refused objects in a line of the audit log.
+pub(crate) const AUDIT_OBJECTS: usize = 100;
+/// The maximum number of targets in a line of the audit log. A request with more targets has several lines.
+pub(crate) const AUDIT_TARGETS: usize = 100;
 /// The time in which repeated refusals share a line of the audit log.
 pub(crate) const AUDIT_REPEATS: Duration = Duration::from_secs(60);
 /// The time between two looks for refusals that have ended.

@@ -4,13 +4,13 @@
 //! The first refusal has a line of its own. Those of the next minute share a second line, with their
 //! number. Refusals of the same user are the same if operation, bucket and error are. Everything that
 //! an unknown client of one address sends counts as the same for each error, because a scanner tries
-//! many names.
+//! many names. Sign-ins to the console are counted apart from other requests.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
-use super::event::{Event, Kind};
+use super::event::{Event, Kind, SIGN_IN};
 use crate::tuning;
 
 /// What refusals have in common that are the same.
@@ -21,6 +21,8 @@ struct Group {
     operation: Option<String>,
     bucket: Option<String>,
     error: Option<&'static str>,
+    job: Option<String>,
+    subject: Option<String>,
 }
 
 impl Group {
@@ -28,6 +30,8 @@ impl Group {
         let anonymous = Self {
             client: event.client.map(network),
             error: event.error,
+            operation: event.operation.clone().filter(|name| name == SIGN_IN),
+            subject: event.subject.clone(),
             ..Self::default()
         };
         if event.account.is_none() {
@@ -37,6 +41,7 @@ impl Group {
             access_key: event.access_key.clone(),
             operation: event.operation.clone(),
             bucket: event.bucket.clone(),
+            job: event.job.clone(),
             ..anonymous
         }
     }
@@ -74,7 +79,7 @@ impl Repeats {
             };
         }
         if let Some(repeated) = self.0.get_mut(&group) {
-            repeated.count += 1;
+            repeated.count += event.weight();
             return false;
         }
         let first = Repeated {
@@ -103,6 +108,8 @@ impl Repeats {
                     operation: group.operation,
                     bucket: group.bucket,
                     error: group.error,
+                    job: group.job,
+                    subject: group.subject,
                     count: Some(repeated.count),
                     ..Event::new(Kind::Repeated)
                 });

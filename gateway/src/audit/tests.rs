@@ -2,6 +2,7 @@
 
 use std::io;
 
+use cairn_requests::trail::Trail;
 use http::{Method, Request};
 use serde_json::Value;
 
@@ -252,7 +253,13 @@ async fn dropped_lines_are_counted_in_the_log_and_in_a_metric() {
                 ..Trail::default()
             };
             let asked = Asked::of(&request);
-            audit.record(&asked, trail, StatusCode::OK, &Hosts::default());
+            audit.record(Answered {
+                asked: &asked,
+                hosts: &Hosts::default(),
+                trail,
+                accesses: Accesses::default(),
+                status: Some(StatusCode::OK),
+            });
         }
     };
     record(tuning::AUDIT_LINES + 10);

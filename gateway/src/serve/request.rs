@@ -169,8 +169,7 @@ impl Handler {
             // Boxed, so that other requests reserve no memory for it.
             Some(console) => {
                 let request = request.map(Body::new);
-                Box::pin(async { console.respond(&self.gateway.for_console(), request).await })
-                    .await
+                Box::pin(self.gateway.answer_console(console, request)).await
             }
         }
     }

@@ -66,6 +66,12 @@ impl Console {
         listener.take()
     }
 
+    /// Returns whether a request is an attempt to sign in.
+    pub fn is_sign_in(request: &Request<Body>) -> bool {
+        let path = request.uri().path();
+        path == provider::END || (path == sign_in::PATH && request.method() == Method::POST)
+    }
+
     /// Answers a request of a browser.
     #[boxed]
     pub async fn respond(&self, gateway: &OwnGateway, request: Request<Body>) -> Response<Body> {

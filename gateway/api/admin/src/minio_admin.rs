@@ -186,6 +186,8 @@ async fn respond(
     let found = operation(request.method(), path);
     let name = found.map_or("refused", |operation| operation.name);
     trail::operation(name);
+    let query = cairn_s3::Query::try_from(request.uri().query()).ok();
+    trail::bucket(query.as_ref().and_then(|query| query.non_empty("bucket")));
     if *request.method() != Method::GET {
         trail::change();
     }

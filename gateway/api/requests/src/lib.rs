@@ -17,9 +17,9 @@ mod conditions;
 pub mod json;
 mod refusal;
 mod response_body;
-pub mod trail;
 
 pub use authentication::Authenticator;
+pub use cairn_identity::trail;
 pub use caller::{CONTENT_SHA256, Caller, bearer};
 pub use client::Client;
 pub use conditions::HttpConditions;

@@ -8,6 +8,7 @@
 //!        ├── person           people of an identity provider or a directory
 //!        ├── sts              temporary credentials, and sessions of the web console
 //!        ├── bearer_token     tokens for chunks, changes, jobs and the catalog
+//!        ├── trail            what the audit log records of a request
 //!        └── rates            rate limits of accounts and access keys
 //! ```
 //!
@@ -25,6 +26,7 @@ pub mod iam;
 pub mod person;
 pub mod rates;
 pub mod sts;
+pub mod trail;
 pub mod tuning;
 pub mod users;
 

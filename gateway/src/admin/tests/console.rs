@@ -76,8 +76,8 @@ impl Browser {
         }
         let request = request.header("content-length", body.len());
         let request = request.body(Body::from(body.to_owned())).unwrap();
-        let gateway = &self.site.gateway.for_console();
-        let response = self.console.respond(gateway, request).await;
+        let gateway = &self.site.gateway;
+        let response = gateway.answer_console(&self.console, request).await;
         self.keep_cookies(&response);
         let (parts, mut body) = response.into_parts();
         let mut received = BytesMut::new();

@@ -3,6 +3,7 @@
 use axum::body::Body;
 use cairn_identity::sts::{ConsoleSession, Renewal};
 use cairn_requests::json::{self, JsonError};
+use cairn_requests::trail::{self, SignIn};
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{S3Error, Timestamp};
 use http::{Request, Response, StatusCode};
@@ -135,7 +136,9 @@ pub(super) async fn open(
     session.renewal = renewal;
     // A new sign-in ends the session before it.
     forget(gateway, visit).await;
-    keep(gateway, visit, &session, response).await
+    keep(gateway, visit, &session, response).await?;
+    trail::sign_in(SignIn::Succeeded);
+    Ok(())
 }
 
 /// Returns a new session with verified credentials.

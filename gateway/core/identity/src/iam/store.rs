@@ -15,6 +15,7 @@ use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::lock;
 
+use super::audit::{self, Difference};
 use super::directory::{Directory, KeyChange};
 use super::documents::{
     GroupDocument, ManagedPolicy, ProviderDocument, Record as _, RoleDocument, UserDocument,
@@ -26,7 +27,7 @@ use super::names::Stamp;
 use super::request::{Account, Request, Target};
 use super::users::Who;
 use crate::caller::{Identity, Limited, Origin, account_of_user};
-use crate::{Identities, tuning};
+use crate::{Identities, trail, tuning};
 
 /// The records of an account at one revision.
 #[derive(Debug)]
@@ -134,6 +135,7 @@ impl Identities {
             (None, Account::Own) => origin.user.id.as_str(),
             (None, Account::Named(id)) => id,
         };
+        trail::named(|| audit::named(id, request));
         let mut asked = request.clone();
         if managed.is_some() {
             asked.target = Target::User(Who::Root);
@@ -353,6 +355,12 @@ impl Identities {
         mut changed: Directory,
         records: Vec<wire::AccountRecord>,
     ) -> Result<bool, IamError> {
+        let difference = Difference {
+            account: id,
+            old: &known.directory,
+            new: &changed,
+        };
+        let targets = difference.targets_if_audited(&records);
         let changes = std::mem::take(&mut changed.key_changes);
         let length = length_after(known.length, &known.directory, &changed, &records)?;
         let (keys, removed_keys) = self.key_rows(id, changes).await?;
@@ -364,7 +372,8 @@ impl Identities {
             keys,
             removed_keys,
         });
-        let reply = match self.enter().await?.propose(command).await {
+        let session = self.enter().await?;
+        let reply = match trail::commit(targets, session.propose(command)).await {
             Ok(reply) => reply,
             // Another site may just have deleted one of the access keys.
             Err(CommitError::Refused {

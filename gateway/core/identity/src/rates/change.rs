@@ -97,6 +97,9 @@ impl Identities {
         access_key: Option<&str>,
         limit: RateLimit,
     ) -> Result<(), LimitError> {
+        if let Some(access_key) = access_key {
+            crate::trail::target("access-key", access_key);
+        }
         limit.check()?;
         self.views
             .require_level(LEVEL_OF_ACCESS_CONTROL, "Rate limits", "setting one")

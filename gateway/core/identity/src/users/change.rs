@@ -9,7 +9,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 
-use crate::Identities;
+use crate::{Identities, trail};
 
 /// The id of the root user of the cluster.
 pub const ROOT: &str = "root";
@@ -159,7 +159,9 @@ impl Identities {
     /// `Invalid`, `AccessKeyTaken`, `HasOtherKeys`.
     #[boxed]
     pub async fn put_user(&self, new: NewUser) -> Result<UserInfo, UserError> {
+        trail::target("account", &new.id);
         new.check()?;
+        trail::target("access-key", &new.access_key);
         let replace_keys = new.replace_keys;
         let mut user = new.into_row();
         if user.root {
@@ -212,6 +214,9 @@ impl Identities {
     #[boxed]
     pub async fn remove_user(&self, access_key: &str) -> Result<(), UserError> {
         let found = self.key_row(access_key).await?;
+        if let Some(row) = &found {
+            trail::target("account", &row.id);
+        }
         if found.as_ref().is_some_and(|row| !row.user.is_empty()) {
             return Err(UserError::Invalid(
                 "the access key belongs to a user of an account: remove it with cairn admin key remove",
