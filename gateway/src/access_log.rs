@@ -6,9 +6,15 @@
 //!
 //! A request never waits for its log. What a gateway has not written yet is lost if it crashes. The objects are written
 //! without a request, so they cause no lines.
+//!
+//! A job can make lines faster than they are written, so it does wait, but only while writing works. A job that deletes
+//! objects must go on when the store is too full for its log.
 
+mod accesses;
 mod line;
 mod lines;
+mod pending;
+mod secrets;
 mod sent;
 
 use std::collections::BTreeMap;
@@ -24,10 +30,22 @@ use cairn_world::{Clock, StepOutcome, lock};
 use tokio::sync::Notify;
 
 pub(crate) use self::lines::{Deletions, Lines};
+pub(crate) use self::pending::{Pending, follow};
 
 use crate::tuning;
 
 const DAY_MS: u64 = 24 * 3_600_000;
+/// The length of the waiting lines above which jobs wait.
+const JOBS_WAIT_ABOVE: usize = limits::ACCESS_LOGS_WAITING_MAX / 4;
+/// The length up to which jobs add lines that cannot be written now. The rest is reserved for requests.
+const JOBS_DROP_ABOVE: usize = limits::ACCESS_LOGS_WAITING_MAX / 2;
+
+/// Where lines come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Source {
+    Request,
+    Job,
+}
 
 /// The lines that this gateway has not written yet.
 pub(crate) struct AccessLogs {
@@ -35,6 +53,8 @@ pub(crate) struct AccessLogs {
     waiting: Mutex<Waiting>,
     /// Notified when a text is long enough for an object.
     grown: Notify,
+    /// Notified when an attempt to write an object has ended.
+    written: Notify,
     /// Held while objects are written.
     writing: tokio::sync::Mutex<()>,
     /// The metric of lines that were lost.
@@ -47,6 +67,29 @@ struct Waiting {
     texts: BTreeMap<(u64, u64), Text>,
     /// The length of all texts, also of those that are being written.
     length: usize,
+    /// Whether a job has waited in vain since the last write ended.
+    is_stalled: bool,
+    /// Whether lines were dropped since the last successful write.
+    is_dropping: bool,
+}
+
+impl Waiting {
+    /// Returns the length of the lines that can probably be written now.
+    fn writable_length(&self) -> usize {
+        let failed = self.texts.values().filter(|text| text.has_failed);
+        let failed: usize = failed.map(|text| text.lines.len()).sum();
+        self.length.saturating_sub(failed)
+    }
+
+    /// Returns the length up to which lines are added to a text.
+    fn limit(&self, key: (u64, u64), source: Source) -> usize {
+        let has_failed = || self.texts.get(&key).is_some_and(|text| text.has_failed);
+        if source == Source::Job && (self.is_stalled || has_failed()) {
+            JOBS_DROP_ABOVE
+        } else {
+            limits::ACCESS_LOGS_WAITING_MAX
+        }
+    }
 }
 
 /// Lines about the requests for a bucket.
@@ -71,6 +114,7 @@ impl AccessLogs {
             clock,
             waiting: Mutex::default(),
             grown: Notify::new(),
+            written: Notify::new(),
             writing: tokio::sync::Mutex::default(),
             dropped: catalog::ACCESS_LOG_LINES_DROPPED_TOTAL.series(registry, []),
         }
@@ -81,16 +125,23 @@ impl AccessLogs {
     }
 
     /// Adds whole lines about requests of a day, given in days since 1970.
-    fn add(&self, logged: &LoggedBucket, day: u64, lines: &str) {
+    fn add(&self, logged: &LoggedBucket, day: u64, lines: &str, source: Source) {
         let now = self.clock.monotonic();
         let mut waiting = self.waiting();
-        if waiting.length + lines.len() > limits::ACCESS_LOGS_WAITING_MAX {
+        let key = (logged.bucket().id, day);
+        if waiting.length + lines.len() > waiting.limit(key, source) {
+            let was_dropping = std::mem::replace(&mut waiting.is_dropping, true);
             drop(waiting);
+            if !was_dropping {
+                tracing::warn!(
+                    bucket = logged.bucket().name,
+                    "lines of access logs are lost until the earlier lines can be written"
+                );
+            }
             self.dropped.add(count(lines));
             return;
         }
         waiting.length += lines.len();
-        let key = (logged.bucket().id, day);
         let text = waiting.texts.entry(key).or_insert_with(|| Text {
             logged: logged.clone(),
             lines: String::new(),
@@ -105,6 +156,28 @@ impl AccessLogs {
             text.due = now;
             drop(waiting);
             self.grown.notify_one();
+        }
+    }
+
+    /// Waits until a job may add more lines.
+    pub(crate) async fn room(&self) {
+        loop {
+            let written = self.written.notified();
+            {
+                let now = self.clock.monotonic();
+                let mut waiting = self.waiting();
+                if waiting.is_stalled || waiting.writable_length() <= JOBS_WAIT_ABOVE {
+                    return;
+                }
+                for text in waiting.texts.values_mut().filter(|text| !text.has_failed) {
+                    text.due = now;
+                }
+            }
+            self.grown.notify_one();
+            tokio::select! {
+                () = written => {}
+                () = self.clock.sleep(tuning::ACCESS_LOGS_JOB_WAIT) => self.waiting().is_stalled = true,
+            }
         }
     }
 
@@ -159,12 +232,19 @@ impl AccessLogs {
                 Err(error) if error.status() >= 500 => {
                     tracing::debug!(%error, "an access log cannot be written now");
                     self.put_back((bucket, day), text);
-                    continue;
                 }
-                Err(error) => self.lose(&text, &error),
-                Ok(()) => {}
+                Err(error) => {
+                    self.lose(&text, &error);
+                    self.waiting().length -= text.lines.len();
+                }
+                Ok(()) => {
+                    let mut waiting = self.waiting();
+                    waiting.length -= text.lines.len();
+                    waiting.is_dropping = false;
+                }
             }
-            self.waiting().length -= text.lines.len();
+            self.waiting().is_stalled = false;
+            self.written.notify_waiters();
         }
         outcome
     }

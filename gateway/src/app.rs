@@ -36,7 +36,7 @@ use http::header::{AUTHORIZATION, DATE, HeaderMap, HeaderName, HeaderValue, SERV
 use http::{Method, Request, Response};
 use tower::ServiceExt;
 
-use crate::access_log::Lines;
+use crate::access_log::{self, Lines, Pending};
 use crate::audit::Audit;
 use crate::cors::{self, CrossOrigin};
 use crate::request_log::{self, Asked};
@@ -176,10 +176,12 @@ fn route<'a>(
         Protocol::MinioAdmin => Box::pin(admin::answer_minio(inner, request)),
         Protocol::Website => website::answer(inner, request),
         Protocol::Other => {
-            let routed = router.clone().oneshot(request);
-            Box::pin(routed.map(|response| match response {
-                Ok(response) => response,
-                Err(never) => match never {},
+            let router = router.clone();
+            Box::pin(access_log::follow(inner, request, |request| {
+                router.oneshot(request).map(|response| match response {
+                    Ok(response) => response,
+                    Err(never) => match never {},
+                })
             }))
         }
     }
@@ -300,6 +302,7 @@ pub(crate) async fn s3(
     let begun = inner.clock.monotonic();
     let (asked, cross_origin, request) = note(&inner, request);
     let mut lines = Lines::default();
+    let pending = Pending::of_s3(&inner, &asked, begun);
     let (operation, outcome) = pipeline::answer(&inner, request, &mut lines).await;
     let failure = outcome.as_ref().err().map(S3Error::code);
     let mut response = match outcome {
@@ -330,5 +333,5 @@ pub(crate) async fn s3(
     let took = inner.clock.monotonic().saturating_sub(begun);
     inner.metrics.answered(operation, status.as_u16(), took);
     asked.answered(&inner.hosts, operation, status, took);
-    lines.follow(&inner, &asked, failure, begun, response)
+    pending.answer_s3(lines, failure, response)
 }

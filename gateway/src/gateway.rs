@@ -46,7 +46,7 @@ use crate::audit::Audit;
 use crate::metrics::Metrics;
 use crate::settings::Settings;
 use crate::state::AppState;
-use crate::{app, grpc, loopback, tuning};
+use crate::{app, grpc, job_logs, loopback, tuning};
 
 /// A gateway. Clones are cheap and share the same state.
 #[derive(Clone, Debug)]
@@ -226,6 +226,7 @@ impl Gateway {
             clock,
             ids: RequestIds::new(random),
         });
+        job_logs::connect(&inner);
         Self {
             router: app::router(Arc::clone(&inner)),
             inner,

@@ -30,6 +30,7 @@ mod gateway;
 mod grpc;
 mod health;
 mod iam;
+mod job_logs;
 mod loopback;
 mod members;
 mod metrics;

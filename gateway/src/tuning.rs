@@ -113,6 +113,8 @@ pub(crate) const ACCESS_LOGS_EVERY: Duration = Duration::from_secs(60);
 pub(crate) const ACCESS_LOGS_LOOK: Duration = Duration::from_secs(5);
 /// The length of all waiting lines of a bucket above which they are written earlier.
 pub(crate) const ACCESS_LOG_LEN: usize = 4 << 20;
+/// The maximum time for which a job waits for one write of an access log. Afterwards it goes on, and may lose lines.
+pub(crate) const ACCESS_LOGS_JOB_WAIT: Duration = Duration::from_secs(120);
 /// The maximum time for the last lines of access logs when the gateway stops. It is a part of [`SESSIONS_END`].
 pub(crate) const ACCESS_LOGS_END: Duration = Duration::from_secs(5);
 

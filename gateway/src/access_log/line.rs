@@ -2,10 +2,11 @@
 //!
 //! ```text
 //!   owner bucket [time] client requester id operation key "request" status error sent length total turnaround
-//!   "referer" "agent" version host-id signature cipher authentication host TLS access-point ACL
+//!   "referer" "agent" version host-id signature cipher authentication host TLS access-point ACL source-region
+//!   access-key person
 //! ```
 //!
-//! A field without a value is `-`. Fields in quotes and all others cannot contain what ends them, so that every line
+//! The last two fields are Cairn's own. A field without a value is `-`. Fields in quotes and all others cannot contain what ends them, so that every line
 //! has the same number of fields whatever a client sends.
 
 use std::fmt::Write as _;
@@ -17,7 +18,12 @@ use cairn_identity::User;
 use cairn_requests::{Client, HttpConditions};
 use cairn_s3::Timestamp;
 use cairn_service::access_logs::LoggedBucket;
-use http::header::{HeaderMap, HeaderName, REFERER, USER_AGENT};
+use http::header::{HeaderMap, HeaderValue, REFERER, USER_AGENT};
+
+use super::secrets::without_secrets;
+
+/// The maximum number of characters of a header or a URL in a line. The longest key fits in its encoded form.
+const TEXT_LEN_MAX: usize = 4_096;
 
 /// What a line tells about the request.
 #[derive(Clone, Debug)]
@@ -29,7 +35,13 @@ pub(super) struct Line {
     pub(super) version: String,
     /// The length of the object that the request sends.
     pub(super) length: Option<u64>,
+    /// The status and the error, if this object has others than the request.
+    pub(super) result: Option<(u16, &'static str)>,
     pub(super) requester: String,
+    /// The permanent access key with which the requester has signed, or from which its credentials come.
+    pub(super) access_key: String,
+    /// For whom the requester acts.
+    pub(super) person: String,
     pub(super) referer: String,
     pub(super) agent: String,
     pub(super) signature: &'static str,
@@ -62,25 +74,60 @@ pub(super) struct Exchange {
 }
 
 impl Line {
-    /// Describes a request without a signature.
-    pub(super) fn new(logged: LoggedBucket, headers: &HeaderMap, client: Client) -> Self {
-        let header = |name: HeaderName| {
-            let value = headers.get(name).map(|value| value.as_bytes());
-            String::from_utf8_lossy(value.unwrap_or_default()).into_owned()
-        };
+    /// Creates a line without any values.
+    pub(super) fn of_bucket(logged: LoggedBucket) -> Self {
         Self {
             logged,
             operation: String::new(),
             key: String::new(),
             version: String::new(),
             length: None,
+            result: None,
             requester: String::new(),
-            referer: header(REFERER),
-            agent: header(USER_AGENT),
+            access_key: String::new(),
+            person: String::new(),
+            referer: String::new(),
+            agent: String::new(),
             signature: "",
             authentication: "",
+            cipher: "",
+            tls: None,
+        }
+    }
+
+    /// Describes a request without a signature.
+    pub(super) fn new(logged: LoggedBucket, headers: &HeaderMap, client: Client) -> Self {
+        Self::of_bucket(logged).sent_by(client, headers.get(REFERER), headers.get(USER_AGENT))
+    }
+
+    /// Adds the connection and the headers of a client.
+    pub(super) fn sent_by(
+        self,
+        client: Client,
+        referer: Option<&HeaderValue>,
+        agent: Option<&HeaderValue>,
+    ) -> Self {
+        let text = |value: Option<&HeaderValue>| {
+            let bytes = value.map(HeaderValue::as_bytes).unwrap_or_default();
+            String::from_utf8_lossy(bytes).into_owned()
+        };
+        Self {
+            // A page that was opened with a presigned URL sends that URL as its referer.
+            referer: shortened(without_secrets(&text(referer))),
+            agent: shortened(text(agent)),
             cipher: client.cipher.unwrap_or_default(),
             tls: client.tls_version,
+            ..self
+        }
+    }
+
+    /// Adds the verified caller.
+    pub(super) fn by(self, user: &User) -> Self {
+        Self {
+            requester: requester(user),
+            access_key: user.access_key.clone(),
+            person: user.acts_for().unwrap_or_default(),
+            ..self
         }
     }
 
@@ -91,9 +138,8 @@ impl Line {
         user: Option<&User>,
     ) -> Self {
         let version = request.query().get("versionId").unwrap_or_default();
-        Self {
+        let line = Self {
             version: version.to_owned(),
-            requester: user.map(requester).unwrap_or_default(),
             signature: match request.signature_version() {
                 Some("AWS") => "SigV2",
                 Some(_) => "SigV4",
@@ -106,6 +152,10 @@ impl Line {
                 None => "",
             },
             ..Self::new(logged, request.headers(), request.client)
+        };
+        match user {
+            Some(user) => line.by(user),
+            None => line,
         }
     }
 
@@ -114,6 +164,10 @@ impl Line {
         let bucket = self.logged.bucket();
         let tls = self.tls.map(|version| format!("TLSv{version}"));
         let client = exchange.client.map(|client| client.to_string());
+        let (status, error) = match self.result {
+            Some(own) => own,
+            None => (exchange.status, exchange.error.as_str()),
+        };
         let fields = [
             word(&bucket.owner),
             word(&bucket.name),
@@ -124,8 +178,8 @@ impl Line {
             word(&self.operation),
             word(&self.key),
             quoted(&exchange.request),
-            exchange.status.to_string(),
-            word(&exchange.error),
+            status.to_string(),
+            word(error),
             number(Some(exchange.sent).filter(|sent| *sent != 0)),
             number(self.length.or(exchange.length)),
             exchange.total.as_millis().to_string(),
@@ -142,11 +196,25 @@ impl Line {
             // There are no access points, and decisions do not tell whether they needed an access control list.
             word(""),
             word(""),
+            // The region of the client is not known.
+            word(""),
+            word(&self.access_key),
+            word(&self.person),
         ];
         let mut line = fields.join(" ");
         line.push('\n');
         line
     }
+}
+
+/// Cuts a text that a client chooses. All lines of a request repeat it, so one request with many objects could otherwise
+/// fill the buffer and displace the lines of others.
+pub(super) fn shortened(mut text: String) -> String {
+    if let Some((end, _)) = text.char_indices().nth(TEXT_LEN_MAX) {
+        text.truncate(end);
+        text.push_str("...");
+    }
+    text
 }
 
 /// Returns the account for its root user, and the ARN of other identities.

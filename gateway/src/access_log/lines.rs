@@ -14,27 +14,18 @@ use cairn_s3::copy_source::CopySource;
 use cairn_s3::head::FromHead as _;
 use cairn_s3::{BucketName, Code, Head, Kind, Op, S3Error, Target, Timestamp, uri, website};
 use cairn_service::access_logs::LoggedBucket;
+use http::Response;
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderName};
 use http::request::Parts;
-use http::{Response, Uri};
 use http_body::Body as _;
-use percent_encoding::percent_decode_str;
 
-use super::DAY_MS;
-use super::line::{Exchange, Line};
+use super::line::{Exchange, Line, shortened};
+use super::secrets::without_secrets;
 use super::sent::Sent;
+use super::{DAY_MS, Source};
 use crate::call::Call;
 use crate::request_log::Asked;
 use crate::state::AppState;
-
-/// The query parameters whose values are secret, or give access until they expire.
-const SECRETS: [&str; 5] = [
-    "signature",
-    "x-amz-copy-source-server-side-encryption-customer-key",
-    "x-amz-security-token",
-    "x-amz-server-side-encryption-customer-key",
-    "x-amz-signature",
-];
 
 /// The lines of a request.
 #[derive(Debug, Default)]
@@ -74,6 +65,29 @@ fn encoded(key: &str) -> String {
 }
 
 impl Lines {
+    pub(super) fn of(all: Vec<Line>) -> Self {
+        let received = None;
+        Self { all, received }
+    }
+
+    /// Adds the lines about objects that have none yet, such as the old name of a rename.
+    pub(super) fn add_further(&mut self, mut further: Vec<Line>) {
+        further.retain(|new| {
+            let is_same_bucket = |old: &&Line| old.logged.bucket().id == new.logged.bucket().id;
+            let mut old = self.all.iter().filter(is_same_bucket);
+            !old.any(|old| new.key.is_empty() || old.key == new.key)
+        });
+        if let Some(first) = self.all.first() {
+            for line in &mut further {
+                line.referer.clone_from(&first.referer);
+                line.agent.clone_from(&first.agent);
+                (line.signature, line.authentication) = (first.signature, first.authentication);
+                (line.cipher, line.tls) = (first.cipher, first.tls);
+            }
+        }
+        self.all.append(&mut further);
+    }
+
     /// Adds the line of a call, if its bucket has access logs.
     pub(crate) fn add(&mut self, call: &Call) {
         let Some(logged) = call.access.as_ref().and_then(LoggedBucket::of) else {
@@ -164,7 +178,7 @@ impl Lines {
         self,
         gateway: &Arc<AppState>,
         asked: &Asked,
-        failure: Option<Code>,
+        failure: Option<&str>,
         begun: Duration,
         mut response: Response<Body>,
     ) -> Response<Body> {
@@ -181,6 +195,7 @@ impl Lines {
         let named = named
             .and_then(|code| code.to_str().ok())
             .unwrap_or_default();
+        let target = asked.uri().path_and_query().map_or("", |all| all.as_str());
         let exchange = Exchange {
             time: Timestamp::from_millis(gateway.clock.wall().saturating_sub(age)),
             client: asked.client(),
@@ -189,12 +204,12 @@ impl Lines {
             request: format!(
                 "{} {} {:?}",
                 asked.method(),
-                without_secrets(asked.uri()),
+                shortened(without_secrets(target)),
                 asked.protocol()
             ),
             host: asked.host().to_owned(),
             status: response.status().as_u16(),
-            error: failure.map(Code::as_str).unwrap_or(named).to_owned(),
+            error: failure.unwrap_or(named).to_owned(),
             sent: 0,
             length: object_length(&response),
             total: Duration::ZERO,
@@ -237,7 +252,9 @@ fn write(gateway: &AppState, lines: &[Line], exchange: &Exchange, deletions: &De
                 }),
             );
         }
-        gateway.access_logs.add(&line.logged, day, &text);
+        gateway
+            .access_logs
+            .add(&line.logged, day, &text, Source::Request);
     }
 }
 
@@ -264,41 +281,4 @@ fn object_length(response: &Response<Body>) -> Option<u64> {
     }
     let length = header(CONTENT_LENGTH).and_then(|length| length.parse().ok());
     length.or_else(|| response.body().size_hint().exact())
-}
-
-/// Returns the target of a request without signatures and keys.
-fn without_secrets(uri: &Uri) -> String {
-    let Some(query) = uri.query() else {
-        return uri.path().to_owned();
-    };
-    let pairs = query.split('&').map(|pair| match pair.split_once('=') {
-        Some((name, _)) if is_secret(name) => format!("{name}=REDACTED"),
-        _ => pair.to_owned(),
-    });
-    format!("{}?{}", uri.path(), pairs.collect::<Vec<_>>().join("&"))
-}
-
-fn is_secret(name: &str) -> bool {
-    let name = percent_decode_str(name).decode_utf8_lossy();
-    let mut secrets = SECRETS.iter();
-    secrets.any(|secret| name.eq_ignore_ascii_case(secret))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_log_does_not_contain_signatures() {
-        for (uri, shown) in [
-            ("/a%20b", "/a%20b"),
-            ("/a?versionId=1&acl", "/a?versionId=1&acl"),
-            (
-                "/a?X-Amz-Signature=ff&X%2DAmz-Security-Token=s&X-Amz-Expires=9",
-                "/a?X-Amz-Signature=REDACTED&X%2DAmz-Security-Token=REDACTED&X-Amz-Expires=9",
-            ),
-        ] {
-            assert_eq!(without_secrets(&uri.parse().unwrap()), shown);
-        }
-    }
 }

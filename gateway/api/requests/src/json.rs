@@ -12,7 +12,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 
-pub use error::JsonError;
+pub use error::{ErrorCode, JsonError};
 
 /// A value that is parsed from a JSON object only. serde would also accept an array with the values
 /// of the fields.

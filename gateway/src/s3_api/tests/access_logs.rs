@@ -123,7 +123,7 @@ async fn each_request_has_a_line() {
     assert_eq!(deleted.await.status, 200);
     let lines = lines(&site).await;
     for line in &lines {
-        assert_eq!(line.len(), 27, "{line:?}");
+        assert_eq!(line.len(), 30, "{line:?}");
         let (owner, bucket) = (line[0].as_str(), line[1].as_str());
         assert_eq!((owner, bucket), ("alice", "bucket"));
     }

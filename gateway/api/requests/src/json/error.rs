@@ -106,6 +106,10 @@ impl std::fmt::Display for JsonError {
     }
 }
 
+/// The name of the error in a response, as an extension of that response.
+#[derive(Clone, Copy, Debug)]
+pub struct ErrorCode(pub &'static str);
+
 impl IntoResponse for JsonError {
     fn into_response(self) -> Response<Body> {
         let error = json!({
@@ -114,6 +118,7 @@ impl IntoResponse for JsonError {
         trail::failure(self.code, &self.message);
         let mut response = super::answer(self.status, &error);
         response.headers_mut().extend(self.headers);
+        response.extensions_mut().insert(ErrorCode(self.code));
         response
     }
 }
