@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause};
 use cairn_data::session::Lease;
@@ -21,7 +22,7 @@ use super::metrics::Metrics;
 use super::pace::Pace;
 use super::progress::{self, Order, Progress};
 use super::report::{self, Report};
-use super::submitter::{self, Cluster};
+use super::submitter::{self, Cluster, KeyRule, Standing};
 use super::{pages, rows, tuning};
 
 const LOG_TARGET: &str = "cairn_jobs::held";
@@ -39,8 +40,6 @@ pub(super) struct Held<'a> {
     pub(super) lease: Arc<Lease>,
     /// How often the next step has failed in a row.
     pub(super) troubles: u32,
-    /// For whom the job acts, and when this was last read.
-    pub(super) origin: Option<(Duration, Origin)>,
 }
 
 /// Why a step has no result.
@@ -49,6 +48,8 @@ enum Stopped {
     Left,
     /// The job was paused or cancelled during a long step.
     Steered,
+    /// No access key of the submitter lets the job work, for this reason.
+    Locked(String),
     /// The step has failed.
     Failed(S3Error),
 }
@@ -78,6 +79,7 @@ impl Held<'_> {
                     self.progress.is_partial = true;
                     self.store_progress(wire::StepJob::default()).await
                 }
+                Err(Stopped::Locked(reason)) => self.pause(reason).await,
                 Err(Stopped::Failed(error)) if is_final(&error) => self.fail(&error).await,
                 Err(Stopped::Failed(error)) => self.wait_after(&error).await,
             };
@@ -145,7 +147,10 @@ impl Held<'_> {
     async fn try_step(&mut self, saved: &mut Option<Progress>) -> Result<Step, Stopped> {
         let (interims, mut received) = mpsc::channel(1);
         let service = self.service;
-        let origin = self.origin().await?;
+        let (origin, keys) = self.standing().await?;
+        if std::mem::replace(&mut self.progress.keys, keys) == KeyRule::Lacking {
+            self.progress.problem = None;
+        }
         let share = self.order.share.unwrap_or_else(|| self.kind.share());
         let work = Work {
             service,
@@ -190,6 +195,10 @@ impl Held<'_> {
             if self.is_steered().await {
                 return Err(Stopped::Steered);
             }
+            match self.standing().await {
+                Err(Stopped::Failed(error)) if !is_final(&error) => {}
+                standing => drop(standing?),
+            }
             let moved = wire::StepJob {
                 progress: progress::write(&*partial)?,
                 ..wire::StepJob::default()
@@ -209,17 +218,37 @@ impl Held<'_> {
         matches!(row, Ok(Some(job)) if job.state() != JobState::Active)
     }
 
-    async fn origin(&mut self) -> Result<Origin, S3Error> {
-        let now = self.service.clock.monotonic();
-        if let Some((read, origin)) = &self.origin
-            && now.saturating_sub(*read) < tuning::SUBMITTER_KNOWN
+    /// Returns for whom the job acts now, and which access keys count from now on.
+    async fn standing(&self) -> Result<(Origin, KeyRule), Stopped> {
+        let Some(submitter) = &self.order.submitter else {
+            return Ok((
+                submitter::origin_of(self.service, None).await?,
+                KeyRule::Own,
+            ));
+        };
+        match submitter
+            .standing(self.service, &self.name, self.progress.keys)
+            .await?
         {
-            return Ok(origin.clone());
+            Standing::Acting(origin, keys) => Ok((origin, keys)),
+            Standing::Locked(reason) => Err(Stopped::Locked(reason)),
         }
-        let submitter = self.order.submitter.as_ref();
-        let origin = submitter::origin_of(self.service, submitter).await?;
-        self.origin = Some((now, origin.clone()));
-        Ok(origin)
+    }
+
+    /// Pauses the job because no access key lets it work. Returns whether the job goes on here.
+    async fn pause(&mut self, reason: String) -> bool {
+        let command = Command::SteerJob(wire::SteerJob {
+            name: self.name.clone(),
+            state: JobState::Paused.into(),
+        });
+        // The job is paused before its row says so, because a job with this mark that is not paused counts as resumed.
+        if let Err(refused) = self.lease.session().propose(command).await {
+            return self.wait_after(&error::of_commit(refused)).await;
+        }
+        tracing::warn!(target: LOG_TARGET, job = self.name, reason, "a job was paused");
+        self.progress.keys = KeyRule::Lacking;
+        self.progress.problem = Some(reason);
+        self.store_progress(wire::StepJob::default()).await
     }
 
     /// Stores a step that was done. Returns whether the job goes on here.
@@ -280,8 +309,8 @@ impl Held<'_> {
         Ok(self.store_progress(dropped).await)
     }
 
-    async fn write_report(&mut self, destination: &progress::Destination) -> Result<(), S3Error> {
-        let origin = self.origin().await?;
+    async fn write_report(&self, destination: &progress::Destination) -> Result<(), S3Error> {
+        let origin = submitter::origin_of(self.service, self.order.submitter.as_ref()).await?;
         let report = report::read(self.service, &self.name, self.progress.report);
         let report = report.await?;
         let name = format!("{}-{}", self.name, self.progress.report_objects + 1);

@@ -6,6 +6,7 @@ use cairn_wire::metadata::JobState;
 use serde_json::Value;
 
 use super::progress::{self, Order, Progress};
+use super::submitter::KeyRule;
 
 /// What a job is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,6 +152,12 @@ impl JobInfo {
         let is_running = status == JobStatus::Running;
         // A permanent job without work rests beyond the time in its row.
         let is_rest_known = order.submitter.is_some() || job.rests_until_ms > now_ms;
+        // The row has the reason of such a pause until the next step.
+        let is_outdated = progress.keys == KeyRule::Lacking
+            && matches!(
+                status,
+                JobStatus::Waiting | JobStatus::Running | JobStatus::Cancelled
+            );
         let rate = |rate: f64| if is_running { rate } else { 0.0 };
         let report = |number| {
             let report = order.report.as_ref()?;
@@ -175,7 +182,7 @@ impl JobInfo {
             seconds_left: None,
             objects_per_second: rate(progress.objects_per_second),
             bytes_per_second: rate(progress.bytes_per_second),
-            problem: progress.problem,
+            problem: if is_outdated { None } else { progress.problem },
             details: progress.details,
             reports: (1..=progress.report_objects).filter_map(report).collect(),
             submitter: order.submitter.map(|submitter| submitter.arn),

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::kind::{Interim, Next, Step, Tally};
-use super::submitter::Submitter;
+use super::submitter::{KeyRule, Submitter};
 
 const LOG_TARGET: &str = "cairn_jobs::progress";
 
@@ -75,6 +75,8 @@ pub(super) struct Progress {
     pub(super) is_complete: bool,
     /// Whether the last pass of a permanent job has ended. The next step begins to count again.
     pub(super) has_rested: bool,
+    /// Which access keys of the submitter let the job work.
+    pub(super) keys: KeyRule,
 }
 
 impl Progress {
@@ -138,6 +140,7 @@ impl Progress {
     pub(super) fn begin_pass(&mut self) {
         *self = Self {
             cursor: self.cursor.take(),
+            keys: self.keys,
             ..Self::default()
         };
     }

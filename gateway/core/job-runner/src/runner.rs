@@ -352,7 +352,6 @@ impl Jobs {
             report,
             lease,
             troubles: 0,
-            origin: None,
         }))
     }
 }

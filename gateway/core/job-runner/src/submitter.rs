@@ -1,14 +1,16 @@
 //! For whom a job acts.
 //!
-//! A job can outlive the access key with which it was submitted, so its row names the user. Each step reads what this
-//! user may do now. Conditions of policies see the circumstances of the submission, such as the address of the client.
+//! The row of a job names the user and its access key. Each step reads what this key may do now, and the job pauses if the
+//! key no longer works, because it may have leaked. Whoever resumes the job then vouches for it, so that it can outlive a
+//! rotated key. Conditions of policies see the circumstances of the submission, such as the address of the client.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_data::origin::Principal;
-use cairn_identity::{Identity, LimitedKind, Origin, User};
+use cairn_identity::iam::KeyHolder;
+use cairn_identity::{Identity, Origin, User};
 use cairn_objects::{Code, S3Error};
 use cairn_policy::{Context, Key, Plain};
 use cairn_service::Service;
@@ -34,7 +36,31 @@ pub(super) struct Submitter {
     pub(super) user: String,
     /// The ARN at the time of the submission, for operators.
     pub(super) arn: String,
+    /// The access key that signed the submission. Older releases and schedules name none, and any key of the user will do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    access_key: Option<String>,
     circumstances: Circumstances,
+}
+
+/// Which access keys of its submitter let a job work.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum KeyRule {
+    /// Only the key that signed the submission.
+    #[default]
+    Own,
+    /// The job was paused for lack of a working key. If it is taken again, somebody has resumed it.
+    Lacking,
+    /// Any key, because the job was resumed although its own key does not work.
+    Any,
+}
+
+/// Whether a job may work.
+pub(super) enum Standing {
+    /// It acts for this origin, and this rule holds from now on.
+    Acting(Origin, KeyRule),
+    /// It has to pause, for this reason.
+    Locked(String),
 }
 
 /// The values of condition keys by their names.
@@ -62,10 +88,8 @@ impl Submitter {
         let user = &origin.user;
         let id = match &user.identity {
             Identity::Root => Some(String::new()),
-            Identity::Limited(limited) if limited.kind == LimitedKind::User => {
-                Some(limited.id.clone())
-            }
-            Identity::Limited(_) | Identity::Anonymous => None,
+            Identity::Limited(limited) => Some(limited.id.clone()),
+            Identity::Anonymous => None,
         };
         let Some(id) = id.filter(|_| !user.is_temporary()) else {
             let message =
@@ -80,8 +104,63 @@ impl Submitter {
             account: user.id.clone(),
             user: id,
             arn: user.arn(),
+            access_key: (!user.access_key.is_empty()).then(|| user.access_key.clone()),
             circumstances: Circumstances(KEPT.iter().filter_map(value).collect()),
         })
+    }
+
+    /// Reads whether the job with this name may work now.
+    ///
+    /// # Errors
+    /// `AccessDenied` if the user or the account does not exist any more, and `ServiceUnavailable`.
+    pub(super) async fn standing(
+        &self,
+        service: &Service,
+        job: &str,
+        rule: KeyRule,
+    ) -> Result<Standing, S3Error> {
+        let own = self.access_key.as_deref();
+        let tried: &[_] = match rule {
+            KeyRule::Own => &[(own, KeyRule::Own)],
+            KeyRule::Lacking => &[(own, KeyRule::Own), (None, KeyRule::Any)],
+            KeyRule::Any => &[(None, KeyRule::Any)],
+        };
+        let identities = &service.identities;
+        for &(key, rule) in tried {
+            match identities
+                .key_holder(&self.account, &self.user, key)
+                .await?
+            {
+                KeyHolder::Active(user) => return Ok(Standing::Acting(self.origin(*user), rule)),
+                KeyHolder::Locked => {}
+                KeyHolder::Gone => return Err(self.gone()),
+            }
+        }
+        let arn = &self.arn;
+        let cause = match own {
+            Some(key) if rule == KeyRule::Own => format!(
+                "The access key {key}, with which {arn} submitted this job, no longer works."
+            ),
+            _ => format!("{arn} submitted this job, and has no access key that works."),
+        };
+        Ok(Standing::Locked(format!(
+            "{cause} When this user has an active access key, continue with `cairn admin job resume {job}`."
+        )))
+    }
+
+    fn origin(&self, user: User) -> Origin {
+        Origin {
+            user: Arc::new(user),
+            conditions: Arc::new(self.circumstances.clone()),
+        }
+    }
+
+    fn gone(&self) -> S3Error {
+        let message = format!(
+            "{} has submitted this job and does not exist any more.",
+            self.arn
+        );
+        S3Error::because(Code::AccessDenied, message)
     }
 }
 
@@ -95,8 +174,8 @@ impl Principal for Cluster {
     }
 }
 
-/// Returns for whom a job acts, with the permissions that this identity has now. Without a submitter, that is the
-/// cluster itself.
+/// Returns for whom a job acts outside of its steps, with the permissions that this identity has now. This needs no working
+/// access key. Without a submitter, the job acts for the cluster itself.
 ///
 /// # Errors
 /// `AccessDenied` if the user or the account does not exist any more, and `ServiceUnavailable`.
@@ -113,15 +192,18 @@ pub(super) async fn origin_of(
     let user = service
         .identities
         .present_user(&submitter.account, &submitter.user);
-    let user = user.await?.ok_or_else(|| {
-        let message = format!(
-            "{} has submitted this job and does not exist any more.",
-            submitter.arn
-        );
-        S3Error::because(Code::AccessDenied, message)
-    })?;
-    Ok(Origin {
-        user: Arc::new(user),
-        conditions: Arc::new(submitter.circumstances.clone()),
-    })
+    Ok(submitter.origin(user.await?.ok_or_else(|| submitter.gone())?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_submitter_of_an_older_release_names_no_access_key() {
+        let stored = r#"{"account":"a","user":"AIDA","arn":"arn","circumstances":{"aws:SourceIp":"192.0.2.1"}}"#;
+        let submitter: Submitter = serde_json::from_str(stored).unwrap();
+        assert_eq!(submitter.access_key, None);
+        assert_eq!(serde_json::to_string(&submitter).unwrap(), stored);
+    }
 }

@@ -16,7 +16,5 @@ pub(crate) const JOB_MOVES: Duration = Duration::from_secs(60);
 pub(crate) const JOB_PAUSE: Duration = Duration::from_secs(1);
 /// The longest pause after a step that has failed.
 pub(crate) const JOB_PAUSE_MAX: Duration = Duration::from_secs(60);
-/// How long a job acts with the permissions of its submitter before they are read again.
-pub(crate) const SUBMITTER_KNOWN: Duration = Duration::from_secs(5);
 /// No permanent job rests for this long, in milliseconds. A later end of a rest was computed from a clock that was ahead.
 pub(crate) const REST_MAX_MS: u64 = 2 * 3_600_000;

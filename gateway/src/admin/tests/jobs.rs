@@ -1,3 +1,5 @@
+mod permissions;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_s3::Timestamp;

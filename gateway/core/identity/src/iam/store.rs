@@ -258,7 +258,11 @@ impl Identities {
     /// Gives the users of a site the access keys that have rows. The result is not kept for the revision, because that stays
     /// the same when another site deletes a key.
     #[boxed]
-    async fn with_stored_keys(&self, id: &str, known: Arc<Known>) -> Result<Arc<Known>, S3Error> {
+    pub(super) async fn with_stored_keys(
+        &self,
+        id: &str,
+        known: Arc<Known>,
+    ) -> Result<Arc<Known>, S3Error> {
         let mut keys = Vec::new();
         let mut keys_after = Some(String::new());
         while keys_after.is_some() {

@@ -1,0 +1,119 @@
+//! Jobs under restrictive policies, and after changes of their submitter.
+
+use bytes::Bytes;
+use http::Method;
+use serde_json::{Value, json};
+
+use super::{counts, keys, show, steer, until, with_objects, work};
+use crate::fakes::{Got, Signer, Site};
+
+async fn iam(site: &Site, operation: &str, parameters: &Value) -> Value {
+    let target = format!("/v1/iam/{operation}");
+    let got = site
+        .call(Method::POST, &target, parameters.to_string())
+        .await;
+    assert_eq!(got.status, 200, "{}", got.text());
+    serde_json::from_str(&got.text()).unwrap()
+}
+
+/// Gives the user `app` another access key.
+async fn new_key(site: &Site) -> Signer {
+    let created = iam(site, "CreateAccessKey", &json!({"UserName": "app"})).await;
+    let text = |name: &str| created["AccessKey"][name].as_str().unwrap().to_owned();
+    Signer {
+        access_key: text("AccessKeyId"),
+        secret_key: text("SecretAccessKey"),
+        ..site.signer("alice")
+    }
+}
+
+/// Creates the user `app` in the account of alice.
+async fn app(site: &Site, statements: &Value) -> Signer {
+    iam(site, "CreateUser", &json!({"UserName": "app"})).await;
+    let document = json!({"Version": "2012-10-17", "Statement": statements}).to_string();
+    let policy = json!({"UserName": "app", "PolicyName": "own", "PolicyDocument": document});
+    iam(site, "PutUserPolicy", &policy).await;
+    new_key(site).await
+}
+
+fn everything() -> Value {
+    json!([{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}])
+}
+
+async fn set_status(site: &Site, key: &Signer, status: &str) {
+    let change = json!({"UserName": "app", "AccessKeyId": key.access_key, "Status": status});
+    iam(site, "UpdateAccessKey", &change).await;
+}
+
+async fn submit_as(site: &Site, key: &Signer, job: &Value) -> Got {
+    let body = Bytes::from(job.to_string());
+    site.send(key.sign(&Method::POST, "/v1/jobs", &[], &body), body)
+        .await
+}
+
+fn deletion(name: &str, prefix: &str) -> Value {
+    let objects = json!({"bucket": "bucket", "prefix": prefix});
+    json!({"kind": "delete", "name": name, "specification": {"objects": objects}})
+}
+
+async fn problem_of_paused(site: &Site, name: &str) -> String {
+    let job = until(site, name, "paused").await;
+    job["problem"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn a_job_pauses_while_its_user_has_no_active_key() {
+    let site = with_objects(&["a"]).await;
+    let key = app(&site, &everything()).await;
+    assert_eq!(
+        submit_as(&site, &key, &deletion("job", "")).await.status,
+        201
+    );
+    set_status(&site, &key, "Inactive").await;
+    let working = work(&site);
+    let problem = problem_of_paused(&site, "job").await;
+    assert!(problem.contains(&key.access_key), "{problem}");
+    assert!(
+        problem.contains("`cairn admin job resume job`"),
+        "{problem}"
+    );
+    assert_eq!(steer(&site, "job", "resume").await, 200);
+    let problem = problem_of_paused(&site, "job").await;
+    assert!(
+        problem.contains("has no access key that works"),
+        "{problem}"
+    );
+    set_status(&site, &key, "Active").await;
+    assert_eq!(show(&site, "job").await["status"], "paused");
+    assert_eq!(keys(&site, "bucket").await, ["a"]);
+    assert_eq!(steer(&site, "job", "resume").await, 200);
+    let job = until(&site, "job", "done").await;
+    assert_eq!(
+        (counts(&job), &job["problem"]),
+        ([1, 1, 0, 0], &Value::Null)
+    );
+    working.abort();
+}
+
+#[tokio::test]
+async fn the_job_of_a_deleted_key_goes_on_only_when_it_is_resumed() {
+    let site = with_objects(&["a"]).await;
+    let old = app(&site, &everything()).await;
+    assert_eq!(
+        submit_as(&site, &old, &deletion("job", "")).await.status,
+        201
+    );
+    new_key(&site).await;
+    let deleted = json!({"UserName": "app", "AccessKeyId": old.access_key});
+    iam(&site, "DeleteAccessKey", &deleted).await;
+    let working = work(&site);
+    assert!(
+        problem_of_paused(&site, "job")
+            .await
+            .contains(&old.access_key)
+    );
+    assert_eq!(keys(&site, "bucket").await, ["a"]);
+    assert_eq!(steer(&site, "job", "resume").await, 200);
+    assert_eq!(counts(&until(&site, "job", "done").await), [1, 1, 0, 0]);
+    working.abort();
+}
