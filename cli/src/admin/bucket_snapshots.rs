@@ -48,6 +48,7 @@ struct Difference {
 #[derive(Debug, Deserialize)]
 struct Job {
     name: String,
+    warning: Option<String>,
 }
 
 pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
@@ -87,6 +88,9 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
             warn_if_incomplete(client, &snapshot)?;
             let path = format!("{}/fork", path(&snapshot));
             let job: Job = client.submit("POST", &path, &json!({ "to": to }))?;
+            if let Some(warning) = &job.warning {
+                console::notice(format_args!("WARNING: {warning}"));
+            }
             follow(client, &job.name, no_wait)
         }
         BucketSnapshotCommand::Delete(snapshot) => client

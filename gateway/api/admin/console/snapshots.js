@@ -110,6 +110,7 @@ class SnapshotPage {
       submit: async () => {
         const job = await json('POST', `${this.pathOf(snapshot.name)}/fork`, { to: to.value.trim() })
         tell(`Job ${job.name} is filling the new bucket. You can close this page.`)
+        if (job.warning) tell(job.warning, 'bad')
       },
     })
   }

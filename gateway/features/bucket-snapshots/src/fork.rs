@@ -37,6 +37,17 @@ impl BucketSnapshots<'_> {
         submitted
     }
 
+    /// Returns a warning if the bucket has a policy, which a fork does not get.
+    #[must_use]
+    pub fn warning_for_fork(&self, to: &str) -> Option<String> {
+        let from = &self.access.bucket().name;
+        self.access.settings().policy.is_some().then(|| {
+            format!(
+                "The fork {to} does not have the bucket policy of {from}, so users that this policy denies may be able to read the fork. Give {to} a policy of its own."
+            )
+        })
+    }
+
     #[boxed]
     async fn create_target(&self, to: &BucketName) -> Result<u64, S3Error> {
         let origin = self.access.origin();

@@ -210,7 +210,12 @@ pub(crate) async fn fork(
             gateway.jobs.submit(&origin, job),
         )
         .await?;
-    Ok(json::answer(StatusCode::CREATED, &jobs::render(&job)))
+    let mut answer = jobs::render(&job);
+    if let (Some(fields), Some(warning)) = (answer.as_object_mut(), snapshots.warning_for_fork(&to))
+    {
+        fields.insert("warning".to_owned(), warning.into());
+    }
+    Ok(json::answer(StatusCode::CREATED, &answer))
 }
 
 /// `PUT /v1/buckets/{bucket}/snapshot-schedule`

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{counts, keys, show, steer, until, with_objects, work};
+use super::{ENABLED, counts, keys, show, steer, until, with_objects, work};
 use crate::fakes::{Got, Signer, Site};
 
 async fn iam(site: &Site, operation: &str, parameters: &Value) -> Value {
@@ -116,4 +116,57 @@ async fn the_job_of_a_deleted_key_goes_on_only_when_it_is_resumed() {
     assert_eq!(steer(&site, "job", "resume").await, 200);
     assert_eq!(counts(&until(&site, "job", "done").await), [1, 1, 0, 0]);
     working.abort();
+}
+
+/// Gives the bucket a policy that denies the writes below a prefix under a condition.
+async fn deny_writes(site: &Site, prefix: &str, condition: &Value) {
+    let policy = json!({"Version": "2012-10-17", "Statement": {
+        "Effect": "Deny", "Principal": "*", "Action": "s3:PutObject",
+        "Resource": format!("arn:aws:s3:::bucket/{prefix}*"), "Condition": condition,
+    }});
+    let set = site
+        .call(Method::PUT, "/bucket?policy", policy.to_string())
+        .await;
+    assert_eq!(set.status, 204, "{}", set.text());
+}
+
+fn unless_conditional() -> Value {
+    json!({"Null": {"s3:if-none-match": "true"}, "Bool": {"s3:ObjectCreationOperation": "true"}})
+}
+
+async fn snapshot(site: &Site) {
+    assert_eq!(
+        site.call(Method::PUT, "/bucket?versioning", ENABLED)
+            .await
+            .status,
+        200
+    );
+    let made = site
+        .call(Method::PUT, "/v1/buckets/bucket/snapshots/monday", "{}")
+        .await;
+    assert_eq!(made.status, 201, "{}", made.text());
+}
+
+#[tokio::test]
+async fn a_fork_warns_that_it_lacks_the_policy() {
+    let site = with_objects(&["a"]).await;
+    snapshot(&site).await;
+    let warning = async |to: &str| {
+        let (target, fork) = (
+            "/v1/buckets/bucket/snapshots/monday/fork",
+            json!({"to": to}),
+        );
+        let got = site.call(Method::POST, target, fork.to_string()).await;
+        assert_eq!(got.status, 201, "{}", got.text());
+        serde_json::from_str::<Value>(&got.text()).unwrap()["warning"].take()
+    };
+    assert_eq!(warning("first").await, Value::Null);
+    deny_writes(&site, "", &unless_conditional()).await;
+    let warned = warning("second").await;
+    assert!(
+        warned
+            .as_str()
+            .unwrap()
+            .contains("does not have the bucket policy of bucket")
+    );
 }
