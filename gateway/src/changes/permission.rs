@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use cairn_identity::{Origin, check_operator};
+use cairn_identity::{OperatorAction, Origin};
 use cairn_requests::Caller;
 use cairn_s3::{BucketName, Code, Head, ObjectKey, S3Error};
 use cairn_service::access::{ObjectState, Request};
@@ -108,17 +108,20 @@ impl Permission {
     }
 
     /// Removes from changes of a bucket what the reader may not see: digests need the permission to read the object,
-    /// locks that to read its retention and legal hold, and quotas are for the operator of the cluster.
+    /// locks that to read its retention and legal hold, and quotas an operator action. The action for all changes gives
+    /// no permission on objects.
     pub(super) async fn hide(&self, page: &mut ChangePage) {
-        let Some((_, access)) = &self.bucket else {
+        let access = self.bucket.as_ref().map(|(_, access)| access);
+        if access.is_none() && self.origin.user.is_operator() {
             return;
-        };
-        let is_operator = check_operator(&self.origin.user).is_ok();
+        }
+        let identities = &self.gateway.service.identities;
+        let sees_quotas = identities.may_operate(&self.origin, OperatorAction::ReadUsage);
         for change in &mut page.changes {
             let hides_digest =
                 !change.digest.is_empty() && !self.may(access, change, &["s3:GetObject"]).await;
             let hides_lock = change.lock.is_some() && !self.may(access, change, &ON_LOCKS).await;
-            let hides_quota = change.quota.is_some() && !is_operator;
+            let hides_quota = change.quota.is_some() && !sees_quotas;
             if !(hides_digest || hides_lock || hides_quota) {
                 continue;
             }
@@ -131,8 +134,13 @@ impl Permission {
         }
     }
 
-    async fn may(&self, access: &BucketAccess, change: &ChangeRecord, actions: &[&str]) -> bool {
-        let Some(key) = object_key(change) else {
+    async fn may(
+        &self,
+        access: Option<&BucketAccess>,
+        change: &ChangeRecord,
+        actions: &[&str],
+    ) -> bool {
+        let (Some(access), Some(key)) = (access, object_key(change)) else {
             return false;
         };
         let service = &self.gateway.service;
@@ -161,7 +169,7 @@ impl Permission {
             Credentials::Bearer(token) => identities.authenticate_token(token).await?.0,
         };
         let Some((name, known)) = &mut self.bucket else {
-            return check_operator(&self.origin.user);
+            return identities.check_operator(&self.origin, OperatorAction::ReadChanges);
         };
         let access = authorize(service, &self.origin, name, self.action).await?;
         if access.bucket().id != known.bucket().id {
@@ -177,9 +185,11 @@ async fn everything(
     origin: &Origin,
     start: Start,
 ) -> Result<ChangeReader, S3Error> {
-    let allowed = check_operator(&origin.user);
-    allowed.map_err(|_| {
-        let message = "Only the operator of the cluster can read all changes. Name a bucket.";
+    let identities = &service.identities;
+    let allowed = identities.check_operator(origin, OperatorAction::ReadChanges);
+    allowed.map_err(|refused| {
+        let why = refused.message();
+        let message = format!("Only an administrator can read all changes. Name a bucket. {why}");
         S3Error::because(Code::AccessDenied, message)
     })?;
     service.all_changes(start).await

@@ -1,6 +1,6 @@
 //! The JSON API below `/v1`. Requests are signed as for S3. Those for jobs, changes and searches can have a bearer token instead.
 //!
-//! `openapi.json` describes it. Most routes are for the operator of the cluster. Every caller can ask for its identity
+//! `openapi.json` describes it. Most routes need an operator action, which `routes` names. Every caller can ask for its identity
 //! and what it may do, manage its own account and its jobs as far as policies allow, and read the usage and the changes
 //! of its buckets.
 
@@ -44,32 +44,42 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::Bytes;
-use cairn_identity::{Origin, Scope, User, check_operator};
+use cairn_identity::{OperatorAction, Origin, Scope, User};
 use cairn_requests::{Caller, trail};
-use cairn_s3::S3Error;
+use cairn_s3::{Code, S3Error};
+use cairn_service::Service;
 use http::{Method, Request};
 
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
 pub use self::description::OPENAPI;
-pub use self::routes::{ApiRoute, ROUTES, router};
+pub use self::routes::{ApiRoute, ROUTES, RouteAccess, router};
 
 /// The maximum length of a document.
 const DOCUMENT_LEN_MAX: u64 = 64 << 10;
 
-/// Admits a request of the root user, and returns its verified body.
+/// Admits a caller that has the operator action of the route, and returns its verified body.
 async fn admit(gateway: &Arc<AdminState>, request: Request<Body>) -> Result<Bytes, ApiError> {
     let (document, _) = admit_caller(gateway, request).await?;
     Ok(document)
 }
 
-/// Admits a request of the root user. Returns its verified body and its origin.
+/// As [`admit`], and also returns the origin.
 async fn admit_caller(
     gateway: &Arc<AdminState>,
     request: Request<Body>,
 ) -> Result<(Bytes, Origin), ApiError> {
-    admit_if(check_operator, gateway, request, DOCUMENT_LEN_MAX).await
+    let action = RouteAccess::of(&request).and_then(RouteAccess::action);
+    let action = action.ok_or_else(|| S3Error::new(Code::InternalError))?;
+    let (document, origin) = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await?;
+    gateway.service.identities.check_operator(&origin, action)?;
+    Ok((document, origin))
+}
+
+/// Returns whether an operator action takes the place of the policies of a bucket. The root user stays subject to them.
+pub(crate) fn oversees(service: &Service, origin: &Origin, action: OperatorAction) -> bool {
+    !origin.user.is_operator() && service.identities.may_operate(origin, action)
 }
 
 /// Admits a request of a user that passes a check. Returns its verified body of at most `longest` bytes, and its origin.
@@ -90,11 +100,16 @@ async fn admit_in_scope(
     request: Request<Body>,
     longest: u64,
 ) -> Result<(Bytes, Origin), ApiError> {
+    let access = RouteAccess::of(&request);
     let (parts, body) = request.into_parts();
     if !matches!(parts.method, Method::GET | Method::HEAD) {
         trail::change();
     }
     let caller = Caller::admit(&gateway.authenticator, parts, scope).await?;
+    if let Some(RouteAccess::Operator(action)) = access {
+        let identities = &gateway.service.identities;
+        identities.check_operator(&caller.origin, action)?;
+    }
     check(&caller.origin.user)?;
     if caller.sha256.is_none() && caller.token.is_none() {
         return Err(ApiError::invalid("the payload must be signed"));

@@ -1,6 +1,7 @@
 //! Decides on what belongs to the account of the caller, and on roles. No bucket takes part.
 
 mod circumstances;
+mod operator;
 mod trust;
 
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -69,6 +70,17 @@ impl Identities {
         action: &str,
         resource: Resource<'_>,
     ) -> Result<(), S3Error> {
+        let decided = self.decide_own(origin, action, resource);
+        decided.map_err(|denied| denied.error)
+    }
+
+    /// As [`check_own`](Self::check_own), and tells whether a statement denies the action.
+    pub(crate) fn decide_own(
+        &self,
+        origin: &Origin,
+        action: &str,
+        resource: Resource<'_>,
+    ) -> Result<(), Denied> {
         let user = &origin.user;
         let owner = user.account();
         let request = Request {
@@ -85,19 +97,9 @@ impl Identities {
                 object: None,
             },
         };
-        require(&own_policies(user), &request)
-    }
-}
-
-/// Authorizes the administration of the cluster and its accounts.
-///
-/// # Errors
-/// `AccessDenied` for every identity except the root user of the cluster, and for its temporary
-/// credentials.
-pub fn check_operator(user: &User) -> Result<(), S3Error> {
-    if user.is_operator() && !user.is_temporary() {
-        Ok(())
-    } else {
-        Err(S3Error::new(Code::AccessDenied))
+        match evaluate(&own_policies(user), &request) {
+            Decision::Allowed => Ok(()),
+            Decision::Denied(reason) => Err(Denied::new(reason, &request)),
+        }
     }
 }

@@ -137,7 +137,8 @@ impl User {
         account_of(&self.id, self.number, self.domain.0)
     }
 
-    /// Returns whether the caller may administer the cluster.
+    /// Returns whether this is the root user of the cluster, which acts as the root user of every account.
+    /// [`Identities::check_operator`](crate::Identities::check_operator) decides who may administer the cluster.
     #[must_use]
     pub fn is_operator(&self) -> bool {
         self.root && matches!(self.identity, Identity::Root)

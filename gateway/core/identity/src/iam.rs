@@ -15,6 +15,7 @@
 //! Operations are methods of [`Directory`] without I/O: `users`, `keys`, `policies`, `managed`, `roles` and
 //! `simulation`.
 
+mod administrators;
 mod audit;
 pub mod builtin;
 mod conditions;

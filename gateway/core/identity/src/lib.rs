@@ -41,9 +41,10 @@ use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 use cairn_world::{Clock, Entropy};
 
-pub use access::{Circumstances, Denied, check_operator, own_policies, require};
+pub use access::{Circumstances, Denied, own_policies, require};
 pub use authentication::Credentials;
 pub use bearer_token::{Scope, Scopes};
+pub use cairn_policy::OperatorAction;
 pub use caller::{
     Conditions, Identity, Limited, LimitedKind, Origin, Session, account_of_user, owner_of,
 };

@@ -151,6 +151,9 @@ impl Held<'_> {
         if std::mem::replace(&mut self.progress.keys, keys) == KeyRule::Lacking {
             self.progress.problem = None;
         }
+        if let Some(action) = self.kind.operator_action() {
+            service.identities.check_operator(&origin, action)?;
+        }
         let share = self.order.share.unwrap_or_else(|| self.kind.share());
         let work = Work {
             service,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_identity::Origin;
+use cairn_identity::{OperatorAction, Origin};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::{Service, accesses};
 use serde::Serialize;
@@ -38,6 +38,11 @@ pub trait Kind: Debug + Send + Sync {
     /// Returns whether one job of this kind always exists. Users cannot submit others.
     fn is_permanent(&self) -> bool {
         false
+    }
+
+    /// Returns the operator action that the submitter needs instead of `s3:CreateJob`, for as long as the job runs.
+    fn operator_action(&self) -> Option<OperatorAction> {
+        None
     }
 
     /// Returns whether the job of a permanent kind exists only once [`Jobs::require`](super::Jobs::require) has asked for it.

@@ -1,7 +1,7 @@
 //! Submits, shows, pauses, resumes and cancels jobs.
 //!
-//! Users see the jobs that they have submitted, the root user of an account those of the whole account, and the operator
-//! of the cluster all of them. As on AWS, users need permissions such as `s3:CreateJob`.
+//! Users see the jobs that they have submitted, the root user of an account those of the whole account, and callers with
+//! an operator action all of them. As on AWS, users need permissions such as `s3:CreateJob`.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause};
 use cairn_data::session::Entered;
-use cairn_identity::{Origin, check_operator};
+use cairn_identity::{OperatorAction, Origin};
 use cairn_model::format_version::LEVEL_OF_JOBS;
 use cairn_model::limits;
 use cairn_objects::S3Error;
@@ -36,6 +36,22 @@ const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 const RANDOM_LEN: usize = 8;
 /// Why a job does not run in a restored store.
 const UNRELEASED: &str = "this store was restored from a backup, and runs no job until its operator runs `cairn backup release`";
+
+/// The action that a user needs for its own jobs, and the operator action for all jobs.
+#[derive(Clone, Copy)]
+struct Needed {
+    of_user: &'static str,
+    of_operator: OperatorAction,
+}
+
+const DESCRIBE: Needed = Needed {
+    of_user: "s3:DescribeJob",
+    of_operator: OperatorAction::ReadJobs,
+};
+const STEER: Needed = Needed {
+    of_user: "s3:UpdateJobStatus",
+    of_operator: OperatorAction::ManageJobs,
+};
 
 /// A job that is being submitted.
 #[derive(Clone, Debug)]
@@ -114,14 +130,14 @@ fn check_name(name: &str) -> Result<(), JobError> {
     }
 }
 
-/// Returns whether a caller may see and steer a job.
+/// Returns whether a caller without an operator action may see and steer a job.
 fn is_visible(origin: &Origin, submitter: Option<&Submitter>) -> bool {
     let user = &origin.user;
     let Some(submitter) = submitter else {
-        return user.is_operator();
+        return false;
     };
     let is_own = || user.unique_id() == submitter.user;
-    user.is_operator() || user.id == submitter.account && (user.is_account_root() || is_own())
+    user.id == submitter.account && (user.is_account_root() || is_own())
 }
 
 impl Jobs {
@@ -149,7 +165,10 @@ impl Jobs {
             let message = format!("the name {name:?} is reserved: choose another one");
             return Err(JobError::Invalid(message));
         }
-        self.check_job(origin, "s3:CreateJob", &name)?;
+        match known.kind.operator_action() {
+            Some(action) => self.service.identities.check_operator(origin, action)?,
+            None => self.check_job(origin, "s3:CreateJob", &name)?,
+        }
         if self.needs_release(&new.kind) && self.service.path.views.is_unreleased().await? {
             return Err(JobError::NotNow(UNRELEASED));
         }
@@ -173,7 +192,7 @@ impl Jobs {
         self.store_job(&name, &new.kind, &order, &prepared).await?;
         self.news.notify_one();
         // The job runs now, so the answer must not need another permission.
-        let (job, order) = self.visible_job(origin, "s3:CreateJob", &name).await?;
+        let (job, order) = self.stored_job(&name).await?;
         Ok(self.info(job, order).await?)
     }
 
@@ -268,28 +287,46 @@ impl Jobs {
         Ok(())
     }
 
-    /// Returns the jobs that the caller may see, the newest first. The operator of the cluster also sees its background
+    /// Returns the jobs that the caller may see, the newest first. With an operator action, that includes the background
     /// work.
     ///
     /// # Errors
     /// `AccessDenied` without `s3:ListJobs`, `ServiceUnavailable`.
     #[boxed]
     pub async fn list(&self, origin: &Origin) -> Result<Vec<JobInfo>, JobError> {
+        if self.oversees(origin, OperatorAction::ReadJobs) {
+            return self.list_all().await;
+        }
         self.check_job(origin, "s3:ListJobs", "*")?;
+        self.list_for(Some(origin)).await
+    }
+
+    /// Returns the background work and the jobs of all accounts, for a caller whose operator action was checked.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn list_all(&self) -> Result<Vec<JobInfo>, JobError> {
+        self.list_for(None).await
+    }
+
+    /// Returns the jobs that a caller without an operator action sees, or all jobs.
+    async fn list_for(&self, caller: Option<&Origin>) -> Result<Vec<JobInfo>, JobError> {
         let mut jobs = if self.service.path.views.has_level(LEVEL_OF_JOBS).await? {
             rows::all(&self.service, false).await?
         } else {
             Vec::new()
         };
         jobs.sort_by_key(|job| std::cmp::Reverse(job.submitted_ms));
-        let mut listed = if origin.user.is_operator() {
+        let mut listed = if caller.is_none() {
             self.system_jobs(&jobs).await?
         } else {
             Vec::new()
         };
         for job in jobs {
             let order: Order = progress::read(&job.specification)?;
-            if !system::is_system(&job.name) && is_visible(origin, order.submitter.as_ref()) {
+            let is_seen = caller.is_none_or(|origin| is_visible(origin, order.submitter.as_ref()));
+            if !system::is_system(&job.name) && is_seen {
                 listed.push(self.info(job, order).await?);
             }
         }
@@ -302,13 +339,17 @@ impl Jobs {
     /// `NoSuchJob`; `AccessDenied` without `s3:DescribeJob`, `ServiceUnavailable`.
     #[boxed]
     pub async fn describe(&self, origin: &Origin, name: &str) -> Result<JobInfo, JobError> {
-        if system::is_system(name) && origin.user.is_operator() {
-            let jobs = self.list(origin).await?;
-            let found = jobs.into_iter().find(|job| job.name == name);
-            return found.ok_or(JobError::NoSuchJob);
+        if system::is_system(name) && self.oversees(origin, DESCRIBE.of_operator) {
+            return self.describe_system_job(name).await;
         }
-        let (job, order) = self.visible_job(origin, "s3:DescribeJob", name).await?;
+        let (job, order) = self.visible_job(origin, DESCRIBE, name).await?;
         Ok(self.info(job, order).await?)
+    }
+
+    async fn describe_system_job(&self, name: &str) -> Result<JobInfo, JobError> {
+        let jobs = self.list_all().await?;
+        let found = jobs.into_iter().find(|job| job.name == name);
+        found.ok_or(JobError::NoSuchJob)
     }
 
     /// Returns the list of the objects for which a job has failed as CSV, without what was written to objects.
@@ -317,7 +358,7 @@ impl Jobs {
     /// As [`Jobs::describe`].
     #[boxed]
     pub async fn report(&self, origin: &Origin, name: &str) -> Result<Bytes, JobError> {
-        let (job, _) = self.visible_job(origin, "s3:DescribeJob", name).await?;
+        let (job, _) = self.visible_job(origin, DESCRIBE, name).await?;
         let progress: Progress = progress::read(&job.progress)?;
         Ok(report::read(&self.service, name, progress.report).await?)
     }
@@ -333,11 +374,11 @@ impl Jobs {
         name: &str,
         steer: Steer,
     ) -> Result<JobInfo, JobError> {
-        if system::is_system(name) && origin.user.is_operator() {
+        if system::is_system(name) && self.oversees(origin, STEER.of_operator) {
             self.steer_system_job(name, steer).await?;
-            return self.describe(origin, name).await;
+            return self.describe_system_job(name).await;
         }
-        let (job, order) = self.visible_job(origin, "s3:UpdateJobStatus", name).await?;
+        let (job, order) = self.visible_job(origin, STEER, name).await?;
         if order.submitter.is_none() && steer == Steer::Cancel {
             let reason = "a permanent job cannot be cancelled: pause it instead";
             return Err(JobError::NotNow(reason));
@@ -350,7 +391,7 @@ impl Jobs {
             // A gateway that still works on the job does this too. Often there is none.
             clean_up(&self.service, known.kind.as_ref(), name, &order).await;
         }
-        let (job, order) = self.visible_job(origin, "s3:UpdateJobStatus", name).await?;
+        let (job, order) = self.stored_job(name).await?;
         Ok(self.info(job, order).await?)
     }
 
@@ -372,15 +413,14 @@ impl Jobs {
     async fn visible_job(
         &self,
         origin: &Origin,
-        action: &str,
+        needed: Needed,
         name: &str,
     ) -> Result<(wire::Job, Order), JobError> {
-        self.check_job(origin, action, name)?;
-        self.require_jobs().await?;
-        let job = rows::one(&self.service, name)
-            .await?
-            .ok_or(JobError::NoSuchJob)?;
-        let order: Order = progress::read(&job.specification)?;
+        if self.oversees(origin, needed.of_operator) {
+            return self.stored_job(name).await;
+        }
+        self.check_job(origin, needed.of_user, name)?;
+        let (job, order) = self.stored_job(name).await?;
         if is_visible(origin, order.submitter.as_ref()) {
             Ok((job, order))
         } else {
@@ -388,10 +428,21 @@ impl Jobs {
         }
     }
 
+    async fn stored_job(&self, name: &str) -> Result<(wire::Job, Order), JobError> {
+        self.require_jobs().await?;
+        let job = rows::one(&self.service, name)
+            .await?
+            .ok_or(JobError::NoSuchJob)?;
+        let order: Order = progress::read(&job.specification)?;
+        Ok((job, order))
+    }
+
+    /// Returns whether a caller may do something with the jobs of all accounts. The sessions of the root user may too.
+    fn oversees(&self, origin: &Origin, action: OperatorAction) -> bool {
+        origin.user.is_operator() || self.service.identities.may_operate(origin, action)
+    }
+
     fn check_job(&self, origin: &Origin, action: &str, name: &str) -> Result<(), S3Error> {
-        if check_operator(&origin.user).is_ok() {
-            return Ok(());
-        }
         let account = origin.user.account();
         let arn = format!("arn:aws:s3:{}:{account}:job/{name}", self.service.region);
         self.service

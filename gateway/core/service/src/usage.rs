@@ -158,6 +158,18 @@ impl Service {
         self.usage_of(access.bucket()).await
     }
 
+    /// Returns what a bucket contains, for a caller whose operator action covers all buckets.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`, and as [`Service::bucket_usage`].
+    #[boxed]
+    pub async fn any_bucket_usage(&self, name: &BucketName) -> Result<Usage, S3Error> {
+        self.require_usage().await?;
+        let missing = || S3Error::new(Code::NoSuchBucket).with("BucketName", name.as_str());
+        let bucket = self.bucket(name).await?.ok_or_else(missing)?;
+        self.usage_of(&bucket).await
+    }
+
     async fn usage_of(&self, bucket: &wire::Bucket) -> Result<Usage, S3Error> {
         let answer = self.path.metadata.usage(of_bucket(bucket)).await;
         let answer = answer.map_err(error::of_query)?;

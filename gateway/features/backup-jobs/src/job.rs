@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_identity::check_operator;
+use cairn_identity::OperatorAction;
 use cairn_job_runner::{
     AfterRest, Kind, NewJob, Prepared, Step, Submission, Tally, Work, open_of_kind,
 };
@@ -169,6 +169,10 @@ impl Kind for BackupJob {
         self.task.kind()
     }
 
+    fn operator_action(&self) -> Option<OperatorAction> {
+        Some(OperatorAction::ControlBackups)
+    }
+
     /// The jobs of users must not delay a backup.
     fn waits_for_other_jobs(&self) -> bool {
         false
@@ -180,7 +184,6 @@ impl Kind for BackupJob {
     }
 
     async fn prepare(&self, _: &Service, submission: &Submission<'_>) -> Result<Prepared, S3Error> {
-        check_operator(&submission.origin.user)?;
         let specification: Specification = submission.read()?;
         self.check(&specification).await.map_err(job_error)?;
         Prepared::of(Bytes::new(), &specification)
@@ -207,7 +210,6 @@ impl Kind for BackupJob {
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
-        check_operator(&work.origin.user)?;
         let specification: Specification = work.specification()?;
         let name = specification.target.clone();
         let supervisor = Supervisor::new(&self.backups, work, specification);

@@ -11,7 +11,7 @@
 //! an earlier step or import has transferred, so the cursor is only the last key that is complete. The upload of an
 //! object in parts goes on where it was interrupted.
 //!
-//! Only the operator of the cluster can import. The secret key for the other store is encrypted like those of users, and
+//! An import needs an operator action. The secret key for the other store is encrypted like those of users, and
 //! belongs to the data of the job, which cannot be read.
 
 mod annotations;
@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use crate::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
 use async_trait::async_trait;
-use cairn_identity::{Origin, check_operator};
+use cairn_identity::{OperatorAction, Origin};
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Address, Keys, Listing, Store, thumbprint};
 use cairn_s3::client::StoredVersion;
@@ -526,6 +526,10 @@ impl Kind for Import {
         "import"
     }
 
+    fn operator_action(&self) -> Option<OperatorAction> {
+        Some(OperatorAction::ControlImports)
+    }
+
     fn changes_objects(&self) -> bool {
         true
     }
@@ -535,7 +539,6 @@ impl Kind for Import {
         service: &Service,
         submission: &Submission<'_>,
     ) -> Result<Prepared, S3Error> {
-        check_operator(&submission.origin.user)?;
         let mut specification: Specification = submission.read()?;
         let missing = || S3Error::because(Code::InvalidArgument, "secret_key is missing");
         let secret = specification.secret_key.take().ok_or_else(missing)?;
@@ -563,7 +566,6 @@ impl Kind for Import {
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
-        check_operator(&work.origin.user)?;
         let specification: Specification = work.specification()?;
         let sealed = work.data(0).await?;
         let secret = work

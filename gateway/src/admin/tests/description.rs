@@ -39,6 +39,16 @@ fn the_description_has_exactly_the_routes() {
     assert_eq!(described, routes, "openapi.json describes every route");
 }
 
+#[test]
+fn the_description_names_the_operator_action_of_each_route() {
+    let document = document();
+    for route in ROUTES {
+        let text = document["paths"][path(route)][route.method]["description"].to_string();
+        let action = route.access.action().map_or("", |action| action.name());
+        assert!(text.contains(action), "{}: {action}", route.path);
+    }
+}
+
 /// Calls a route with the examples of its description, as the operator of the cluster.
 async fn call(site: &Site, route: &ApiRoute, operation: &Value, document: &Value) -> Got {
     let mut target = path(route);

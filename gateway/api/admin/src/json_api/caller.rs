@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use cairn_identity::{Origin, check_operator};
+use cairn_identity::{OperatorAction, Origin};
 use cairn_policy::Resource;
 use cairn_requests::{json, trail};
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error};
@@ -75,6 +75,9 @@ impl Place {
         origin: &Origin,
         action: &str,
     ) -> Result<bool, S3Error> {
+        if let Some(action) = OperatorAction::find(action) {
+            return Ok(service.identities.may_operate(origin, action));
+        }
         let checked = match self {
             Self::Buckets => service
                 .identities
@@ -116,12 +119,17 @@ pub(crate) async fn show(
 ) -> Result<Response<Body>, ApiError> {
     let (_, origin) = admit(&gateway, request).await?;
     let user = &origin.user;
+    let identities = &gateway.service.identities;
+    let actions = OperatorAction::ALL.iter();
+    let actions = actions.filter(|action| identities.may_operate(&origin, **action));
+    let actions: Vec<&str> = actions.map(|action| action.name()).collect();
     let caller = json!({
         "arn": user.arn(),
         "user_id": user.unique_id(),
         "account": user.id,
         "account_number": user.account().to_string(),
-        "operator": check_operator(user).is_ok(),
+        "operator": user.is_operator() && !user.is_temporary(),
+        "operator_actions": actions,
         "temporary": user.is_temporary(),
     });
     Ok(json::answer(StatusCode::OK, &caller))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use bytes::Bytes;
-use cairn_identity::{Origin, Scope, check_operator};
+use cairn_identity::{OperatorAction, Origin, Scope};
 use cairn_jobs::{Destination, JobError, JobInfo, NewJob, Steer};
 use cairn_model::limits;
 use cairn_requests::json;
@@ -111,7 +111,8 @@ pub(crate) async fn list(
             json!({ "jobs": jobs.iter().map(render).collect::<Vec<_>>() })
         }
         Some("true") => {
-            check_operator(&origin.user)?;
+            let identities = &gateway.service.identities;
+            identities.check_operator(&origin, OperatorAction::ReadJobs)?;
             let mut jobs = gateway.jobs.list(&origin).await?;
             jobs.retain(|job| job.submitter.is_none());
             let jobs: Vec<Value> = jobs.iter().map(render).collect();

@@ -56,7 +56,7 @@ pub(super) fn text(status: u16, kind: &'static str, body: String) -> Answer {
     Ok(response)
 }
 
-/// Admits a caller that may carry out an action on a bucket, or the operator for the cluster.
+/// Admits a caller that may carry out an action on a bucket, or one with the operator action of the route for the cluster.
 async fn admit_to(
     gateway: &Arc<AdminState>,
     bucket: Option<&str>,

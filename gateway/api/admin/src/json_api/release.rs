@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use cairn_identity::Origin;
 use cairn_jobs::JobStatus;
 use cairn_requests::json;
 use http::{Request, Response, StatusCode};
 use serde::Serialize;
 
-use super::admit_caller;
+use super::admit;
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
@@ -31,8 +30,8 @@ pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let (_, origin) = admit_caller(&gateway, request).await?;
-    answer(&gateway, &origin).await
+    admit(&gateway, request).await?;
+    answer(&gateway).await
 }
 
 /// `POST /v1/restore/release`
@@ -40,17 +39,17 @@ pub(crate) async fn release(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let (document, origin) = admit_caller(&gateway, request).await?;
+    let document = admit(&gateway, request).await?;
     if !document.is_empty() {
         return Err(ApiError::invalid("this request takes no document"));
     }
     if gateway.service.path.views.is_unreleased().await? {
         gateway.service.cluster().release_restore().await?;
     }
-    answer(&gateway, &origin).await
+    answer(&gateway).await
 }
 
-async fn answer(gateway: &AdminState, origin: &Origin) -> Result<Response<Body>, ApiError> {
+async fn answer(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
     let clock = gateway.service.cluster().cluster_clock().await?;
     let mut held = HeldBack {
         unreleased: gateway.service.path.views.is_unreleased().await?,
@@ -58,7 +57,7 @@ async fn answer(gateway: &AdminState, origin: &Origin) -> Result<Response<Body>,
         ..HeldBack::default()
     };
     if held.unreleased {
-        let jobs = gateway.jobs.list(origin).await?.into_iter();
+        let jobs = gateway.jobs.list_all().await?.into_iter();
         let waiting = jobs.filter(|job| job.status == JobStatus::Waiting && job.kind != "system");
         held.jobs = waiting.map(|job| job.name).collect();
         let peers = gateway.exchange.report().await?.peers.into_iter();

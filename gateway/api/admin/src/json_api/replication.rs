@@ -5,14 +5,16 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use bytes::Bytes;
+use cairn_identity::Origin;
 use cairn_replication::Ask;
 use cairn_requests::json;
-use cairn_s3::{BucketName, Query};
+use cairn_s3::{BucketName, Code, Query, S3Error};
 use cairn_service::{BucketAccess, access};
+use cairn_wire::metadata::Bucket;
 use http::{Request, Response, StatusCode};
 use serde_json::json;
 
-use super::{DOCUMENT_LEN_MAX, admit, admit_if};
+use super::{DOCUMENT_LEN_MAX, RouteAccess, admit, admit_if, oversees};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
@@ -23,18 +25,37 @@ const LIST: &[&str] = &["s3:GetReplicationConfiguration", "s3:ListBucketVersions
 /// The actions for more work.
 pub(super) const CHANGE: &[&str] = &["s3:PutReplicationConfiguration"];
 
-/// Admits a caller that may carry out these actions on a bucket. Returns the ID of the bucket.
+/// Like [`admit_to_bucket`], but returns only the ID of the bucket.
 async fn admit_to(
     gateway: &Arc<AdminState>,
     bucket: &str,
     actions: &'static [&'static str],
     request: Request<Body>,
 ) -> Result<u64, ApiError> {
-    let (access, _) = admit_with_document(gateway, bucket, actions, request).await?;
-    Ok(access.bucket().id)
+    let (bucket, _) = admit_to_bucket(gateway, bucket, actions, request).await?;
+    Ok(bucket.id)
 }
 
-/// Like [`admit_to`], but returns the whole bucket, and the document of the request.
+/// Admits a caller that has the operator action of the route, or may carry out these actions on a bucket. Returns the bucket
+/// and the document of the request.
+pub(super) async fn admit_to_bucket(
+    gateway: &Arc<AdminState>,
+    bucket: &str,
+    actions: &'static [&'static str],
+    request: Request<Body>,
+) -> Result<(Bucket, Bytes), ApiError> {
+    let action = RouteAccess::of(&request).and_then(RouteAccess::action);
+    let (document, origin) = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await?;
+    if action.is_some_and(|action| oversees(&gateway.service, &origin, action)) {
+        let found = gateway.service.bucket(&BucketName::parse(bucket)?).await?;
+        let found = found.ok_or_else(|| S3Error::new(Code::NoSuchBucket))?;
+        return Ok((found, document));
+    }
+    let access = authorize(gateway, &origin, bucket, actions).await?;
+    Ok((access.bucket().clone(), document))
+}
+
+/// Admits a caller that may carry out these actions on a bucket. Returns its access, and the document of the request.
 pub(super) async fn admit_with_document(
     gateway: &Arc<AdminState>,
     bucket: &str,
@@ -42,14 +63,26 @@ pub(super) async fn admit_with_document(
     request: Request<Body>,
 ) -> Result<(BucketAccess, Bytes), ApiError> {
     let (document, origin) = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await?;
+    Ok((
+        authorize(gateway, &origin, bucket, actions).await?,
+        document,
+    ))
+}
+
+async fn authorize(
+    gateway: &AdminState,
+    origin: &Origin,
+    bucket: &str,
+    actions: &'static [&'static str],
+) -> Result<BucketAccess, ApiError> {
     let request = access::Request {
-        origin: &origin,
+        origin,
         actions,
         bucket: &BucketName::parse(bucket)?,
         key: None,
         expected_owner: None,
     };
-    Ok((gateway.service.authorize(&request).await?, document))
+    Ok(gateway.service.authorize(&request).await?)
 }
 
 /// `GET /v1/replication`

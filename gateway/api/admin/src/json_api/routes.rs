@@ -1,9 +1,11 @@
-//! The routes of the JSON API. `openapi.json` describes each of them, and a test compares the two.
+//! The routes of the JSON API, and who may call them. `openapi.json` describes each of them, and a test compares the two.
 
 use std::sync::Arc;
 
-use axum::Router;
-use axum::routing::{any, delete, get, post, put};
+use axum::routing::{MethodRouter, any, delete, get, post, put};
+use axum::{Extension, Router};
+use cairn_identity::OperatorAction;
+use http::Request;
 
 use super::{
     accounts, backup, bucket_snapshots, caller, catalog, change_log, clock, cluster, codings,
@@ -20,148 +22,194 @@ pub struct ApiRoute {
     pub method: &'static str,
     /// The path, with its parameters in braces.
     pub path: &'static str,
+    /// Who may call it.
+    pub access: RouteAccess,
+}
+
+/// Who may call a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RouteAccess {
+    /// Everybody, without an access key.
+    Public,
+    /// Every caller. The handler decides by its policies.
+    Policies,
+    /// As `Policies`. With this action, a caller also reaches what belongs to other accounts or to the cluster.
+    PoliciesOr(OperatorAction),
+    /// Only callers with this action. The admission checks it before the handler sees the request.
+    Operator(OperatorAction),
+}
+
+impl RouteAccess {
+    /// Returns the entry of the route that a request has reached.
+    pub(super) fn of<B>(request: &Request<B>) -> Option<Self> {
+        request.extensions().get().copied()
+    }
+
+    /// Returns the operator action of the route.
+    #[must_use]
+    pub fn action(self) -> Option<OperatorAction> {
+        match self {
+            Self::Public | Self::Policies => None,
+            Self::PoliciesOr(action) | Self::Operator(action) => Some(action),
+        }
+    }
+}
+
+type Handler = MethodRouter<Arc<AdminState>>;
+
+/// Tells the requests of a handler the entry of their route.
+fn with_access(handler: Handler, access: RouteAccess) -> Handler {
+    handler.route_layer(Extension(access))
+}
+
+macro_rules! access {
+    ([$kind:ident $(($action:ident))?]) => {
+        RouteAccess::$kind$((OperatorAction::$action))?
+    };
 }
 
 macro_rules! routes {
-    ($($method:ident $path:literal $($handler:path)?;)*) => {
+    ($($method:ident $path:literal $access:tt $($handler:path)?;)*) => {
         /// All routes of the JSON API.
         pub const ROUTES: &[ApiRoute] = &[$(ApiRoute {
             method: stringify!($method),
             path: $path,
+            access: access!($access),
         },)*];
 
         fn handlers() -> Router<Arc<AdminState>> {
-            Router::new()$($(.route($path, $method($handler)))?)*
+            Router::new()$($(.route($path, with_access($method($handler), access!($access))))?)*
         }
     };
 }
 
 routes! {
-    get "/v1/openapi.json" description::show;
-    get "/v1/caller" caller::show;
-    post "/v1/permissions" caller::permissions;
-    post "/v1/iam/{operation}" accounts::carry_out_own;
-    post "/v1/accounts/{account}/{operation}" accounts::carry_out;
-    get "/v1/users" users::list;
-    post "/v1/users" users::add;
-    delete "/v1/users/{access_key}" users::remove;
-    get "/v1/keys" keys::list;
-    post "/v1/keys" keys::create;
-    get "/v1/keys/{*id}" keys::show;
-    post "/v1/keys/{*id}" keys::change;
-    get "/v1/limits/{account}" limits::show;
-    put "/v1/limits/{account}" limits::set;
-    get "/v1/catalog" catalog::search;
-    get "/v1/buckets" usage::buckets;
-    get "/v1/buckets/{bucket}/usage" usage::bucket;
-    get "/v1/buckets/{bucket}/notification-targets" targets::list;
-    post "/v1/buckets/{bucket}/commit" commit::commit;
-    get "/v1/buckets/{bucket}/compression" compression::show;
-    put "/v1/buckets/{bucket}/compression" compression::set;
-    get "/v1/savings" compression::savings;
-    put "/v1/buckets/{bucket}/quota" usage::limit_bucket;
-    post "/v1/buckets/{bucket}/restore" restore::restore;
-    get "/v1/buckets/{bucket}/replication" replication::bucket;
-    get "/v1/buckets/{bucket}/replication/failures" replication::failures;
-    get "/v1/buckets/{bucket}/replication/differences" replication::differences;
-    post "/v1/buckets/{bucket}/replication/repair" replication::repair;
-    post "/v1/buckets/{bucket}/replication/retry" replication::retry;
-    post "/v1/buckets/{bucket}/replication/existing" replication::copy_existing;
-    get "/v1/buckets/{bucket}/snapshots" bucket_snapshots::list;
-    put "/v1/buckets/{bucket}/snapshots/{name}" bucket_snapshots::create;
-    get "/v1/buckets/{bucket}/snapshots/{name}/diff" bucket_snapshots::diff;
-    post "/v1/buckets/{bucket}/snapshots/{name}/fork" bucket_snapshots::fork;
-    delete "/v1/buckets/{bucket}/snapshots/{name}" bucket_snapshots::remove;
-    put "/v1/buckets/{bucket}/snapshot-schedule" bucket_snapshots::put_schedule;
-    delete "/v1/buckets/{bucket}/snapshot-schedule" bucket_snapshots::remove_schedule;
-    get "/v1/replication" replication::all;
-    get "/v1/replication/targets" replication_targets::list;
-    put "/v1/replication/targets/{name}" replication_targets::put;
-    delete "/v1/replication/targets/{name}" replication_targets::remove;
-    get "/v1/replication/keys" replication_targets::keys;
-    put "/v1/replication/keys/{access_key}" replication_targets::mark;
-    delete "/v1/replication/keys/{access_key}" replication_targets::unmark;
-    get "/v1/sites" sites::list;
-    put "/v1/sites/{name}" sites::relocate;
-    delete "/v1/sites/{name}" sites::remove;
-    post "/v1/sites/{name}/repair" sites::repair;
-    post "/v1/site/token" sites::token;
-    post "/v1/site/join" sites::join;
-    put "/v1/site/bandwidth" sites::limit;
-    put "/v1/site/defaults" sites::change_defaults;
-    post "/v1/site/join-check" sites::check_join;
-    post "/v1/site/leave" sites::leave;
-    post "/v1/site/share" sites::share;
-    get "/v1/buckets/{bucket}/digest" sites::digest;
-    get "/v1/buckets/{bucket}/differences/{site}" sites::differences;
-    get "/v1/buckets/{bucket}/conflicts" sites::conflicts;
-    get "/v1/buckets/{bucket}/site-options" sites::options;
-    put "/v1/buckets/{bucket}/site-options" sites::change_options;
-    put "/v1/buckets/{bucket}/receipts" receipts::enable;
-    get "/v1/buckets/{bucket}/receipts" receipts::show;
-    post "/v1/buckets/{bucket}/receipts/erase" receipts::erase;
-    post "/v1/buckets/{bucket}/receipts/resume" receipts::resume;
-    delete "/v1/buckets/{bucket}/receipts" receipts::disable;
-    put "/v1/cluster/receipts" receipts::enable;
-    get "/v1/cluster/receipts" receipts::show;
-    post "/v1/cluster/receipts/resume" receipts::resume;
-    delete "/v1/cluster/receipts" receipts::disable;
-    get "/v1/receipts" receipts::prove;
-    get "/v1/receipts/logs" receipts::list;
-    put "/v1/receipts/witnesses" witness::choose;
-    get "/v1/receipts/witnesses" witness::chosen;
-    put "/v1/witness" witness::enable;
-    post "/v1/witness/logs" witness::trust;
-    get "/v1/witness" witness::show;
-    post "/v1/witness/add-checkpoint" witness::cosign;
-    get "/v1/witness/{origin}/checkpoint" witness::checkpoint;
-    get "/v1/accounts" usage::accounts;
-    get "/v1/accounts/{account}/usage" usage::account;
-    put "/v1/accounts/{account}/quota" usage::limit_account;
-    get "/v1/jobs" jobs::list;
-    post "/v1/jobs" jobs::submit;
-    get "/v1/jobs/{name}" jobs::show;
-    get "/v1/jobs/{name}/failures" jobs::failures;
-    post "/v1/jobs/{name}/{change}" jobs::steer;
-    post "/v1/import/buckets" imports::buckets;
+    get "/v1/openapi.json" [Public] description::show;
+    get "/v1/caller" [Policies] caller::show;
+    post "/v1/permissions" [Policies] caller::permissions;
+    // An operation that changes an account needs `ControlAccounts` in addition.
+    post "/v1/iam/{operation}" [PoliciesOr(ReadAccounts)] accounts::carry_out_own;
+    post "/v1/accounts/{account}/{operation}" [Operator(ReadAccounts)] accounts::carry_out;
+    get "/v1/users" [Operator(ReadAccounts)] users::list;
+    post "/v1/users" [Operator(ControlAccounts)] users::add;
+    delete "/v1/users/{access_key}" [Operator(ControlAccounts)] users::remove;
+    get "/v1/keys" [Operator(ReadKmsKeys)] keys::list;
+    post "/v1/keys" [Operator(ManageKmsKeys)] keys::create;
+    get "/v1/keys/{*id}" [Operator(ReadKmsKeys)] keys::show;
+    post "/v1/keys/{*id}" [Operator(ManageKmsKeys)] keys::change;
+    get "/v1/limits/{account}" [Operator(ReadUsage)] limits::show;
+    put "/v1/limits/{account}" [Operator(ManageQuotas)] limits::set;
+    get "/v1/catalog" [Policies] catalog::search;
+    get "/v1/buckets" [Operator(ReadUsage)] usage::buckets;
+    get "/v1/buckets/{bucket}/usage" [PoliciesOr(ReadUsage)] usage::bucket;
+    get "/v1/buckets/{bucket}/notification-targets" [Policies] targets::list;
+    post "/v1/buckets/{bucket}/commit" [Policies] commit::commit;
+    get "/v1/buckets/{bucket}/compression" [Operator(ReadUsage)] compression::show;
+    put "/v1/buckets/{bucket}/compression" [Operator(ManageBuckets)] compression::set;
+    get "/v1/savings" [Operator(ReadUsage)] compression::savings;
+    put "/v1/buckets/{bucket}/quota" [Operator(ManageQuotas)] usage::limit_bucket;
+    post "/v1/buckets/{bucket}/restore" [Operator(ManageBuckets)] restore::restore;
+    get "/v1/buckets/{bucket}/replication" [PoliciesOr(ReadReplication)] replication::bucket;
+    get "/v1/buckets/{bucket}/replication/failures" [PoliciesOr(ReadReplication)] replication::failures;
+    get "/v1/buckets/{bucket}/replication/differences" [PoliciesOr(ReadReplication)] replication::differences;
+    post "/v1/buckets/{bucket}/replication/repair" [PoliciesOr(ManageReplication)] replication::repair;
+    post "/v1/buckets/{bucket}/replication/retry" [PoliciesOr(ManageReplication)] replication::retry;
+    post "/v1/buckets/{bucket}/replication/existing" [PoliciesOr(ManageReplication)] replication::copy_existing;
+    get "/v1/buckets/{bucket}/snapshots" [Policies] bucket_snapshots::list;
+    put "/v1/buckets/{bucket}/snapshots/{name}" [Policies] bucket_snapshots::create;
+    get "/v1/buckets/{bucket}/snapshots/{name}/diff" [Policies] bucket_snapshots::diff;
+    post "/v1/buckets/{bucket}/snapshots/{name}/fork" [Policies] bucket_snapshots::fork;
+    delete "/v1/buckets/{bucket}/snapshots/{name}" [Policies] bucket_snapshots::remove;
+    put "/v1/buckets/{bucket}/snapshot-schedule" [Policies] bucket_snapshots::put_schedule;
+    delete "/v1/buckets/{bucket}/snapshot-schedule" [Policies] bucket_snapshots::remove_schedule;
+    get "/v1/replication" [Operator(ReadReplication)] replication::all;
+    get "/v1/replication/targets" [Operator(ReadReplication)] replication_targets::list;
+    put "/v1/replication/targets/{name}" [Operator(ControlReplication)] replication_targets::put;
+    delete "/v1/replication/targets/{name}" [Operator(ControlReplication)] replication_targets::remove;
+    get "/v1/replication/keys" [Operator(ReadReplication)] replication_targets::keys;
+    put "/v1/replication/keys/{access_key}" [Operator(ControlReplication)] replication_targets::mark;
+    delete "/v1/replication/keys/{access_key}" [Operator(ControlReplication)] replication_targets::unmark;
+    get "/v1/sites" [Operator(ReadReplication)] sites::list;
+    put "/v1/sites/{name}" [Operator(ManageReplication)] sites::relocate;
+    delete "/v1/sites/{name}" [Operator(ControlSites)] sites::remove;
+    post "/v1/sites/{name}/repair" [Operator(ManageReplication)] sites::repair;
+    post "/v1/site/token" [Operator(ControlSites)] sites::token;
+    post "/v1/site/join" [Operator(ControlSites)] sites::join;
+    put "/v1/site/bandwidth" [Operator(ManageReplication)] sites::limit;
+    put "/v1/site/defaults" [Operator(ControlSites)] sites::change_defaults;
+    post "/v1/site/join-check" [Operator(ControlSites)] sites::check_join;
+    post "/v1/site/leave" [Operator(ControlSites)] sites::leave;
+    post "/v1/site/share" [Operator(ControlSites)] sites::share;
+    get "/v1/buckets/{bucket}/digest" [PoliciesOr(ReadReplication)] sites::digest;
+    get "/v1/buckets/{bucket}/differences/{site}" [PoliciesOr(ReadReplication)] sites::differences;
+    get "/v1/buckets/{bucket}/conflicts" [PoliciesOr(ReadReplication)] sites::conflicts;
+    get "/v1/buckets/{bucket}/site-options" [PoliciesOr(ReadReplication)] sites::options;
+    put "/v1/buckets/{bucket}/site-options" [PoliciesOr(ManageReplication)] sites::change_options;
+    put "/v1/buckets/{bucket}/receipts" [Policies] receipts::enable;
+    get "/v1/buckets/{bucket}/receipts" [Policies] receipts::show;
+    post "/v1/buckets/{bucket}/receipts/erase" [Policies] receipts::erase;
+    post "/v1/buckets/{bucket}/receipts/resume" [Policies] receipts::resume;
+    delete "/v1/buckets/{bucket}/receipts" [Policies] receipts::disable;
+    put "/v1/cluster/receipts" [Operator(ManageReceipts)] receipts::enable;
+    get "/v1/cluster/receipts" [Operator(ReadReceipts)] receipts::show;
+    post "/v1/cluster/receipts/resume" [Operator(ManageReceipts)] receipts::resume;
+    delete "/v1/cluster/receipts" [Operator(ManageReceipts)] receipts::disable;
+    get "/v1/receipts" [PoliciesOr(ReadReceipts)] receipts::prove;
+    get "/v1/receipts/logs" [Operator(ReadReceipts)] receipts::list;
+    put "/v1/receipts/witnesses" [Operator(ManageReceipts)] witness::choose;
+    get "/v1/receipts/witnesses" [Operator(ReadReceipts)] witness::chosen;
+    put "/v1/witness" [Operator(ManageReceipts)] witness::enable;
+    post "/v1/witness/logs" [Operator(ManageReceipts)] witness::trust;
+    get "/v1/witness" [Operator(ReadReceipts)] witness::show;
+    post "/v1/witness/add-checkpoint" [Public] witness::cosign;
+    get "/v1/witness/{origin}/checkpoint" [Public] witness::checkpoint;
+    get "/v1/accounts" [Operator(ReadUsage)] usage::accounts;
+    get "/v1/accounts/{account}/usage" [Operator(ReadUsage)] usage::account;
+    put "/v1/accounts/{account}/quota" [Operator(ManageQuotas)] usage::limit_account;
+    get "/v1/jobs" [PoliciesOr(ReadJobs)] jobs::list;
+    post "/v1/jobs" [Policies] jobs::submit;
+    get "/v1/jobs/{name}" [PoliciesOr(ReadJobs)] jobs::show;
+    get "/v1/jobs/{name}/failures" [PoliciesOr(ReadJobs)] jobs::failures;
+    post "/v1/jobs/{name}/{change}" [PoliciesOr(ManageJobs)] jobs::steer;
+    post "/v1/import/buckets" [Operator(ControlImports)] imports::buckets;
     // The gateway adds the handlers of the change feed, which also serves S3 and takes over sockets.
-    get "/v1/changes";
-    get "/v1/stream";
-    // It also adds that of the tunnels of other sites.
-    get "/v1/site/tunnel";
-    get "/v1/cluster" cluster::show;
-    get "/v1/load" load::show;
-    get "/v1/backup" backup::read;
-    get "/v1/backup/checkpoint" backup::read_checkpoint;
-    get "/v1/backups" complete_backups::show;
-    post "/v1/backups" complete_backups::create;
-    post "/v1/backups/prune" complete_backups::prune;
-    put "/v1/backups/schedule" complete_backups::put_schedule;
-    delete "/v1/backups/schedule" complete_backups::remove_schedule;
-    delete "/v1/backups/target" complete_backups::forget;
-    get "/v1/storage-classes" storage_classes::list;
-    put "/v1/storage-classes/{name}" storage_classes::set;
-    delete "/v1/storage-classes/{name}" storage_classes::reset;
-    get "/v1/codings" codings::list;
-    put "/v1/codings/{class}" codings::set;
-    put "/v1/disks/{id}/kind" disks::set_kind;
-    post "/v1/disks/{id}/leave" disks::leave;
-    post "/v1/disks/{id}/stay" disks::stay;
-    delete "/v1/disks/{id}" disks::remove;
-    delete "/v1/nodes/{id}" nodes::remove;
-    post "/v1/nodes/{id}/lost" nodes::lose;
-    get "/v1/nodes/{id}/ok-to-stop" nodes::check_stop;
-    put "/v1/nodes/{id}/maintenance" repair::begin_maintenance;
-    delete "/v1/nodes/{id}/maintenance" repair::end_maintenance;
-    get "/v1/repair" repair::show;
-    put "/v1/repair" repair::change;
-    get "/v1/lost" lost::list;
-    get "/v1/change-log" change_log::show;
-    put "/v1/change-log" change_log::limit;
-    get "/v1/clock" clock::show;
-    post "/v1/clock/accept" clock::accept;
-    get "/v1/restore/release" release::show;
-    post "/v1/restore/release" release::release;
+    get "/v1/changes" [PoliciesOr(ReadChanges)];
+    get "/v1/stream" [PoliciesOr(ReadChanges)];
+    // It also adds that of the tunnels of other sites, which prove their identity inside the tunnel.
+    get "/v1/site/tunnel" [Public];
+    get "/v1/cluster" [Operator(ReadCluster)] cluster::show;
+    get "/v1/load" [Operator(ReadCluster)] load::show;
+    get "/v1/backup" [Operator(ControlBackups)] backup::read;
+    get "/v1/backup/checkpoint" [Operator(ControlBackups)] backup::read_checkpoint;
+    get "/v1/backups" [Operator(ReadCluster)] complete_backups::show;
+    post "/v1/backups" [Operator(ControlBackups)] complete_backups::create;
+    post "/v1/backups/prune" [Operator(ControlBackups)] complete_backups::prune;
+    put "/v1/backups/schedule" [Operator(ControlBackups)] complete_backups::put_schedule;
+    delete "/v1/backups/schedule" [Operator(ControlBackups)] complete_backups::remove_schedule;
+    delete "/v1/backups/target" [Operator(ControlBackups)] complete_backups::forget;
+    get "/v1/storage-classes" [Operator(ReadCluster)] storage_classes::list;
+    put "/v1/storage-classes/{name}" [Operator(ManageCluster)] storage_classes::set;
+    delete "/v1/storage-classes/{name}" [Operator(ManageCluster)] storage_classes::reset;
+    get "/v1/codings" [Operator(ReadCluster)] codings::list;
+    put "/v1/codings/{class}" [Operator(ManageCluster)] codings::set;
+    put "/v1/disks/{id}/kind" [Operator(ManageCluster)] disks::set_kind;
+    post "/v1/disks/{id}/leave" [Operator(ManageCluster)] disks::leave;
+    post "/v1/disks/{id}/stay" [Operator(ManageCluster)] disks::stay;
+    delete "/v1/disks/{id}" [Operator(ManageCluster)] disks::remove;
+    delete "/v1/nodes/{id}" [Operator(ManageCluster)] nodes::remove;
+    post "/v1/nodes/{id}/lost" [Operator(ManageCluster)] nodes::lose;
+    get "/v1/nodes/{id}/ok-to-stop" [Operator(ReadCluster)] nodes::check_stop;
+    put "/v1/nodes/{id}/maintenance" [Operator(ManageCluster)] repair::begin_maintenance;
+    delete "/v1/nodes/{id}/maintenance" [Operator(ManageCluster)] repair::end_maintenance;
+    get "/v1/repair" [Operator(ReadCluster)] repair::show;
+    put "/v1/repair" [Operator(ManageCluster)] repair::change;
+    get "/v1/lost" [Operator(ReadCluster)] lost::list;
+    get "/v1/change-log" [Operator(ReadCluster)] change_log::show;
+    put "/v1/change-log" [Operator(ManageCluster)] change_log::limit;
+    get "/v1/clock" [Operator(ReadCluster)] clock::show;
+    post "/v1/clock/accept" [Operator(ManageCluster)] clock::accept;
+    get "/v1/restore/release" [Operator(ReadCluster)] release::show;
+    post "/v1/restore/release" [Operator(ManageCluster)] release::release;
 }
 
 /// Creates the router of the JSON API, without the change feed.

@@ -7,14 +7,14 @@ use axum::extract::{Path, State};
 use cairn_exchange::SiteError;
 use cairn_requests::json;
 use cairn_s3::Query;
-use cairn_service::BucketAccess;
+use cairn_wire::metadata::Bucket;
 use http::{Request, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::admit;
-use super::replication::{CHANGE, READ, admit_with_document};
+use super::replication::{CHANGE, READ, admit_to_bucket};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
@@ -57,10 +57,10 @@ async fn admit_to_page(
     gateway: &Arc<AdminState>,
     bucket: &str,
     request: Request<Body>,
-) -> Result<(BucketAccess, Query), ApiError> {
+) -> Result<(Bucket, Query), ApiError> {
     let query = Query::parse(request.uri().query().unwrap_or_default())?;
-    let (access, _) = admit_with_document(gateway, bucket, LIST, request).await?;
-    Ok((access, query))
+    let (bucket, _) = admit_to_bucket(gateway, bucket, LIST, request).await?;
+    Ok((bucket, query))
 }
 
 /// `GET /v1/sites`
@@ -162,8 +162,8 @@ pub(crate) async fn digest(
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Answer {
-    let (access, _) = admit_with_document(&gateway, &bucket, LIST, request).await?;
-    done(gateway.exchange.digest(access.bucket()).await)
+    let (bucket, _) = admit_to_bucket(&gateway, &bucket, LIST, request).await?;
+    done(gateway.exchange.digest(&bucket).await)
 }
 
 /// `GET /v1/buckets/{bucket}/differences/{site}`
@@ -172,11 +172,11 @@ pub(crate) async fn differences(
     Path((bucket, site)): Path<(String, String)>,
     request: Request<Body>,
 ) -> Answer {
-    let (access, query) = admit_to_page(&gateway, &bucket, request).await?;
+    let (bucket, query) = admit_to_page(&gateway, &bucket, request).await?;
     done(
         gateway
             .exchange
-            .compare(access.bucket(), &site, query.non_empty("after"))
+            .compare(&bucket, &site, query.non_empty("after"))
             .await,
     )
 }
@@ -187,11 +187,11 @@ pub(crate) async fn conflicts(
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Answer {
-    let (access, query) = admit_to_page(&gateway, &bucket, request).await?;
+    let (bucket, query) = admit_to_page(&gateway, &bucket, request).await?;
     done(
         gateway
             .exchange
-            .conflicts(access.bucket(), query.non_empty("after"))
+            .conflicts(&bucket, query.non_empty("after"))
             .await,
     )
 }
@@ -202,8 +202,8 @@ pub(crate) async fn options(
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Answer {
-    let (access, _) = admit_with_document(&gateway, &bucket, READ, request).await?;
-    done(gateway.exchange.options(access.bucket(), None).await)
+    let (bucket, _) = admit_to_bucket(&gateway, &bucket, READ, request).await?;
+    done(gateway.exchange.options(&bucket, None).await)
 }
 
 /// `PUT /v1/buckets/{bucket}/site-options`
@@ -212,12 +212,7 @@ pub(crate) async fn change_options(
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Answer {
-    let (access, document) = admit_with_document(&gateway, &bucket, CHANGE, request).await?;
+    let (bucket, document) = admit_to_bucket(&gateway, &bucket, CHANGE, request).await?;
     let change = json::read(&document, "the options of a bucket").map_err(ApiError::invalid)?;
-    done(
-        gateway
-            .exchange
-            .options(access.bucket(), Some(change))
-            .await,
-    )
+    done(gateway.exchange.options(&bucket, Some(change)).await)
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_identity::OperatorAction;
 use cairn_requests::{Caller, Client, json};
 use cairn_s3::{BucketName, Head};
 use cairn_service::access;
@@ -12,7 +13,7 @@ use http::{Request, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::admit;
+use super::{admit, oversees};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 use crate::typed;
@@ -112,6 +113,9 @@ pub(crate) async fn bucket(
     let head = Head::new(parts.method, &parts.uri, parts.headers)?;
     let caller = Caller::signed(&gateway.authenticator, head, client).await?;
     let bucket = BucketName::parse(&bucket)?;
+    if oversees(&gateway.service, &caller.origin, OperatorAction::ReadUsage) {
+        return Ok(answer(&gateway.service.any_bucket_usage(&bucket).await?));
+    }
     let request = access::Request {
         origin: &caller.origin,
         actions: &[READ_USAGE],

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
-use cairn_identity::users::{NewUser, UserError, UserInfo};
+use cairn_identity::OperatorAction;
+use cairn_identity::users::{NewUser, ROOT, UserError, UserInfo};
 use cairn_requests::json;
 use http::{Request, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::admit;
+use super::{admit, admit_caller};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
@@ -95,9 +96,13 @@ pub(crate) async fn add(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
+    let (document, origin) = admit_caller(&gateway, request).await?;
     let user: UserDocument = json::read(&document, "a user").map_err(ApiError::invalid)?;
-    let user = gateway.service.identities.put_user(user.into()).await?;
+    let identities = &gateway.service.identities;
+    if user.id == ROOT {
+        identities.check_operator(&origin, OperatorAction::ControlAdministrators)?;
+    }
+    let user = identities.put_user(user.into()).await?;
     Ok(json::answer(StatusCode::OK, &render(&user)))
 }
 

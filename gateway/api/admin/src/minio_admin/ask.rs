@@ -1,7 +1,7 @@
 //! A request of MinIO's admin API, and what an operation needs of it.
 
-use cairn_identity::Origin;
 use cairn_identity::iam::{Account, Directory, IamError, Request, Target, Who};
+use cairn_identity::{OperatorAction, Origin};
 use cairn_requests::json;
 use cairn_s3::Head;
 use cairn_s3::sigv4::SecretKey;
@@ -102,29 +102,28 @@ impl Ask<'_> {
         json::read(&opened, what).map_err(AdminError::invalid)
     }
 
-    /// Returns whether the caller is the operator of the cluster, which may choose access keys, as with `cairn admin`.
-    fn is_operator(&self) -> bool {
-        let user = &self.origin.user;
-        user.is_operator() && !user.is_temporary()
+    /// Returns whether the caller has an operator action.
+    pub(super) fn may_operate(&self, action: OperatorAction) -> bool {
+        self.service.identities.may_operate(self.origin, action)
     }
 
-    /// Refuses an access key that the caller has chosen. It could belong to another user, so only the operator of the
-    /// cluster may choose one.
+    /// Refuses an access key that the caller has chosen. It could belong to another user, so only a caller that controls
+    /// all accounts may choose one.
     pub(super) fn check_chosen_key(&self) -> Result<(), AdminError> {
-        if self.is_operator() {
+        if self.may_operate(OperatorAction::ControlAccounts) {
             Ok(())
         } else {
             Err(AdminError::new(
                 StatusCode::FORBIDDEN,
                 "AccessDenied",
-                "Only the operator of the cluster can choose an access key. aws iam create-user and create-access-key \
-                 create a user with a generated one.",
+                "Choosing an access key needs the operator action cairn.admin:ControlAccounts. aws iam create-user and \
+                 create-access-key create a user with a generated one.",
             ))
         }
     }
 
     fn account(&self) -> Account<'_> {
-        if self.is_operator() {
+        if self.origin.user.is_operator() {
             Account::Named(&self.origin.user.id)
         } else {
             Account::Own

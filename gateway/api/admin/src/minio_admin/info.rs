@@ -1,6 +1,6 @@
 //! `mc admin info`: the servers, their disks, and what the buckets contain.
 
-use cairn_identity::check_operator;
+use cairn_identity::OperatorAction;
 use cairn_identity::users::ROOT;
 use cairn_policy::Resource;
 use cairn_s3::{S3Error, Timestamp};
@@ -147,29 +147,32 @@ fn render(cluster: &ClusterInfo, totals: &Totals, host: &str, uptime: u64) -> Va
     })
 }
 
-/// Other accounts write their own policies, so the action counts only in the account of the operator.
-fn check_reader(ask: &Ask<'_>) -> Result<(), S3Error> {
-    let user = &ask.origin.user;
-    if user.id == ROOT && !user.is_operator() && !user.is_temporary() {
-        let identities = &ask.service.identities;
-        identities.check_own(ask.origin, READ_SERVER_INFO, Resource::Buckets)
+/// Requires an operator action, or [`READ_SERVER_INFO`]. Other accounts write their own policies, so that action too counts
+/// only in the root account.
+fn check_reader(ask: &Ask<'_>, action: OperatorAction) -> Result<(), S3Error> {
+    let (identities, user) = (&ask.service.identities, &ask.origin.user);
+    let own = identities.check_own(ask.origin, READ_SERVER_INFO, Resource::Buckets);
+    if user.id == ROOT && !user.is_temporary() && own.is_ok() {
+        Ok(())
     } else {
-        check_operator(user)
+        identities.check_operator(ask.origin, action)
     }
 }
 
-/// Only the operator sees the buckets of other accounts.
-fn is_visible(ask: &Ask<'_>, usage: &Usage) -> bool {
-    let user = &ask.origin.user;
-    user.is_operator() || usage.account == user.id
+/// Returns a test for the buckets that the caller sees. Those of other accounts need an operator action.
+fn visibility<'a>(ask: &Ask<'a>) -> impl Fn(&Usage) -> bool + use<'a> {
+    let sees_all = ask.may_operate(OperatorAction::ReadUsage);
+    let origin = ask.origin;
+    move |usage| sees_all || usage.account == origin.user.id
 }
 
 /// `GET datausageinfo`
 pub(super) async fn usage(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    check_reader(ask)?;
+    check_reader(ask, OperatorAction::ReadUsage)?;
+    let is_visible = visibility(ask);
     let mut buckets = serde_json::Map::new();
     let totals = totals(ask, |usage| {
-        if !is_visible(ask, usage) {
+        if !is_visible(usage) {
             return false;
         }
         let shown = json!({
@@ -195,9 +198,9 @@ pub(super) async fn usage(ask: &Ask<'_>) -> Result<Reply, AdminError> {
 
 /// `GET info`
 pub(super) async fn show(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    check_reader(ask)?;
+    check_reader(ask, OperatorAction::ReadCluster)?;
     let cluster = ask.service.cluster().cluster_info().await?;
-    let totals = totals(ask, |usage| is_visible(ask, usage)).await?;
+    let totals = totals(ask, visibility(ask)).await?;
     Ok(Reply::Plain(render(
         &cluster,
         &totals,

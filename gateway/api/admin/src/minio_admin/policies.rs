@@ -20,6 +20,10 @@ use super::error::AdminError;
 use super::groups;
 use super::users::{self, PER_CHANGE};
 
+/// What replaces MinIO's `admin:` actions. They are not converted, because `admin:*` would make a root user of everybody whom
+/// an existing script gives it.
+const ADMINISTRATION: &str = " For administration, attach the policy CairnAdministrator or CairnReadOnlyAdministrator, or \
+                              store a policy with cairn.admin: actions with `cairn admin policy add`.";
 /// The maximum number of versions of a policy.
 const VERSIONS_MAX: usize = 5;
 
@@ -48,7 +52,14 @@ pub(super) fn converted(policy: &Value) -> Result<Value, AdminError> {
     }
     if !converted.left.is_empty() {
         let left = super::error::short(&converted.left.join(", "));
-        let message = format!("The policy is about something that does not exist here: {left}.");
+        let is_administrative = converted.left.iter().any(|one| one.contains("admin:"));
+        let hint = if is_administrative {
+            ADMINISTRATION
+        } else {
+            ""
+        };
+        let message =
+            format!("The policy is about something that does not exist here: {left}.{hint}");
         return Err(AdminError::invalid(message));
     }
     let message = "The policy has no statement about buckets or objects.";

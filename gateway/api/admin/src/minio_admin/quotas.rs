@@ -1,6 +1,6 @@
 //! `mc quota`
 
-use cairn_identity::check_operator;
+use cairn_identity::OperatorAction;
 use cairn_s3::BucketName;
 use cairn_service::access::Request;
 use cairn_service::usage::{Holder, Quota, READ_USAGE, Usage};
@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::ask::{Ask, Reply};
 use super::error::AdminError;
+use crate::json_api::oversees;
 
 /// The document that sets a quota. Older clients send `quota`, and newer ones `size`.
 #[derive(Deserialize)]
@@ -42,6 +43,9 @@ impl NewQuota {
 }
 
 async fn usage(ask: &Ask<'_>, bucket: &BucketName) -> Result<Usage, AdminError> {
+    if oversees(ask.service, ask.origin, OperatorAction::ReadUsage) {
+        return Ok(ask.service.any_bucket_usage(bucket).await?);
+    }
     let request = Request {
         origin: ask.origin,
         actions: &[READ_USAGE],
@@ -63,12 +67,13 @@ pub(super) async fn show(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     })))
 }
 
-/// `PUT set-bucket-quota?bucket=NAME`. Only the operator of the cluster sets quotas. That for the number of versions stays.
+/// `PUT set-bucket-quota?bucket=NAME`. The quota for the number of versions stays.
 pub(super) async fn set(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    check_operator(&ask.origin.user)?;
+    let identities = &ask.service.identities;
+    identities.check_operator(ask.origin, OperatorAction::ManageQuotas)?;
     let bucket = BucketName::parse(ask.need("bucket")?)?;
     let bytes = ask.read::<NewQuota>("a quota")?.bytes()?;
-    let versions = usage(ask, &bucket).await?.quota.versions;
+    let versions = ask.service.any_bucket_usage(&bucket).await?.quota.versions;
     let quota = Quota { bytes, versions };
     ask.service
         .set_quota(Holder::Bucket(&bucket), quota)

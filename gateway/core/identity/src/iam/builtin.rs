@@ -1,5 +1,5 @@
 //! The managed policies that every account can use. They have the names of those of AWS, reduced to the
-//! services that exist here.
+//! services that exist here. The two policies with operator actions have an effect only in the root account.
 
 /// A built-in managed policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct BuiltIn {
 const ARN: &str = "arn:aws:iam::aws:policy/";
 
 /// All built-in policies.
-pub const ALL: [BuiltIn; 6] = [
+pub const ALL: [BuiltIn; 8] = [
     BuiltIn {
         name: "AdministratorAccess",
         description: "Provides full access to all services and resources.",
@@ -31,6 +31,16 @@ pub const ALL: [BuiltIn; 6] = [
         name: "AmazonS3ReadOnlyAccess",
         description: "Provides read only access to all buckets.",
         document: r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:Get*","s3:List*","s3:Describe*"],"Resource":"*"}]}"#,
+    },
+    BuiltIn {
+        name: "CairnAdministrator",
+        description: "Provides all operator actions, which amounts to the root user.",
+        document: r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["cairn.admin:*"],"Resource":"*"}]}"#,
+    },
+    BuiltIn {
+        name: "CairnReadOnlyAdministrator",
+        description: "Provides the operator actions that change nothing, and no access to secrets or objects.",
+        document: r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["cairn.admin:Read*"],"Resource":"*"}]}"#,
     },
     BuiltIn {
         name: "IAMFullAccess",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_objects::S3Error;
-use cairn_policy::Resource;
+use cairn_policy::{OperatorAction, Resource};
 
 use super::conditions::IamConditions;
 use super::directory::{Directory, Kept};
@@ -12,14 +12,13 @@ use super::policies::Managed;
 use super::users::Who;
 use crate::Identities;
 use crate::caller::Origin;
-use crate::check_operator;
 
 /// The account of the records that are read or changed.
 #[derive(Clone, Copy, Debug)]
 pub enum Account<'a> {
     /// That of the caller, which needs a permission for the action.
     Own,
-    /// The account with this ID. Only the operator of the cluster can choose one.
+    /// The account with this ID. Choosing an account needs an operator action.
     Named(&'a str),
 }
 
@@ -75,6 +74,16 @@ impl Request {
         }
     }
 
+    /// Returns the operator action that allows the request in every account.
+    fn operator_action(&self) -> OperatorAction {
+        let reads = ["iam:Get", "iam:List", "iam:Simulate"];
+        if reads.iter().any(|start| self.action.starts_with(start)) {
+            OperatorAction::ReadAccounts
+        } else {
+            OperatorAction::ControlAccounts
+        }
+    }
+
     /// Returns the ARN that a user or a group will have, if the request changes its name or path.
     fn renamed(&self, directory: &Directory) -> Option<String> {
         fn place<T: Kept>(directory: &Directory, name: &str, request: &Request) -> Option<String> {
@@ -126,7 +135,7 @@ impl Target {
 
 impl Identities {
     /// Authorizes a request. Whoever renames a user or a group needs the permission for both ARNs, because policies
-    /// can give access to the new one.
+    /// can give access to the new one. An operator action replaces the Allow of the IAM action, but a Deny still holds.
     pub(super) fn authorize_iam(
         &self,
         origin: &Origin,
@@ -135,8 +144,9 @@ impl Identities {
         directory: &Directory,
     ) -> Result<(), S3Error> {
         if matches!(account, Account::Named(_)) {
-            return check_operator(&origin.user);
+            self.check_operator(origin, request.operator_action())?;
         }
+        let is_granted = self.may_operate(origin, request.operator_action());
         let (arn, tags) = request.target.resolve(directory);
         let conditions = IamConditions {
             protocol: Arc::clone(&origin.conditions),
@@ -150,7 +160,11 @@ impl Identities {
         };
         for arn in [arn].into_iter().chain(request.renamed(directory)) {
             for action in [request.action].into_iter().chain(request.tagging) {
-                self.check_own(&origin, action, Resource::Other(&arn))?;
+                if let Err(denied) = self.decide_own(&origin, action, Resource::Other(&arn))
+                    && (denied.is_explicit || !is_granted)
+                {
+                    return Err(denied.error);
+                }
             }
         }
         Ok(())

@@ -167,6 +167,10 @@ impl Identities {
             if records.is_empty() && changed.key_changes.is_empty() {
                 return Ok(outcome);
             }
+            if id == crate::users::ROOT {
+                self.guard_administrators(origin, &known.directory, &changed, &records)
+                    .await?;
+            }
             if turn.is_none() {
                 turn = Some(self.records.turn.lock().await);
                 if !self.records.is_latest(id, &known) {

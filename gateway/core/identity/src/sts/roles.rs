@@ -6,7 +6,7 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
 use cairn_objects::{Code, S3Error, Timestamp};
-use cairn_policy::{Account, Caller, Place, Policy};
+use cairn_policy::{Account, Caller, OperatorAction, Place, Policy};
 
 use super::Credentials;
 use super::conditions::CallConditions;
@@ -19,7 +19,7 @@ use crate::access::{TrustedRole, check_trust};
 use crate::caller::{Identity, Limited, LimitedKind, Origin, Session};
 use crate::iam::{DENY_ALL, Role};
 use crate::person::Claim;
-use crate::users::User;
+use crate::users::{ROOT, User};
 
 /// The default duration of a session in seconds.
 pub(super) const DURATION_DEFAULT: u64 = 3_600;
@@ -115,6 +115,10 @@ impl Identities {
             conditions: Arc::new(conditions),
         };
         self.check_role(&origin, origin.user.caller(), &actions, &found)?;
+        // IAM administrators can act as any ordinary user that a trust policy names.
+        if found.has_operator_actions() {
+            self.check_operator(&origin, OperatorAction::AssumeRole)?;
+        }
         let session = NewSession {
             name: input.session,
             provider: String::new(),
@@ -348,6 +352,11 @@ pub(super) struct NewSession {
 }
 
 impl FoundRole {
+    fn has_operator_actions(&self) -> bool {
+        let mut policies = self.role.policies.iter();
+        self.owner.id == ROOT && policies.any(|policy| policy.first_operator_action().is_some())
+    }
+
     pub(super) fn tags(&self) -> Vec<(String, String)> {
         let tags = self.role.document.tags.iter();
         tags.map(|tag| (tag.key.clone(), tag.value.clone()))

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use cairn_data::error;
 use cairn_data::lost_chunks::{LostChunk, LostChunks};
 use cairn_data::session::Entered;
+use cairn_identity::OperatorAction;
 use cairn_job_runner::HealedVersion;
 use cairn_model::ChunkId;
 use cairn_objects::{Code, S3Error, VersionId};
@@ -87,7 +88,7 @@ struct AskedCopy<'k> {
 /// The healing of one version.
 struct Healing<'k> {
     copies: Vec<AskedCopy<'k>>,
-    /// Only the operator may learn where the copies are.
+    /// Only an administrator may learn where the copies are.
     names_places: bool,
     /// The places that have supplied a chunk.
     used: BTreeSet<String>,
@@ -157,9 +158,10 @@ pub(super) async fn heal(
     row: &wire::Object,
 ) -> Result<Option<HealedVersion>, S3Error> {
     let service = batch.work.service;
+    let (identities, origin) = (&service.identities, batch.work.origin);
     let mut healing = Healing {
         copies: Vec::new(),
-        names_places: batch.work.origin.user.is_operator(),
+        names_places: identities.may_operate(origin, OperatorAction::ReadReplication),
         used: BTreeSet::new(),
     };
     for keeper in &sources.keepers {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use crate::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
 use async_trait::async_trait;
-use cairn_identity::check_operator;
+use cairn_identity::OperatorAction;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::client::StoredVersion;
@@ -310,6 +310,10 @@ impl Kind for Compare {
         "compare"
     }
 
+    fn operator_action(&self) -> Option<OperatorAction> {
+        Some(OperatorAction::ControlImports)
+    }
+
     async fn prepare(
         &self,
         service: &Service,
@@ -325,7 +329,6 @@ impl Kind for Compare {
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
-        check_operator(&work.origin.user)?;
         let specification: Specification = work.specification()?;
         let sealed = work.data(0).await?;
         let secret = work

@@ -1,0 +1,327 @@
+//! Keeps the permissions of IAM from leading to operator actions.
+//!
+//! A user with `iam:*` can give itself every permission of its account, and has many ways to do so: write a policy, join
+//! a group, create a key for another user, edit a trust policy. No operation is examined for that. Instead, the records
+//! on which the permissions or the credentials of an administrator depend are *protected*, and each change of the root
+//! account is compared with them:
+//!
+//! ```text
+//!   policy that allows an operator action
+//!     └─ its holders, and the users of such a group       the administrators
+//!          ├─ all of their groups and policies            a Deny can limit an administrator
+//!          ├─ their service accounts and personal keys
+//!          └─ the providers that such a role trusts
+//!   the root user, and providers that map claims          always, because they get any later policy
+//! ```
+//!
+//! Changing a record that is protected before or after the change needs [`ControlAdministrators`]. The users and roles in
+//! a trust policy need no protection, because they can assume such a role only with an operator action of their own.
+//!
+//! [`ControlAdministrators`]: OperatorAction::ControlAdministrators
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use cairn_boxed::boxed;
+use cairn_data::error;
+use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
+use cairn_objects::{Code, S3Error};
+use cairn_policy::{OperatorAction, Place, Policy, minio};
+use cairn_wire::metadata::{AccountRecord, GetSites};
+
+use super::builtin;
+use super::directory::{Directory, Kept, KeyChange};
+use super::documents::{
+    GroupDocument, Holder, ManagedPolicy, PolicySet, ProviderDocument, ROOT_ID, Record,
+    RoleDocument, UserDocument,
+};
+use crate::users::ROOT;
+use crate::{Identities, Origin};
+
+/// Returns whether a stored policy may allow an operator action. A policy that cannot be read may do so in a newer release.
+fn grants(document: &str) -> bool {
+    OperatorAction::may_be_in(document)
+        && Policy::parse(document, Place::Identity)
+            .map_or(true, |policy| policy.first_operator_action().is_some())
+}
+
+/// Returns whether a stored policy may deny an operator action.
+fn limits(document: &str) -> bool {
+    Policy::parse(document, Place::Identity).map_or(true, |policy| {
+        let mut all = OperatorAction::ALL.iter();
+        all.any(|action| policy.can_deny(action.name()))
+    })
+}
+
+/// The protected records of the root account.
+#[derive(Debug)]
+struct Protected<'d> {
+    directory: &'d Directory,
+    /// The managed policies that allow an operator action, as other records refer to them.
+    granting: BTreeSet<String>,
+    /// The noun and the name of each record, by its kind and ID.
+    records: BTreeMap<(u32, &'d str), (&'static str, &'d str)>,
+}
+
+impl<'d> Protected<'d> {
+    fn of(directory: &'d Directory) -> Self {
+        let built_in = builtin::ALL.iter().filter(|policy| grants(policy.document));
+        let mut protected = Self {
+            directory,
+            granting: built_in.map(builtin::BuiltIn::arn).collect(),
+            records: BTreeMap::new(),
+        };
+        for policy in ManagedPolicy::all(directory).values() {
+            if policy.versions.iter().any(|one| grants(&one.document)) {
+                protected.granting.insert(policy.id.clone());
+                protected.add(policy.as_ref());
+            }
+        }
+        protected.add_users();
+        protected.add_roles();
+        protected
+    }
+
+    fn add<T: Record>(&mut self, record: &'d T) {
+        self.records
+            .insert((T::KIND, record.id()), (T::NOUN, record.name()));
+    }
+
+    fn add_with_policies<T: Holder>(&mut self, holder: &'d T) {
+        self.add(holder);
+        let own = ManagedPolicy::all(self.directory);
+        for policy in holder
+            .policies()
+            .attached
+            .iter()
+            .filter_map(|id| own.get(id))
+        {
+            self.add(policy.as_ref());
+        }
+    }
+
+    fn is_granting(&self, policies: &PolicySet) -> bool {
+        policies
+            .attached
+            .iter()
+            .any(|one| self.granting.contains(one))
+            || policies.inline.values().any(|text| grants(text))
+    }
+
+    fn granting_holders<T: Kept + Holder>(&self) -> Vec<&'d T> {
+        let all = T::all(self.directory).values().map(Arc::as_ref);
+        all.filter(|one| self.is_granting(one.policies())).collect()
+    }
+
+    fn add_users(&mut self) {
+        let users = UserDocument::all(self.directory);
+        let groups = GroupDocument::all(self.directory);
+        let mut granting_groups = BTreeSet::new();
+        for group in self.granting_holders::<GroupDocument>() {
+            granting_groups.insert(&group.id);
+            self.add_with_policies(group);
+        }
+        let (mut ids, mut paths) = (BTreeSet::new(), BTreeSet::new());
+        for user in users.values().map(Arc::as_ref) {
+            let is_member = user.groups.iter().any(|id| granting_groups.contains(id));
+            if is_member || self.is_granting(&user.policies) {
+                ids.insert(user.id.as_str());
+                paths.insert(minio::keys_path(Some(&user.name)));
+                self.add_with_policies(user);
+                for group in user.groups.iter().filter_map(|id| groups.get(id)) {
+                    self.add_with_policies(group.as_ref());
+                }
+            }
+        }
+        for user in users.values().map(Arc::as_ref) {
+            // The oldest service accounts name their user only in their path.
+            let is_owned = owner_id(user).is_some_and(|id| ids.contains(id));
+            let mut personal = user.person.iter().flat_map(|person| &person.policies);
+            let is_personal = personal.any(|policy| self.granting.contains(policy));
+            if is_owned || is_personal || paths.contains(&user.path) {
+                self.add_with_policies(user);
+            }
+        }
+    }
+
+    fn add_roles(&mut self) {
+        let directory = self.directory;
+        for role in self.granting_holders::<RoleDocument>() {
+            self.add_with_policies(role);
+            let trust = Policy::parse(&role.trust, Place::Trust);
+            let trusted = trust.map_or_else(|_| vec!["*".to_owned()], |trust| trust.grantees());
+            for provider in ProviderDocument::all(directory).values().map(Arc::as_ref) {
+                let arn = directory.arn(provider);
+                let is_named = |one: &String| one == "*" || one.eq_ignore_ascii_case(&arn);
+                if trusted.iter().any(is_named) {
+                    self.add(provider);
+                }
+            }
+        }
+    }
+
+    /// Returns the noun and the name of a record, if it is protected.
+    fn find(&self, kind: u32, id: &str) -> Option<(&'static str, String)> {
+        if (kind, id) == (UserDocument::KIND, ROOT_ID) {
+            return Some((UserDocument::NOUN, ROOT.to_owned()));
+        }
+        let provider = ProviderDocument::all(self.directory).get(id);
+        if kind == ProviderDocument::KIND && provider.is_some_and(|one| one.maps_claims) {
+            return Some((ProviderDocument::NOUN, id.to_owned()));
+        }
+        let mut records = self.records.iter();
+        let (_, (noun, name)) = records.find(|(key, _)| **key == (kind, id))?;
+        Some((*noun, (*name).to_owned()))
+    }
+
+    /// Returns the noun and the name of a policy whose Deny may limit an administrator although no record attaches it:
+    /// sessions and claims can name any policy.
+    fn find_loose(&self, kind: u32, id: &str) -> Option<(&'static str, String)> {
+        if self.records.is_empty() || kind != ManagedPolicy::KIND {
+            return None;
+        }
+        let policy = ManagedPolicy::all(self.directory).get(id)?;
+        limits(&policy.current()?.document).then(|| (ManagedPolicy::NOUN, policy.name.clone()))
+    }
+}
+
+/// A change of the root account.
+struct Change<'d> {
+    before: Protected<'d>,
+    after: Protected<'d>,
+}
+
+impl Change<'_> {
+    /// Returns the noun and the name of the first protected record that is changed. `caller` is the unique ID of the caller.
+    fn first_protected(
+        &self,
+        records: &[AccountRecord],
+        caller: &str,
+    ) -> Option<(&'static str, String)> {
+        // A secret key can be replaced without a change of its user's record.
+        let keys = self.after.directory.key_changes.iter();
+        let keys = keys.filter_map(|change| match change {
+            KeyChange::Create { user, .. } => Some((UserDocument::KIND, user.as_str())),
+            KeyChange::SetStatus { .. } | KeyChange::Remove { .. } => None,
+        });
+        let records = records.iter().map(|one| (one.kind, one.name.as_str()));
+        records
+            .chain(keys)
+            .filter(|(kind, id)| *kind != UserDocument::KIND || !self.is_own_key(id, caller))
+            .find_map(|(kind, id)| {
+                let found = self.before.find(kind, id);
+                let found = found.or_else(|| self.after.find(kind, id));
+                found.or_else(|| self.before.find_loose(kind, id))
+            })
+    }
+
+    /// Returns whether a change of a user concerns only the keys of the caller, which have no more rights than the caller.
+    fn is_own_key(&self, id: &str, caller: &str) -> bool {
+        let both = [&self.before, &self.after].map(|one| UserDocument::all(one.directory).get(id));
+        match both {
+            [Some(old), Some(new)] if id == caller => without_keys(old) == without_keys(new),
+            [None, None] => false,
+            _ => {
+                let mut existing = both.into_iter().flatten();
+                existing.all(|user| owner_id(user) == Some(caller))
+            }
+        }
+    }
+
+    /// Returns whether the change protects a further record.
+    fn protects_more(&self) -> bool {
+        let mut after = self.after.records.keys();
+        after.any(|key| !self.before.records.contains_key(key))
+    }
+}
+
+fn owner_id(user: &UserDocument) -> Option<&str> {
+    user.parent.as_ref().map(|parent| parent.id.as_str())
+}
+
+fn without_keys(user: &UserDocument) -> UserDocument {
+    let mut user = user.clone();
+    user.keys.clear();
+    user
+}
+
+impl Identities {
+    /// Authorizes a change of the root account as far as it concerns administrators. `records` are the changed records.
+    #[boxed]
+    pub(super) async fn guard_administrators(
+        &self,
+        origin: &Origin,
+        before: &Directory,
+        after: &Directory,
+        records: &[AccountRecord],
+    ) -> Result<(), S3Error> {
+        let change = Change {
+            before: Protected::of(before),
+            after: Protected::of(after),
+        };
+        if let Err(refused) = self.check_operator(origin, OperatorAction::ControlAdministrators)
+            && let Some((noun, name)) = change.first_protected(records, &origin.user.unique_id())
+        {
+            let why = refused.message();
+            let message = format!(
+                "This change of the {noun} {name} affects the administrators of the cluster. {why}"
+            );
+            return Err(S3Error::because(Code::AccessDenied, message));
+        }
+        if !change.protects_more() {
+            return Ok(());
+        }
+        self.views
+            .require_level(
+                LEVEL_OF_ORGANISATIONS,
+                "Named administrators",
+                "this change",
+            )
+            .await?;
+        match self.site_without_guard().await? {
+            None => Ok(()),
+            Some(site) => {
+                let message = format!(
+                    "Named administrators need feature level {LEVEL_OF_ORGANISATIONS} at all sites, and the site {site} has \
+                     not reported it. Upgrade that site, and check with `cairn site list` that it is connected."
+                );
+                Err(S3Error::because(Code::NotImplemented, message))
+            }
+        }
+    }
+
+    /// Returns the name of a site that is not known to protect administrators. Its changes of their records would be merged
+    /// here like any others.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn site_without_guard(&self) -> Result<Option<String>, S3Error> {
+        let sites = self.metadata.sites(GetSites {}).await;
+        let sites = sites.map_err(error::of_query)?;
+        let Some(progress) = &sites.progress else {
+            return Ok(None);
+        };
+        let guards = |member: u32| {
+            let mut peers = progress.peers.iter();
+            member == progress.member
+                || peers.any(|peer| peer.member == member && peer.level >= LEVEL_OF_ORGANISATIONS)
+        };
+        let mut members = sites.members.iter();
+        let found = members.find(|site| !site.removed && !guards(site.member));
+        Ok(found.map(|site| site.name.clone()))
+    }
+
+    /// Returns whether the root account has records that grant operator actions.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn has_administrators(&self) -> Result<bool, S3Error> {
+        if !self.views.has_level(LEVEL_OF_ORGANISATIONS).await? {
+            return Ok(false);
+        }
+        let known = self.account(ROOT).await?;
+        Ok(known.is_some_and(|known| !Protected::of(&known.directory).records.is_empty()))
+    }
+}
