@@ -1,7 +1,9 @@
 //! Decides at a sponsor whether a cluster may [join](crate::joining), and adds it.
 
 use bytes::Bytes;
-use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
+use cairn_model::format_version::{
+    LEVEL_OF_ORGANISATIONS, LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES,
+};
 use cairn_rpc::quic::PublicKey;
 use cairn_sites::Vector;
 use cairn_wire::metadata::change_sites::Change;
@@ -217,6 +219,11 @@ impl Exchange {
                 "a site has no address, or a URL as its address, so the joining cluster needs feature level {LEVEL_OF_SITE_ROUTES}"
             ));
         }
+        if !join.guards_administrators && self.service.identities.has_administrators().await? {
+            return refuse(format!(
+                "these sites have named administrators, so the joining cluster needs feature level {LEVEL_OF_ORGANISATIONS}"
+            ));
+        }
         self.require_routes(&row.addresses).await?;
         row.member = members.number_for(&row, join)?;
         if join.has_data || join.returning.is_some() {
@@ -255,7 +262,9 @@ impl Exchange {
         let view = path.views.get().await?;
         let foreign = members.numbers_apart_from(&caller.0);
         let was_member = foreign.is_some() && join.returning.is_none();
+        let older = self.service.identities.site_without_guard().await?;
         let mut inspected = Inspected {
+            guards_administrators: view.feature_level >= LEVEL_OF_ORGANISATIONS && older.is_none(),
             was_member,
             foreign_numbers: foreign.unwrap_or_default().to_bytes().into(),
             head: Some(Box::new(members.head())),

@@ -13,7 +13,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_identity::tuning::CACHED_FOR;
-use cairn_model::format_version::{LEVEL_OF_ROUNDS, LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
+use cairn_model::format_version::{
+    LEVEL_OF_ORGANISATIONS, LEVEL_OF_ROUNDS, LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES,
+};
 use cairn_model::limits;
 use cairn_rpc::sites::SiteAddress;
 use cairn_wire::metadata::change_sites::Change;
@@ -186,6 +188,7 @@ impl Exchange {
             member: Some(own.clone()),
             knows_routes: views.has_level(LEVEL_OF_SITE_ROUTES).await?,
             may_join_again: views.has_level(LEVEL_OF_ROUNDS).await?,
+            guards_administrators: views.has_level(LEVEL_OF_ORGANISATIONS).await?,
             has_data: !state.content.is_empty(),
             former_numbers: state.former_numbers.clone(),
             ..Join::default()
@@ -262,6 +265,11 @@ impl Exchange {
         let first = self
             .inspect_sponsor(candidacy, Bytes::new(), Vec::new())
             .await?;
+        if !first.guards_administrators && self.service.identities.has_administrators().await? {
+            return Err(SiteError::Conflict(format!(
+                "this store has named administrators, so all other sites need feature level {LEVEL_OF_ORGANISATIONS}; upgrade them first"
+            )));
+        }
         let head = first.head.ok_or(UNEXPECTED)?;
         if let Some(own) = &candidacy.call.returning {
             candidacy.check.has_forgotten = !vector(&own.vector).covers_all(&vector(&head.horizon));

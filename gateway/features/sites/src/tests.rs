@@ -1,5 +1,6 @@
 //! The rules of the exchange between two sites.
 
+mod administrators;
 mod order;
 mod rounds;
 mod sessions;

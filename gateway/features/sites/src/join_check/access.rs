@@ -98,6 +98,9 @@ fn reach_of(text: &str, buckets: &[&str]) -> Option<String> {
     let Ok(policy) = Policy::parse(text, Place::Identity) else {
         return Some("something that this release cannot tell".to_owned());
     };
+    if let Some(action) = policy.first_operator_action() {
+        return Some(format!("operator actions such as {}", action.name()));
+    }
     if let Some(bucket) = policy.first_reached(buckets) {
         return Some(format!("buckets such as {bucket}"));
     }
