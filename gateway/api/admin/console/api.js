@@ -138,6 +138,9 @@ export const allowed = async (actions, place = {}) => {
   return new Set(answer.allowed)
 }
 
+// Returns whether the user has an operator action, such as `ReadCluster`.
+export const operates = ({ caller }, action) => caller.operator_actions?.includes(`cairn.admin:${action}`) ?? caller.operator
+
 // Creates a URL for an object.
 export const link = async (purpose, bucket, key, more = {}) =>
   (await json('POST', '/links', { purpose, bucket, key, ...more })).url

@@ -1,6 +1,6 @@
 // The list of buckets, with what they contain.
 
-import { allowed, json, s3, store, xml } from './api.js'
+import { allowed, json, operates, s3, store, xml } from './api.js'
 import { ask, button, check, empty, field, h, icon, refresh, show, table } from './dom.js'
 import { bytes, number, time } from './format.js'
 import { all, one, text, write } from './xml.js'
@@ -12,9 +12,9 @@ const DRAWN_EVERY = 300
 
 const address = (page, bucket) => `#/${page}?${new URLSearchParams({ bucket })}`
 
-// Returns all buckets that the user may list. The operator lists those of every account.
+// Returns all buckets that the user may list. An administrator lists those of every account.
 export const buckets = async ({ caller, allowed }) => {
-  if (caller.operator) {
+  if (operates({ caller }, 'ReadUsage')) {
     const found = []
     for (let after = ''; after !== null;) {
       const page = await json('GET', `/v1/buckets?after=${encodeURIComponent(after)}`)
@@ -77,12 +77,12 @@ const usage = ({ bytes: used, quota }) => {
 
 const columns = (buckets, { caller }) => [
   ['Name', ({ name }) => h('a', { href: address('objects', name) }, name), 'name'],
-  caller.operator && ['Account', (bucket) => bucket.account],
+  operates({ caller }, 'ReadUsage') && ['Account', (bucket) => bucket.account],
   ['Objects', (bucket) => number(bucket.objects), 'number'],
   ['Size', usage, 'number'],
   buckets.some((bucket) => bucket.open_upload_bytes) && ['Open uploads', (bucket) => bytes(bucket.open_upload_bytes), 'number'],
   buckets.some((bucket) => bucket.created) && ['Created', (bucket) => time(bucket.created)],
-  caller.arn.endsWith(':root') && ['Settings', ({ name }) => h('a', {
+  (caller.arn.endsWith(':root') || operates({ caller }, 'ReadUsage')) && ['Settings', ({ name }) => h('a', {
     class: 'button plain', href: address('settings', name), 'aria-label': `Settings for ${name}`,
   }, icon('settings')), 'number'],
 ].filter(Boolean)
@@ -93,7 +93,8 @@ const showSavings = async (place) => {
 }
 
 export const open = async ({ main, session, signal }) => {
-  const { buckets: mayList, newBuckets: mayCreate } = session.allowed
+  const mayList = session.allowed.buckets || operates(session, 'ReadUsage')
+  const mayCreate = session.allowed.newBuckets
   const found = await buckets(session)
   const search = h('input', { type: 'search', placeholder: 'Bucket name', 'aria-label': 'Bucket name', spellcheck: 'false', autocapitalize: 'off' })
   const place = h('div')
@@ -121,7 +122,7 @@ export const open = async ({ main, session, signal }) => {
         mayCreate && button('Create a bucket', () => create(found), { kind: 'main' }))),
     place, savings)
   draw()
-  if (session.caller.operator && found.length) showSavings(savings).catch(console.error)
+  if (operates(session, 'ReadUsage') && found.length) showSavings(savings).catch(console.error)
   let timer
   const changed = () => { timer ??= setTimeout(() => { timer = undefined; draw() }, DRAWN_EVERY) }
   addUsage(found, session, signal, changed).catch(console.error)

@@ -1,6 +1,6 @@
 // The change log, as it happens.
 
-import { plain } from './api.js'
+import { operates, plain } from './api.js'
 import { buckets } from './buckets.js'
 import { button, empty, h, select, show } from './dom.js'
 import { bytes, moment } from './format.js'
@@ -20,10 +20,11 @@ const EVENTS = {
 
 // Returns the buckets whose changes the user can choose.
 const choices = async (session, wanted) => {
+  const everything = operates(session, 'ReadChanges') ? [['', 'All buckets']] : []
   // A policy can allow this for a single bucket, whose page then has a link to this one.
-  if (!session.allowed.changes || !session.allowed.buckets) return wanted ? [[wanted, wanted]] : []
+  if (!session.allowed.bucketChanges || !session.allowed.buckets) return wanted ? [[wanted, wanted], ...everything] : everything
   const names = (await buckets(session)).map(({ name }) => [name, name])
-  return session.caller.operator ? [['', 'All buckets'], ...names] : names
+  return [...everything, ...names]
 }
 
 const happened = ({ event, renamed_from: from, renamed_to: to }) => {

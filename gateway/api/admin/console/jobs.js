@@ -1,6 +1,6 @@
 // Long-running work, with its progress.
 
-import { json, plain, unless } from './api.js'
+import { json, operates, plain, unless } from './api.js'
 import { ask, button, empty, h, refresh, show, sure, table, tell } from './dom.js'
 import { bytes, duration, number, plural, time } from './format.js'
 
@@ -76,7 +76,7 @@ const details = (job) => ask({
   h('pre', { class: 'preview', tabindex: '0', 'aria-label': 'Specification' }, JSON.stringify(job.specification, null, 2))],
 })
 
-export const open = async ({ main, signal }) => {
+export const open = async ({ main, session, signal }) => {
   const place = h('div')
   const steer = async (job, change) => {
     await json('POST', `/v1/jobs/${job.name}/${change}`)
@@ -84,11 +84,13 @@ export const open = async ({ main, signal }) => {
     await draw()
   }
   const actions = (job) => {
-    const isOpen = !ENDED.includes(job.status)
+    // An administrator can see jobs that it cannot steer.
+    const maySteer = !operates(session, 'ReadJobs') || operates(session, 'ManageJobs') || job.submitter === session.caller.arn
+    const isOpen = maySteer && !ENDED.includes(job.status)
     const canPause = isOpen && job.status !== 'paused' && (job.kind !== 'system' || job.name === 'data-movement')
     return h('div', { class: 'actions' },
       job.failures > 0 && button('Failures', () => failures(job), { kind: 'plain' }),
-      (job.status === 'paused' || job.status === 'failed') && button('Resume', () => steer(job, 'resume'), { kind: 'plain' }),
+      maySteer && (job.status === 'paused' || job.status === 'failed') && button('Resume', () => steer(job, 'resume'), { kind: 'plain' }),
       canPause && button('Pause', () => steer(job, 'pause'), { kind: 'plain' }),
       isOpen && job.submitter && button('Cancel', () => sure(`Cancel ${job.name}?`, 'Completed work is not undone.', 'Cancel the job', () => steer(job, 'cancel')), { kind: 'plain danger' }))
   }

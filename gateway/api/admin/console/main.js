@@ -1,6 +1,6 @@
 // The frame around all pages: signing in, the menu, and the page that the address names.
 
-import { allowed, endSession, json } from './api.js'
+import { allowed, endSession, json, operates } from './api.js'
 import { button, field, h, icon, show, tell } from './dom.js'
 
 const THEMES = ['', 'dark', 'light']
@@ -18,7 +18,7 @@ const PAGES = [
   { name: 'jobs', title: 'Jobs', icon: 'jobs', load: () => import('./jobs.js'), needs: 'jobs' },
   { name: 'changes', title: 'Changes', icon: 'changes', load: () => import('./changes.js'), needs: 'changes' },
   { name: 'cluster', title: 'Cluster', icon: 'cluster', load: () => import('./cluster.js'), needs: 'cluster' },
-  { name: 'sites', title: 'Sites', icon: 'sites', load: () => import('./sites.js'), needs: 'cluster' },
+  { name: 'sites', title: 'Sites', icon: 'sites', load: () => import('./sites.js'), needs: 'sites' },
 ]
 
 let session
@@ -117,7 +117,7 @@ const frame = () => {
 }
 
 // Finds out what the user can do. The server decides about each request nevertheless.
-const permissions = async ({ account_number: account, operator, temporary }) => {
+const permissions = async ({ account_number: account, temporary }) => {
   const resources = {
     users: ['iam:ListUsers', `arn:aws:iam::${account}:user/`],
     jobs: ['s3:ListJobs', `arn:aws:s3:${session.region}:${account}:job/*`],
@@ -125,12 +125,17 @@ const permissions = async ({ account_number: account, operator, temporary }) => 
   }
   const questions = Object.entries(resources).map(async ([name, [action, resource]]) => [name, (await allowed([action], { resource })).has(action)])
   const all = await allowed(['s3:ListAllMyBuckets', 's3:CreateBucket', 'cairn:ReadChanges'])
+  const own = Object.fromEntries(await Promise.all(questions))
   return {
-    ...Object.fromEntries(await Promise.all(questions)),
+    ...own,
+    users: own.users || operates(session, 'ReadAccounts'),
+    jobs: own.jobs || operates(session, 'ReadJobs'),
     buckets: all.has('s3:ListAllMyBuckets'),
     newBuckets: all.has('s3:CreateBucket'),
-    changes: all.has('cairn:ReadChanges'),
-    cluster: operator,
+    changes: all.has('cairn:ReadChanges') || operates(session, 'ReadChanges'),
+    bucketChanges: all.has('cairn:ReadChanges'),
+    cluster: operates(session, 'ReadCluster'),
+    sites: operates(session, 'ReadReplication'),
     // Temporary credentials cannot manage keys.
     keys: !temporary,
   }

@@ -1,6 +1,6 @@
 // The settings of a bucket, each as a form and as its source text.
 
-import { allowed } from './api.js'
+import { allowed, operates } from './api.js'
 import { deleteBucket, emptyBucket } from './deletions.js'
 import { button, fail, h, show, sure, tell } from './dom.js'
 import compression from './settings/compression.js'
@@ -22,7 +22,8 @@ const ENDING = ['s3:DeleteBucket', 's3:DeleteObjectVersion', 's3:ListBucketVersi
 // A section has these members:
 //
 //   name, title, about    for people
-//   read, write           the actions that the user needs; without one, only the operator may
+//   read, write           the actions on the bucket that the user needs, if a policy can allow them
+//   operatorRead, operatorWrite   the operator actions that allow the same
 //   needsSite             whether it is left out in a cluster that is no site
 //   load(bucket)          returns the source text, which is empty without a setting
 //   save(bucket, text)    stores it; `remove(bucket)` deletes it, if that is possible
@@ -129,9 +130,9 @@ export const open = async ({ main, session, signal, parameters }) => {
   const bucket = parameters.get('bucket')
   const actions = SECTIONS.flatMap((section) => [section.read, section.write, ...section.others ?? []]).filter(Boolean)
   const may = await allowed([...new Set([...actions, ...ENDING])], { bucket })
-  const { operator } = session.caller
+  const has = (action, operatorAction) => may.has(action) || Boolean(operatorAction && operates(session, operatorAction))
   const hasSites = await isSite(bucket, may)
-  const sections = SECTIONS.filter((section) => (section.read ? may.has(section.read) : operator) && (hasSites || !section.needsSite))
+  const sections = SECTIONS.filter((section) => has(section.read, section.operatorRead) && (hasSites || !section.needsSite))
   const section = sections.find(({ name }) => name === parameters.get('part')) ?? sections[0]
   const address = (part) => `#/settings?${new URLSearchParams({ bucket, part })}`
   const links = sections.map(({ name, title }) =>
@@ -145,8 +146,8 @@ export const open = async ({ main, session, signal, parameters }) => {
     main.append(h('p', { class: 'note' }, 'You do not have permission to view the settings of this bucket.'))
     return
   }
-  const canWrite = section.write ? may.has(section.write) : operator
-  const editor = section.open ? report(section, bucket, { canWrite, may, signal }) : new Editor(section, bucket, { canWrite, operator })
+  const canWrite = has(section.write, section.operatorWrite)
+  const editor = section.open ? report(section, bucket, { canWrite, may, signal }) : new Editor(section, bucket, { canWrite, seesKeys: operates(session, 'ReadKmsKeys') })
   main.append(h('div', { class: 'split' }, h('nav', { class: 'sections', 'aria-label': 'Settings' }, links), editor.element))
   // On narrow screens, the sections are in a row that can be longer than the screen.
   main.querySelector('.sections [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' })

@@ -1,6 +1,6 @@
 // Users and groups of an account.
 
-import { json, unless } from './api.js'
+import { json, operates, unless } from './api.js'
 import { buckets } from './buckets.js'
 import { ask, button, check, fail, field, h, icon, refresh, select, show, sure, tabs, tell } from './dom.js'
 import { time } from './format.js'
@@ -167,12 +167,12 @@ export const open = async ({ main, session }) => {
   const known = await buckets(session)
   const draw = (id) => {
     const account = new Account(id, caller.account)
-    // The operator sees the buckets of all accounts.
+    // An administrator sees the buckets of all accounts.
     account.buckets = known.filter((bucket) => !bucket.account || bucket.account === id).map(({ name }) => name)
     const parts = tabs('Categories', [['users', 'Users', usersOf(account)], ['groups', 'Groups', groupsOf(account)], ['policies', 'Policies', policiesOf(account)]])
     show(place, parts.list, parts.panel)
   }
-  const accounts = caller.operator && await unless(['AccessDenied'], json('GET', '/v1/users'))
+  const accounts = operates(session, 'ReadAccounts') && await unless(['AccessDenied'], json('GET', '/v1/users'))
   const ids = [...new Set([caller.account, ...(accounts?.users ?? []).map(({ id }) => id)])]
   const chosen = select(ids.map((id) => [id, `Account ${id}`]), caller.account, { 'aria-label': 'Account', onchange: () => draw(chosen.value) })
   const add = async () => {
@@ -183,6 +183,6 @@ export const open = async ({ main, session }) => {
     chosen.value = made.id
     draw(made.id)
   }
-  show(main, h('div', { class: 'head' }, h('h1', {}, 'Users'), caller.operator && h('div', { class: 'actions' }, chosen, button('Create an account', add))), place)
+  show(main, h('div', { class: 'head' }, h('h1', {}, 'Users'), accounts && h('div', { class: 'actions' }, chosen, operates(session, 'ControlAccounts') && button('Create an account', add))), place)
   draw(caller.account)
 }

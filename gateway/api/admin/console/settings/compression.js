@@ -16,6 +16,8 @@ export default {
   title: 'Compression',
   format: 'JSON',
   about: 'Unencrypted objects are compressed on disk an hour after they are written. Compression is transparent to clients.',
+  operatorRead: 'ReadUsage',
+  operatorWrite: 'ManageBuckets',
   load: async (bucket, context) => {
     context.present = await json('GET', `/v1/buckets/${bucket}/compression`)
     return source(context.present.enabled)

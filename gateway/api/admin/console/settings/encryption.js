@@ -55,8 +55,8 @@ const base = section({
 export default {
   ...base,
   load: async (bucket, context) => {
-    // Only the operator of the cluster sees its keys. Others type the name of theirs.
-    context.keys = context.operator ? (await json('GET', '/v1/keys')).keys : []
+    // Only administrators see the keys of the cluster. Others type the name of theirs.
+    context.keys = context.seesKeys ? (await json('GET', '/v1/keys')).keys : []
     return base.load(bucket)
   },
 }

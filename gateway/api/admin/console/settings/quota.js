@@ -13,6 +13,8 @@ export default {
   format: 'JSON',
   about: 'The cluster operator can limit the size of the bucket and its number of versions.',
   read: 'cairn:ReadUsage',
+  operatorRead: 'ReadUsage',
+  operatorWrite: 'ManageQuotas',
   load: async (bucket, context) => {
     context.present = await json('GET', `/v1/buckets/${bucket}/usage`)
     return source(context.present.quota)

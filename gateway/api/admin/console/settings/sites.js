@@ -31,7 +31,7 @@ export const siteOptions = {
   parse: (text) => JSON.parse(text || '{}'),
   form: (options) => {
     const policy = select(POLICIES, options.conflicts ?? (options.preferred_site ? 'preferred-site' : undefined))
-    // Only the operator can list the sites.
+    // Only administrators can list the sites.
     const site = h('input', { value: options.preferred_site, spellcheck: 'false', autocapitalize: 'off' })
     const preferred = field('Preferred site', site, 'The name of the site.')
     const draw = () => { preferred.hidden = policy.value !== 'preferred-site' }
