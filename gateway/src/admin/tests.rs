@@ -1,5 +1,6 @@
 //! The JSON API, `mc admin` and the console in a complete gateway.
 
+mod administrators;
 mod backup;
 mod caller;
 mod catalog;
