@@ -13,6 +13,7 @@ use aws_sigv4::sign::v4;
 use aws_smithy_runtime_api::client::identity::Identity;
 use cairn_node::credentials::Credentials;
 use cairn_node::endpoint::Endpoint;
+use cairn_node::text;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde::Deserialize;
@@ -44,6 +45,8 @@ struct RefusalBody {
 pub(crate) struct Client {
     pub(crate) endpoint: Endpoint,
     pub(crate) credentials: Credentials,
+    /// The session token, if the credentials are temporary.
+    session_token: Option<String>,
     /// The trusted certificates for an https endpoint.
     pub(crate) trust: StoreTrust,
 }
@@ -51,12 +54,13 @@ pub(crate) struct Client {
 impl Client {
     pub(crate) fn new(args: &ConnectArgs) -> Result<Self, Fatal> {
         let found = Credentials::kept(args.dir.as_deref())?;
-        let missing = "none found: name the data directory of the server with --dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY";
+        let missing = "none found: name the data directory of the server with --dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY. A named administrator sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
         let credentials = found.ok_or_else(|| Fatal::new("root credentials", missing))?;
         let endpoint = Endpoint::find(args.endpoint.as_deref(), args.dir.as_deref())?;
         let trust = StoreTrust::find(&endpoint.url, args.cacert.as_deref(), args.dir.as_deref())?;
         Ok(Self {
             endpoint,
+            session_token: session_token_of(&credentials)?,
             credentials,
             trust,
         })
@@ -68,6 +72,7 @@ impl Client {
         let endpoint = Endpoint::find(None, Some(dir))?;
         Ok(Self {
             credentials: Credentials::read(dir)?.ok_or_else(missing)?,
+            session_token: None,
             trust: StoreTrust::find(&endpoint.url, None, Some(dir))?,
             endpoint,
         })
@@ -184,14 +189,27 @@ impl Client {
             access_key,
             secret_key,
         } = &self.credentials;
+        let token = self.session_token.clone();
         let signer = RequestSigner {
             endpoint: &self.endpoint,
-            keys: SigningCredentials::new(access_key, secret_key, None, None, "cairn"),
+            keys: SigningCredentials::new(access_key, secret_key, token, None, "cairn"),
             region: USUAL_REGION,
             service: "s3",
         };
         let head = signer.signed_head(method, path, headers, SignableBody::Bytes(&body))?;
         Ok(head.map(|()| body))
+    }
+}
+
+/// Returns the session token in the environment, if these are the credentials in the variables of AWS.
+pub(crate) fn session_token_of(keys: &Credentials) -> Result<Option<String>, Fatal> {
+    let of_aws = text::variable("AWS_ACCESS_KEY_ID")?;
+    if !of_aws.is_some_and(|key| key.contains(&keys.access_key)) {
+        return Ok(None);
+    }
+    match text::setting("AWS_SESSION_TOKEN")? {
+        Some(token) => Ok(Some(token)),
+        None => text::setting("AWS_SECURITY_TOKEN"),
     }
 }
 

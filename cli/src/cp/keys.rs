@@ -15,7 +15,7 @@ use serde::Deserialize;
 use ureq::http;
 
 use super::connection::{StoreConnection, lasting};
-use super::profiles::{AwsProfiles, ProfileSettings, first_variable, with_home};
+use super::profiles::{AwsProfiles, ProfileSettings, with_home};
 use crate::Fatal;
 use crate::args::AccessArgs;
 
@@ -71,17 +71,11 @@ impl KeySource {
     }
 
     fn of_variables() -> Result<Option<Self>, Fatal> {
-        let of_aws = text::variable("AWS_ACCESS_KEY_ID")?;
         if let Some(keys) = Credentials::kept(None)? {
-            let is_aws = of_aws.is_some_and(|key| key.contains(&keys.access_key));
-            let token = if is_aws {
-                first_variable(&["AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN"])?
-            } else {
-                None
-            };
+            let token = crate::client::session_token_of(&keys)?;
             return Ok(Some(Self::fixed(&keys.access_key, &keys.secret_key, token)));
         }
-        if of_aws.is_some() {
+        if text::variable("AWS_ACCESS_KEY_ID")?.is_some() {
             return Err(Fatal::new(
                 "AWS_ACCESS_KEY_ID",
                 "it needs AWS_SECRET_ACCESS_KEY",
