@@ -1,9 +1,13 @@
 //! Manages the users, groups and policies of an account with `cairn admin` while a server is running.
 
 use cairn_compat_suite::Call;
+use cairn_compat_suite::sigv4::Credentials;
 use cairn_tests::s3::make_bucket;
 use cairn_tests::server::Site;
+use cairn_tests::sites::iam;
 use cairn_tests::tools::{must_fail, must_run};
+
+use crate::replication::bucket::must;
 
 #[test]
 fn a_user_of_an_account_may_do_what_its_group_may() {
@@ -41,5 +45,57 @@ fn a_user_of_an_account_may_do_what_its_group_may() {
     admin("user remove anna --account acme");
     assert_eq!(status(), 403);
     assert_eq!(admin("user list --account acme"), "");
+    server.stop();
+}
+
+#[test]
+fn an_administrator_uses_the_command_line_with_temporary_credentials() {
+    let site = Site::new(1);
+    let server = site.start();
+    let run = |command: &str| must(&server.client, &iam::call(command)).text();
+    let element = |text: &str, name: &str| {
+        let (_, rest) = text.split_once(&format!("<{name}>")).expect(text);
+        rest.split('<').next().unwrap_or_default().to_owned()
+    };
+    let policies = "PolicyArn=arn:aws:iam::aws:policy";
+    let user = element(&run("CreateUser UserName=anna"), "Arn");
+    run(&format!(
+        "AttachUserPolicy UserName=anna {policies}/CairnAdministrator"
+    ));
+    let trust = serde_json::json!({ "Statement": {
+        "Effect": "Allow", "Principal": { "AWS": user }, "Action": "sts:AssumeRole",
+    } });
+    let role = run(&format!(
+        "CreateRole RoleName=viewer AssumeRolePolicyDocument={trust}"
+    ));
+    run(&format!(
+        "AttachRolePolicy RoleName=viewer {policies}/CairnReadOnlyAdministrator"
+    ));
+    let key = run("CreateAccessKey UserName=anna");
+    let keys = Credentials {
+        access_key: element(&key, "AccessKeyId"),
+        secret_key: element(&key, "SecretAccessKey"),
+    };
+    let assume = format!(
+        "AssumeRole RoleSessionName=test RoleArn={}",
+        element(&role, "Arn")
+    );
+    let session = must(&server.client, &iam::sts_call(&assume, &keys)).text();
+    let admin = |words: &[&str]| {
+        let mut command = server.admin(words);
+        command
+            .env_remove("CAIRN_ROOT_ACCESS_KEY")
+            .env_remove("CAIRN_ROOT_SECRET_KEY")
+            .env("AWS_ACCESS_KEY_ID", element(&session, "AccessKeyId"))
+            .env(
+                "AWS_SECRET_ACCESS_KEY",
+                element(&session, "SecretAccessKey"),
+            )
+            .env("AWS_SESSION_TOKEN", element(&session, "SessionToken"));
+        command
+    };
+    assert!(must_run(&mut admin(&["user", "list", "--account", "root"])).contains(":user/anna"));
+    let refused = must_fail(&mut admin(&["user", "add", "acme"]));
+    assert!(refused.contains("cairn.admin:ControlAccounts"), "{refused}");
     server.stop();
 }
