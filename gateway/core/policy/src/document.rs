@@ -88,6 +88,7 @@ impl Policy {
             action: action.as_bytes(),
             target: Target::new(resource),
             context: &public::Unknown,
+            alias: None,
         })
     }
 

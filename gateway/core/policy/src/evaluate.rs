@@ -20,6 +20,7 @@ use crate::acl::{Acl, Listed, permission};
 use crate::actions::ACTION_MAX;
 use crate::bytes::Joined;
 use crate::caller::{Caller, Identity, Member};
+use crate::delegation::{Alias, Delegation};
 use crate::document::Policy;
 use crate::principals::Reach;
 use crate::public_access_block::PublicAccessBlock;
@@ -47,6 +48,8 @@ pub struct Policies<'a> {
     /// Whether the caller has signed in at an identity provider, but its session does not say as whom. Older releases issue
     /// such sessions. A statement that denies something to some subjects then applies.
     pub lacks_claims: bool,
+    /// What a service account or a session without a role adds.
+    pub delegation: Option<&'a Delegation>,
 }
 
 /// The access control lists of a request.
@@ -78,15 +81,43 @@ impl Decision<'_> {
 /// Decides on a request.
 #[must_use]
 pub fn evaluate<'p>(policies: &Policies<'p>, request: &Request<'_>) -> Decision<'p> {
-    match check(policies, request) {
+    let decided = match policies.delegation {
+        None => check(policies, request, None),
+        Some(delegation) => delegation.check(policies, request),
+    };
+    match decided {
         Ok(()) => Decision::Allowed,
         Err(reason) => Decision::Denied(reason),
     }
 }
 
-fn check<'p>(policies: &Policies<'p>, request: &Request<'_>) -> Result<(), Reason<'p>> {
+/// Fails unless these policies allow a request, whatever the others say.
+pub(crate) fn check_limit<'p>(
+    limit: &'p [Arc<Policy>],
+    request: &Request<'_>,
+    alias: Option<Alias<'_>>,
+) -> Result<(), Reason<'p>> {
     let action = Joined::<ACTION_MAX>::lower(request.action);
-    let case = request.case(action.as_bytes());
+    let case = Case {
+        alias,
+        ..request.case(action.as_bytes())
+    };
+    for policy in limit {
+        refuse_by(policy, &case, PolicyType::Session)?;
+    }
+    require(allows(limit, &case), PolicyType::Session)
+}
+
+pub(crate) fn check<'p>(
+    policies: &Policies<'p>,
+    request: &Request<'_>,
+    alias: Option<Alias<'_>>,
+) -> Result<(), Reason<'p>> {
+    let action = Joined::<ACTION_MAX>::lower(request.action);
+    let case = Case {
+        alias,
+        ..request.case(action.as_bytes())
+    };
     let policy = refuse(policies, request, &case)?;
     if policies.lacks_claims {
         refuse_by_claims(policies, &case)?;

@@ -10,6 +10,7 @@
 //!   evaluate           evaluate(&Policies, &Request) -> Decision
 //!   reason             why a request was denied, and which callers may know it
 //!   caller             Caller: the account and identity that send the request
+//!   delegation         Delegation: service accounts, and sessions without a role
 //!   request            Request: one action of a caller on a resource
 //!   resource           Resource: the bucket, object or other resource of the request
 //!   keys               Key: the condition keys; Context: their values
@@ -35,6 +36,7 @@ mod bytes;
 mod caller;
 mod claims;
 mod conditions;
+mod delegation;
 mod document;
 mod effect;
 mod evaluate;
@@ -64,6 +66,7 @@ pub use actions::operator::OperatorAction;
 pub use caller::{Caller, Identity, Member};
 pub use claims::{JWT, KEPT_CLAIMS, LDAP};
 pub use conditions::AddressRange;
+pub use delegation::{CopiedUser, Delegation, PrincipalNames, ServiceAccount};
 pub use document::Policy;
 pub use evaluate::{Acls, Decision, Policies, evaluate};
 pub use fault::Fault;

@@ -27,7 +27,7 @@ pub const OWN_POLICY: &str = "minio";
 /// The inline policy of a user that replaces an access key with an end.
 pub const END_POLICY: &str = "minio-end";
 /// The path of the users that replace access keys of the root user. Those of other users have their name behind it.
-const KEYS_PATH: &str = "/access-keys/";
+pub(crate) const KEYS_PATH: &str = "/access-keys/";
 
 /// Returns the path of the users that replace the access keys of a user. `None` stands for the root user.
 #[must_use]

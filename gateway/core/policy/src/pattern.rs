@@ -111,6 +111,13 @@ impl Pattern {
         matches!(&*self.runs, [run] if run.is_empty())
     }
 
+    /// Whether the pattern has this text, without a wildcard or a variable in it.
+    pub(crate) fn spells(&self, text: &str) -> bool {
+        let mut pieces = self.runs.iter().flatten();
+        self.start.contains(text)
+            || pieces.any(|piece| matches!(piece, Piece::Text(own) if own.contains(text)))
+    }
+
     /// The keys of the variables.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
         self.variables.iter().map(|variable| &variable.key)

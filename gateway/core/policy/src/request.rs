@@ -29,6 +29,7 @@ impl Request<'_> {
             action,
             target: Target::new(self.resource),
             context: self.context,
+            alias: None,
         }
     }
 }

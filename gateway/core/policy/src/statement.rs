@@ -2,6 +2,7 @@
 
 use crate::caller::Caller;
 use crate::conditions::{Condition, any};
+use crate::delegation::Alias;
 use crate::effect::Effect;
 use crate::keys::{Context, Key};
 use crate::pattern::{Match, Pattern};
@@ -37,6 +38,8 @@ pub(crate) struct Case<'a> {
     pub(crate) action: &'a [u8],
     pub(crate) target: Target<'a>,
     pub(crate) context: &'a dyn Context,
+    /// The other names of a service account.
+    pub(crate) alias: Option<Alias<'a>>,
 }
 
 impl Statement {
@@ -46,8 +49,11 @@ impl Statement {
             return Reach::Nobody;
         }
         let reach = self.reach_of_principals(case);
-        let mut conditions = self.conditions.iter();
-        if reach > Reach::Nobody && conditions.all(|one| one.is_met(case.context, self.effect)) {
+        let is_met = |one: &Condition| {
+            let own = case.alias.and_then(|alias| alias.context_for(one));
+            one.is_met(own.unwrap_or(case.context), self.effect)
+        };
+        if reach > Reach::Nobody && self.conditions.iter().all(is_met) {
             reach
         } else {
             Reach::Nobody
@@ -81,18 +87,21 @@ impl Statement {
         match &self.principals {
             None => Reach::Caller,
             Some(choice) if choice.is_negated => {
-                if exempt(&choice.patterns, &case.caller) {
+                let owner = case.alias.filter(|alias| alias.is_caller);
+                let mut callers = owner.iter().map(|alias| &alias.owner).chain([&case.caller]);
+                if callers.any(|caller| exempt(&choice.patterns, caller)) {
                     Reach::Nobody
                 } else {
                     Reach::Caller
                 }
             }
             Some(choice) => {
-                let reaches = choice
-                    .patterns
-                    .iter()
-                    .map(|principal| principal.reach(&case.caller));
-                reaches.max().unwrap_or(Reach::Nobody)
+                let reach = |caller: &Caller<'_>| {
+                    let reaches = choice.patterns.iter().map(|one| one.reach(caller));
+                    reaches.max().unwrap_or(Reach::Nobody)
+                };
+                let of_owner = case.alias.map_or(Reach::Nobody, |one| reach(&one.owner));
+                reach(&case.caller).max(of_owner.min(Reach::Origin))
             }
         }
     }

@@ -86,7 +86,7 @@ impl Values {
     }
 
     /// Whether a value of the request matches one of these.
-    pub(super) fn match_text(&self, found: &str, context: &dyn Context) -> Match {
+    pub(crate) fn match_text(&self, found: &str, context: &dyn Context) -> Match {
         let is_match = match self {
             Self::Text(list) => {
                 return any(list

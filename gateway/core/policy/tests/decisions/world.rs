@@ -166,6 +166,7 @@ impl World {
             },
             needs_consent: false,
             lacks_claims: false,
+            delegation: None,
         };
         let names = Names::new(&self.who);
         let request = Request {
