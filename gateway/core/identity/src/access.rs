@@ -23,6 +23,7 @@ pub fn own_policies(user: &User) -> Policies<'_> {
         lacks_claims: limited.is_some_and(|limited| {
             matches!(limited.kind, LimitedKind::RoleSession { claims: None, .. })
         }),
+        delegation: limited.and_then(|limited| limited.delegation.as_deref()),
         ..Policies::default()
     }
 }
@@ -72,6 +73,19 @@ impl Identities {
     ) -> Result<(), S3Error> {
         let decided = self.decide_own(origin, action, resource);
         decided.map_err(|denied| denied.error)
+    }
+
+    /// Authorizes such an action that needs no permission, unless a policy denies it.
+    pub(crate) fn check_not_denied(
+        &self,
+        origin: &Origin,
+        action: &str,
+        resource: Resource<'_>,
+    ) -> Result<(), S3Error> {
+        match self.decide_own(origin, action, resource) {
+            Err(denied) if denied.is_explicit => Err(denied.error),
+            _ => Ok(()),
+        }
     }
 
     /// As [`check_own`](Self::check_own), and tells whether a statement denies the action.

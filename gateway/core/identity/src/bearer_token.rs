@@ -79,7 +79,8 @@ impl FromIterator<Scope> for Scopes {
 }
 
 impl Identities {
-    /// Issues a token for the user of this access key. Returns the token and its end.
+    /// Issues a token for the user of this access key. Returns the token and its end, which is not after the expiry of
+    /// the key.
     #[must_use]
     pub fn issue_token(
         &self,
@@ -90,6 +91,7 @@ impl Identities {
     ) -> (String, Timestamp) {
         let lifetime = lifetime_secs.saturating_mul(1_000);
         let end = Timestamp::from_millis(self.clock.wall().saturating_add(lifetime));
+        let end = user.expires.map_or(end, |expires| expires.min(end));
         let end = end.whole_second();
         (Token::issue(access_key, &user.secret, end, scopes), end)
     }

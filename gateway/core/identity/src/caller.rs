@@ -6,9 +6,12 @@ use std::sync::Arc;
 use cairn_data::origin::Principal;
 use cairn_model::DomainId;
 use cairn_objects::SecretKey;
-use cairn_policy::{Account, Caller, Context, Identity as PolicyIdentity, Member, Policy};
+use cairn_policy::{
+    Account, Caller, Context, Delegation, Identity as PolicyIdentity, Member, Policy,
+};
 use cairn_wire::metadata as wire;
 
+use crate::iam::Expiries;
 use crate::person::{Claim, Person};
 use crate::rates::RateLimits;
 use crate::users::User;
@@ -42,6 +45,29 @@ pub struct Limited {
     pub policies: Vec<Arc<Policy>>,
     /// What the session of a role or a federated user adds.
     pub session: Option<Session>,
+    /// What a service account or a session without a role adds.
+    pub delegation: Option<Arc<Delegation>>,
+    /// When the access keys of a user expire.
+    pub expiries: Expiries,
+}
+
+impl Limited {
+    /// Returns the ARN of the owner, if this is a service account or one of its sessions.
+    #[must_use]
+    pub fn owner_arn(&self) -> Option<&str> {
+        let account = self.delegation.as_ref()?.service_account.as_ref()?;
+        Some(&account.owner.arn)
+    }
+
+    /// Returns this identity with only the permissions that these policies allow too.
+    pub(crate) fn limited_to(self, policies: Vec<Arc<Policy>>) -> Self {
+        let mut delegation = self.delegation.as_deref().cloned().unwrap_or_default();
+        delegation.limits.push(policies);
+        Self {
+            delegation: Some(Arc::new(delegation)),
+            ..self
+        }
+    }
 }
 
 /// The kinds of identities that need policies.
@@ -116,6 +142,7 @@ impl User {
             manages_policies: false,
             identity: Identity::Anonymous,
             session_began: None,
+            expires: None,
             limits: RateLimits::default(),
             replica_of: None,
         }
@@ -158,6 +185,12 @@ impl User {
             .limited()
             .is_some_and(|limited| matches!(limited.kind, LimitedKind::RoleSession { .. }));
         self.is_temporary() && !is_role && !self.is_person_session()
+    }
+
+    /// Returns whether the caller is a service account, or a session of one.
+    #[must_use]
+    pub fn is_service_account(&self) -> bool {
+        self.limited().and_then(Limited::owner_arn).is_some()
     }
 
     /// Returns whether this is the root user of an account.

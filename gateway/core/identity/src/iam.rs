@@ -12,16 +12,18 @@
 //! record. A command names the revision that it is based on, so changes never overwrite each other. A
 //! gateway keeps what it has read until the revision changes.
 //!
-//! Operations are methods of [`Directory`] without I/O: `users`, `keys`, `policies`, `managed`, `roles` and
-//! `simulation`.
+//! Operations are methods of [`Directory`] without I/O: `users`, `keys`, `expiries`, `service_accounts`, `policies`, `managed`,
+//! `roles` and `simulation`.
 
 mod administrators;
 mod audit;
 pub mod builtin;
 mod conditions;
+mod creator;
 mod directory;
 pub mod documents;
 mod error;
+mod expiries;
 mod identity;
 mod key_holders;
 mod keys;
@@ -39,6 +41,7 @@ mod users;
 
 pub use directory::{Directory, Kept, Page, PageRequest};
 pub use error::{IamCode, IamError};
+pub use expiries::Expiries;
 pub(crate) use identity::DENY_ALL;
 pub use identity::Role;
 pub use key_holders::KeyHolder;
@@ -49,6 +52,7 @@ pub(crate) use names::{TAG_RULE, is_tag, letters};
 pub use policies::Managed;
 pub use request::{Account, Request, Target};
 pub(crate) use roles::check_provider;
+pub use service_accounts::NewServiceAccount;
 pub use simulation::{NamedPolicy, Simulated, Simulation, Statement};
 pub(crate) use store::KnownAccounts;
 pub use users::{Renamable, Who};

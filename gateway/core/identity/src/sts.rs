@@ -4,6 +4,7 @@
 //!   GetSessionToken, GetFederationToken        a session of the caller, or of a user named by it
 //!   AssumeRole, AssumeRoleWithWebIdentity      a session of a role, if its trust policy allows it
 //!   AssumeRoleWithWebIdentity without a role   a session of a person, with the policies that a claim names
+//!   AssumeRole without a role                  a session of the caller, within a policy
 //!        │
 //!        └─ issue ─> access key ASIA.., secret key, session token      nothing is stored
 //!                                                        │
@@ -19,6 +20,7 @@ mod console_session;
 mod error;
 mod jwt;
 mod old_numbers;
+mod own_sessions;
 mod owners;
 mod parameters;
 mod person_sessions;
@@ -77,7 +79,7 @@ impl std::fmt::Debug for Credentials {
 }
 
 impl Identities {
-    /// Creates credentials for a session, which lasts `seconds`.
+    /// Creates credentials for a session, which lasts `seconds`, or until the access key that it comes from expires.
     fn issue(
         &self,
         key: &MasterKey,
@@ -86,6 +88,7 @@ impl Identities {
     ) -> Result<Credentials, S3Error> {
         let now = Timestamp::from_millis(self.clock.wall()).whole_second();
         let end = Timestamp::from_millis(now.millis().saturating_add(seconds * 1_000));
+        let end = token.key_expires().map_or(end, |expires| expires.min(end));
         // 40 characters, like the secret keys of AWS.
         let secret_key = Zeroizing::new(self.draw::<40>());
         token.secret = secret_key.as_str().to_owned();

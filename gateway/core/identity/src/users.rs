@@ -55,6 +55,8 @@ pub struct User {
     pub identity: Identity,
     /// When the session began, if temporary credentials sign the requests.
     pub session_began: Option<Timestamp>,
+    /// When the access key expires. A session has the time of the key that it comes from.
+    pub expires: Option<Timestamp>,
     /// The rate limits of the account and the access key.
     pub limits: RateLimits,
     /// The store that replicates with this access key, if one does. Its name is empty if it is not known.
@@ -81,6 +83,7 @@ impl From<wire::User> for User {
             activated_ms: row.activated_ms,
             identity: Identity::Root,
             session_began: None,
+            expires: None,
             limits: RateLimits::default(),
             replica_of: row.replica_of,
         }
@@ -91,7 +94,12 @@ impl Identities {
     /// Returns the user with this access key, if it is cached.
     #[must_use]
     pub fn cached_user(&self, access_key: &str) -> Option<Arc<User>> {
-        self.users.get(access_key, self.clock.monotonic())
+        let user = self.users.get(access_key, self.clock.monotonic());
+        user.filter(|user| !self.has_passed(user.expires))
+    }
+
+    fn has_passed(&self, expires: Option<Timestamp>) -> bool {
+        expires.is_some_and(|expires| expires.millis() <= self.clock.wall())
     }
 
     /// Forgets the cached user of an access key that this gateway has changed.
@@ -99,7 +107,7 @@ impl Identities {
         self.users.remove(access_key);
     }
 
-    /// Reads the user with this access key from the metadata.
+    /// Reads the user with this access key from the metadata. An inactive or expired key has none.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
@@ -117,16 +125,19 @@ impl Identities {
                 let identity = self.identity_of(&row).await?;
                 let policies = self.root_policies(&row).await?;
                 let limits = self.limits_of(&row).await?;
+                let expires = self.expiry_of(&row, &identity).await?;
                 let user = User::from(self.open(row).await?);
                 Some(Arc::new(User {
                     identity,
                     policies,
+                    expires,
                     limits,
                     ..user
                 }))
             }
             None => None,
         };
+        let found = found.filter(|user| !self.has_passed(user.expires));
         self.users.put(access_key, begun, found.as_ref());
         Ok(found)
     }

@@ -135,7 +135,7 @@ impl<'d> Protected<'d> {
         }
         for user in users.values().map(Arc::as_ref) {
             // The oldest service accounts name their user only in their path.
-            let is_owned = owner_id(user).is_some_and(|id| ids.contains(id));
+            let is_owned = user.owner_id().is_some_and(|id| ids.contains(id));
             let mut personal = user.person.iter().flat_map(|person| &person.policies);
             let is_personal = personal.any(|policy| self.granting.contains(policy));
             if is_owned || is_personal || paths.contains(&user.path) {
@@ -202,7 +202,9 @@ impl Change<'_> {
         let keys = self.after.directory.key_changes.iter();
         let keys = keys.filter_map(|change| match change {
             KeyChange::Create { user, .. } => Some((UserDocument::KIND, user.as_str())),
-            KeyChange::SetStatus { .. } | KeyChange::Remove { .. } => None,
+            KeyChange::SetStatus { .. }
+            | KeyChange::Remove { .. }
+            | KeyChange::RequireAccountKey { .. } => None,
         });
         let records = records.iter().map(|one| (one.kind, one.name.as_str()));
         records
@@ -223,7 +225,7 @@ impl Change<'_> {
             [None, None] => false,
             _ => {
                 let mut existing = both.into_iter().flatten();
-                existing.all(|user| owner_id(user) == Some(caller))
+                existing.all(|user| user.owner_id() == Some(caller))
             }
         }
     }
@@ -235,13 +237,11 @@ impl Change<'_> {
     }
 }
 
-fn owner_id(user: &UserDocument) -> Option<&str> {
-    user.parent.as_ref().map(|parent| parent.id.as_str())
-}
-
 fn without_keys(user: &UserDocument) -> UserDocument {
     let mut user = user.clone();
-    user.keys.clear();
+    for key in std::mem::take(&mut user.keys) {
+        user.forget_expiry(&key.id);
+    }
     user
 }
 

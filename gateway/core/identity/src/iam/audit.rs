@@ -127,6 +127,7 @@ impl Difference<'_> {
                 (access_key, Change::Changed, Some(field))
             }
             KeyChange::Remove { access_key } => (access_key, Change::Deleted, None),
+            KeyChange::RequireAccountKey { access_key } => (access_key, Change::Changed, None),
         };
         Target {
             change: Some(change),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cairn_policy::Account;
 use cairn_wire::metadata::AccountRecord;
 
+use super::creator::Creator;
 use super::documents::{
     GroupDocument, ManagedPolicy, ProviderDocument, Record, RoleDocument, UserDocument,
 };
@@ -29,6 +30,10 @@ pub(crate) enum KeyChange {
     Remove {
         access_key: String,
     },
+    /// Nothing changes, but the key must be that of the account, which no record lists.
+    RequireAccountKey {
+        access_key: String,
+    },
 }
 
 /// The records of an account.
@@ -43,6 +48,10 @@ pub struct Directory {
     providers: Records<ProviderDocument>,
     /// The changes of access keys since the directory was read.
     pub(crate) key_changes: Vec<KeyChange>,
+    /// Who makes these changes.
+    pub(super) creator: Creator,
+    /// Whether the changes include an expiry or a service account, which need feature level 23.
+    pub(super) needs_level: bool,
 }
 
 /// The place of a kind of record in a directory.

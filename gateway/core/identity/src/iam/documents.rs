@@ -65,6 +65,20 @@ pub struct PolicySet {
     pub attached: Vec<String>,
 }
 
+impl PolicySet {
+    /// Returns whether an inline policy stores an expiry or the limits of a service account. IAM accepts no such name.
+    #[must_use]
+    pub fn is_reserved(name: &str) -> bool {
+        name.contains(':')
+    }
+
+    /// Returns the inline policies that administrators have named, with their names.
+    pub fn named(&self) -> impl Iterator<Item = (&String, &String)> {
+        let inline = self.inline.iter();
+        inline.filter(|(name, _)| !Self::is_reserved(name))
+    }
+}
+
 /// An access key of a user. Its secret key is in the row of the access key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -97,7 +111,7 @@ pub struct UserDocument {
     pub groups: Vec<String>,
     /// The access keys.
     pub keys: Vec<KeyDocument>,
-    /// The user whose further access key this user stands for.
+    /// The owner, if this is a service account.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<ParentUser>,
     /// The owner of a personal key, as of the latest sign-in.
@@ -105,34 +119,14 @@ pub struct UserDocument {
     pub person: Option<Person>,
 }
 
-/// The user from whom another one has copied its permissions. The copy works only as far as its parent still does.
+/// The owner of a service account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ParentUser {
-    /// The unique ID.
+    /// The unique ID, which can have a prefix. See [`UserDocument::owner_id`].
     pub id: String,
-    /// The groups, attached policies and inline policies that were copied.
+    /// The groups, attached policies and inline policies that an older release has copied from the owner.
     pub copied: Vec<String>,
-}
-
-impl UserDocument {
-    /// Returns the IDs of the groups and managed policies, and the names of the inline policies.
-    pub(super) fn permissions(&self) -> impl Iterator<Item = &String> {
-        self.groups
-            .iter()
-            .chain(&self.policies.attached)
-            .chain(self.policies.inline.keys())
-    }
-
-    /// Copies the groups and policies of another user.
-    pub fn inherit(&mut self, parent: &Self) {
-        self.groups.clone_from(&parent.groups);
-        self.policies.clone_from(&parent.policies);
-        self.parent = Some(ParentUser {
-            id: parent.id.clone(),
-            copied: parent.permissions().cloned().collect(),
-        });
-    }
 }
 
 /// The ID of the record of the root user. It exists once the root user has further access keys.

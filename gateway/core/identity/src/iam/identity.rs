@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::limits;
-use cairn_objects::{Code, S3Error, SecretKey};
+use cairn_objects::{Code, S3Error, SecretKey, Timestamp};
 use cairn_policy::{Fault, Place, Policy};
 use cairn_wire::metadata as wire;
 
@@ -13,6 +13,7 @@ use super::directory::{Directory, Kept as _};
 use super::documents::{
     GroupDocument, ManagedPolicy, PolicySet, ROOT_ID, Record as _, RoleDocument, Tag, UserDocument,
 };
+use super::expiries::Expiries;
 use crate::caller::{Identity, Limited, LimitedKind, account_of_user};
 use crate::users::User;
 use crate::{Identities, tuning};
@@ -48,7 +49,7 @@ pub(super) fn unreadable(what: &str, error: &dyn std::fmt::Display) -> S3Error {
 }
 
 /// Parses a stored policy. `instead` replaces one that cannot be read.
-fn parse(text: &str, place: Place<'_>, instead: &str) -> Result<Arc<Policy>, S3Error> {
+pub(super) fn parse(text: &str, place: Place<'_>, instead: &str) -> Result<Arc<Policy>, S3Error> {
     let parsed = Policy::parse(text, place).or_else(|fault: Fault| {
         let refused = unreadable("policy", &fault);
         Policy::parse(instead, place).map_err(|_| refused)
@@ -66,30 +67,24 @@ impl Directory {
     fn prepared(&self, policies: &PolicySet, instead: &str) -> Result<Vec<Arc<Policy>>, S3Error> {
         let parse = |text: &str| parse(text, Place::Identity, instead);
         let attached = self.attached(policies);
-        let inline = policies.inline.values().map(|text| parse(text));
+        let inline = policies.named().map(|(_, text)| parse(text));
         inline
             .chain(attached.iter().map(|policy| parse(policy.document())))
             .collect()
     }
 
-    /// Returns a user with the permissions that apply, unless it or its parent cannot sign in.
-    fn effective_user(&self, id: &str) -> Option<Arc<UserDocument>> {
-        let users = UserDocument::all(self);
-        let user = users.get(id)?;
-        match &user.parent {
-            Some(parent) => self
-                .limited_by_parent(user, users.get(&parent.id)?)
-                .map(Arc::new),
-            None => Some(Arc::clone(user)),
+    /// Returns the identity of a user, or `None` if there is no such user or its owner cannot sign in.
+    pub(super) fn identity(&self, id: &str) -> Result<Option<Limited>, S3Error> {
+        match UserDocument::all(self).get(id) {
+            Some(user) if user.is_service_account() => self.owned_identity(user),
+            Some(user) => self.own_identity(user).map(Some),
+            None => Ok(None),
         }
     }
 
-    /// Returns the identity of a user, or `None` if there is no such user.
-    fn identity(&self, id: &str) -> Result<Option<Limited>, S3Error> {
-        let Some(user) = &self.effective_user(id) else {
-            return Ok(None);
-        };
-        let instead = if id == ROOT_ID {
+    /// Returns the identity that the record of a user and its groups give it.
+    pub(super) fn own_identity(&self, user: &UserDocument) -> Result<Limited, S3Error> {
+        let instead = if user.id == ROOT_ID {
             DENY_ALL_TO_ROOT
         } else {
             DENY_ALL
@@ -99,25 +94,26 @@ impl Directory {
             policies.extend(self.prepared(&group.policies, instead)?);
         }
         let pair = |tag: &Tag| (tag.key.clone(), tag.value.clone());
-        Ok(Some(Limited {
-            arn: self.arn(user.as_ref()),
+        Ok(Limited {
+            arn: self.arn(user),
             kind: LimitedKind::User,
             id: user.id.clone(),
             name: Some(user.name.clone()),
             tags: user.tags.iter().map(pair).collect(),
             policies,
-            session: None,
-        }))
+            expiries: Expiries::of(user),
+            ..Limited::default()
+        })
     }
 
     /// Returns the records that the identity of a user depends on and that the directory lacks.
     fn lacking(&self, id: &str) -> Vec<wire::AccountRecord> {
         let mut lacking = self.lacking_for_user(id);
         let user = UserDocument::all(self).get(id);
-        if let Some(parent) = user.and_then(|user| user.parent.as_ref()) {
-            let mut of_parent = self.lacking_for_user(&parent.id);
-            of_parent.retain(|record| !lacking.contains(record));
-            lacking.extend(of_parent);
+        if let Some(owner) = user.and_then(|user| user.owner_id()) {
+            let mut of_owner = self.lacking_for_user(owner);
+            of_owner.retain(|record| !lacking.contains(record));
+            lacking.extend(of_owner);
         }
         lacking
     }
@@ -233,6 +229,23 @@ impl Identities {
         Ok(found.map_or_else(Vec::new, |root| root.policies.clone()))
     }
 
+    /// Returns when an access key expires.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub(crate) async fn expiry_of(
+        &self,
+        row: &wire::User,
+        identity: &Identity,
+    ) -> Result<Option<Timestamp>, S3Error> {
+        let holder = match identity {
+            Identity::Limited(limited) => Some(Arc::clone(limited)),
+            Identity::Root if !row.revision.is_empty() => self.limited(row, ROOT_ID).await?,
+            Identity::Root | Identity::Anonymous => None,
+        };
+        Ok(holder.and_then(|holder| holder.expiries.get(&row.access_key)))
+    }
+
     /// Returns what a user of the account may do, or `None` if there is no such user.
     async fn limited(&self, row: &wire::User, user: &str) -> Result<Option<Arc<Limited>>, S3Error> {
         let name = format!("{}/{user}", row.id);
@@ -242,9 +255,17 @@ impl Identities {
         for _ in 0..tuning::ACCOUNT_TRIES {
             let mut directory = Directory::of(account_of_user(row));
             let read = Box::pin(self.read_lacking(row, user, &mut directory)).await?;
-            let Some(revision) = read else {
+            let Some(mut revision) = read else {
                 continue;
             };
+            let record = UserDocument::all(&directory).get(user);
+            // Only a search of all users finds the owner of a service account that names it by its path.
+            if record.is_some_and(|one| one.is_service_account() && one.owner_id().is_none()) {
+                let Some(known) = self.account(&row.id).await? else {
+                    return Ok(None);
+                };
+                (revision, directory) = (known.revision.clone(), known.directory.clone());
+            }
             let found = directory.identity(user)?.map(Arc::new);
             self.records.put_identity(name, revision, &found);
             return Ok(found);
@@ -359,38 +380,6 @@ mod tests {
         assert_eq!(limited.arn, "arn:aws:iam::000000000007:user/x/anna");
         assert_eq!(limited.policies.len(), 2);
         assert!(part.identity("AIDA2").unwrap().is_none());
-    }
-
-    #[test]
-    fn a_further_access_key_loses_what_its_user_has_lost() {
-        let user = |id: &str| UserDocument {
-            id: id.into(),
-            name: id.into(),
-            ..UserDocument::default()
-        };
-        let mut parent = user("parent");
-        parent
-            .policies
-            .attached
-            .push("arn:aws:iam::aws:policy/AmazonS3FullAccess".into());
-        parent.keys.push(Default::default());
-        let mut key = user("key");
-        key.inherit(&parent);
-        let mut all = Directory::default();
-        let policies = |all: &Directory| Some(all.identity("key").unwrap()?.policies.len());
-        all.add(key).unwrap();
-        assert_eq!(all.lacking("key")[0].name, "parent");
-        assert_eq!(policies(&all), None);
-        all.add(parent).unwrap();
-        assert_eq!(policies(&all), Some(1));
-        all.edit::<UserDocument>("parent")
-            .unwrap()
-            .policies
-            .attached
-            .clear();
-        assert_eq!(policies(&all), Some(0));
-        all.edit::<UserDocument>("parent").unwrap().keys[0].is_inactive = true;
-        assert_eq!(policies(&all), None);
     }
 
     #[test]

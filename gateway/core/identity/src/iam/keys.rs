@@ -10,6 +10,7 @@ use cairn_wire::metadata::{KeyStatus, ListedAccessKey};
 use super::directory::{Directory, Kept as _, KeyChange};
 use super::documents::{KeyDocument, ROOT_ID, UserDocument};
 use super::error::{IamCode, IamError};
+use super::expiries::is_later;
 use super::names::Stamp;
 use super::users::Who;
 
@@ -17,10 +18,11 @@ use super::users::Who;
 pub const KEYS_MAX: usize = 2;
 
 impl Directory {
-    /// Creates an access key. Returns it with its secret key, which is shown only once.
+    /// Creates an access key. Returns it with its secret key, which is shown only once. It expires with the key of the
+    /// caller.
     ///
     /// # Errors
-    /// `NoSuchEntity`, `LimitExceeded`.
+    /// `NoSuchEntity`, `LimitExceeded`, and `AccessDenied` for a caller that creates no keys.
     pub fn create_key(
         &mut self,
         who: &Who,
@@ -63,6 +65,12 @@ impl Directory {
         secret_key: &str,
         now_ms: u64,
     ) -> Result<KeyDocument, IamError> {
+        let holder = self.user(who)?;
+        self.check_creator(&holder)?;
+        if holder.is_service_account() && !holder.is_copy() && !holder.keys.is_empty() {
+            let message = "A service account has one access key. Create another service account.";
+            return Err(IamError::new(IamCode::LimitExceeded, message));
+        }
         let user = self.edit_user(who)?;
         if user.keys.len() >= KEYS_MAX {
             let message = format!("A user has at most {KEYS_MAX} access keys. Delete one first.");
@@ -80,7 +88,30 @@ impl Directory {
             secret_key: SecretKey::new(secret_key),
             user,
         });
+        let latest = self.creator.expires;
+        if is_later(holder.expiry_of(&key.id), latest) {
+            self.set_key_expiry(who, &key.id, latest)?;
+        }
         Ok(key)
+    }
+
+    /// Gives an access key another secret key, and activates it. Its expiry stays.
+    ///
+    /// # Errors
+    /// `NoSuchEntity`, `ValidationError`, and `AccessDenied` if the caller could not have created the key.
+    pub fn replace_secret(
+        &mut self,
+        who: &Who,
+        access_key: &str,
+        secret_key: &str,
+        stamp: &Stamp,
+    ) -> Result<(), IamError> {
+        let before = self.user(who)?;
+        self.creator.check_expiry(before.expiry_of(access_key))?;
+        self.delete_key(who, access_key)?;
+        self.edit_user(who)?.policies.clone_from(&before.policies);
+        self.import_key(who, access_key, secret_key, stamp)
+            .map(drop)
     }
 
     /// Activates or deactivates an access key.
@@ -111,9 +142,10 @@ impl Directory {
     /// # Errors
     /// `NoSuchEntity`.
     pub fn delete_key(&mut self, who: &Who, access_key: &str) -> Result<(), IamError> {
-        let keys = &mut self.edit_user(who)?.keys;
-        let place = keys.iter().position(|key| key.id == access_key);
-        keys.remove(place.ok_or_else(|| no_key(access_key))?);
+        let user = self.edit_user(who)?;
+        let place = user.keys.iter().position(|key| key.id == access_key);
+        user.keys.remove(place.ok_or_else(|| no_key(access_key))?);
+        user.forget_expiry(access_key);
         self.key_changes.push(KeyChange::Remove {
             access_key: access_key.to_owned(),
         });
@@ -162,7 +194,7 @@ fn described(user: &UserDocument, row: &ListedAccessKey) -> KeyDocument {
     }
 }
 
-fn no_key(access_key: &str) -> IamError {
+pub(super) fn no_key(access_key: &str) -> IamError {
     let shown: String = access_key.chars().take(128).collect();
     IamError::missing("Access Key", &shown)
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_policy::{Fault, Place, Policy};
+use cairn_policy::{Fault, Place, Policy, minio};
 
 use super::builtin::{self, BuiltIn};
 use super::directory::{Directory, Kept};
@@ -93,17 +93,27 @@ impl Directory {
         document: &str,
     ) -> Result<(), IamError> {
         check_name("policy", name)?;
+        self.check_unless_expiry(name)?;
         let holder = self.edit::<T>(holder)?;
         Policy::parse_new(document, Place::Identity)?;
-        let inline = &mut holder.policies_mut().inline;
-        inline.insert(name.to_owned(), document.to_owned());
-        if inline.values().map(|text| length(text)).sum::<usize>() > T::INLINE_LEN_MAX {
+        let policies = holder.policies_mut();
+        policies.inline.insert(name.to_owned(), document.to_owned());
+        let lengths = policies.named().map(|(_, text)| length(text));
+        if lengths.sum::<usize>() > T::INLINE_LEN_MAX {
             let message = format!(
                 "The inline policies of a {} have at most {} characters without blanks.",
                 T::NOUN,
                 T::INLINE_LEN_MAX
             );
             return Err(IamError::new(IamCode::LimitExceeded, message));
+        }
+        Ok(())
+    }
+
+    /// Keeps a caller whose key expires from changing the policy in which older releases store an expiry.
+    fn check_unless_expiry(&self, name: &str) -> Result<(), IamError> {
+        if name == minio::END_POLICY {
+            self.creator.check_expiry(None)?;
         }
         Ok(())
     }
@@ -115,6 +125,7 @@ impl Directory {
     pub fn inline<T: Kept + Holder>(&self, holder: &str, name: &str) -> Result<String, IamError> {
         let policies = self.find::<T>(holder)?.policies();
         let found = policies.inline.get(name).cloned();
+        let found = found.filter(|_| !PolicySet::is_reserved(name));
         found.ok_or_else(|| IamError::missing("policy", name))
     }
 
@@ -127,11 +138,10 @@ impl Directory {
         holder: &str,
         name: &str,
     ) -> Result<(), IamError> {
-        let policies = self.edit::<T>(holder)?.policies_mut();
-        let removed = policies.inline.remove(name);
-        removed
-            .map(drop)
-            .ok_or_else(|| IamError::missing("policy", name))
+        self.inline::<T>(holder, name)?;
+        self.check_unless_expiry(name)?;
+        self.edit::<T>(holder)?.policies_mut().inline.remove(name);
+        Ok(())
     }
 
     /// Attaches a managed policy. Nothing changes if it is attached already.

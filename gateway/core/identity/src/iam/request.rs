@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_objects::S3Error;
+use cairn_objects::{Code, S3Error};
 use cairn_policy::{OperatorAction, Resource};
 
 use super::conditions::IamConditions;
@@ -29,6 +29,8 @@ pub enum Target {
     Account,
     /// A user.
     User(Who),
+    /// The service accounts of the caller. They need no permission, but a denial of the action on the caller holds.
+    OwnKeys,
     /// A group.
     Group(String),
     /// A role.
@@ -114,7 +116,7 @@ impl Target {
         }
         let account = directory.account;
         match self {
-            Self::Account => (format!("arn:aws:iam::{account}:*"), Vec::new()),
+            Self::Account | Self::OwnKeys => (format!("arn:aws:iam::{account}:*"), Vec::new()),
             Self::User(Who::Root) => (format!("arn:aws:iam::{account}:root"), Vec::new()),
             Self::User(Who::Named(name)) => named::<UserDocument>(directory, name),
             Self::Group(name) => named::<GroupDocument>(directory, name),
@@ -146,6 +148,9 @@ impl Identities {
         if matches!(account, Account::Named(_)) {
             self.check_operator(origin, request.operator_action())?;
         }
+        if request.target == Target::OwnKeys {
+            return self.authorize_own_keys(origin, request, directory);
+        }
         let is_granted = self.may_operate(origin, request.operator_action());
         let (arn, tags) = request.target.resolve(directory);
         let conditions = IamConditions {
@@ -168,5 +173,30 @@ impl Identities {
             }
         }
         Ok(())
+    }
+
+    fn authorize_own_keys(
+        &self,
+        origin: &Origin,
+        request: &Request,
+        directory: &Directory,
+    ) -> Result<(), S3Error> {
+        let user = &origin.user;
+        if user.is_service_account() {
+            let message = "A service account cannot manage the service accounts of its user.";
+            return Err(S3Error::because(Code::AccessDenied, message));
+        }
+        let record = UserDocument::all(directory).get(&user.unique_id());
+        let conditions = IamConditions {
+            protocol: Arc::clone(&origin.conditions),
+            policy_arn: None,
+            request_tags: Vec::new(),
+            resource_tags: record.map(|own| own.tags.clone()).unwrap_or_default(),
+        };
+        let origin = Origin {
+            user: Arc::clone(user),
+            conditions: Arc::new(conditions),
+        };
+        self.check_not_denied(&origin, request.action, Resource::Other(&user.arn()))
     }
 }

@@ -98,6 +98,10 @@ impl Directory {
         }
         let mut found = self.named_policies(holder.as_ref());
         if let Some(user) = UserDocument::all(self).get(holder.id()) {
+            if user.is_service_account() && !user.is_copy() {
+                let message = "A service account has the policies of its user. Simulate that user.";
+                return Err(IamError::new(IamCode::InvalidInput, message));
+            }
             for group in self.groups_of(user) {
                 found.extend(self.named_policies(group.as_ref()));
             }
@@ -106,7 +110,7 @@ impl Directory {
     }
 
     fn named_policies<T: Kept + Holder>(&self, holder: &T) -> Vec<NamedPolicy> {
-        let inline = holder.policies().inline.iter();
+        let inline = holder.policies().named();
         let inline = inline.map(|(name, document)| NamedPolicy {
             name: format!("{}_{}_{name}", T::NOUN, holder.name()),
             document: document.clone(),

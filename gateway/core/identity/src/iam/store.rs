@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::LEVEL_OF_ACCESS_CONTROL;
+use cairn_model::format_version::{LEVEL_OF_ACCESS_CONTROL, LEVEL_OF_ORGANISATIONS};
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -16,12 +16,14 @@ use cairn_wire::metadata::entry::Command;
 use cairn_world::lock;
 
 use super::audit::{self, Difference};
+use super::creator::Creator;
 use super::directory::{Directory, KeyChange};
 use super::documents::{
     GroupDocument, ManagedPolicy, ProviderDocument, Record as _, RoleDocument, UserDocument,
 };
 use super::error::{IamCode, IamError};
 use super::identity::unreadable;
+use super::keys::no_key;
 use super::length::length_after;
 use super::names::Stamp;
 use super::request::{Account, Request, Target};
@@ -32,7 +34,7 @@ use crate::{Identities, trail, tuning};
 /// The records of an account at one revision.
 #[derive(Debug)]
 pub(crate) struct Known {
-    revision: Bytes,
+    pub(super) revision: Bytes,
     pub(crate) directory: Directory,
     /// The length of the stored documents.
     length: usize,
@@ -154,6 +156,7 @@ impl Identities {
             let known = self.with_stored_keys(id, known).await?;
             self.authorize_iam(origin, account, &asked, &known.directory)?;
             let mut changed = known.directory.clone();
+            changed.creator = Creator::of(&origin.user, id);
             let outcome = if managed.is_some() {
                 let others = changed.name_root(id)?;
                 let outcome = operation(&mut changed)?;
@@ -370,6 +373,15 @@ impl Identities {
         };
         let targets = difference.targets_if_audited(&records);
         let changes = std::mem::take(&mut changed.key_changes);
+        changed.creator = Creator::default();
+        if std::mem::take(&mut changed.needs_level) {
+            let what = "Service accounts and access keys that expire";
+            let refused = "they cannot be created or changed";
+            let level = self
+                .views
+                .require_level(LEVEL_OF_ORGANISATIONS, what, refused);
+            level.await?;
+        }
         let length = length_after(known.length, &known.directory, &changed, &records)?;
         let (keys, removed_keys) = self.key_rows(id, changes).await?;
         let command = Command::ChangeAccount(wire::ChangeAccount {
@@ -427,6 +439,12 @@ impl Identities {
         for change in changes {
             match change {
                 KeyChange::Remove { access_key } => removed.push(access_key),
+                KeyChange::RequireAccountKey { access_key } => {
+                    let row = self.key_row(&access_key).await?;
+                    if !row.is_some_and(|row| row.id == account && row.user.is_empty()) {
+                        return Err(no_key(&access_key));
+                    }
+                }
                 KeyChange::SetStatus {
                     access_key,
                     is_inactive,

@@ -136,8 +136,9 @@ impl Directory {
         new_name: Option<&str>,
         new_path: Option<&str>,
     ) -> Result<(), IamError> {
-        self.find::<T>(name)?;
+        let id = self.find::<T>(name)?.id().to_owned();
         if let Some(new) = new_name {
+            self.bind_service_accounts(&id);
             check_name(T::NOUN, new)?;
             if !new.eq_ignore_ascii_case(name) {
                 self.check_free::<T>(new)?;
@@ -288,7 +289,10 @@ fn conflict(is_used: bool, what: &str) -> Result<(), IamError> {
 
 fn check_unused<T: Holder>(directory: &Directory, record: &T) -> Result<(), IamError> {
     let policies = record.policies();
-    conflict(!policies.inline.is_empty(), "must delete policies first")?;
+    conflict(
+        policies.named().next().is_some(),
+        "must delete policies first",
+    )?;
     conflict(
         !directory.attached(policies).is_empty(),
         "must detach all policies first",

@@ -13,7 +13,7 @@ const TAGS_MAX: usize = 50;
 const POLICY_ARNS_MAX: usize = 10;
 /// The maximum length of session policies and tags together. A presigned URL contains the session
 /// token, and must not become longer than [`cairn_model::limits::URI_LEN_MAX`].
-const PACKED_LEN_MAX: usize = 3_072;
+pub(super) const PACKED_LEN_MAX: usize = 3_072;
 
 /// A session tag.
 #[derive(Clone, PartialEq, prost::Message)]

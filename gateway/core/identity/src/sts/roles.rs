@@ -124,6 +124,7 @@ impl Identities {
             provider: String::new(),
             claims: Vec::new(),
             seconds,
+            key_expires: origin.user.expires,
             packed,
         };
         self.start(found, session, input.parameters).await
@@ -212,6 +213,7 @@ impl Identities {
         let token = SessionToken {
             parameters: Some(parameters),
             subject: Some(subject),
+            key_expires_ms: session.key_expires.map(Timestamp::millis),
             ..SessionToken::default()
         };
         Ok(AssumedRole {
@@ -267,6 +269,7 @@ impl Identities {
                 source_identity: some(&parameters.source_identity),
                 provider: some(&session.provider),
             }),
+            ..Limited::default()
         };
         let limits = self.limits_of_role(&session.account, &session.id).await?;
         Ok(Some(User {
@@ -347,6 +350,8 @@ pub(super) struct NewSession {
     pub(super) claims: Vec<Claim>,
     /// The duration.
     pub(super) seconds: u64,
+    /// When the access key of the caller expires.
+    pub(super) key_expires: Option<Timestamp>,
     /// The share of the permitted length that the parameters need, in percent.
     pub(super) packed: u64,
 }

@@ -11,6 +11,7 @@ use cairn_objects::{Code, S3Error, SecretKey, Timestamp};
 use cairn_policy::Account;
 use prost::Message as _;
 
+use super::own_sessions::OwnSession;
 use super::parameters::{SessionParameters, Tag};
 use crate::Identities;
 use crate::caller::{Identity, Limited, LimitedKind, Session};
@@ -31,11 +32,20 @@ pub(super) struct SessionToken {
     pub(super) end_ms: u64,
     #[prost(message, optional, tag = "4")]
     pub(super) parameters: Option<SessionParameters>,
-    #[prost(oneof = "Subject", tags = "5, 6, 7, 300, 301")]
+    #[prost(oneof = "Subject", tags = "5, 6, 7, 290, 300, 301")]
     pub(super) subject: Option<Subject>,
     /// For a session of the operator, the digest of the sites that had brought buckets. The session ends when it changes.
     #[prost(fixed32, optional, tag = "8")]
     pub(super) joins: Option<u32>,
+    /// When the access key expires that the session comes from. Sessions that it starts in turn end by then too.
+    #[prost(uint64, optional, tag = "291")]
+    pub(super) key_expires_ms: Option<u64>,
+}
+
+impl SessionToken {
+    pub(super) fn key_expires(&self) -> Option<Timestamp> {
+        self.key_expires_ms.map(Timestamp::from_millis)
+    }
 }
 
 /// The holder of the session.
@@ -56,6 +66,9 @@ pub(super) enum Subject {
     /// A session of a role with claims. Older releases refuse it, because they would ignore a Deny for its subject.
     #[prost(message, tag = "301")]
     RoleWithClaims(RoleSession),
+    /// The caller of `AssumeRole` without a role.
+    #[prost(message, tag = "290")]
+    Own(OwnSession),
 }
 
 /// The user that asked for a session.
@@ -214,7 +227,7 @@ impl Identities {
         let user = Arc::new(self.revive(content).await?.ok_or_else(ended)?);
         let known = KnownSession {
             token: token.into(),
-            end,
+            end: user.expires.map_or(end, |expires| expires.min(end)),
             user: Arc::clone(&user),
         };
         self.session_users.put(access_key, begun, Some(&known));
@@ -224,6 +237,7 @@ impl Identities {
     /// Returns the user or the role of a session with its present policies. Returns `None` if it no longer
     /// exists.
     async fn revive(&self, token: SessionToken) -> Result<Option<User>, S3Error> {
+        let key_expires = token.key_expires();
         let parameters = token.parameters.unwrap_or_default();
         let known = match &token.subject {
             Some(Subject::Same(issuer)) => self.issuer(issuer, token.issued_ms).await?,
@@ -240,12 +254,14 @@ impl Identities {
                 self.role_session(role, &parameters).await?
             }
             Some(Subject::Person(person)) => self.person_session(person, &parameters).await?,
+            Some(Subject::Own(own)) => self.own_session(own, &parameters, token.issued_ms).await?,
             None => None,
         };
         Ok(known.map(|user| User {
             secret: SecretKey::new(token.secret),
             trimmed_secret: None,
             session_began: Some(Timestamp::from_millis(token.issued_ms)),
+            expires: user.expires.or(key_expires),
             manages_policies: false,
             replica_of: None,
             ..user
@@ -303,6 +319,8 @@ impl Identities {
             tags: Tag::pairs(&parameters.tags),
             policies,
             session: Some(session),
+            delegation: issuer.limited().and_then(|user| user.delegation.clone()),
+            ..Limited::default()
         };
         Ok(User {
             identity: Identity::Limited(Arc::new(limited)),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_objects::S3Error;
+use cairn_objects::{S3Error, Timestamp};
 use cairn_policy::Resource;
 
 use super::Credentials;
@@ -15,7 +15,7 @@ use crate::Identities;
 use crate::caller::Origin;
 
 /// The default and the longest duration in seconds.
-const DURATION: (u64, u64) = (12 * 3_600, 36 * 3_600);
+pub(super) const DURATION: (u64, u64) = (12 * 3_600, 36 * 3_600);
 /// The longest duration for the root user of an account.
 const ROOT_DURATION_MAX: u64 = 3_600;
 
@@ -35,12 +35,13 @@ pub struct FederatedSession {
 impl Identities {
     /// Issues the credentials of a session of the caller. Each site has an operator of its own, whose sessions stay there.
     #[boxed]
-    async fn issue_for(
+    pub(super) async fn issue_for(
         &self,
         origin: &Origin,
         mut token: SessionToken,
         seconds: u64,
     ) -> Result<Credentials, S3Error> {
+        token.key_expires_ms = origin.user.expires.map(Timestamp::millis);
         let key = if origin.user.is_operator() {
             token.joins = Some(self.present_joins().await?);
             self.master_key().await?
@@ -137,7 +138,7 @@ fn with_tags(origin: &Origin, tags: &[Tag]) -> Origin {
 }
 
 /// Describes the caller, which must have signed the request with a permanent access key.
-fn issuer(origin: &Origin, operation: &str) -> Result<Issuer, StsError> {
+pub(super) fn issuer(origin: &Origin, operation: &str) -> Result<Issuer, StsError> {
     if origin.user.is_temporary() {
         Err(StsError::denied(format!(
             "Cannot call {operation} with session credentials"
@@ -148,7 +149,7 @@ fn issuer(origin: &Origin, operation: &str) -> Result<Issuer, StsError> {
 }
 
 /// Returns the duration of a session. As on AWS, that of the root user is shortened to an hour.
-fn user_duration(origin: &Origin, asked: Option<u64>) -> Result<u64, StsError> {
+pub(super) fn user_duration(origin: &Origin, asked: Option<u64>) -> Result<u64, StsError> {
     let (default, longest) = DURATION;
     let seconds = duration(asked, default, longest)?;
     Ok(if origin.user.is_account_root() {

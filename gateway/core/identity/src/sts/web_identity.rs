@@ -177,6 +177,7 @@ impl Identities {
             provider: arn.clone(),
             claims: claims.kept()?,
             seconds,
+            key_expires: None,
             packed,
         };
         Ok(WebSession {
