@@ -8,7 +8,8 @@
 //! | `user_mappings.json`, `group_mappings.json` | the policies of users and groups, separated by commas |
 //! | `svcaccts.json` | access keys that belong to users. They can end at a point in time |
 //!
-//! A second run leaves alone what exists, but takes over the end of access keys, and that they were disabled.
+//! A second run leaves alone what exists, but takes over the policy and the end of service accounts, and that keys were
+//! disabled.
 
 mod ends;
 mod export;
@@ -18,12 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_gateway::DISABLED_TAG;
 use cairn_objects::Timestamp;
-use cairn_policy::minio::{
-    self as policies, Converted, END_POLICY, OWN_POLICY, keys_path, of_user,
-};
+use cairn_policy::minio::{self as policies, Converted, of_user};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use self::ends::End;
 use self::export::{Export, Parent, ServiceAccount, User, names as listed};
@@ -37,6 +36,8 @@ use crate::{Fatal, console};
 const EXISTS: &str = "EntityAlreadyExists";
 /// The beginning of the error for a record that does not exist.
 const MISSING: &str = "NoSuchEntity";
+/// Replaces the policy of a service account of which no statement is left.
+const NOTHING: &str = r#"{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}"#;
 
 /// The names that the records of MinIO get.
 #[derive(Debug)]
@@ -55,17 +56,6 @@ impl AllNames {
             policies: Names::new(export.policies.keys(), NAME_LEN_MAX),
         }
     }
-}
-
-/// An access key that is to be created, with a user of its own.
-struct NewKey<'a> {
-    access_key: &'a str,
-    secret_key: &'a str,
-    /// The path of the user, which names the one to whom a further access key belongs.
-    path: String,
-    is_active: bool,
-    /// The inline policies of the user by name. The key gets no permissions before they are there.
-    policies: Vec<(&'a str, Value)>,
 }
 
 /// Creates records in an account, and counts what could not be created.
@@ -135,34 +125,28 @@ impl<'a> Import<'a> {
         }
     }
 
-    /// Creates a user with its access key, which is also its name. Returns whether the user exists now with its
-    /// policies.
-    fn user(&mut self, new: &NewKey<'_>) -> Result<bool, Fatal> {
-        let access_key = new.access_key;
+    /// Creates a user with its access key, which is also its name.
+    fn user(&mut self, access_key: &str, user: &User) -> Result<(), Fatal> {
         let name = self.names.users.of(access_key);
-        let user = json!({ "UserName": name, "Path": new.path });
-        let created = self.account.call("CreateUser", &user);
+        let created = self
+            .account
+            .call("CreateUser", &json!({ "UserName": name }));
         if !self.note("user", &renamed(access_key, &name), created) {
-            return Ok(false);
-        }
-        for (policy, document) in &new.policies {
-            if !self.put_policy(&name, policy, document) {
-                return Ok(false);
-            }
+            return Ok(());
         }
         if !self.has_key(&name, access_key)? {
             let key = json!({
-                "UserName": name, "AccessKeyId": access_key, "SecretAccessKey": new.secret_key,
+                "UserName": name, "AccessKeyId": access_key, "SecretAccessKey": user.secret_key,
             });
             let created = self.account.call("CreateAccessKey", &key);
             if !self.note("access key", access_key, created) {
-                return Ok(true);
+                return Ok(());
             }
         }
-        if !new.is_active {
+        if !user.is_active() {
             self.disable(&name, access_key)?;
         }
-        Ok(true)
+        Ok(())
     }
 
     fn has_key(&self, user: &str, access_key: &str) -> Result<bool, Fatal> {
@@ -244,71 +228,78 @@ impl<'a> Import<'a> {
         self.note("member of", &format!("{group}: {new_user}"), joined);
     }
 
-    /// Returns the policy for an access key that has one of its own, or that belongs to the root user.
+    /// Returns the parameters that name the owner of a service account and limit its permissions.
     ///
     /// # Errors
     /// Why the key cannot be taken over.
-    fn limits(&self, access_key: &str, account: &ServiceAccount) -> Result<Option<Value>, Fatal> {
+    fn limits(
+        &self,
+        access_key: &str,
+        account: &ServiceAccount,
+    ) -> Result<Map<String, Value>, Fatal> {
         let parent = account.parent.as_str();
         self.check(parent)?;
-        let own = match account.own_policy() {
-            None => None,
-            Some(policy) => {
-                let own = policies::convert(policy);
-                if let Some(fault) = own.fault {
-                    return Err(Fatal::new("its own policy", fault));
-                }
-                show_left(&format!("of the access key {access_key}"), &own.left);
-                let own = own.policy.unwrap_or_else(|| json!({}));
-                Some(of_user(&own, parent).unwrap_or(own))
+        let mut parameters = Map::new();
+        match self.export.parent(account) {
+            Parent::Other => return Err(Fatal::new(parent, "the user has no access key")),
+            Parent::Unknown => {
+                let why =
+                    "the export has no such user, and keys of others who may be the root user";
+                return Err(Fatal::new(parent, why));
             }
-        };
-        match (self.export.parent(account), own) {
-            (Parent::Other, _) => Err(Fatal::new(parent, "the user has no access key")),
-            (Parent::Unknown, _) => Err(Fatal::new(
-                parent,
-                "the export has no such user, and keys of others who may be the root user",
-            )),
-            (Parent::User, Some(own)) => policies::limits(&own)
-                .map(Some)
-                .map_err(|why| Fatal::new(parent, why)),
-            (Parent::User, None) => Ok(None),
-            (Parent::Root, None) => Ok(Some(policies::all())),
-            (Parent::Root, own) => Ok(own.filter(|own| !policies::statements(own).is_empty())),
+            Parent::User => {
+                parameters.insert("UserName".to_owned(), json!(self.names.users.of(parent)));
+            }
+            Parent::Root => {}
         }
+        if let Some(policy) = account.own_policy() {
+            let own = policies::convert(policy);
+            if let Some(fault) = own.fault {
+                return Err(Fatal::new("its own policy", fault));
+            }
+            show_left(&format!("of the access key {access_key}"), &own.left);
+            // The user can have another name here.
+            let own = own.policy.map(|own| of_user(&own, parent).unwrap_or(own));
+            let own = own.filter(|own| !policies::statements(own).is_empty());
+            let own = own.map_or_else(|| NOTHING.to_owned(), |own| own.to_string());
+            parameters.insert("PolicyDocument".to_owned(), json!(own));
+        }
+        Ok(parameters)
     }
 
-    /// Creates a user for an access key that belongs to another one, because a user of Cairn has few access keys.
+    /// Creates a service account, or gives the one from an earlier import its policy and its end.
     fn service_account(&mut self, access_key: &str, account: &ServiceAccount) -> Result<(), Fatal> {
         let name = self.names.users.of(access_key);
         let end = match End::read(&account.expiration, self.now) {
             End::Over(why) => return self.end(&name, access_key, &why),
-            End::At(end) => Some(end),
+            End::At(end) => Some(end.to_iso8601()),
             End::Never => None,
         };
-        let limits = match self.limits(access_key, account) {
-            Ok(limits) => limits,
+        let created = self.limits(access_key, account).and_then(|mut new| {
+            let own = [
+                ("ServiceAccountName", name.as_str()),
+                ("AccessKeyId", access_key),
+                ("SecretAccessKey", account.secret_key.as_str()),
+                ("Expiration", end.as_deref().unwrap_or("never")),
+            ];
+            new.extend(own.map(|(name, value)| (name.to_owned(), json!(value))));
+            self.account.call("CreateServiceAccount", &new.into())
+        });
+        let shown = renamed(access_key, &name);
+        match created {
+            Ok(answer) if answer.get("Existed").is_some() => {
+                console::line(format_args!("kept access key {shown}"));
+            }
+            Ok(_) => console::line(format_args!("added access key {shown}")),
             Err(error) => {
-                self.note("access key", access_key, Err(error));
+                console::line(format_args!("left access key {shown}: {error}"));
+                self.failures += 1;
                 return Ok(());
             }
-        };
+        }
         let parent = self.export.users.get(&account.parent);
-        let parent_name = self.names.users.of(&account.parent);
-        let own = end
-            .map(|end| (END_POLICY, policies::ending(&end.to_iso8601())))
-            .into_iter();
-        let new = NewKey {
-            access_key,
-            secret_key: &account.secret_key,
-            path: keys_path(parent.map(|_| parent_name.as_str())),
-            is_active: account.is_active() && parent.is_none_or(User::is_active),
-            policies: own
-                .chain(limits.map(|limits| (OWN_POLICY, limits)))
-                .collect(),
-        };
-        if !self.user(&new)? {
-            return Ok(());
+        if !account.is_active() || parent.is_some_and(|parent| !parent.is_active()) {
+            self.disable(&name, access_key)?;
         }
         if !account.is_active() {
             // Otherwise it would be enabled together with its user.
@@ -316,15 +307,8 @@ impl<'a> Import<'a> {
             let tagged = json!({ "UserName": name, "Tags": tag });
             self.account.call("TagUser", &tagged)?;
         }
-        match end {
-            Some(end) => console::line(format_args!(
-                "access key {access_key} ends at {}",
-                end.to_iso8601()
-            )),
-            None => self.remove_end(&name)?,
-        }
-        if parent.is_some() {
-            self.join_as(access_key, &account.parent);
+        if let Some(end) = end {
+            console::line(format_args!("access key {access_key} ends at {end}"));
         }
         Ok(())
     }
@@ -341,15 +325,6 @@ impl<'a> Import<'a> {
             Ok(false) => Ok(()),
             Err(error) if error.to_string().starts_with(MISSING) => Ok(()),
             Err(error) => Err(error),
-        }
-    }
-
-    /// Removes the end that an earlier import has given to a key.
-    fn remove_end(&self, name: &str) -> Result<(), Fatal> {
-        let policy = json!({ "UserName": name, "PolicyName": END_POLICY });
-        match self.account.call("DeleteUserPolicy", &policy) {
-            Err(error) if !error.to_string().starts_with(MISSING) => Err(error),
-            _ => Ok(()),
         }
     }
 
@@ -371,19 +346,10 @@ impl<'a> Import<'a> {
         self.names.users.of(user) != user && self.uses_name(user)
     }
 
-    /// Gives the user of an access key the groups and policies of a user of MinIO.
-    fn join_as(&mut self, access_key: &str, other: &str) {
+    /// Gives a user that has lost its name all its policies, and those of its groups, with the old name in them.
+    fn attach_with_name(&mut self, other: &str) {
         let export = self.export;
-        let name = self.names.users.of(access_key);
-        if !self.uses_name(other) {
-            if let Some(mapping) = export.user_policies.get(other) {
-                self.attach("User", other, &name, &mapping.policy);
-            }
-            for group in export.groups_of(other) {
-                self.join(group, other, &name);
-            }
-            return;
-        }
+        let name = self.names.users.of(other);
         let mut all: Vec<&str> = export.policies_of(other).into_iter().collect();
         all.sort_by_key(|policy| !self.denies(policy));
         for policy in all {
@@ -408,24 +374,9 @@ impl<'a> Import<'a> {
         }
     }
 
-    /// Gives a user an inline policy.
-    fn put_policy(&mut self, name: &str, policy: &str, document: &Value) -> bool {
-        let parameters = json!({
-            "UserName": name, "PolicyName": policy, "PolicyDocument": document.to_string(),
-        });
-        let put = self.account.call("PutUserPolicy", &parameters);
-        self.note("policy of", name, put)
-    }
-
     fn users(&mut self) -> Result<(), Fatal> {
         for (name, user) in &self.export.users {
-            self.user(&NewKey {
-                access_key: name,
-                secret_key: &user.secret_key,
-                path: "/".to_owned(),
-                is_active: user.is_active(),
-                policies: Vec::new(),
-            })?;
+            self.user(name, user)?;
         }
         Ok(())
     }
@@ -461,7 +412,7 @@ impl<'a> Import<'a> {
         }
         for name in export.users.keys() {
             if self.has_lost_name(name) {
-                self.join_as(name, name);
+                self.attach_with_name(name);
             }
         }
         for (name, mapping) in &export.group_policies {

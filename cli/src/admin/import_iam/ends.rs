@@ -1,4 +1,4 @@
-//! When access keys end. Those of Cairn have no end of their own, so the policies of their users have it.
+//! When the access keys in an export end.
 
 use cairn_objects::Timestamp;
 use serde_json::Value;

@@ -1,30 +1,27 @@
-//! Policies of MinIO, and how access keys of MinIO become users.
+//! Policies of MinIO, and the names and policies in the records of service accounts.
 //!
 //! ```text
-//!   a policy ── services ── convert ── accepted ──> the same policy for Cairn, and what was left out
-//!   the policy of an access key ── limits ──> a policy that denies the rest
+//!   a policy ── services, credentials ── convert ── accepted ──> the same policy for Cairn, and what was left out
 //! ```
-//!
-//! A user of MinIO can have any number of access keys, each with a policy and an end of its own. Such a key becomes a
-//! user with a path that names the one to whom it belongs.
 
 mod accepted;
 mod canned;
 mod convert;
+mod credentials;
 mod elements;
 mod services;
 mod user_name;
 
 pub use canned::{canned, canned_names};
-pub use convert::{Converted, all, convert, denies, limits};
+pub use convert::{Converted, all, convert, convert_all, denies};
 pub use elements::statements;
 pub use user_name::of_user;
 
 use serde_json::{Value, json};
 
-/// The inline policy of a user that replaces an access key with a policy of its own.
+/// The inline policy in which older releases store the own policy of a service account.
 pub const OWN_POLICY: &str = "minio";
-/// The inline policy of a user that replaces an access key with an end.
+/// The inline policy in which older releases store the expiry of a service account.
 pub const END_POLICY: &str = "minio-end";
 /// The path of the users that replace access keys of the root user. Those of other users have their name behind it.
 pub(crate) const KEYS_PATH: &str = "/access-keys/";
@@ -50,18 +47,29 @@ pub fn parent_of(path: &str) -> Option<&str> {
 /// user can neither remove this policy nor get other credentials that last longer, whatever its other policies allow.
 #[must_use]
 pub fn ending(end: &str) -> Value {
-    let after = json!({ "DateGreaterThanEquals": { "aws:CurrentTime": end } });
     json!({ "Version": "2012-10-17", "Statement": [
-        { "Effect": "Deny", "Action": "*", "Resource": "*", "Condition": after },
+        denial_from(end),
         { "Effect": "Deny", "Action": ["iam:*", "sts:AssumeRole"], "Resource": "*" },
     ] })
 }
 
-/// Returns the end in a policy that [`ending`] has returned.
+/// Returns a policy that denies everything from a time on, and nothing before.
 #[must_use]
-pub fn end_of(policy: &Value) -> Option<&str> {
-    let end = policy.pointer("/Statement/0/Condition/DateGreaterThanEquals/aws:CurrentTime");
-    end.and_then(Value::as_str)
+pub fn denying_from(end: &str) -> Value {
+    json!({ "Version": "2012-10-17", "Statement": [denial_from(end)] })
+}
+
+fn denial_from(end: &str) -> Value {
+    let after = json!({ "DateGreaterThanEquals": { "aws:CurrentTime": end } });
+    json!({ "Effect": "Deny", "Action": "*", "Resource": "*", "Condition": after })
+}
+
+/// Returns the times in such a policy. It has several if two sites have changed it at once.
+pub fn ends_of(policy: &Value) -> impl Iterator<Item = &str> {
+    statements(policy).iter().filter_map(|statement| {
+        let end = statement.pointer("/Condition/DateGreaterThanEquals/aws:CurrentTime");
+        end.and_then(Value::as_str)
+    })
 }
 
 #[cfg(test)]
@@ -82,6 +90,7 @@ mod tests {
         let end = "2030-01-01T00:00:00.000Z";
         let policy = ending(end);
         assert!(Policy::parse_new(&policy.to_string(), Place::Identity).is_ok());
-        assert_eq!(end_of(&policy), Some(end));
+        assert!(ends_of(&policy).eq([end]));
+        assert!(ends_of(&denying_from(end)).eq([end]));
     }
 }

@@ -4,15 +4,15 @@
 //! |---|---|
 //! | `bucket/*` stands for the bucket too, for example in a statement about `s3:ListBucket` | the bucket is added |
 //! | `s3:GetObject` and other actions are about all versions of an object | the action for versions is added |
-//! | an access key can have a policy that limits the ones of its user | a policy that denies all other actions |
 //!
 //! [`services`](super::services) and [`accepted`](super::accepted) leave out what does not exist here.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
 use super::accepted::{STATEMENT, accepted};
+use super::credentials::denial;
 use super::elements::{statements, texts};
 use super::services::{ARN, is_like, of_s3};
 use super::user_name::by_name;
@@ -29,15 +29,6 @@ const OF_VERSIONS: [(&str, &str); 6] = [
 ];
 /// Callers that may list objects may list their versions too. The reverse does not hold.
 const OF_LISTED_VERSIONS: (&str, &str) = ("s3:ListBucket", "s3:ListBucketVersions");
-/// Operators of conditions, each with the one that is true in all other cases.
-const REVERSED: [(&str, &str); 4] = [
-    ("IpAddress", "NotIpAddress"),
-    ("StringEquals", "StringNotEquals"),
-    ("StringEqualsIgnoreCase", "StringNotEqualsIgnoreCase"),
-    ("StringLike", "StringNotLike"),
-];
-/// The maximum number of statements in a policy that limits an access key. More would not fit into a policy.
-const STATEMENTS_MAX: usize = 64;
 
 /// A policy as it is here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,7 +60,9 @@ pub fn convert(policy: &Value) -> Converted {
         add_versions(&mut statement);
         Some(by_name(&statement))
     });
-    let own: Vec<Value> = own.collect();
+    let mut own: Vec<Value> = own.collect();
+    let denials = statements(policy).iter();
+    own.extend(denials.filter_map(|statement| Some(by_name(&denial(statement, &mut left)?))));
     let kept = accepted(own, &mut left);
     let mut known = BTreeSet::new();
     left.retain(|one| known.insert(one.clone()));
@@ -83,6 +76,25 @@ pub fn convert(policy: &Value) -> Converted {
         left,
         fault,
     }
+}
+
+/// Converts a policy of which nothing may be left out.
+///
+/// # Errors
+/// A sentence about what Cairn does not have. It can quote any length of the policy.
+pub fn convert_all(policy: &Value) -> Result<Value, String> {
+    let converted = convert(policy);
+    if let Some(why) = converted.fault.as_deref().or(converted.refused_statement()) {
+        return Err(why.to_owned());
+    }
+    if !converted.left.is_empty() {
+        let left = converted.left.join(", ");
+        return Err(format!(
+            "The policy is about something that does not exist here: {left}."
+        ));
+    }
+    let message = "The policy has no statement about buckets or objects.";
+    converted.policy.ok_or_else(|| message.to_owned())
 }
 
 /// Returns the policy of an access key that may do everything.
@@ -99,32 +111,6 @@ pub fn denies(policy: &Value) -> bool {
     let denying = Some("Deny");
     let effect = |statement: &Value| statement.get("Effect").and_then(Value::as_str) == denying;
     statements(policy).iter().any(effect)
-}
-
-/// Returns a policy that denies whatever `policy` does not allow. A user with both this one and the policies of another
-/// user may do what all of them allow.
-///
-/// # Errors
-/// The reason if no policy can say this.
-pub fn limits(policy: &Value) -> Result<Value, &'static str> {
-    let (allowing, mut denying): (Vec<&Value>, Vec<&Value>) = statements(policy)
-        .iter()
-        .partition(|statement| statement.get("Effect") != Some(&json!("Deny")));
-    // A request is denied if each statement that could allow it has a part that does not fit.
-    let mut denied = BTreeSet::from([Misfit::default()]);
-    for statement in allowing {
-        let misfits = Misfit::of(statement)?;
-        let both = |one: &Misfit| misfits.iter().map(|other| one.and(other)).collect();
-        let all: BTreeSet<Misfit> = denied.iter().flat_map::<Vec<Misfit>, _>(both).collect();
-        let is_needed = |one: &&Misfit| !all.iter().any(|other| other != *one && one.has(other));
-        denied = all.iter().filter(is_needed).cloned().collect();
-        if denied.len() > STATEMENTS_MAX {
-            return Err("it has a policy of its own with too many statements");
-        }
-    }
-    let denied: Vec<Value> = denied.iter().map(Misfit::to_statement).collect();
-    denying.extend(&denied);
-    Ok(json!({ "Version": "2012-10-17", "Statement": denying }))
 }
 
 /// Adds the bucket to a statement about all of its objects.
@@ -168,97 +154,6 @@ fn add_versions(statement: &mut Value) {
             all.extend(added);
             *actions = json!(all);
         }
-    }
-}
-
-/// Why statements do not allow a request: it has none of these actions, resources and values of condition keys. What is
-/// empty does not matter.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Misfit {
-    actions: BTreeSet<String>,
-    resources: BTreeSet<String>,
-    /// The values by operator and key.
-    conditions: BTreeMap<(&'static str, String), BTreeSet<String>>,
-}
-
-impl Misfit {
-    /// Returns all reasons why a statement may not allow a request.
-    fn of(statement: &Value) -> Result<Vec<Self>, &'static str> {
-        let list = |name| statement.get(name).and_then(texts);
-        let negated =
-            "it has a policy of its own that allows everything but some actions or resources";
-        let mut all = vec![
-            Self {
-                actions: list("Action").ok_or(negated)?,
-                ..Self::default()
-            },
-            Self {
-                resources: list("Resource").ok_or(negated)?,
-                ..Self::default()
-            },
-        ];
-        let conditions = statement.get("Condition").and_then(Value::as_object);
-        for (operator, keys) in conditions.into_iter().flatten() {
-            let found = REVERSED.iter().find(|(known, _)| known == operator);
-            let reversed = "it has a policy of its own with a condition that cannot be reversed";
-            let (_, operator) = found.ok_or(reversed)?;
-            for (key, values) in keys.as_object().into_iter().flatten() {
-                let values = texts(values).ok_or(reversed)?;
-                all.push(Self {
-                    conditions: BTreeMap::from([((*operator, key.clone()), values)]),
-                    ..Self::default()
-                });
-            }
-        }
-        Ok(all)
-    }
-
-    /// Returns the requests for which both are true.
-    fn and(&self, other: &Self) -> Self {
-        let mut both = self.clone();
-        both.actions.extend(other.actions.iter().cloned());
-        both.resources.extend(other.resources.iter().cloned());
-        for (condition, values) in &other.conditions {
-            let known = both.conditions.entry(condition.clone()).or_default();
-            known.extend(values.iter().cloned());
-        }
-        both
-    }
-
-    /// Returns whether the other one is true whenever this one is.
-    fn has(&self, other: &Self) -> bool {
-        let has_values = |(condition, values): (&_, &BTreeSet<String>)| {
-            let own = self.conditions.get(condition);
-            own.is_some_and(|own| values.is_subset(own))
-        };
-        other.actions.is_subset(&self.actions)
-            && other.resources.is_subset(&self.resources)
-            && other.conditions.iter().all(has_values)
-    }
-
-    /// Returns the statement that denies these requests.
-    fn to_statement(&self) -> Value {
-        let element = |name: &str, values: &BTreeSet<String>| {
-            if values.is_empty() {
-                (name.to_owned(), json!("*"))
-            } else {
-                (format!("Not{name}"), json!(values))
-            }
-        };
-        let mut statement = BTreeMap::from([
-            ("Effect".to_owned(), json!("Deny")),
-            element("Action", &self.actions),
-            element("Resource", &self.resources),
-        ]);
-        let mut conditions: BTreeMap<&str, BTreeMap<&str, &BTreeSet<String>>> = BTreeMap::new();
-        for ((operator, key), values) in &self.conditions {
-            let keys = conditions.entry(operator).or_default();
-            keys.insert(key, values);
-        }
-        if !conditions.is_empty() {
-            statement.insert("Condition".to_owned(), json!(conditions));
-        }
-        json!(statement)
     }
 }
 
@@ -345,98 +240,12 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_user_is_fixed_for_its_access_keys() {
+    fn the_name_of_a_renamed_user_is_fixed() {
         let statement = only(json!({ "Resource": "arn:aws:s3:::home/${aws:userid}/*" }));
         let policy = json!({ "Statement": [statement] });
         let fixed = of_user(&policy, "anna").unwrap();
         let resource = &fixed["Statement"][0]["Resource"];
         assert_eq!(resource, &json!(["arn:aws:s3:::home/anna/*"]));
         assert_eq!(of_user(&fixed, "anna"), None);
-    }
-
-    /// Returns whether a text has one of the patterns, which can end with an asterisk.
-    fn fits(patterns: &Value, text: &str) -> bool {
-        let patterns = texts(patterns).unwrap();
-        patterns
-            .iter()
-            .any(|pattern| match pattern.strip_suffix('*') {
-                Some(start) => text.starts_with(start),
-                None => text == pattern,
-            })
-    }
-
-    /// Returns whether a statement is about a request: an action, a resource and a prefix.
-    fn is_about(statement: &Value, [action, resource, prefix]: [&str; 3]) -> bool {
-        let has = |name: &str, text: &str| {
-            let listed = statement.get(name).map(|patterns| fits(patterns, text));
-            let others = statement.get(format!("Not{name}"));
-            listed.unwrap_or_else(|| !fits(others.unwrap(), text))
-        };
-        let condition =
-            |operator: &str| statement.pointer(&format!("/Condition/{operator}/s3:prefix"));
-        has("Action", action)
-            && has("Resource", resource)
-            && condition("StringLike").is_none_or(|patterns| fits(patterns, prefix))
-            && condition("StringNotLike").is_none_or(|patterns| !fits(patterns, prefix))
-    }
-
-    #[test]
-    fn the_limits_deny_exactly_what_a_policy_does_not_allow() {
-        let allow = |action: &str, resource: &str| json!({ "Effect": "Allow", "Action": action, "Resource": [resource] });
-        let mut listing = allow("s3:ListBucket", "a");
-        listing["Condition"] = json!({ "StringLike": { "s3:prefix": "x/*" } });
-        let mut denying = allow("s3:*", "a/x/secret");
-        denying["Effect"] = json!("Deny");
-        let all = [
-            allow("s3:Get*", "a/*"),
-            listing,
-            allow("s3:PutObject", "a/x/*"),
-            allow("s3:*", "b*"),
-            denying,
-        ];
-        for chosen in 0..1 << all.len() {
-            let own = all.iter().enumerate();
-            let own = own.filter(|(number, _)| chosen & (1 << number) != 0);
-            let own: Vec<&Value> = own.map(|(_, statement)| statement).collect();
-            let limits = limits(&json!({ "Statement": own })).unwrap();
-            for action in [
-                "s3:GetObject",
-                "s3:PutObject",
-                "s3:ListBucket",
-                "iam:GetUser",
-            ] {
-                for resource in ["a", "a/x/1", "a/x/secret", "a/y", "b", "b/1", "c"] {
-                    for prefix in ["", "x/1"] {
-                        let request = [action, resource, prefix];
-                        let has = |statements: &[&Value], effect: &str| {
-                            let mut own = statements.iter().filter(|one| one["Effect"] == effect);
-                            own.any(|statement| is_about(statement, request))
-                        };
-                        let allowed = has(&own, "Allow") && !has(&own, "Deny");
-                        let denying: Vec<&Value> = statements(&limits).iter().collect();
-                        assert_eq!(has(&denying, "Deny"), !allowed, "{own:?} {request:?}");
-                    }
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn policies_without_a_counterpart_are_refused() {
-        let statement = |more: &str, value: Value| {
-            let mut statement = json!({ "Effect": "Allow", "Action": "s3:*", "Resource": "*" });
-            statement[more] = value;
-            limits(&json!({ "Statement": [statement] }))
-        };
-        assert!(
-            statement(
-                "Condition",
-                json!({ "Bool": { "aws:SecureTransport": "true" } })
-            )
-            .is_err()
-        );
-        let others =
-            json!({ "Statement": { "Effect": "Allow", "NotAction": "s3:*", "Resource": "*" } });
-        assert!(limits(&others).is_err());
     }
 }

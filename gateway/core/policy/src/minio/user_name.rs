@@ -1,5 +1,5 @@
-//! Policies that depend on the name of their user. In MinIO, an access key has the name of the user to whom it belongs; here it
-//! has a user of its own. The name is therefore fixed in its policies.
+//! Policies that depend on the name of their user. A user whose name is not valid here gets another one, so the old name is fixed
+//! in its policies.
 //!
 //! | in a policy | for one user |
 //! |---|---|
