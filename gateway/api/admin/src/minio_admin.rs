@@ -11,7 +11,7 @@
 //! |---|---|
 //! | user | user of the caller's account, with an access key of the same name |
 //! | group, policy | group, managed policy |
-//! | service account, access key of a user | user with a path that names the other one, see `access_keys` |
+//! | service account, access key of a user | service account, see `access_keys` |
 //!
 //! A bucket can be named `minio`. Requests for its objects stay requests for objects, unless the client is one of MinIO's admin
 //! API.

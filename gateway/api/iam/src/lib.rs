@@ -142,7 +142,8 @@ pub fn known(name: &str) -> Option<&'static str> {
 }
 
 fn find(name: &str) -> Option<&'static Operation> {
-    let mut operations = OPERATIONS.iter().chain(absent::OPERATIONS);
+    let own = OPERATIONS.iter().chain(keys::OPERATIONS);
+    let mut operations = own.chain(absent::OPERATIONS);
     operations.find(|operation| operation.name == name)
 }
 

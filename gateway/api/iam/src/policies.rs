@@ -72,9 +72,8 @@ pub(super) fn list<T: Owner>(ask: &Ask<'_>) -> Result<Task, QueryError> {
         let names = all
             .find::<T>(&owner)?
             .policies()
-            .inline
-            .keys()
-            .cloned()
+            .named()
+            .map(|(name, _)| name.clone())
             .collect();
         let found = page.cut(names, |name: &String| name);
         Ok(show::page("PolicyNames", found, |name| json!(name)))

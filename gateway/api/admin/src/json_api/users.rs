@@ -102,6 +102,7 @@ pub(crate) async fn add(
     if user.id == ROOT {
         identities.check_operator(&origin, OperatorAction::ControlAdministrators)?;
     }
+    origin.user.check_lasting_key()?;
     let user = identities.put_user(user.into()).await?;
     Ok(json::answer(StatusCode::OK, &render(&user)))
 }

@@ -1,23 +1,22 @@
-//! `mc admin accesskey` and `mc admin user svcacct`: further access keys of users.
+//! `mc admin accesskey` and `mc admin user svcacct`: the service accounts of users.
 //!
-//! A user of MinIO can have any number of them, each with a policy and an end of its own. Such an access key is a user
-//! of its own here, as after `cairn admin import-iam`. Its path names the user to whom it belongs, whose groups and
-//! policies it has. Access keys that IAM has created belong to their user directly.
+//! Every user manages its own service accounts unless a policy denies that. Those of other users need the permissions that IAM
+//! demands for the same steps. The access keys that IAM has created are listed too, and always need these permissions.
 
 mod change;
 mod create;
 mod show;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_identity::Identity;
-use cairn_identity::iam::documents::{Tag, UserDocument};
-use cairn_identity::iam::{Directory, IamCode, IamError, Managed, Who};
+use cairn_identity::iam::documents::{ROOT_ID, Tag, UserDocument};
+use cairn_identity::iam::{Directory, IamError, Target, Who};
+use cairn_identity::{Identity, LimitedKind};
 use cairn_policy::minio;
-use serde_json::Value;
+use cairn_s3::{Code, S3Error};
+use http::StatusCode;
 
-use super::ask::Ask;
+use super::ask::{Ask, Need};
 use super::error::AdminError;
 use super::users;
 
@@ -29,8 +28,7 @@ pub(super) use show::{info, list, list_bulk, show};
 const NAME: &str = "minio:name";
 /// The tag with the description of an access key.
 const DESCRIPTION: &str = "minio:description";
-/// The tag of the user that replaces an access key of MinIO, if the key was disabled by itself. It stays so when the
-/// user to whom it belongs is enabled.
+/// The tag of a service account that was disabled by itself. It stays so when its owner is enabled.
 pub const DISABLED_TAG: &str = "minio:disabled";
 
 /// The end of an access key that has none, as clients of MinIO write it.
@@ -38,8 +36,7 @@ const NEVER: &str = "1970-01-01T00:00:00Z";
 
 /// Returns whether an access key was disabled by itself.
 pub(super) fn is_off(user: &UserDocument) -> bool {
-    let is_key = minio::parent_of(&user.path).is_some();
-    is_key && user.tags.iter().any(|tag| tag.key == DISABLED_TAG)
+    user.is_service_account() && user.tags.iter().any(|tag| tag.key == DISABLED_TAG)
 }
 
 /// Returns a tag. Both texts are limited as IAM limits them, with an error that names what the client has sent.
@@ -56,122 +53,171 @@ fn tag(key: &str, value: &str) -> Result<Tag, AdminError> {
     })
 }
 
+/// The user to whom access keys belong.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Owner {
+    /// The unique ID. It is empty if a service account names a user that no longer exists.
+    id: String,
+    /// The name, which is empty for the root user.
+    name: String,
+}
+
+impl Owner {
+    fn root() -> Self {
+        Self {
+            id: ROOT_ID.to_owned(),
+            name: String::new(),
+        }
+    }
+
+    /// Returns the user itself, or the owner if it is a service account.
+    fn of(all: &Directory, user: &UserDocument) -> Self {
+        let owner = all.owner_of(user);
+        let (id, name) = match (&owner, user.is_service_account()) {
+            (Some(owner), _) => (owner.id.as_str(), owner.name.as_str()),
+            (None, false) => (user.id.as_str(), user.name.as_str()),
+            (None, true) => (
+                user.owner_id().unwrap_or_default(),
+                minio::parent_of(&user.path).unwrap_or_default(),
+            ),
+        };
+        Self {
+            id: id.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+
+    /// Returns the name for clients. That of the root user is its access key, if the caller is the root user.
+    fn shown<'a>(&'a self, ask: &'a Ask<'_>) -> &'a str {
+        let caller = &ask.origin.user;
+        match (self.id.as_str(), &caller.identity) {
+            (ROOT_ID, Identity::Root) => &caller.access_key,
+            (ROOT_ID, _) => &caller.id,
+            _ => &self.name,
+        }
+    }
+
+    /// Returns whether this is the caller, with a permanent access key of its own.
+    fn is_caller(&self, ask: &Ask<'_>) -> bool {
+        own_id(ask) == Some(self.id.as_str())
+    }
+}
+
+/// Returns the unique ID of the caller, if it is a user that can have service accounts.
+fn own_id<'a>(ask: &'a Ask<'_>) -> Option<&'a str> {
+    let user = &ask.origin.user;
+    let is_owner = !user.is_temporary() && !user.is_service_account();
+    let limited = user.limited().filter(|_| is_owner)?;
+    matches!(limited.kind, LimitedKind::User).then_some(limited.id.as_str())
+}
+
 /// An access key that belongs to a user.
 struct Key {
     id: String,
     is_inactive: bool,
-    /// The user to whom it belongs. An empty name stands for the root user.
-    parent: String,
-    /// The record that has the access key.
+    owner: Owner,
+    /// The record that has the access key: a service account, or the owner.
     user: Arc<UserDocument>,
 }
 
 impl Key {
-    /// Returns whether the access key is a user of its own.
-    fn is_user(&self) -> bool {
-        minio::parent_of(&self.user.path).is_some()
-    }
-
-    /// Returns the owner of the access key.
+    /// Returns the record that has the access key.
     fn holder(&self) -> Who {
         match self.user.name.as_str() {
             "" => Who::Root,
             name => Who::Named(name.to_owned()),
         }
     }
-}
 
-/// Returns the access keys that belong to users. The one with the name of its user is the user for clients of MinIO.
-fn keys(all: &Directory) -> Vec<Key> {
-    let names: BTreeMap<_, _> = all
-        .named::<UserDocument>()
-        .map(|user| (user.id.as_str(), user.name.as_str()))
-        .collect();
-    let root = all.user(&Who::Root).ok();
-    let users = all.named::<UserDocument>().cloned().chain(root);
-    let of = |user: Arc<UserDocument>| {
-        // The path keeps the old name of a user that was renamed.
-        let by_id = user
-            .parent
-            .as_ref()
-            .and_then(|parent| names.get(parent.id.as_str()).copied());
-        let parent = by_id.or(minio::parent_of(&user.path)).map(str::to_owned);
-        let is_further = parent.is_some();
-        let parent = parent.unwrap_or_else(|| user.name.clone());
-        let keys = user.keys.clone().into_iter();
-        let keys = keys.filter(|key| is_further || key.id != user.name);
-        let keys = keys.map(|key| Key {
-            id: key.id,
-            is_inactive: key.is_inactive,
-            parent: parent.clone(),
-            user: Arc::clone(&user),
-        });
-        keys.collect::<Vec<Key>>()
-    };
-    let mut keys: Vec<Key> = users.flat_map(of).collect();
-    keys.sort_by(|one, other| one.id.cmp(&other.id));
-    keys
-}
-
-fn find(all: &Directory, access_key: &str) -> Result<Key, AdminError> {
-    let found = keys(all).into_iter().find(|key| key.id == access_key);
-    found.ok_or_else(|| AdminError::no_key(access_key))
-}
-
-/// Returns the user that a client names, or the caller for an empty name. An empty text stands for the root user.
-fn parent(ask: &Ask<'_>, all: &Directory, name: &str) -> Result<String, AdminError> {
-    let caller = &ask.origin.user;
-    let is_root = matches!(caller.identity, Identity::Root);
-    let is_caller = name.is_empty() || name == caller.access_key;
-    let is_account = name == caller.id && users::find(all, name).is_err();
-    match (is_caller, is_root) {
-        (true, true) => Ok(String::new()),
-        (true, false) => Ok(users::find(all, &caller.access_key)?.name.clone()),
-        _ if is_account => Ok(String::new()),
-        _ => Ok(users::find(all, name)?.name.clone()),
+    /// Returns whether this is a service account of the caller.
+    fn is_own(&self, ask: &Ask<'_>) -> bool {
+        self.user.is_service_account() && self.owner.is_caller(ask)
     }
-}
 
-/// Returns the name of a user for clients. That of the root user is its access key, if the caller is the root user.
-fn shown<'a>(ask: &'a Ask<'_>, parent: &'a str) -> &'a str {
-    let caller = &ask.origin.user;
-    match (parent, &caller.identity) {
-        ("", Identity::Root) => &caller.access_key,
-        ("", _) => &caller.id,
-        (parent, _) => parent,
-    }
-}
-
-/// Returns the managed policies of a user and its groups.
-fn managed(all: &Directory, user: &UserDocument) -> Vec<Managed> {
-    let groups = all.groups_of(user).into_iter();
-    let of_groups = groups.flat_map(|group| all.attached(&group.policies));
-    let own = all.attached(&user.policies).into_iter();
-    own.chain(of_groups).collect()
-}
-
-/// Refuses policies that depend on the name of their user, for users that replace access keys. They have other names
-/// than the user to whom they belong, so the policies would allow other actions.
-pub(super) fn check_inherited(all: &Directory, names: &[String]) -> Result<(), IamError> {
-    for name in names {
-        let user = all.find::<UserDocument>(name)?;
-        let Some(parent) = minio::parent_of(&user.path) else {
-            continue;
-        };
-        let managed = managed(all, user).into_iter();
-        let documents = managed.map(|policy| policy.document().to_owned());
-        let mut documents = documents.chain(user.policies.inline.values().cloned());
-        let depends = |document: String| {
-            let policy: Value = serde_json::from_str(&document).unwrap_or_default();
-            minio::of_user(&policy, name).is_some()
-        };
-        if documents.any(depends) {
-            let message = format!(
-                "A policy of the user {parent} depends on the name of the user, but its access key {name} has another one. \
-                 aws iam create-access-key creates a key that has the name of its user."
-            );
-            return Err(IamError::Refused(IamCode::InvalidInput, message));
+    /// Fails if another record has taken the name since the request was authorized.
+    fn check_current(&self, all: &Directory) -> Result<(), IamError> {
+        if all.user(&self.holder())?.id == self.user.id {
+            Ok(())
+        } else {
+            Err(S3Error::new(Code::OperationAborted).into())
         }
     }
-    Ok(())
+}
+
+/// The records of the account, and how many of them the caller may see.
+struct Visible {
+    all: Directory,
+    /// Whether it may see only its own keys.
+    is_limited: bool,
+}
+
+impl Visible {
+    /// Reads the records. A caller that may not read all of them still sees its own keys, unless `action` is denied to it.
+    async fn read(ask: &Ask<'_>, action: &'static str) -> Result<Self, AdminError> {
+        let (all, is_limited) = match ask.directory().await {
+            Err(refused) if refused.status == StatusCode::FORBIDDEN && own_id(ask).is_some() => {
+                let need = Need::new(action, Target::OwnKeys);
+                (ask.change([need], |all| Ok(all.clone())).await?, true)
+            }
+            read => (read?, false),
+        };
+        Ok(Self { all, is_limited })
+    }
+
+    /// Returns the access keys that belong to users. The one with the name of its user is the user for clients of MinIO.
+    fn keys(&self, ask: &Ask<'_>) -> Vec<Key> {
+        let all = &self.all;
+        let root = all.user(&Who::Root).ok();
+        let mut keys = Vec::new();
+        for user in all.named::<UserDocument>().chain(&root) {
+            let owner = Owner::of(all, user);
+            if self.is_limited && !owner.is_caller(ask) {
+                continue;
+            }
+            let own = user.keys.iter();
+            let own = own.filter(|key| user.is_service_account() || key.id != user.name);
+            keys.extend(own.map(|key| Key {
+                id: key.id.clone(),
+                is_inactive: key.is_inactive,
+                owner: owner.clone(),
+                user: Arc::clone(user),
+            }));
+        }
+        keys.sort_by(|one, other| one.id.cmp(&other.id));
+        keys
+    }
+
+    /// Returns the key that the parameter `accessKey` names.
+    fn key(&self, ask: &Ask<'_>) -> Result<Key, AdminError> {
+        let access_key = ask.need("accessKey")?;
+        let found = self.keys(ask).into_iter().find(|key| key.id == access_key);
+        found.ok_or_else(|| AdminError::no_key(access_key))
+    }
+
+    /// Returns the user that a client names. An empty name stands for the caller, or for the owner of a service account.
+    fn owner(&self, ask: &Ask<'_>, name: &str) -> Result<Owner, AdminError> {
+        let (all, caller) = (&self.all, &ask.origin.user);
+        let is_caller = name.is_empty() || name == caller.access_key;
+        let found = if is_caller && caller.is_account_root() {
+            Ok(Owner::root())
+        } else if is_caller {
+            let holder = all.owner_of_key(&caller.access_key);
+            let holder = holder.map_err(|_| AdminError::no_user(&caller.access_key));
+            holder.map(|holder| Owner::of(all, holder))
+        } else {
+            match users::find(all, name) {
+                Err(_) if name == caller.id => Ok(Owner::root()),
+                found => found.map(|user| Owner::of(all, &user)),
+            }
+        };
+        if self.is_limited && !found.as_ref().is_ok_and(|owner| owner.is_caller(ask)) {
+            let message = "The access keys of other users need the permission iam:GetAccountAuthorizationDetails.";
+            return Err(AdminError::new(
+                StatusCode::FORBIDDEN,
+                "AccessDenied",
+                message,
+            ));
+        }
+        found
+    }
 }

@@ -1,15 +1,13 @@
-//! `mc admin group`. The access keys of a user belong to its groups, too.
+//! `mc admin group`
 
 use std::sync::Arc;
 
 use cairn_identity::iam::documents::{GroupDocument, PolicySet, UserDocument};
 use cairn_identity::iam::{Directory, Managed, Target};
-use cairn_policy::minio;
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::access_keys::check_inherited;
 use super::ask::{Ask, Need, Reply};
 use super::error::AdminError;
 use super::users::{self, PER_CHANGE, policy_names};
@@ -34,10 +32,10 @@ pub(super) fn find(all: &Directory, name: &str) -> Result<Arc<GroupDocument>, Ad
     found.cloned().ok_or_else(|| AdminError::no_group(name))
 }
 
-/// Returns the names of the members without the users that replace access keys.
+/// Returns the names of the members without the service accounts.
 fn members(all: &Directory, group: &GroupDocument) -> Vec<String> {
     let members = all.members(&group.id).into_iter();
-    let members = members.filter(|user| minio::parent_of(&user.path).is_none());
+    let members = members.filter(|user| !user.is_service_account());
     let mut names: Vec<String> = members.map(|user| user.name.clone()).collect();
     names.sort_unstable();
     names
@@ -91,7 +89,8 @@ pub(super) async fn change_members(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     let all = ask.directory().await?;
     let mut names = Vec::new();
     for name in asked.members.iter().flatten() {
-        names.extend(users::with_keys(&all, &users::find(&all, name)?.name));
+        let user = users::find(&all, name)?;
+        names.extend(users::with_copies(&all, &user));
     }
     match (asked.is_remove, names.is_empty()) {
         (true, true) => remove(ask, &all, &asked.group).await?,
@@ -127,8 +126,7 @@ async fn join(
         let joined = ask.change([Need::group("iam:AddUserToGroup", group)], |all| {
             names
                 .iter()
-                .try_for_each(|name| all.add_to_group(name, group))?;
-            check_inherited(all, names)
+                .try_for_each(|name| all.add_to_group(name, group))
         });
         joined.await?;
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_identity::iam::documents::{
-    GroupDocument, Holder, ManagedPolicy, PolicySet, Record as _, UserDocument,
+    GroupDocument, Holder, ManagedPolicy, PolicySet, UserDocument,
 };
 use cairn_identity::iam::{Directory, IamError, Kept, Managed, Target, builtin};
 use cairn_policy::minio::{self, canned, canned_names};
@@ -14,7 +14,6 @@ use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::access_keys::check_inherited;
 use super::ask::{Ask, Need, Reply};
 use super::error::AdminError;
 use super::groups;
@@ -248,7 +247,7 @@ pub(super) async fn set(ask: &Ask<'_>) -> Result<Reply, AdminError> {
             || Need::user("iam:DetachUserPolicy", &user.name),
             || Need::user("iam:AttachUserPolicy", &user.name),
         );
-        let holders = users::with_keys(&all, &user.name);
+        let holders = users::with_copies(&all, &user);
         replacement
             .run::<UserDocument>(ask, &holders, &needs)
             .await?;
@@ -298,7 +297,7 @@ impl Replacement {
                         all.attach::<T>(name, arn)?;
                     }
                 }
-                check_inherited(all, &concerned::<T>(all, names))
+                Ok(())
             });
             changed.await?;
         }
@@ -326,7 +325,7 @@ pub(super) async fn detach(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     associate(ask, &all, &asked, false).await
 }
 
-/// Attaches or detaches policies. Those of a user are also those of its access keys.
+/// Attaches or detaches policies.
 async fn associate(
     ask: &Ask<'_>,
     all: &Directory,
@@ -339,7 +338,7 @@ async fn associate(
         (user, "") if !user.is_empty() => {
             let user = users::find(all, user)?;
             let changed = changes(all, &user.policies, &policies, is_attached)?;
-            let names = users::with_keys(all, &user.name);
+            let names = users::with_copies(all, &user);
             let action = ["iam:DetachUserPolicy", "iam:AttachUserPolicy"];
             let needs = needs(all, &changed, |arn| {
                 Need::user(pick(action, is_attached), &user.name).with_policy(arn)
@@ -422,25 +421,12 @@ async fn change<T: Kept + Holder>(
                         _ => {}
                     }
                 }
-                check_inherited(all, &concerned::<T>(all, names))
+                Ok(())
             });
             changed.await?;
         }
     }
     Ok(())
-}
-
-/// Returns the users with permissions that depend on these records.
-fn concerned<T: Kept>(all: &Directory, names: &[String]) -> Vec<String> {
-    let groups = names
-        .iter()
-        .filter_map(|name| all.find::<GroupDocument>(name).ok());
-    let members = groups.flat_map(|group| all.members(&group.id));
-    if T::NOUN == GroupDocument::NOUN {
-        members.map(|user| user.name.clone()).collect()
-    } else {
-        names.to_vec()
-    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use cairn_identity::iam::documents::{PolicySet, UserDocument};
 use cairn_identity::iam::{Directory, IamError, Managed, Stamp, Target, Who};
-use cairn_policy::minio;
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -38,28 +37,30 @@ pub(super) fn find(all: &Directory, name: &str) -> Result<Arc<UserDocument>, Adm
     };
     let found = found.or_else(|| by_key().map(|user| Arc::new(user.clone())));
     found
-        .filter(|user| minio::parent_of(&user.path).is_none())
+        .filter(|user| !user.is_service_account())
         .ok_or_else(|| AdminError::no_user(name))
 }
 
-/// Returns the names of the users that replace further access keys of a user, and then the name of the user itself.
-pub(super) fn with_keys(all: &Directory, name: &str) -> Vec<String> {
-    let path = minio::keys_path(Some(name));
-    let id = all.find::<UserDocument>(name).ok().map(|user| &user.id);
-    let keys = all
-        .named::<UserDocument>()
-        .filter(|user| match &user.parent {
-            Some(parent) => Some(&parent.id) == id,
-            None => user.path == path,
-        });
-    let keys = keys.map(|user| user.name.clone());
-    keys.chain([name.to_owned()]).collect()
+/// Returns the names of the service accounts of a user, and then the name of the user itself.
+fn with_keys(all: &Directory, user: &UserDocument) -> Vec<String> {
+    let keys = all.service_accounts_of(&user.id);
+    let keys = keys.iter().map(|key| key.name.clone());
+    keys.chain([user.name.clone()]).collect()
 }
 
-/// Returns the users without those that replace access keys.
+/// The same for the service accounts of older releases. They are allowed only what their copies of the user's groups and
+/// policies allow too, so these are kept up to date.
+pub(super) fn with_copies(all: &Directory, user: &UserDocument) -> Vec<String> {
+    let keys = all.service_accounts_of(&user.id);
+    let copies = keys.iter().filter(|key| key.is_copy());
+    let copies = copies.map(|key| key.name.clone());
+    copies.chain([user.name.clone()]).collect()
+}
+
+/// Returns the users without the service accounts.
 pub(super) fn all_of(all: &Directory) -> impl Iterator<Item = &Arc<UserDocument>> {
     all.named::<UserDocument>()
-        .filter(|user| minio::parent_of(&user.path).is_none())
+        .filter(|user| !user.is_service_account())
 }
 
 /// Returns whether a user can sign in.
@@ -107,7 +108,7 @@ pub(super) async fn info(ask: &Ask<'_>) -> Result<Reply, AdminError> {
 }
 
 /// Gives a user an access key, or another secret key for the one that it has.
-pub(super) fn put_key(
+fn put_key(
     all: &mut Directory,
     who: &Who,
     key: (&str, &str),
@@ -120,9 +121,10 @@ pub(super) fn put_key(
         .iter()
         .any(|known| known.id == access_key)
     {
-        all.delete_key(who, access_key)?;
+        all.replace_secret(who, access_key, secret_key, stamp)
+    } else {
+        all.import_key(who, access_key, secret_key, stamp).map(drop)
     }
-    all.import_key(who, access_key, secret_key, stamp).map(drop)
 }
 
 /// `PUT add-user?accessKey=NAME`. For a user that exists, the secret key is replaced.
@@ -137,7 +139,7 @@ pub(super) async fn add(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     }
     let all = ask.directory().await?;
     let known = all.named::<UserDocument>().find(|user| user.name == name);
-    if known.is_some_and(|user| minio::parent_of(&user.path).is_some()) {
+    if known.is_some_and(|user| user.is_service_account()) {
         let message = "This access key belongs to a user. mc admin accesskey edit changes it.";
         return Err(AdminError::invalid(message));
     }
@@ -219,7 +221,7 @@ pub(super) async fn change_status(ask: &Ask<'_>) -> Result<Reply, AdminError> {
         let message = format!("The user {} has no access key.", user.name);
         return Err(AdminError::invalid(message));
     }
-    set_all(ask, &with_keys(&all, &user.name), &user.name, is_inactive).await?;
+    set_all(ask, &with_keys(&all, &user), &user.name, is_inactive).await?;
     Ok(Reply::Done(StatusCode::OK))
 }
 
@@ -246,7 +248,7 @@ pub(super) fn needs_to_erase(all: &Directory, user: &UserDocument) -> Vec<Need> 
     let groups = groups
         .iter()
         .map(|group| Need::group("iam:RemoveUserFromGroup", &group.name));
-    let inline = user.policies.inline.keys().take(1);
+    let inline = user.policies.named().take(1);
     let inline = inline.map(|_| Need::user("iam:DeleteUserPolicy", name));
     let own = ["iam:DeleteAccessKey", "iam:DeleteUser"].map(|action| Need::user(action, name));
     attached.chain(groups).chain(inline).chain(own).collect()
@@ -258,7 +260,7 @@ pub(super) async fn remove(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     let user = find(&all, ask.need("accessKey")?)?;
     let needs = needs_to_erase(&all, &user);
     // The user itself is the last one, so that a repeated request finds what is left.
-    for names in with_keys(&all, &user.name).chunks(PER_CHANGE) {
+    for names in with_keys(&all, &user).chunks(PER_CHANGE) {
         let erased = ask.change(&needs, |all| {
             names.iter().try_for_each(|name| erase(all, name))
         });

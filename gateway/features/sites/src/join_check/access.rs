@@ -12,7 +12,7 @@ use cairn_identity::iam::documents::{
 };
 use cairn_identity::users::ROOT;
 use cairn_objects::settings::{BucketAcl, BucketPolicy, OwnershipControls};
-use cairn_policy::{Account, Grantee, Place, Policy};
+use cairn_policy::{Account, Grantee, Place, Policy, minio};
 use cairn_wire::metadata::StoreBucket;
 
 use super::StoreContents;
@@ -198,9 +198,10 @@ impl Side<'_> {
             }
         }
         for user in self.store.all::<UserDocument>() {
+            let policies = &user.document.policies;
             if user.account != ROOT
                 && user.document.id == ROOT_ID
-                && user.document.policies != PolicySet::default()
+                && (!policies.attached.is_empty() || policies.named().next().is_some())
             {
                 ids.insert(user.account);
             }
@@ -224,7 +225,12 @@ impl Side<'_> {
                 .iter()
                 .find_map(|id| managed.get(id).cloned());
             let reach = attached.or_else(|| {
-                policies.inline.iter().find_map(|(name, text)| {
+                // The own policy of a service account grants something only if the owner is the root user.
+                let is_of_root = minio::parent_of(holder.path()) == Some("");
+                let inline = policies.inline.iter();
+                let mut inline =
+                    inline.filter(|(name, _)| is_of_root || !PolicySet::is_reserved(name));
+                inline.find_map(|(name, text)| {
                     Some(format!(
                         "{} of {}, by its inline policy {name}",
                         reach_of(text, buckets)?,

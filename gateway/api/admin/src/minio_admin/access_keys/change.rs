@@ -1,14 +1,14 @@
 //! Changes and removes access keys.
 
 use cairn_identity::iam::documents::{Tag, UserDocument};
-use cairn_identity::iam::{Directory, IamError, Stamp, Who};
-use cairn_policy::minio;
+use cairn_identity::iam::{Directory, IamError, Stamp, Target};
+use cairn_s3::Timestamp;
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::create::{end, own_policy};
-use super::{DESCRIPTION, DISABLED_TAG, Key, NAME, find, tag};
+use super::{DESCRIPTION, DISABLED_TAG, Key, NAME, Visible, tag};
 use crate::minio_admin::ask::{Ask, Need, Reply};
 use crate::minio_admin::error::AdminError;
 use crate::minio_admin::users::{self, erase, needs_to_erase};
@@ -25,63 +25,68 @@ struct Changed {
     new_expiration: Option<String>,
 }
 
-/// The changes of the user that replaces an access key.
-#[derive(Default)]
+/// A new value of something that an access key can also lack.
+struct Replacement<T>(Option<T>);
+
+/// The changes of an access key.
 struct Plan {
     tags: Vec<Tag>,
-    /// Inline policies to store, or to remove if there is no document.
-    inline: Vec<(&'static str, Option<Value>)>,
+    policy: Option<Replacement<String>>,
+    expires: Option<Replacement<Timestamp>>,
     is_inactive: Option<bool>,
     secret_key: Option<String>,
 }
 
 impl Plan {
-    fn new(ask: &Ask<'_>, asked: &Changed, parent: &str) -> Result<Self, AdminError> {
-        let mut plan = Self::default();
-        for (key, text) in [
+    fn new(asked: Changed, now_ms: u64) -> Result<Self, AdminError> {
+        let texts = [
             (NAME, &asked.new_name),
             (DESCRIPTION, &asked.new_description),
-        ] {
-            if !text.is_empty() {
-                plan.tags.push(tag(key, text)?);
-            }
-        }
-        if let Some(policy) = &asked.new_policy {
-            plan.inline
-                .push((minio::OWN_POLICY, own_policy(Some(policy), parent)?));
-        }
-        if let Some(text) = &asked.new_expiration {
-            let end = end(Some(text), ask.service.identities.stamp().now_ms)?;
-            let policy = end.map(|end| minio::ending(&end.to_iso8601()));
-            plan.inline.push((minio::END_POLICY, policy));
-        }
-        if !asked.new_status.is_empty() {
-            plan.is_inactive = Some(users::is_disabled(&asked.new_status)?);
-        }
-        if !asked.new_secret_key.is_empty() {
-            ask.check_chosen_key()?;
-            plan.secret_key = Some(asked.new_secret_key.clone());
-        }
-        Ok(plan)
+        ];
+        let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
+        let tags = texts.map(|(key, text)| tag(key, text));
+        let policy = asked.new_policy.map(|policy| own_policy(Some(&policy)));
+        let expires = asked.new_expiration.map(|text| end(Some(&text), now_ms));
+        let status = Some(asked.new_status.as_str()).filter(|status| !status.is_empty());
+        Ok(Self {
+            tags: tags.collect::<Result<_, _>>()?,
+            policy: policy.transpose()?.map(Replacement),
+            expires: expires.transpose()?.map(Replacement),
+            is_inactive: status.map(users::is_disabled).transpose()?,
+            secret_key: Some(asked.new_secret_key).filter(|secret| !secret.is_empty()),
+        })
     }
 
-    /// Returns the permissions that IAM demands for the same steps.
-    fn needs(&self, holder: &Who) -> Vec<Need> {
-        let steps = [
-            (!self.tags.is_empty(), "iam:TagUser"),
-            (!self.inline.is_empty(), "iam:PutUserPolicy"),
-            (self.secret_key.is_some(), "iam:CreateAccessKey"),
-            (self.is_inactive.is_some(), "iam:UpdateAccessKey"),
-        ];
+    /// Returns the permissions that the change of a key needs.
+    fn needs(&self, ask: &Ask<'_>, key: &Key) -> Vec<Need> {
+        let has_limits = self.policy.is_some() || self.expires.is_some();
+        let is_account = key.user.is_service_account();
+        let (target, steps) = if key.is_own(ask) {
+            // Wider limits are as good as a new key.
+            let is_new = has_limits || self.secret_key.is_some();
+            let steps = vec![
+                (is_new, "iam:CreateAccessKey"),
+                (true, "iam:UpdateAccessKey"),
+            ];
+            (Target::OwnKeys, steps)
+        } else {
+            let is_updated = self.is_inactive.is_some() || has_limits && !is_account;
+            let steps = vec![
+                (!self.tags.is_empty(), "iam:TagUser"),
+                (has_limits && is_account, "iam:PutUserPolicy"),
+                (self.secret_key.is_some(), "iam:CreateAccessKey"),
+                (is_updated, "iam:UpdateAccessKey"),
+            ];
+            (Target::User(key.holder()), steps)
+        };
         let steps = steps.into_iter().filter(|(is_needed, _)| *is_needed);
-        let target = || cairn_identity::iam::Target::User(holder.clone());
         steps
-            .map(|(_, action)| Need::new(action, target()))
+            .map(|(_, action)| Need::new(action, target.clone()))
             .collect()
     }
 
-    /// Changes what only the user of an access key has.
-    fn change_user(&self, all: &mut Directory, name: &str) -> Result<(), IamError> {
+    /// Changes what only a service account has.
+    fn change_account(&self, all: &mut Directory, name: &str) -> Result<(), IamError> {
         all.tag::<UserDocument>(name, &self.tags)?;
         match self.is_inactive {
             Some(false) => all.untag::<UserDocument>(name, &[DISABLED_TAG.to_owned()])?,
@@ -94,29 +99,23 @@ impl Plan {
             }
             None => {}
         }
-        for (policy, document) in &self.inline {
-            match document {
-                Some(document) => {
-                    all.put_inline::<UserDocument>(name, policy, &document.to_string())?
-                }
-                None => drop(
-                    all.edit::<UserDocument>(name)?
-                        .policies
-                        .inline
-                        .remove(*policy),
-                ),
-            }
+        match &self.policy {
+            Some(Replacement(policy)) => all.set_own_policy(name, policy.as_deref()),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     fn run(&self, all: &mut Directory, key: &Key, stamp: &Stamp) -> Result<(), IamError> {
+        key.check_current(all)?;
         let holder = key.holder();
-        if key.is_user() {
-            self.change_user(all, &key.user.name)?;
+        if let Some(Replacement(expires)) = &self.expires {
+            all.set_key_expiry(&holder, &key.id, *expires)?;
+        }
+        if key.user.is_service_account() {
+            self.change_account(all, &key.user.name)?;
         }
         if let Some(secret_key) = &self.secret_key {
-            users::put_key(all, &holder, (&key.id, secret_key), stamp)?;
+            all.replace_secret(&holder, &key.id, secret_key, stamp)?;
         }
         match self.is_inactive {
             Some(is_inactive) => all.set_key_status(&holder, &key.id, is_inactive),
@@ -127,47 +126,55 @@ impl Plan {
 
 /// `POST update-service-account?accessKey=KEY`
 pub(in crate::minio_admin) async fn update(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    let all = ask.directory().await?;
+    let visible = Visible::read(ask, "iam:UpdateAccessKey").await?;
     let asked: Changed = ask.open("changes of an access key").await?;
-    let key = find(&all, ask.need("accessKey")?)?;
-    let plan = Plan::new(ask, &asked, &key.parent)?;
-    let has_own = !plan.tags.is_empty() || !plan.inline.is_empty();
-    if !key.is_user() && has_own {
-        let message = "This access key was created with IAM. It has no name, description, policy and expiration of its own.";
+    let key = visible.key(ask)?;
+    let stamp = ask.service.identities.stamp();
+    let plan = Plan::new(asked, stamp.now_ms)?;
+    if plan.secret_key.is_some() && !key.is_own(ask) {
+        ask.check_chosen_key()?;
+    }
+    if !key.user.is_service_account() && (!plan.tags.is_empty() || plan.policy.is_some()) {
+        let message = "This access key was created with IAM. It has no name, description and policy of its own.";
         return Err(AdminError::invalid(message));
     }
     if plan.secret_key.is_some() && (plan.is_inactive.is_some() || key.is_inactive) {
         let message = "The access key is disabled, or will be. Change its secret key and its status one after the other.";
         return Err(AdminError::invalid(message));
     }
-    let parent = users::find(&all, &key.parent).ok();
-    let is_enabled = |user: &UserDocument| user.keys.iter().any(|key| !key.is_inactive);
-    if plan.is_inactive == Some(false)
-        && key.is_user()
-        && parent.is_some_and(|user| !is_enabled(&user))
-    {
-        let message = format!("The user {} is disabled. Enable it first.", key.parent);
+    let owner = visible.all.owner_of(&key.user);
+    if plan.is_inactive == Some(false) && owner.is_some_and(|owner| owner.is_disabled()) {
+        let message = format!("The user {} is disabled. Enable it first.", key.owner.name);
         return Err(AdminError::invalid(message));
     }
-    let stamp = ask.service.identities.stamp();
-    ask.change(plan.needs(&key.holder()), |all| plan.run(all, &key, &stamp))
+    ask.change(plan.needs(ask, &key), |all| plan.run(all, &key, &stamp))
         .await?;
     Ok(Reply::Done(StatusCode::NO_CONTENT))
 }
 
 /// `DELETE delete-service-account?accessKey=KEY`
 pub(in crate::minio_admin) async fn remove(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    let all = ask.directory().await?;
-    let key = find(&all, ask.need("accessKey")?)?;
-    if key.is_user() {
-        let needs = needs_to_erase(&all, &key.user);
-        ask.change(&needs, |all| erase(all, &key.user.name)).await?;
+    let visible = Visible::read(ask, "iam:DeleteAccessKey").await?;
+    let key = visible.key(ask)?;
+    let (holder, is_account) = (key.holder(), key.user.is_service_account());
+    let needs = if key.is_own(ask) {
+        vec![Need::new("iam:DeleteAccessKey", Target::OwnKeys)]
+    } else if is_account {
+        needs_to_erase(&visible.all, &key.user)
     } else {
-        let holder = key.holder();
-        let target = cairn_identity::iam::Target::User(holder.clone());
-        let need = Need::new("iam:DeleteAccessKey", target);
-        ask.change([need], |all| all.delete_key(&holder, &key.id))
-            .await?;
-    }
+        vec![Need::new(
+            "iam:DeleteAccessKey",
+            Target::User(holder.clone()),
+        )]
+    };
+    let removed = ask.change(&needs, |all| {
+        key.check_current(all)?;
+        if is_account {
+            erase(all, &key.user.name)
+        } else {
+            all.delete_key(&holder, &key.id)
+        }
+    });
+    removed.await?;
     Ok(Reply::Done(StatusCode::NO_CONTENT))
 }

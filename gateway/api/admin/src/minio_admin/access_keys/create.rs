@@ -1,14 +1,15 @@
-//! Creates access keys.
+//! Creates service accounts.
 
-use cairn_identity::iam::documents::{Tag, UserDocument};
-use cairn_identity::iam::{Directory, IamCode, IamError, Stamp, Target, Who};
+use cairn_identity::iam::documents::{ROOT_ID, Record as _, UserDocument};
+use cairn_identity::iam::{Directory, IamCode, IamError, NewServiceAccount, Stamp, Target, Who};
 use cairn_policy::minio;
 use cairn_requests::trail;
 use cairn_s3::Timestamp;
+use cairn_s3::sigv4::SecretKey;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use super::{DESCRIPTION, DISABLED_TAG, NAME, NEVER, check_inherited, parent, tag};
+use super::{DESCRIPTION, DISABLED_TAG, NAME, NEVER, Owner, Visible, tag};
 use crate::minio_admin::ask::{Ask, Need, Reply};
 use crate::minio_admin::error::AdminError;
 use crate::minio_admin::policies::converted;
@@ -16,6 +17,11 @@ use crate::minio_admin::users::is_disabled;
 
 /// The time that Go has by default. It also stands for no end.
 const ZERO: &str = "0001-01-01T00:00:00Z";
+
+/// The maximum number of service accounts that a user can create for itself.
+const OWN_MAX: usize = 100;
+/// The number of users and service accounts from which on only administrators can create more.
+const SHARED_MAX: usize = UserDocument::COUNT_MAX - 500;
 
 /// The document that creates an access key.
 #[derive(Default, Deserialize)]
@@ -39,15 +45,31 @@ fn text_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> 
 }
 
 impl NewKey {
-    /// Returns whether the keys are generated ones. `mc` generates them itself, and then uses those in the response. It
-    /// takes 20 upper-case letters and digits for the access key, and 40 characters for the secret key.
-    fn has_generated_keys(&self) -> bool {
+    /// Returns whether the access key is a generated one. `mc` generates 20 upper-case letters and digits itself, and then uses the
+    /// key in the response.
+    fn has_generated_key(&self) -> bool {
         let is_usual = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit();
-        match (self.access_key.len(), self.secret_key.len()) {
-            (0, 0) => true,
-            (20, 40) => self.access_key.chars().all(is_usual),
-            _ => false,
-        }
+        [0, 20].contains(&self.access_key.len()) && self.access_key.chars().all(is_usual)
+    }
+
+    fn into_account(self, owner: Owner, stamp: &Stamp) -> Result<NewServiceAccount, AdminError> {
+        let text = |chosen: &str, generated: String| match chosen {
+            "" => generated,
+            chosen => chosen.to_owned(),
+        };
+        let texts = [(NAME, &self.name), (DESCRIPTION, &self.description)];
+        let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
+        let tags = texts.map(|(key, text)| tag(key, text));
+        let tags = tags.chain(is_disabled(&self.status)?.then(|| tag(DISABLED_TAG, "true")));
+        Ok(NewServiceAccount {
+            owner_id: owner.id,
+            owner_name: owner.name,
+            policy: own_policy(self.policy.as_ref())?,
+            expires: end(self.expiration.as_deref(), stamp.now_ms)?,
+            tags: tags.collect::<Result<_, _>>()?,
+            access_key: text(&self.access_key, stamp.access_key()),
+            secret_key: SecretKey::new(text(&self.secret_key, stamp.secret_key())),
+        })
     }
 }
 
@@ -61,152 +83,97 @@ pub(super) fn end(text: Option<&str>, now_ms: u64) -> Result<Option<Timestamp>, 
     end.map(Some).ok_or_else(|| AdminError::invalid(message))
 }
 
-/// Returns the inline policy for an access key with a policy of its own. It denies the rest of what the user may do.
-/// The root user may do everything, so its access keys may do what their policies allow.
-pub(super) fn own_policy(own: Option<&Value>, parent: &str) -> Result<Option<Value>, AdminError> {
-    let own = own
-        .filter(|policy| !policy.is_null())
-        .map(converted)
-        .transpose()?;
-    match (own, parent) {
-        (own, "") => Ok(Some(own.unwrap_or_else(minio::all))),
-        (None, _) => Ok(None),
-        (Some(own), parent) => {
-            let own = minio::of_user(&own, parent).unwrap_or(own);
-            let limits = minio::limits(&own);
-            limits.map(Some).map_err(|why| {
-                AdminError::invalid(format!("The access key cannot be limited: {why}."))
-            })
-        }
-    }
-}
-
-/// The user that replaces an access key.
-struct Plan {
-    user: UserDocument,
-    tags: Vec<Tag>,
-    /// The user whose groups and policies it gets. An empty name stands for the root user.
-    parent: String,
-    inline: Vec<(&'static str, Value)>,
-    secret_key: String,
-    is_inactive: bool,
-}
-
-impl Plan {
-    fn new(parent: String, asked: &NewKey, stamp: &Stamp) -> Result<Self, AdminError> {
-        let generated = (stamp.access_key(), stamp.secret_key());
-        let text = |chosen: &str, generated: String| match chosen {
-            "" => generated,
-            chosen => chosen.to_owned(),
+/// Converts the own policy of a service account. As in MinIO, a document without a version and statements means none.
+pub(super) fn own_policy(own: Option<&Value>) -> Result<Option<String>, AdminError> {
+    let is_empty = |policy: &Value| {
+        let has_nothing = |members: &serde_json::Map<String, Value>| {
+            let is_blank = |value: &Value| value.is_null() || value == "" || *value == json!([]);
+            members.values().all(is_blank)
         };
-        let texts = [(NAME, &asked.name), (DESCRIPTION, &asked.description)];
-        let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
-        let tags = texts.map(|(key, text)| tag(key, text));
-        let is_inactive = is_disabled(&asked.status)?;
-        let tags = tags.chain(is_inactive.then(|| tag(DISABLED_TAG, "true")));
-        let end = end(asked.expiration.as_deref(), stamp.now_ms)?;
-        let end = end.map(|end| (minio::END_POLICY, minio::ending(&end.to_iso8601())));
-        let own = own_policy(asked.policy.as_ref(), &parent)?;
-        let own = own.map(|policy| (minio::OWN_POLICY, policy));
-        Ok(Self {
-            tags: tags.collect::<Result<_, _>>()?,
-            user: UserDocument {
-                id: stamp.id("AIDA"),
-                name: text(&asked.access_key, generated.0),
-                path: minio::keys_path(Some(parent.as_str()).filter(|parent| !parent.is_empty())),
-                created_ms: stamp.now_ms,
-                ..UserDocument::default()
-            },
-            parent,
-            inline: end.into_iter().chain(own).collect(),
-            secret_key: text(&asked.secret_key, generated.1),
-            is_inactive,
-        })
-    }
+        policy.is_null() || policy.as_object().is_some_and(has_nothing)
+    };
+    let own = own.filter(|policy| !is_empty(policy));
+    Ok(own.map(converted).transpose()?.map(|own| own.to_string()))
+}
 
-    /// Returns the permissions that IAM demands for the same steps.
-    fn needs(&self, all: &Directory) -> Vec<Need> {
-        let place = || Target::Place("user", self.user.path.clone(), self.user.name.clone());
-        let need = |action| Need::new(action, place());
-        let parent = Some(self.parent.as_str()).filter(|parent| !parent.is_empty());
-        let parent = parent.and_then(|parent| all.find::<UserDocument>(parent).ok());
-        let attached = parent
-            .into_iter()
-            .flat_map(|parent| all.attached(&parent.policies));
-        let attached = attached
-            .map(|policy| need("iam:AttachUserPolicy").with_policy(&all.arn_of_managed(&policy)));
-        let groups = parent.into_iter().flat_map(|parent| all.groups_of(parent));
-        let groups = groups.map(|group| Need::group("iam:AddUserToGroup", &group.name));
-        let tags = self.tags.first().map(|_| need("iam:TagUser"));
-        let own = ["iam:CreateUser", "iam:PutUserPolicy", "iam:CreateAccessKey"].map(need);
-        let status = self.is_inactive.then(|| need("iam:UpdateAccessKey"));
-        attached
-            .chain(groups)
-            .chain(tags)
-            .chain(status)
-            .chain(own)
-            .collect()
-    }
+/// Returns the permissions that it takes to create a service account for another user.
+fn needs(new: &NewServiceAccount) -> Vec<Need> {
+    let is_of_root = new.owner_id == ROOT_ID;
+    let (owner, name) = if is_of_root {
+        (Who::Root, None)
+    } else {
+        (
+            Who::Named(new.owner_name.clone()),
+            Some(new.owner_name.as_str()),
+        )
+    };
+    let place = || Target::Place("user", minio::keys_path(name), new.access_key.clone());
+    let steps = [
+        (true, "iam:CreateUser"),
+        (!new.tags.is_empty(), "iam:TagUser"),
+        // It gets permissions that no user has.
+        (is_of_root, "iam:PutUserPolicy"),
+    ];
+    let steps = steps.into_iter().filter(|(is_needed, _)| *is_needed);
+    let key = Need::new("iam:CreateAccessKey", Target::User(owner));
+    let needs = steps.map(|(_, action)| Need::new(action, place()));
+    needs.chain([key]).collect()
+}
 
-    fn run(&self, all: &mut Directory, stamp: &Stamp) -> Result<(), IamError> {
-        let name = self.user.name.as_str();
-        all.create_user(&self.user, &self.tags)?;
-        if !self.parent.is_empty() {
-            let parent = all.find::<UserDocument>(&self.parent)?.clone();
-            let inherited = &parent.policies.inline;
-            if self
-                .inline
-                .iter()
-                .any(|(name, _)| inherited.contains_key(*name))
-            {
-                let message = format!(
-                    "The user {} has a policy with a name that access keys need.",
-                    self.parent
-                );
-                return Err(IamError::Refused(IamCode::InvalidInput, message));
-            }
-            all.edit::<UserDocument>(name)?.inherit(&parent);
-        }
-        for (policy, document) in &self.inline {
-            all.put_inline::<UserDocument>(name, policy, &document.to_string())?;
-        }
-        check_inherited(all, &[name.to_owned()])?;
-        let who = Who::Named(name.to_owned());
-        all.import_key(&who, name, &self.secret_key, stamp)
-            .map(drop)
-    }
+/// Keeps users from filling the account with their service accounts.
+fn check_room(all: &Directory, owner_id: &str) -> Result<(), IamError> {
+    let message = if all.service_accounts_of(owner_id).len() >= OWN_MAX {
+        format!(
+            "A user can create at most {OWN_MAX} service accounts for itself. Remove one first."
+        )
+    } else if all.named::<UserDocument>().count() >= SHARED_MAX {
+        format!(
+            "The account has {SHARED_MAX} users and service accounts. Only an administrator can add more."
+        )
+    } else {
+        return Ok(());
+    };
+    Err(IamError::Refused(IamCode::LimitExceeded, message))
 }
 
 /// `PUT add-service-account`
 pub(in crate::minio_admin) async fn create(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    let all = ask.directory().await?;
+    let visible = Visible::read(ask, "iam:CreateAccessKey").await?;
     let mut asked: NewKey = ask.open("an access key").await?;
     match ask.check_chosen_key() {
-        Err(refused) if !asked.has_generated_keys() => return Err(refused),
-        Err(_) => {
-            asked.access_key.clear();
-            asked.secret_key.clear();
-        }
+        Err(refused) if !asked.has_generated_key() => return Err(refused),
+        Err(_) => asked.access_key.clear(),
         Ok(()) => {}
     }
+    let owner = visible.owner(ask, &asked.target_user)?;
+    let (is_own, is_inactive) = (owner.is_caller(ask), is_disabled(&asked.status)?);
     let stamp = ask.service.identities.stamp();
-    let plan = Plan::new(parent(ask, &all, &asked.target_user)?, &asked, &stamp)?;
-    let created = ask.change(plan.needs(&all), |all| plan.run(all, &stamp));
-    created.await?;
-    trail::issued(&plan.user.name);
-    if plan.is_inactive {
+    let new = asked.into_account(owner, &stamp)?;
+    let needs = if is_own {
+        vec![Need::new("iam:CreateAccessKey", Target::OwnKeys)]
+    } else {
+        needs(&new)
+    };
+    let access_key = new.access_key.as_str();
+    let created = ask.change(&needs, |all| {
+        if is_own {
+            check_room(all, &new.owner_id)?;
+        }
+        let account = all.create_service_account(&new, &stamp)?;
+        Ok(account.expiry_of(access_key))
+    });
+    let expires = created.await?;
+    trail::issued(access_key);
+    if is_inactive {
         // Only a stored key has a status.
-        let name = &plan.user.name;
-        let who = Who::Named(name.clone());
-        let need = Need::user("iam:UpdateAccessKey", name);
-        ask.change([need], |all| all.set_key_status(&who, name, true))
+        let who = Who::Named(access_key.to_owned());
+        ask.change(&needs, |all| all.set_key_status(&who, access_key, true))
             .await?;
     }
-    let expiration = asked.expiration.as_deref().unwrap_or(NEVER);
     Ok(Reply::Sealed(json!({ "credentials": {
-        "accessKey": plan.user.name,
-        "secretKey": plan.secret_key,
-        "expiration": expiration,
+        "accessKey": access_key,
+        "secretKey": String::from_utf8_lossy(new.secret_key.as_bytes()),
+        "expiration": expires.map_or_else(|| NEVER.to_owned(), Timestamp::to_iso8601),
     } })))
 }
 
@@ -235,36 +202,32 @@ mod tests {
 
     #[test]
     fn generated_keys_are_told_from_chosen_ones() {
-        let is_generated = |access_key: &str, secret_key: &str| {
+        let is_generated = |access_key: &str| {
             let key = NewKey {
                 access_key: access_key.to_owned(),
-                secret_key: secret_key.to_owned(),
                 ..NewKey::default()
             };
-            key.has_generated_keys()
+            key.has_generated_key()
         };
-        let secret = "x".repeat(40);
-        assert!(is_generated("C10S02GO3JW7B5XSO2OS", &secret) && is_generated("", ""));
-        assert!(!is_generated("C10S02GO3JW7B5XSO2OS", "my-secret"));
-        assert!(!is_generated("annas-key", &secret));
+        assert!(is_generated("C10S02GO3JW7B5XSO2OS") && is_generated(""));
+        assert!(!is_generated("annas-key") && !is_generated("c10s02go3jw7b5xso2os"));
     }
 
     #[test]
-    fn an_own_policy_only_limits_an_access_key() {
-        let allow = json!({ "Version": "2012-10-17", "Statement": [
-            { "Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::a/*" },
-        ] });
-        let of_user = own_policy(Some(&allow), "anna").unwrap().unwrap();
-        let effects = minio::statements(&of_user).iter();
-        assert!(
-            effects
-                .map(|one| &one["Effect"])
-                .all(|effect| effect == "Deny")
-        );
-        assert_eq!(own_policy(None, "anna").unwrap(), None);
-        assert_eq!(
-            own_policy(Some(&Value::Null), "").unwrap(),
-            Some(minio::all())
-        );
+    fn only_a_blank_document_means_no_policy() {
+        for blank in [
+            Value::Null,
+            json!({}),
+            json!({ "Version": "", "Statement": null }),
+        ] {
+            assert_eq!(own_policy(Some(&blank)).unwrap(), None, "{blank}");
+        }
+        for wrong in [
+            json!({ "Version": "2012-10-17", "Statement": [] }),
+            json!({ "Statements": [{ "Effect": "Deny" }] }),
+            json!("readonly"),
+        ] {
+            assert!(own_policy(Some(&wrong)).is_err(), "{wrong}");
+        }
     }
 }

@@ -2,41 +2,41 @@
 
 use cairn_identity::iam::Directory;
 use cairn_policy::minio;
+use cairn_s3::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::{DESCRIPTION, Key, NAME, NEVER, find, keys, managed, parent, shown};
+use super::{DESCRIPTION, Key, NAME, NEVER, Owner, Visible};
 use crate::minio_admin::ask::{Ask, Reply};
 use crate::minio_admin::error::AdminError;
 use crate::minio_admin::users::all_of;
 
-/// Returns an inline policy of the user that replaces an access key.
-fn inline(key: &Key, name: &str) -> Option<Value> {
-    let document = key.user.policies.inline.get(name)?;
-    serde_json::from_str(document)
-        .ok()
-        .filter(|_| key.is_user())
+/// The action whose denial keeps a user from seeing its own keys.
+const LIST: &str = "iam:ListAccessKeys";
+
+/// Returns the own policy of a service account. An older release has stored it as a denial of everything else.
+fn own_policy(key: &Key) -> Option<&str> {
+    let older = key.user.policies.inline.get(minio::OWN_POLICY);
+    let own = key.user.own_policy().or(older.map(String::as_str));
+    own.filter(|_| key.user.is_service_account())
 }
 
 fn describe(ask: &Ask<'_>, key: &Key) -> Value {
+    // Without a time, mc crashes.
+    let expires = key.user.expiry_of(&key.id);
     let mut shown = json!({
-        "parentUser": shown(ask, &key.parent),
+        "parentUser": key.owner.shown(ask),
         "accountStatus": if key.is_inactive { "off" } else { "on" },
-        "impliedPolicy": inline(key, minio::OWN_POLICY).is_none(),
+        "impliedPolicy": own_policy(key).is_none(),
         "accessKey": key.id,
+        "expiration": expires.map_or_else(|| NEVER.to_owned(), Timestamp::to_iso8601),
     });
     let text = |name: &str| {
         let tag = key.user.tags.iter().find(|tag| tag.key == name);
-        tag.filter(|_| key.is_user()).map(|tag| json!(tag.value))
+        let tag = tag.filter(|_| key.user.is_service_account());
+        tag.map(|tag| json!(tag.value))
     };
-    let end = inline(key, minio::END_POLICY);
-    // Without a time, mc crashes.
-    let end = end.as_ref().and_then(minio::end_of).unwrap_or(NEVER);
     if let Some(members) = shown.as_object_mut() {
-        let more = [
-            ("name", text(NAME)),
-            ("description", text(DESCRIPTION)),
-            ("expiration", Some(json!(end))),
-        ];
+        let more = [("name", text(NAME)), ("description", text(DESCRIPTION))];
         let more = more
             .into_iter()
             .filter_map(|(name, value)| Some((name.to_owned(), value?)));
@@ -45,26 +45,35 @@ fn describe(ask: &Ask<'_>, key: &Key) -> Value {
     shown
 }
 
-/// Returns the own policy of an access key, or all statements that it has from its user.
+/// Returns the own policy of an access key, or the statements in the managed policies of its user.
 fn policy(all: &Directory, key: &Key) -> Value {
-    if let Some(own) = inline(key, minio::OWN_POLICY) {
+    let read = |document: &str| serde_json::from_str::<Value>(document).ok();
+    if let Some(own) = own_policy(key).and_then(read) {
         return own;
     }
-    let managed = managed(all, &key.user).into_iter();
-    let documents =
-        managed.filter_map(|policy| serde_json::from_str::<Value>(policy.document()).ok());
-    let statements: Vec<Value> = documents
+    if key.owner == Owner::root() && key.user.is_service_account() {
+        return json!({ "Version": "2012-10-17", "Statement": minio::statements(&minio::all()) });
+    }
+    let owner = all.owner_of(&key.user);
+    let user = owner.as_ref().unwrap_or(&key.user);
+    let groups = all.groups_of(user);
+    let sets = groups.iter().map(|group| &group.policies);
+    let sets = [&user.policies].into_iter().chain(sets);
+    let statements: Vec<Value> = sets
+        .flat_map(|policies| all.attached(policies))
+        .filter_map(|policy| read(policy.document()))
         .flat_map(|document| minio::statements(&document).to_vec())
         .collect();
     json!({ "Version": "2012-10-17", "Statement": statements })
 }
 
 async fn details(ask: &Ask<'_>) -> Result<Value, AdminError> {
-    let all = ask.directory().await?;
-    let key = find(&all, ask.need("accessKey")?)?;
+    let visible = Visible::read(ask, LIST).await?;
+    let key = visible.key(ask)?;
     let mut shown = describe(ask, &key);
     if let Some(members) = shown.as_object_mut() {
-        members.insert("policy".to_owned(), json!(policy(&all, &key).to_string()));
+        let policy = policy(&visible.all, &key).to_string();
+        members.insert("policy".to_owned(), json!(policy));
     }
     Ok(shown)
 }
@@ -86,10 +95,10 @@ pub(in crate::minio_admin) async fn show(ask: &Ask<'_>) -> Result<Reply, AdminEr
 
 /// `GET list-service-accounts?user=NAME`
 pub(in crate::minio_admin) async fn list(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    let all = ask.directory().await?;
-    let parent = parent(ask, &all, ask.head.query().get("user").unwrap_or_default())?;
-    let keys = keys(&all);
-    let keys = keys.iter().filter(|key| key.parent == parent);
+    let visible = Visible::read(ask, LIST).await?;
+    let owner = visible.owner(ask, ask.head.query().get("user").unwrap_or_default())?;
+    let keys = visible.keys(ask);
+    let keys = keys.iter().filter(|key| key.owner == owner);
     let keys: Vec<Value> = keys.map(|key| describe(ask, key)).collect();
     Ok(Reply::Sealed(json!({ "accounts": keys })))
 }
@@ -105,27 +114,27 @@ pub(in crate::minio_admin) async fn list_bulk(ask: &Ask<'_>) -> Result<Reply, Ad
         "sts-only" => (false, true),
         _ => return Err(AdminError::invalid("The parameter listType is not valid.")),
     };
-    let all = ask.directory().await?;
-    let parents: Vec<String> = match query.get("all") {
+    let visible = Visible::read(ask, LIST).await?;
+    let owners: Vec<Owner> = match query.get("all") {
+        // mc asks for all keys unless it is given a user.
+        Some("true") if visible.is_limited => vec![visible.owner(ask, "")?],
         Some("true") => {
-            let users = all_of(&all).map(|user| user.name.clone());
-            users.chain([String::new()]).collect()
+            let users = all_of(&visible.all).map(|user| Owner::of(&visible.all, user));
+            users.chain([Owner::root()]).collect()
         }
         _ if query.has("users") => {
-            let users = query.all("users").map(|name| parent(ask, &all, name));
+            let users = query.all("users").map(|name| visible.owner(ask, name));
             users.collect::<Result<_, _>>()?
         }
-        _ => vec![parent(ask, &all, "")?],
+        _ => vec![visible.owner(ask, "")?],
     };
-    let known = keys(&all);
+    let known = visible.keys(ask);
     let mut listed = Map::new();
-    for parent in &parents {
-        let own = known
-            .iter()
-            .filter(|key| with_keys && key.parent == *parent);
+    for owner in &owners {
+        let own = known.iter().filter(|key| with_keys && key.owner == *owner);
         let own: Vec<Value> = own.map(|key| describe(ask, key)).collect();
         if !own.is_empty() || !is_about_keys {
-            let name = shown(ask, parent).to_owned();
+            let name = owner.shown(ask).to_owned();
             listed.insert(name, json!({ "serviceAccounts": own, "stsKeys": [] }));
         }
     }
