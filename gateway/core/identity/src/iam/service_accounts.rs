@@ -367,3 +367,6 @@ fn check_policy(policy: Option<&str>) -> Result<(), IamError> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;
