@@ -112,8 +112,18 @@ async fn get_federation_token(call: &Call) -> Result<Output, QueryError> {
 
 async fn assume_role(call: &Call) -> Result<Output, QueryError> {
     let parameters = &call.parameters;
+    // Clients of MinIO send no role, or a placeholder. A role that does not exist is refused, because it may be a typing error.
+    let role = parameters.get("RoleArn");
+    let Some(role) = role.filter(|arn| arn.starts_with("arn:aws:iam:")) else {
+        let assumed = call.gateway.service.identities.assume_own_identity(
+            &call.origin,
+            parameters.parsed("DurationSeconds")?,
+            session_parameters(parameters)?,
+        );
+        return Ok(assumed_role(&assumed.await?).into());
+    };
     let input = AssumeRole {
-        role: parameters.need("RoleArn")?.to_owned(),
+        role: role.to_owned(),
         session: parameters.need("RoleSessionName")?.to_owned(),
         seconds: parameters.parsed("DurationSeconds")?,
         external_id: parameters.get("ExternalId").map(str::to_owned),
