@@ -178,6 +178,9 @@ fn show_key(user: &str, created: &Value) {
         text_of(key, "AccessKeyId"),
         text_of(key, "SecretAccessKey")
     ));
+    if let Some(expires) = key.get("Expiration").and_then(Value::as_str) {
+        console::line(format_args!("expires {expires}"));
+    }
 }
 
 /// Returns the parameters that name the owner of an access key.
@@ -190,19 +193,23 @@ fn owner(user: Option<&str>) -> Value {
 }
 
 pub(super) fn key(client: &Client, command: &KeyCommand) -> Result<(), Fatal> {
-    let change = |args: &KeyArgs, operation: &str, status: Option<&str>, what: &str| {
+    let change = |args: &KeyArgs, operation: &str, new: Option<(&str, &str)>, what: &str| {
         let mut parameters = owner(args.owner.user.as_deref());
         set(&mut parameters, "AccessKeyId", json!(args.access_key));
-        if let Some(status) = status {
-            set(&mut parameters, "Status", json!(status));
+        if let Some((name, value)) = new {
+            set(&mut parameters, name, json!(value));
         }
         of(client, &args.owner.account).call(operation, &parameters)?;
         done(what, &args.access_key)
     };
     match command {
-        KeyCommand::Add(args) => {
-            let created =
-                of(client, &args.account).call("CreateAccessKey", &owner(args.user.as_deref()))?;
+        KeyCommand::Add(new) => {
+            let args = &new.owner;
+            let mut parameters = owner(args.user.as_deref());
+            if let Some(expires) = &new.expires {
+                set(&mut parameters, "Expiration", json!(expires));
+            }
+            let created = of(client, &args.account).call("CreateAccessKey", &parameters)?;
             show_key(
                 args.user.as_deref().unwrap_or(&args.account.account),
                 &created,
@@ -212,15 +219,32 @@ pub(super) fn key(client: &Client, command: &KeyCommand) -> Result<(), Fatal> {
         KeyCommand::List(args) => match &args.account {
             None => kms_keys::list(client),
             Some(id) => {
-                let fields = ["AccessKeyId", "Status", "CreateDate"];
+                let fields = ["AccessKeyId", "Status", "CreateDate", "Expiration"];
                 let owner = owner(args.user.as_deref());
                 Account { client, id }.show("ListAccessKeys", &owner, "AccessKeyMetadata", &fields)
             }
         },
-        KeyCommand::Deactivate(args) => {
-            change(args, "UpdateAccessKey", Some("Inactive"), "deactivated")
+        KeyCommand::Deactivate(args) => change(
+            args,
+            "UpdateAccessKey",
+            Some(("Status", "Inactive")),
+            "deactivated",
+        ),
+        KeyCommand::Activate(args) => change(
+            args,
+            "UpdateAccessKey",
+            Some(("Status", "Active")),
+            "activated",
+        ),
+        KeyCommand::Expire(args) => {
+            let what = format!("set the expiry {} for", args.when);
+            change(
+                &args.key,
+                "UpdateAccessKey",
+                Some(("Expiration", &args.when)),
+                &what,
+            )
         }
-        KeyCommand::Activate(args) => change(args, "UpdateAccessKey", Some("Active"), "activated"),
         KeyCommand::Remove(args) => change(args, "DeleteAccessKey", None, "removed"),
         KeyCommand::Kms(command) => kms_keys::run_one(client, command),
     }

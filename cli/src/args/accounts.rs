@@ -2,6 +2,10 @@
 
 use std::path::PathBuf;
 
+use cairn_model::typed;
+use cairn_objects::Timestamp;
+use cairn_world::Clock as _;
+use cairn_world::real::RealClock;
 use clap::{Args, Parser, Subcommand};
 
 use super::parse;
@@ -16,14 +20,16 @@ pub(crate) struct AccountArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Create an additional access key (a service account, in MinIO's terms). The secret key is shown only once
-    Add(KeyOwnerArgs),
+    /// Create an additional access key. The secret key is shown only once
+    Add(NewKeyArgs),
     /// List a user's access keys, without secret keys. Without --account, list the KMS keys
     List(ListKeysArgs),
     /// Deactivate an access key
     Deactivate(KeyArgs),
     /// Reactivate an access key
     Activate(KeyArgs),
+    /// Set or remove the time at which an access key expires
+    Expire(ExpireKeyArgs),
     /// Delete an access key
     Remove(KeyArgs),
     #[command(flatten)]
@@ -88,6 +94,42 @@ pub(crate) struct KeyOwnerArgs {
     /// User name. Defaults to the account's root user
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct NewKeyArgs {
+    #[command(flatten)]
+    pub(crate) owner: KeyOwnerArgs,
+    /// When the key expires: a time such as 2030-01-31T12:00:00Z, or a duration from now such as 90d. Defaults to the expiry
+    /// of your own key
+    #[arg(long, value_name = "WHEN", value_parser = expiry)]
+    pub(crate) expires: Option<String>,
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct ExpireKeyArgs {
+    #[command(flatten)]
+    pub(crate) key: KeyArgs,
+    /// A time such as 2030-01-31T12:00:00Z, a duration from now such as 90d, or `never`
+    #[arg(value_parser = expiry)]
+    pub(crate) when: String,
+}
+
+/// Parses when an access key expires. Returns it as the JSON API takes it.
+fn expiry(text: &str) -> Result<String, String> {
+    let text = typed::trim(text);
+    if text == "never" || Timestamp::from_rfc3339(text).is_some() {
+        return Ok(text.to_owned());
+    }
+    // A bare number could be meant as seconds, days or a year.
+    let has_unit = text.ends_with(|c: char| c.is_ascii_alphabetic());
+    let seconds = parse::seconds(text).ok().filter(|_| has_unit);
+    let seconds = seconds
+        .ok_or("expected a time such as 2030-01-31T12:00:00Z, a duration such as 90d, or never")?;
+    let at = RealClock::new()
+        .wall()
+        .saturating_add(seconds.saturating_mul(1_000));
+    Ok(Timestamp::from_millis(at).whole_second().to_iso8601())
 }
 
 #[derive(Debug, Parser)]
