@@ -106,6 +106,8 @@ pub struct Session {
     pub source_identity: Option<String>,
     /// The identity provider whose token was exchanged for the credentials.
     pub provider: Option<String>,
+    /// The ARN of the person or user that has assumed the role, for the logs. In a chain of roles, it is the first one.
+    pub started_by: Option<String>,
 }
 
 /// The values of condition keys that the protocol of a request knows, for example the address of the

@@ -178,6 +178,8 @@ fn kind_of(record: &AccountRecord, document: &Value) -> &'static str {
     match record.kind {
         UserDocument::KIND if document.get("parent").is_some() => "service-account",
         UserDocument::KIND => UserDocument::ARN,
+        // The policies of a user or group of the directory are stored like those of a group.
+        GroupDocument::KIND if record.name.starts_with("LDAP") => "ldap-mapping",
         GroupDocument::KIND => GroupDocument::ARN,
         RoleDocument::KIND => RoleDocument::ARN,
         ManagedPolicy::KIND => ManagedPolicy::ARN,

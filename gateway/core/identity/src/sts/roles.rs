@@ -122,6 +122,7 @@ impl Identities {
         let session = NewSession {
             name: input.session,
             provider: String::new(),
+            started_by: origin.user.acts_for().unwrap_or_else(|| origin.user.arn()),
             claims: Vec::new(),
             seconds,
             key_expires: origin.user.expires,
@@ -199,6 +200,7 @@ impl Identities {
             id: role.document.id.clone(),
             session: session.name,
             provider: session.provider,
+            started_by: session.started_by,
             claims: session.claims,
         };
         let (arn, id) = (described.arn(owner.account()), described.unique_id());
@@ -268,6 +270,7 @@ impl Identities {
                     .collect(),
                 source_identity: some(&parameters.source_identity),
                 provider: some(&session.provider),
+                started_by: some(&session.started_by),
             }),
             ..Limited::default()
         };
@@ -346,6 +349,8 @@ pub(super) struct NewSession {
     pub(super) name: String,
     /// The ARN of the identity provider, or an empty text.
     pub(super) provider: String,
+    /// The ARN of the caller, or an empty text if a token was exchanged.
+    pub(super) started_by: String,
     /// The claims that the session keeps from the token of the provider.
     pub(super) claims: Vec<Claim>,
     /// The duration.

@@ -129,6 +129,9 @@ pub(super) struct RoleSession {
     /// The drawn number of the account, or 0.
     #[prost(uint64, tag = "8")]
     pub(super) number: u64,
+    /// The ARN of the person or user that has called `AssumeRole`, or an empty text.
+    #[prost(string, tag = "270")]
+    pub(super) started_by: String,
     /// The claims that the session keeps from the token of the provider.
     #[prost(message, repeated, tag = "300")]
     pub(super) claims: Vec<Claim>,
@@ -306,6 +309,7 @@ impl Identities {
             transitive_tags: Vec::new(),
             source_identity: None,
             provider: None,
+            started_by: None,
         };
         let (user, policies) = match &issuer.identity {
             Identity::Limited(limited) => (Some(limited.arn.clone()), limited.policies.clone()),

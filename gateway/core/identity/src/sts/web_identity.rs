@@ -22,12 +22,12 @@ use super::jwt::{Claims, KeySet, UnverifiedToken, invalid};
 use super::parameters::{SessionParameters, Tag, check_name, duration};
 use super::person_sessions::PersonSession;
 use super::roles::{AssumedRole, DURATION_DEFAULT, NewSession};
-use crate::Identities;
 use crate::caller::Origin;
 use crate::iam::Directory;
 use crate::iam::documents::ProviderDocument;
 use crate::person::{Person, provider_of};
 use crate::users::{ROOT, User};
+use crate::{Identities, trail};
 
 /// The claims with which a provider sets session tags and the source identity.
 const TAGS: &str = "https://aws.amazon.com/tags";
@@ -175,6 +175,7 @@ impl Identities {
         let session = NewSession {
             name: input.session,
             provider: arn.clone(),
+            started_by: String::new(),
             claims: claims.kept()?,
             seconds,
             key_expires: None,
@@ -234,7 +235,9 @@ async fn verify(
     if !token.has_key(&known) {
         known = keys.keys(account, provider, true).await?;
     }
-    token.verify(&known, &provider.client_ids, received)
+    let claims = token.verify(&known, &provider.client_ids, received)?;
+    trail::subject(&provider.issuer(), claims.text("sub").unwrap_or_default());
+    Ok(claims)
 }
 
 /// Returns the person that a token describes.
