@@ -117,6 +117,22 @@ impl From<CommitError> for JobError {
     }
 }
 
+/// Names a new job in the audit log, with what it works on.
+fn note_targets(name: &str, kind: &str, specification: &Value) {
+    cairn_identity::trail::target("job", name);
+    cairn_identity::trail::target("job-kind", kind);
+    for (place, kind) in [
+        ("/bucket", "bucket"),
+        ("/objects/bucket", "bucket"),
+        ("/to/bucket", "bucket"),
+        ("/target", "backup-target"),
+    ] {
+        if let Some(name) = specification.pointer(place).and_then(Value::as_str) {
+            cairn_identity::trail::target(kind, name);
+        }
+    }
+}
+
 fn check_name(name: &str) -> Result<(), JobError> {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let has_length = (1..=limits::JOB_NAME_LEN_MAX).contains(&name.len());
@@ -231,6 +247,7 @@ impl Jobs {
         order: &Order,
         prepared: &Prepared,
     ) -> Result<(), JobError> {
+        note_targets(name, kind, &order.specification);
         let data: &Bytes = &prepared.data;
         if data.len() as u64 > pages::SERIES {
             let most = pages::SERIES >> 20;

@@ -186,6 +186,7 @@ impl Backups {
         check_rate(new.rate)?;
         let access = self.access(choice).await?;
         let name = access.name.clone();
+        cairn_identity::trail::target("backup-target", &name);
         self.register(access).await?;
         let now_ms = self.service.clock.wall();
         let set = |target: &mut Target| {

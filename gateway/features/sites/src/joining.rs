@@ -107,6 +107,7 @@ impl Exchange {
                 "only the check of a join takes `after`".to_owned(),
             ));
         }
+        cairn_identity::trail::target("site", &joining.name);
         let mut candidacy = self.candidacy(&joining).await?;
         // An empty cluster can also join an older release, which answers no questions.
         if candidacy.check.kind != JoinKind::Empty {

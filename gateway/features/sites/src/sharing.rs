@@ -155,6 +155,7 @@ impl Exchange {
     /// See [`SiteError`].
     #[boxed]
     pub async fn share(&self, request: &ShareRequest) -> Result<(), SiteError> {
+        cairn_identity::trail::target("bucket", &request.bucket);
         let mut all = self.require_members().await?.local_buckets().into_iter();
         let bucket = match (
             self.named_bucket(&request.bucket).await,

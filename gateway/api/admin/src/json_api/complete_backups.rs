@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::State;
 use cairn_backup_jobs::{BackupError, NewSchedule, PruneOrder, TargetChoice, parse_interval};
-use cairn_requests::json;
+use cairn_requests::{json, trail};
 use cairn_s3::Query;
 use http::{Request, Response, StatusCode};
 use serde::Deserialize;
@@ -76,6 +76,9 @@ async fn admit_for_target(
     let query = Query::try_from(request.uri().query())?;
     admit(gateway, request).await?;
     let name = query.get("target").map(str::to_owned);
+    if let Some(name) = &name {
+        trail::target("backup-target", name);
+    }
     name.ok_or_else(|| ApiError::invalid("target: this parameter is required"))
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
-use cairn_requests::json;
+use cairn_requests::{json, trail};
 use cairn_service::crypto::{KeyChange, KeyError, KeyInfo, KeyStatus};
 use http::{Request, Response, StatusCode};
 use serde::Deserialize;
@@ -42,6 +42,17 @@ enum Change {
     Enable,
     Disable,
     Delete,
+}
+
+impl Change {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Rotate => "rotate",
+            Self::Enable => "enable",
+            Self::Disable => "disable",
+            Self::Delete => "delete",
+        }
+    }
 }
 
 impl TryFrom<ChangedKey> for KeyChange {
@@ -115,6 +126,7 @@ pub(crate) async fn create(
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
     let NewKey { id } = json::read(&document, "a KMS key").map_err(ApiError::invalid)?;
+    trail::target("kms-key", &id);
     let key = gateway.service.create_key(&id).await?;
     Ok(json::answer(StatusCode::OK, &render(&key)))
 }
@@ -139,6 +151,7 @@ pub(crate) async fn change(
     let document = admit(&gateway, request).await?;
     let changed: ChangedKey =
         json::read(&document, "a change of a KMS key").map_err(ApiError::invalid)?;
+    trail::target("kms-key-change", changed.change.name());
     let change = KeyChange::try_from(changed).map_err(ApiError::invalid)?;
     let key = gateway.service.change_key(&id, change).await?;
     Ok(json::answer(StatusCode::OK, &render(&key)))

@@ -98,6 +98,7 @@ pub(crate) async fn enable(
         expected_owner: None,
     };
     let target = gateway.service.authorize(&target).await?;
+    cairn_requests::trail::target("bucket", enable.to.trim());
     let log = gateway
         .receipts
         .enable(&subject, target.bucket(), &enable)

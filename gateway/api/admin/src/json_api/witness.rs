@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use cairn_model::limits::PROOF_LEN_MAX;
 use cairn_requests::body::Incoming;
-use cairn_requests::json;
+use cairn_requests::{json, trail};
 use cairn_tlog::witness::TEXT;
 use http::Request;
 
@@ -43,7 +43,11 @@ pub(crate) async fn enable(State(gateway): Gateway, request: Request<Body>) -> A
 pub(crate) async fn trust(State(gateway): Gateway, request: Request<Body>) -> Answer {
     let log = json::read(&admit(&gateway, request).await?, "the key of a log")
         .map_err(ApiError::invalid)?;
-    done(gateway.receipts.witness().trust(&log).await)
+    let trusted = gateway.receipts.witness().trust(&log).await;
+    if let Ok(log) = &trusted {
+        trail::target("witnessed-log", &log.key);
+    }
+    done(trusted)
 }
 
 /// `POST /v1/witness/add-checkpoint`. The signature of the checkpoint is the only authentication.
