@@ -4,9 +4,11 @@ use percent_encoding::percent_decode_str;
 
 /// A query parameter is secret if its name ends in one of these. This also covers the parameters of STS, which reach S3 if
 /// a client has a bucket in its endpoint, and those of other services in a referer.
-const SECRET_ENDINGS: [&str; 8] = [
+const SECRET_ENDINGS: [&str; 9] = [
     "assertion",
     "customer-key",
+    // People sometimes type their password there.
+    "ldapusername",
     "password",
     "secret",
     "secretaccesskey",
@@ -51,7 +53,7 @@ mod tests {
             ),
             (
                 "https://s3.test/a?LDAPUsername=u&LDAPPassword=p?q&WebIdentityToken=t",
-                "https://s3.test/a?LDAPUsername=u&LDAPPassword=REDACTED&WebIdentityToken=REDACTED",
+                "https://s3.test/a?LDAPUsername=REDACTED&LDAPPassword=REDACTED&WebIdentityToken=REDACTED",
             ),
         ] {
             assert_eq!(without_secrets(url), shown);

@@ -1,5 +1,10 @@
 //! The lines of the audit log for the requests of a whole gateway, and a file that fails.
 
+mod objects;
+mod secrets;
+mod stage;
+mod targets;
+
 use std::io;
 
 use cairn_requests::trail::Trail;
@@ -11,7 +16,7 @@ use crate::fakes::{HandClock, Site};
 
 /// A file in memory, which can fail.
 #[derive(Clone, Debug, Default)]
-struct Lines(Arc<Mutex<(String, bool)>>);
+pub(crate) struct Lines(Arc<Mutex<(String, bool)>>);
 
 impl Write for Lines {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -39,7 +44,7 @@ impl Lines {
     }
 }
 
-fn parse(text: &str) -> Vec<Value> {
+pub(crate) fn parse(text: &str) -> Vec<Value> {
     let lines = text.lines();
     lines
         .map(|line| serde_json::from_str(line).unwrap())
@@ -52,7 +57,7 @@ async fn audited() -> (Site, Lines) {
     (site, lines)
 }
 
-async fn written(site: &Site, lines: &Lines) -> String {
+pub(crate) async fn written(site: &Site, lines: &Lines) -> String {
     site.gateway.finish_audit_log().await;
     lines.take()
 }

@@ -1,6 +1,7 @@
 //! Visits of the console, without a browser and a socket.
 
 mod archive;
+mod audit;
 mod provider;
 
 use std::time::Duration;

@@ -223,3 +223,33 @@ async fn a_foreign_answer_of_a_provider_is_refused() {
         assert_eq!(browser.cookie, "", "nobody is signed in");
     }
 }
+
+#[tokio::test]
+async fn the_audit_log_names_the_subject_of_each_sign_in() {
+    let (mut browser, provider) = open().await;
+    let file = crate::audit::tests::Lines::default();
+    browser.site.gateway.audit_to(file.clone());
+    let asked = begin(&mut browser, &provider).await;
+    prepare(&browser, &provider, "eve", asked.get("nonce").unwrap());
+    let end = format!(
+        "/provider/end?code=secret-code&state={}",
+        asked.get("state").unwrap()
+    );
+    assert_eq!(browser.visit(&end).await.status, 303);
+    assert_eq!(browser.visit(&end).await.status, 303);
+    sign_in(&mut browser, &provider).await;
+    let token = provider.token.lock().unwrap().clone();
+    let secrets = [token.as_str(), "secret-code", "refresh-", "s/cret"];
+    let fields = ["event", "provider", "subject", "person", "error"];
+    let (url, address) = (&provider.url, &provider.url["http://".len()..]);
+    let anna = format!("arn:aws:sts::000000000002:federated-user/oidc/{address}/anna");
+    let expected = json!([
+        ["refusal", url, "eve", null, "AccessDenied"],
+        ["refusal", null, null, null, "SignInFailed"],
+        ["change", url, "anna", anna, null],
+    ]);
+    assert_eq!(
+        audit::sign_ins(&browser, &file, &fields, &secrets).await,
+        expected
+    );
+}

@@ -1,0 +1,101 @@
+//! Who has changed which user, key, group or policy, through each API.
+
+use serde_json::json;
+
+use super::stage::Stage;
+use super::*;
+
+const MC: [(&str, &str); 1] = [("user-agent", "MinIO (linux; amd64) madmin-go/3.0.70 mc/1")];
+
+#[tokio::test]
+async fn a_change_of_iam_names_the_records_and_what_they_have_gained() {
+    let stage = Stage::with_objects(&[]).await;
+    let anna = stage.anna().await;
+    let admin = "arn:aws:iam::aws:policy/AdministratorAccess";
+    let attach = json!({ "UserName": "anna", "PolicyArn": admin });
+    stage.iam("AttachUserPolicy", attach).await;
+    let key = anna.access_key.as_str();
+    let deactivate = json!({ "UserName": "anna", "AccessKeyId": key, "Status": "Inactive" });
+    stage.iam("UpdateAccessKey", deactivate).await;
+    let group = r#"{"group":"admins","members":["anna"],"isRemove":false}"#;
+    let members = (Method::PUT, "/minio/admin/v3/update-group-members");
+    let got = stage
+        .send(&stage.site.signer("alice"), members, &MC, group)
+        .await;
+    assert_eq!(got.status, 200, "{}", got.text());
+    let events = stage.audit().await;
+    let [attached, deactivated, joined] = &events[..] else {
+        panic!("{events:?}");
+    };
+    let anna = |field: &str, entry: String| json!({ "kind": "user", "name": "anna", "account": "alice", "change": "changed", field: [entry] });
+    assert_eq!(
+        attached["targets"],
+        json!([anna("added", format!("policy:{admin}"))])
+    );
+    let inactive = json!({
+        "kind": "access-key", "name": key, "account": "alice", "change": "changed", "fields": ["is_inactive=true"],
+    });
+    assert_eq!(deactivated["targets"][1], inactive);
+    let created =
+        json!({ "kind": "group", "name": "admins", "account": "alice", "change": "created" });
+    let targets = joined["targets"].as_array().unwrap();
+    assert!(targets.contains(&created), "{joined}");
+    assert!(
+        targets.contains(&anna("added", "group:admins".to_owned())),
+        "{joined}"
+    );
+    assert_eq!(joined["bucket"], Value::Null, "there is no bucket minio");
+}
+
+#[tokio::test]
+async fn a_refused_change_names_what_it_has_asked_for() {
+    let stage = Stage::with_objects(&[]).await;
+    let anna = stage.anna().await;
+    let attach = r#"{"UserName":"anna","PolicyArn":"arn:aws:iam::aws:policy/AdministratorAccess"}"#;
+    let request = (Method::POST, "/v1/iam/AttachUserPolicy");
+    assert_eq!(stage.send(&anna, request, &[], attach).await.status, 403);
+    let expected = json!([
+        { "kind": "user", "name": "anna", "account": "alice" },
+        { "kind": "policy", "name": "AdministratorAccess", "account": "alice" },
+    ]);
+    assert_eq!(stage.audit().await[0]["targets"], expected);
+}
+
+#[tokio::test]
+async fn other_changes_name_the_targets_in_their_path_and_document() {
+    let stage = Stage::with_objects(&[]).await;
+    let root = stage.site.signer("root");
+    let carol = r#"{"id":"carol","access_key":"carolkey","secret_key":"carolsecret"}"#;
+    let carols = ["account carol", "access-key carolkey"];
+    let cases: [(_, _, &[&str]); 4] = [
+        ((Method::POST, "/v1/users"), carol, &carols),
+        (
+            (Method::DELETE, "/v1/users/carolkey"),
+            "",
+            &[carols[1], carols[0]],
+        ),
+        (
+            (Method::POST, "/v1/keys"),
+            r#"{"id":"payroll"}"#,
+            &["kms-key payroll"],
+        ),
+        (
+            (Method::PUT, "/v1/buckets/bucket/quota"),
+            r#"{"bytes":9}"#,
+            &["bucket bucket"],
+        ),
+    ];
+    for (request, document, expected) in cases {
+        stage.send(&root, request, &[], document).await;
+        let line = &stage.audit().await[0];
+        let text = |value: &Value| value.as_str().unwrap().to_owned();
+        let targets = line["targets"].as_array().into_iter().flatten();
+        let targets = targets.map(|one| format!("{} {}", text(&one["kind"]), text(&one["name"])));
+        let bucket = line["bucket"].as_str().map(|name| format!("bucket {name}"));
+        assert_eq!(
+            targets.chain(bucket).collect::<Vec<_>>(),
+            expected,
+            "{line}"
+        );
+    }
+}
