@@ -261,8 +261,8 @@ pub(crate) struct ServeArgs {
         value_parser = parse::range
     )]
     pub(crate) trusted_proxies: Vec<AddressRange>,
-    /// Audit log file, or - for standard output. The log has one JSON line per administrative change and per denied
-    /// request
+    /// Audit log file, or - for standard output. The log has one JSON line per administrative change, sign-in and
+    /// denial
     #[arg(long, value_name = "FILE", env = "CAIRN_AUDIT_LOG", value_parser = setting::path())]
     pub(crate) audit_log: Option<PathBuf>,
     /// Target for bucket event notifications, for example orders=https://hooks.example/s3. Can be repeated, or given as
