@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::stage::{Stage, fields};
 use super::*;
-use crate::fakes::Fault;
+use crate::fakes::{Fault, Signer};
 
 const COMMIT: (Method, &str) = (Method::POST, "/v1/buckets/bucket/commit");
 
@@ -162,7 +162,7 @@ async fn a_job_has_lines_for_what_it_has_changed_and_was_refused() {
 }
 
 #[tokio::test]
-async fn a_line_names_who_is_behind_a_session() {
+async fn a_line_names_who_is_behind_a_session_or_a_service_account() {
     let stage = Stage::with_objects(&["a"]).await;
     let anna = stage.anna().await;
     let trust = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"000000000002"},"Action":"sts:AssumeRole"}}"#;
@@ -173,8 +173,27 @@ async fn a_line_names_who_is_behind_a_session() {
     let role = stage.session(&anna, assume).await;
     let federated = "Action=GetFederationToken&Name=bob";
     let federated = stage.session(&anna, federated).await;
-    stage.audit().await;
-    for signer in [role, federated] {
+    let own =
+        json!({ "Statement": { "Effect": "Allow", "Action": "s3:ListBucket", "Resource": "*" } });
+    let asked = json!({ "UserName": "anna", "PolicyDocument": own.to_string() }).to_string();
+    let path = "/v1/accounts/alice/CreateServiceAccount";
+    let created = stage
+        .site
+        .call_as("root", Method::POST, path, &[], asked)
+        .await;
+    let created: Value = serde_json::from_slice(&created.body).unwrap();
+    let text = |name: &str| created["AccessKey"][name].as_str().unwrap().to_owned();
+    let service_account = Signer {
+        access_key: text("AccessKeyId"),
+        secret_key: text("SecretAccessKey"),
+        ..anna.clone()
+    };
+    let line = stage.audit().await.pop().unwrap();
+    let mut targets = line["targets"].as_array().unwrap().iter();
+    let target = targets.find(|target| target["kind"] == "service-account");
+    let added = target.unwrap()["added"].as_array().unwrap();
+    assert!(added.contains(&json!("parent:anna")), "{line}");
+    for signer in [role, federated, service_account] {
         let got = stage
             .send(&signer, (Method::GET, "/bucket/a"), &[], "")
             .await;

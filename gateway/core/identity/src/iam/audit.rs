@@ -14,6 +14,7 @@ use super::documents::{
     GroupDocument, ManagedPolicy, ProviderDocument, Record, RoleDocument, UserDocument,
 };
 use super::request::{Request, Target as Named};
+use super::service_accounts::OWNER;
 use super::users::Who;
 use crate::trail::{self, Change, Target, shortened};
 
@@ -72,7 +73,11 @@ impl Difference<'_> {
             let before = before.and_then(|before| parse(before));
             self.record(record, before.as_ref(), parse(record).as_ref())
         });
-        let keys = self.new.key_changes.iter().map(|change| self.key(change));
+        let keys = self
+            .new
+            .key_changes
+            .iter()
+            .filter_map(|change| self.key(change));
         let of_account = |target| Target {
             account: Some(self.account.to_owned()),
             ..target
@@ -113,7 +118,7 @@ impl Difference<'_> {
         }
     }
 
-    fn key(&self, change: &KeyChange) -> Target {
+    fn key(&self, change: &KeyChange) -> Option<Target> {
         let (access_key, change, field) = match change {
             KeyChange::Create { access_key, .. } if self.had_key(access_key) => {
                 (access_key, Change::Changed, Some("secret_key".to_owned()))
@@ -129,11 +134,11 @@ impl Difference<'_> {
             KeyChange::Remove { access_key } => (access_key, Change::Deleted, None),
             KeyChange::RequireAccountKey { access_key } => (access_key, Change::Changed, None),
         };
-        Target {
+        Some(Target {
             change: Some(change),
             fields: field.into_iter().collect(),
             ..Target::new("access-key", access_key)
-        }
+        })
     }
 
     fn had_key(&self, access_key: &str) -> bool {
@@ -152,14 +157,15 @@ impl Difference<'_> {
                 Some(Value::Object(named)) => named.keys().cloned().collect(),
                 Some(one) => Vec::from_iter(id_of(one)),
             };
-            for id in ids {
+            for id in &ids {
+                let id = id.strip_prefix(OWNER).unwrap_or(id);
                 let name = match kind {
-                    "policy" => self.name::<ManagedPolicy>(&id),
-                    "group" => self.name::<GroupDocument>(&id),
-                    "parent" => self.name::<UserDocument>(&id),
+                    "policy" => self.name::<ManagedPolicy>(id),
+                    "group" => self.name::<GroupDocument>(id),
+                    "parent" => self.name::<UserDocument>(id),
                     _ => None,
                 };
-                members.insert(format!("{kind}:{}", name.unwrap_or(&id)));
+                members.insert(format!("{kind}:{}", name.unwrap_or(id)));
             }
         }
         members
@@ -244,7 +250,7 @@ fn compare(path: &str, old: &Value, new: &Value, fields: &mut Vec<String>) {
 /// Describes what a request names, for a line about a request that has changed nothing.
 pub(super) fn named(account: &str, request: &Request) -> Vec<Target> {
     let target = match &request.target {
-        Named::Account => None,
+        Named::Account | Named::OwnKeys => None,
         Named::User(Who::Root) => Some(Target::new(UserDocument::ARN, "root")),
         Named::User(Who::Named(name)) => Some(Target::new(UserDocument::ARN, name)),
         Named::Group(name) => Some(Target::new(GroupDocument::ARN, name)),

@@ -27,7 +27,7 @@ use super::users::Who;
 use crate::caller::Limited;
 
 /// Precedes the ID of the owner. Older releases find no such user, and refuse the access key.
-const OWNER: &str = "owner:";
+pub(super) const OWNER: &str = "owner:";
 /// The inline policy with the own policy of a service account.
 const OWN_POLICY: &str = "limit:policy";
 /// Stands for no own policy. The inline policy is never removed, because at another site a removal would win over a

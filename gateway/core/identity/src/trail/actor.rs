@@ -8,6 +8,9 @@ impl User {
     #[must_use]
     pub fn acts_for(&self) -> Option<String> {
         let limited = self.limited()?;
+        if let Some(owner) = limited.owner_arn() {
+            return Some(owner.to_owned());
+        }
         match &limited.kind {
             LimitedKind::User => None,
             LimitedKind::Person(person) | LimitedKind::PersonalKey(person) => {
