@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use async_trait::async_trait;
 use axum::body::Body;
 use cairn_grpc::Host;
+use cairn_model::planted::{Bug, planted};
 use cairn_requests::Client;
 use futures_util::future::BoxFuture;
 use http::header::{HOST, HeaderValue};
@@ -37,7 +38,9 @@ pub(crate) fn answer(gateway: &Gateway, request: Request<Body>) -> BoxFuture<'_,
 impl Host for Reached {
     async fn respond(&self, mut request: Request<cairn_grpc::Body>) -> Response<cairn_grpc::Body> {
         // Policies see the address and the TLS of the client. The host that it has called could name a bucket.
-        request.extensions_mut().insert(self.client);
+        if !planted(Bug::AccessGrpcForgetsClient) {
+            request.extensions_mut().insert(self.client);
+        }
         request
             .headers_mut()
             .insert(HOST, HeaderValue::from_static(loopback::HOST));

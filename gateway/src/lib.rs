@@ -52,6 +52,8 @@ mod website;
 pub mod witness_port;
 
 #[cfg(test)]
+mod entry_points;
+#[cfg(test)]
 mod fakes;
 
 pub use cairn_admin::minio_admin::DISABLED_TAG;

@@ -41,6 +41,8 @@ use tokio::sync::{Semaphore, watch};
 use self::buffers::BufferSizes;
 use self::overflow::Overflow;
 use self::spelling::Spelling;
+#[cfg(test)]
+pub(crate) use self::takeover::Takeover;
 pub(crate) use self::websocket::WebSocketUpgrade;
 use crate::gateway::Gateway;
 use crate::tls::Tls;

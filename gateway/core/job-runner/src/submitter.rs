@@ -11,6 +11,7 @@ use std::sync::Arc;
 use cairn_data::origin::Principal;
 use cairn_identity::iam::KeyHolder;
 use cairn_identity::{Identity, Origin, User};
+use cairn_model::planted::{Bug, planted};
 use cairn_objects::{Code, S3Error};
 use cairn_policy::{Context, Key, Plain};
 use cairn_service::Service;
@@ -97,6 +98,9 @@ impl Submitter {
             return Err(S3Error::because(Code::AccessDenied, message));
         };
         let value = |key: &Plain| {
+            if *key == Plain::SourceIp && planted(Bug::AccessJobForgetsClient) {
+                return None;
+            }
             let value = origin.conditions.value(&Key::Plain(*key), 0)?;
             Some((key.name().to_owned(), value.into_owned()))
         };
