@@ -160,8 +160,10 @@ struct Collector {
 struct Held {
     /// The buckets by ID, with their first caller.
     buckets: BTreeMap<u64, (Arc<UsedBucket>, Arc<User>)>,
-    /// The last decision for each bucket, key and usage. A refusal can be revised with newer rows.
-    decided: BTreeMap<(u64, String, Usage), Access>,
+    /// What was allowed, by bucket, key and usage. An operation can decide more than once.
+    allowed: BTreeMap<(u64, String, Usage), Access>,
+    /// What was refused. Another version of the same object may be allowed.
+    refused: BTreeMap<(u64, String, Usage), Access>,
     /// The changes of the commands that have no reply yet.
     sent: BTreeMap<CommandId, Vec<Access>>,
     changed: Vec<Access>,
@@ -170,7 +172,7 @@ struct Held {
 
 impl Held {
     fn is_full(&self) -> bool {
-        self.decided.len() + self.changed.len() >= HELD_MAX
+        self.allowed.len() + self.refused.len() + self.changed.len() >= HELD_MAX
     }
 
     fn decide(&mut self, decision: &Decision<'_>) {
@@ -198,10 +200,16 @@ impl Held {
                 .map_or(Outcome::Allowed, |error| Outcome::Refused(error.clone())),
         };
         let place = (decision.bucket.id, key.to_owned(), decision.usage);
-        if self.is_full() && !self.decided.contains_key(&place) {
+        if self.is_full() {
             self.omitted += 1;
+        } else if decision.refusal.is_some() {
+            // An allowed change is only remembered to show that it has failed.
+            if decision.usage != Usage::Read {
+                self.allowed.remove(&place);
+            }
+            self.refused.insert(place, access);
         } else {
-            self.decided.insert(place, access);
+            self.allowed.insert(place, access);
         }
     }
 
@@ -223,7 +231,7 @@ impl Held {
                 String::from_utf8_lossy(effect.key).into_owned(),
                 effect.usage,
             );
-            let decided = self.decided.get(&place);
+            let decided = self.allowed.get(&place);
             Access {
                 bucket: Arc::clone(bucket),
                 user: Arc::clone(decided.map_or(user, |decided| &decided.user)),
@@ -238,7 +246,8 @@ impl Held {
 
     /// Removes the accesses, apart from those of commands without a reply.
     fn take(&mut self) -> Accesses {
-        let decided = std::mem::take(&mut self.decided).into_values();
+        let allowed = std::mem::take(&mut self.allowed).into_values();
+        let decided = allowed.chain(std::mem::take(&mut self.refused).into_values());
         Accesses {
             all: decided.chain(self.changed.drain(..)).collect(),
             omitted: std::mem::take(&mut self.omitted),
@@ -328,7 +337,7 @@ impl Service {
             }
             // The audit log needs only refusals. A lock can still refuse a deletion that the policies allow.
             if decision.refusal.is_none() && decision.usage != Usage::Delete {
-                return revise(decision);
+                return;
             }
         }
         // An outage is no decision.
@@ -342,15 +351,6 @@ impl Service {
     }
 }
 
-/// Forgets an earlier refusal of what is now allowed.
-fn revise(decision: &Decision<'_>) {
-    if let Some(collector) = origin::observer().as_deref().and_then(Collector::of) {
-        let key = decision.key.map_or("", ObjectKey::as_str).to_owned();
-        let place = (decision.bucket.id, key, decision.usage);
-        lock(&collector.held).decided.remove(&place);
-    }
-}
-
 /// Returns the accesses of a request so far, if a log needs any.
 #[must_use]
 pub fn of_request(observer: &dyn Observer) -> Accesses {
@@ -359,8 +359,9 @@ pub fn of_request(observer: &dyn Observer) -> Accesses {
     };
     let held = lock(&collector.held);
     let changes = held.changed.iter().chain(held.sent.values().flatten());
+    let decided = held.allowed.values().chain(held.refused.values());
     Accesses {
-        all: held.decided.values().chain(changes).cloned().collect(),
+        all: decided.chain(changes).cloned().collect(),
         omitted: held.omitted,
     }
 }
