@@ -194,11 +194,11 @@ fn access_keys_end_when_they_did_in_minio() {
     }
     assert_eq!(read("over"), [403]);
 
-    // The user of such a key cannot remove its end, whatever it may do otherwise.
-    let attach = ["policy", "attach", "IAMFullAccess", "--user", "inherits"];
+    // Such a key cannot remove its end, whatever its user may do.
+    let attach = ["policy", "attach", "IAMFullAccess", "--user", "anna"];
     must_run(&mut server.admin(&[&attach[..], &["--account", "root"]].concat()));
-    let remove = Call::new("POST", "v1/iam/DeleteUserPolicy")
-        .body(r#"{"UserName":"inherits","PolicyName":"minio-end"}"#);
+    let remove = Call::new("POST", "v1/iam/UpdateAccessKey")
+        .body(r#"{"UserName":"inherits","AccessKeyId":"inherits","Expiration":"never"}"#);
     assert_eq!(statuses(&server, "inherits", [remove]), [403]);
 
     import(&seconds_from_now(1));

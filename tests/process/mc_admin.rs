@@ -186,6 +186,77 @@ fn access_keys_of_a_user_follow_it() {
     server.stop();
 }
 
+#[test]
+fn users_manage_their_own_service_accounts() {
+    let site = Site::new(1);
+    let server = site.start();
+    let Some(mc) = Mc::new(&site, &server) else {
+        return;
+    };
+    let denial = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["admin:CreateServiceAccount"]}]}"#;
+    for (name, text) in [("readers.json", READERS), ("denial.json", denial)] {
+        std::fs::write(site.home().join(name), text).expect("a file");
+    }
+    make_bucket(&server.client, "photos");
+    must_put(&server.client, "photos/a", b"a");
+    let alias = |name: &str, key: &str| {
+        mc.run(&format!(
+            "alias set {name} {} {key} {key}-secret --api S3v4",
+            server.endpoint
+        ))
+    };
+    for name in ["anna", "bert"] {
+        mc.run(&format!("admin user add new {name} {name}-secret"));
+        alias(name, name);
+    }
+    mc.run("admin policy attach new readwrite --user anna");
+    let expire = [
+        "key",
+        "expire",
+        "anna",
+        "30d",
+        "--user=anna",
+        "--account=root",
+    ];
+    must_run(&mut server.admin(&expire));
+
+    let created = mc.run("admin accesskey create anna --json");
+    let created: serde_json::Value = serde_json::from_str(&created).expect("JSON");
+    let key = created["accessKey"].as_str().expect("an access key");
+    assert!(created["expiration"].as_str() > Some("2000"), "{created}");
+    mc.run(&format!(
+        "admin accesskey edit anna {key} --secret-key {key}-secret"
+    ));
+    assert_eq!(may(&server, key), [200, 200]);
+    alias("app", key);
+    assert!(
+        mc.fail("admin accesskey create app")
+            .contains("not authorized")
+    );
+    mc.run(&format!(
+        "admin user svcacct edit anna {key} --policy readers.json"
+    ));
+    assert_eq!(may(&server, key), [200, 403]);
+    let policy = mc.run(&format!("admin user svcacct info anna {key} --policy"));
+    assert!(policy.contains("photos/*"), "{policy}");
+    let later = format!("admin accesskey edit anna {key} --expiry-duration 2000h");
+    assert!(mc.fail(&later).contains("Your access key expires"));
+    assert!(mc.run("admin accesskey list anna").contains(key));
+
+    assert!(!mc.run("admin accesskey list bert").contains(key));
+    mc.fail("admin user svcacct add bert anna");
+    mc.fail(&format!("admin accesskey remove bert {key}"));
+    mc.run("admin policy create new denial denial.json");
+    mc.run("admin policy attach new denial --user anna");
+    assert!(
+        mc.fail("admin accesskey create anna")
+            .contains("explicit deny")
+    );
+    mc.run(&format!("admin accesskey remove anna {key}"));
+    assert_eq!(may(&server, key), [403, 403]);
+    server.stop();
+}
+
 /// A command that prints lines until it is dropped.
 struct Watch(Child);
 

@@ -26,6 +26,7 @@ mod growth;
 mod life;
 mod members;
 mod offered;
+mod organisations;
 mod pools;
 mod receipts;
 mod release;

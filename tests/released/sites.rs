@@ -6,6 +6,7 @@
 //! processes now.
 
 mod account_numbers;
+mod keys;
 mod membership;
 mod rounds;
 mod sharing;

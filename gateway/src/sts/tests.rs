@@ -1,6 +1,8 @@
 //! STS over HTTP, and the requests that temporary credentials sign.
 
+mod expiry;
 mod identities;
+mod own_sessions;
 mod roles;
 mod sessions;
 

@@ -7,7 +7,7 @@ import re
 import sys
 
 from minio import Minio, MinioAdmin
-from minio.credentials import StaticProvider
+from minio.credentials import AssumeRoleProvider, StaticProvider
 from minio.error import MinioAdminException, S3Error
 
 ROOT = (os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"])
@@ -35,6 +35,12 @@ def writes(keys):
     return is_allowed(lambda: connect(Minio, keys).put_object("photos", "a", io.BytesIO(b"abc"), 3))
 
 
+def session(keys, **options):
+    provider = AssumeRoleProvider(sts_endpoint=sys.argv[1], access_key=keys[0], secret_key=keys[1], **options)
+    issued = provider.retrieve()
+    return issued.access_key, issued.secret_key, issued.session_token
+
+
 def new_key(admin, **options):
     created = json.loads(admin.add_service_account(**options))["credentials"]
     return created["accessKey"], created["secretKey"]
@@ -59,6 +65,11 @@ root.user_add(*ANNA)
 for _ in range(2):
     root.policy_set("readonly,writeonly", user="anna")
 assert writes(ANNA) and not is_allowed(anna.info)
+assert writes(new_key(anna))
+elsewhere = {"Effect": "Allow", "Action": ["s3:*"], "Resource": ["arn:aws:s3:::photos/elsewhere/*"]}
+for caller in (ROOT, ANNA):
+    assert writes(session(caller)) and not is_allowed(connect(MinioAdmin, session(caller)).user_list)
+    assert not writes(session(caller, policy=json.dumps({"Version": "2012-10-17", "Statement": [elsewhere]})))
 
 root.policy_set("diagnostics", user="anna")
 assert is_allowed(anna.info) and not writes(ANNA)

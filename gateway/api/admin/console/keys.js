@@ -35,7 +35,8 @@ export const accessKeys = async (account, owner, redraw) => {
   })
   const row = (key, index) => h('li', {},
     h('div', {}, h('code', {}, key.AccessKeyId),
-      h('div', { class: 'quiet small' }, [key.Status === 'Active' ? 'Active' : 'Inactive', `created ${time(key.CreateDate)}`, uses[index]].filter(Boolean).join(', '))),
+      h('div', { class: 'quiet small' }, [key.Status === 'Active' ? 'Active' : 'Inactive', `created ${time(key.CreateDate)}`,
+        key.Expiration && `valid until ${time(key.Expiration)}`, uses[index]].filter(Boolean).join(', '))),
     h('div', { class: 'actions' }, button(key.Status === 'Active' ? 'Deactivate' : 'Activate', () => change(key), { kind: 'plain' }),
       button('Delete', () => remove(key), { kind: 'plain danger' })))
   const isFull = found.length >= KEYS_MAX

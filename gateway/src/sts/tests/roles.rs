@@ -346,7 +346,12 @@ async fn unbuilt_operations_of_sts_answer_with_their_name() {
         ),
         ("GetSessionToken", &mfa[..], 501, "Multi-factor"),
         ("", &[][..], 400, "Action"),
-        ("AssumeRole", &[][..], 400, "RoleArn"),
+        (
+            "AssumeRole",
+            &[("RoleArn", "arn:aws:iam::1:role/x")][..],
+            400,
+            "RoleSessionName",
+        ),
         (
             "GetSessionToken",
             &[("DurationSeconds", "1")][..],

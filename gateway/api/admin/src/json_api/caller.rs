@@ -123,7 +123,7 @@ pub(crate) async fn show(
     let actions = OperatorAction::ALL.iter();
     let actions = actions.filter(|action| identities.may_operate(&origin, **action));
     let actions: Vec<&str> = actions.map(|action| action.name()).collect();
-    let caller = json!({
+    let mut caller = json!({
         "arn": user.arn(),
         "user_id": user.unique_id(),
         "account": user.id,
@@ -132,6 +132,9 @@ pub(crate) async fn show(
         "operator_actions": actions,
         "temporary": user.is_temporary(),
     });
+    if let Some((members, expires)) = caller.as_object_mut().zip(user.expires) {
+        members.insert("key_expires".to_owned(), json!(expires.to_iso8601()));
+    }
     Ok(json::answer(StatusCode::OK, &caller))
 }
 

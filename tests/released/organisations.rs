@@ -1,0 +1,247 @@
+//! Service accounts, keys that expire and named administrators: the data of feature level 23.
+//!
+//! `level-23/organisations.tar.gz` has the directory that [`service_accounts_of_a_release_gain_nothing_by_the_upgrade`] leaves,
+//! so it also has the service accounts of release 0.2.0. With an absolute path in `CAIRN_ARCHIVE`, the test packs it into this
+//! file.
+
+use cairn_compat_suite::{Call, Client};
+use cairn_model::format_version::FEATURE_LEVEL;
+use cairn_tests::binary;
+use cairn_tests::s3::{make_bucket, must_put};
+use cairn_tests::sites::{SitePair, iam};
+use serde_json::{Value, json};
+
+use crate::growth::archive_if_asked;
+use crate::replication::{new_directory, one_directory};
+use crate::versions::{as_released, send};
+use crate::{clock, release};
+
+const USERS: &str = "arn:aws:iam::000000000001:user";
+const OBJECTS: [&str; 6] = ["copied", "denied", "granted", "home/anna", "later", "named"];
+/// The service accounts of the release, each with what it may do after the upgrade.
+const COPIES: [(&str, &str); 5] = [
+    ("plain", "copied named"),
+    ("limited", ""),
+    ("imported", "copied"),
+    ("ending", "copied"),
+    ("ofroot", "copied denied granted home/anna later named"),
+];
+const FAR: &str = "2200-01-01T00:00:00.000Z";
+
+fn statement(effect: &str, objects: &[&str]) -> Value {
+    let arn = |object: &&str| format!("arn:aws:s3:::files/{object}");
+    let resources: Vec<String> = objects.iter().map(arn).collect();
+    json!({ "Effect": effect, "Action": ["s3:GetObject"], "Resource": resources })
+}
+
+fn policy(statements: &[Value]) -> Value {
+    json!({ "Version": "2012-10-17", "Statement": statements })
+}
+
+pub(crate) fn reading(objects: &[&str]) -> String {
+    policy(&[statement("Allow", objects)]).to_string()
+}
+
+/// Carries out an operation of IAM in the account `root`.
+pub(crate) fn manage(root: &Client, operation: &str, parameters: &Value) {
+    let call = Call::new("POST", &format!("v1/accounts/root/{operation}"));
+    send(root, &call.body(parameters.to_string()), 200);
+}
+
+/// Returns parameters with an access key, whose secret key follows from it.
+pub(crate) fn with_key(key: &str, mut parameters: Value) -> Value {
+    if let Some(members) = parameters.as_object_mut() {
+        members.insert("AccessKeyId".to_owned(), key.into());
+        members.insert("SecretAccessKey".to_owned(), format!("{key}-secret").into());
+    }
+    parameters
+}
+
+pub(crate) fn as_key(root: &Client, key: &str) -> Client {
+    root.with_credentials(key, &format!("{key}-secret"))
+}
+
+pub(crate) fn add_user(root: &Client, name: &str, path: &str, objects: &[&str]) {
+    manage(
+        root,
+        "CreateUser",
+        &json!({ "UserName": name, "Path": path }),
+    );
+    manage(
+        root,
+        "CreateAccessKey",
+        &with_key(name, json!({ "UserName": name })),
+    );
+    put_policy(root, name, "first", objects);
+}
+
+fn put_policy(root: &Client, user: &str, name: &str, objects: &[&str]) {
+    let policy =
+        json!({ "UserName": user, "PolicyName": name, "PolicyDocument": reading(objects) });
+    manage(root, "PutUserPolicy", &policy);
+}
+
+/// Creates a service account as `mc` does.
+fn add_service_account(root: &Client, key: &str, mut document: Value) {
+    if let Some(members) = document.as_object_mut() {
+        members.insert("accessKey".to_owned(), key.into());
+        members.insert("secretKey".to_owned(), format!("{key}-secret").into());
+    }
+    let (secret, random) = (release::SECRET_KEY, [7; cairn_keys::DOCUMENT_RANDOM_LEN]);
+    let sealed =
+        cairn_keys::seal_document(secret.as_bytes(), &random, document.to_string().as_bytes());
+    let call = Call::new("PUT", "minio/admin/v3/add-service-account");
+    send(root, &call.body(sealed.expect("it is encrypted")), 200);
+}
+
+/// Returns the objects that an access key can read, and the administration that it can use.
+fn rights(root: &Client, key: &str) -> Vec<&'static str> {
+    let reads = OBJECTS.map(|object| (object, Call::new("GET", &format!("files/{object}"))));
+    let others = [
+        ("iam", iam::call("ListUsers")),
+        ("cluster", Call::new("GET", "v1/cluster")),
+    ];
+    let client = as_key(root, key);
+    let is_allowed = |call: &Call| match client.send(call).expect("the server answers").status {
+        200 => true,
+        403 => false,
+        other => panic!("{key}: {} has the status {other}", call.path),
+    };
+    let all = reads.into_iter().chain(others);
+    all.filter(|(_, call)| is_allowed(call))
+        .map(|(name, _)| name)
+        .collect()
+}
+
+/// Creates service accounts whose user gains and loses permissions afterwards, in ways that the release did not pass on.
+fn write_copies(root: &Client) {
+    make_bucket(root, "files");
+    for object in OBJECTS {
+        must_put(root, &format!("files/{object}"), b"text");
+    }
+    add_user(root, "anna", "/", &["copied", "denied"]);
+    add_user(
+        root,
+        "imported",
+        "/access-keys/anna/",
+        &["copied", "denied"],
+    );
+    let own = policy(&[statement("Allow", &["denied", "later"])]);
+    add_service_account(root, "plain", json!({ "targetUser": "anna" }));
+    add_service_account(
+        root,
+        "limited",
+        json!({ "targetUser": "anna", "policy": own }),
+    );
+    add_service_account(
+        root,
+        "ending",
+        json!({ "targetUser": "anna", "expiration": FAR }),
+    );
+    add_service_account(root, "ofroot", json!({}));
+    put_policy(root, "anna", "later", &["later", "home/${aws:username}"]);
+    let all = json!({ "UserName": "anna", "PolicyArn": "arn:aws:iam::aws:policy/IAMFullAccess" });
+    manage(root, "AttachUserPolicy", &all);
+    let about = |effect: &str, object: &str, user: &str| {
+        let mut statement = statement(effect, &[object]);
+        if let Some(members) = statement.as_object_mut() {
+            members.insert(
+                "Principal".to_owned(),
+                json!({ "AWS": format!("{USERS}/{user}") }),
+            );
+        }
+        statement
+    };
+    let policy = policy(&[
+        about("Deny", "denied", "anna"),
+        about("Allow", "granted", "anna"),
+        about("Allow", "named", "access-keys/anna/plain"),
+    ]);
+    let put = Call::new("PUT", "files").query("policy", "");
+    send(root, &put.body(policy.to_string()), 204);
+}
+
+fn write_new_records(root: &Client) {
+    let own = policy(&[statement("Allow", &["denied", "later"])]);
+    add_service_account(
+        root,
+        "new",
+        json!({ "targetUser": "anna", "expiration": FAR }),
+    );
+    add_service_account(
+        root,
+        "newlimited",
+        json!({ "targetUser": "anna", "policy": own }),
+    );
+    manage(
+        root,
+        "CreateAccessKey",
+        &with_key("expired", json!({ "UserName": "anna" })),
+    );
+    let past = json!({ "UserName": "anna", "AccessKeyId": "expired", "Expiration": "2020-01-01T00:00:00Z" });
+    manage(root, "UpdateAccessKey", &past);
+    add_user(root, "auditor", "/", &["named"]);
+    let policy = "arn:aws:iam::aws:policy/CairnReadOnlyAdministrator";
+    manage(
+        root,
+        "AttachUserPolicy",
+        &json!({ "UserName": "auditor", "PolicyArn": policy }),
+    );
+}
+
+fn must_be_there(root: &Client) {
+    let of_anna = "copied granted home/anna later iam";
+    for (key, expected) in COPIES.into_iter().chain([
+        ("anna", of_anna),
+        ("new", of_anna),
+        ("newlimited", "later"),
+        ("expired", ""),
+        ("auditor", "named iam cluster"),
+    ]) {
+        assert_eq!(rights(root, key).join(" "), expected, "{key}");
+    }
+    for key in ["ending", "new"] {
+        let caller = send(&as_key(root, key), &Call::new("GET", "v1/caller"), 200);
+        assert!(caller.text().contains(FAR), "{key}: {}", caller.text());
+    }
+}
+
+#[test]
+#[ignore = "long: needs a release, and makes the archive; stored_service_accounts_keep_their_permissions checks the rule"]
+fn service_accounts_of_a_release_gain_nothing_by_the_upgrade() {
+    let Some(released) = binary::released() else {
+        return;
+    };
+    let mut site = new_directory();
+    site.program = Some(released);
+    let server = site.start();
+    let root = as_released(&server);
+    write_copies(&root);
+    let before = COPIES.map(|(key, _)| rights(&root, key));
+    server.stop();
+
+    site.program = None;
+    let server = site.start();
+    let root = as_released(&server);
+    for ((key, _), before) in COPIES.iter().zip(before) {
+        let after = rights(&root, key);
+        let is_within = after.iter().all(|right| before.contains(right));
+        assert!(is_within, "{key}: {before:?}, then {after:?}");
+    }
+    SitePair::wait_for(&root, "v1/cluster", "/feature_level", &json!(FEATURE_LEVEL));
+    write_new_records(&root);
+    must_be_there(&root);
+    server.stop();
+    archive_if_asked(&site, &["one"]);
+}
+
+#[test]
+fn stored_service_accounts_keep_their_permissions() {
+    let site = one_directory();
+    release::unpack("../level-23/organisations.tar.gz", site.home());
+    let server = site.start();
+    let root = as_released(&server);
+    clock::accept(&root);
+    must_be_there(&root);
+    server.stop();
+}
