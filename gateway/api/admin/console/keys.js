@@ -58,7 +58,7 @@ export const open = async ({ main, session }) => {
   }
   const isRoot = session.caller.arn.endsWith(':root')
   show(main, h('div', {}, h('h1', {}, 'Access keys'),
-    h('p', { class: 'quiet' }, 'Access keys (service accounts) let applications use the store on your behalf. To rotate a key, create a new key, update your applications, then delete the old key.'),
+    h('p', { class: 'quiet' }, 'Access keys let applications use the store on your behalf. To rotate a key, create a new key, update your applications, then delete the old key.'),
     isRoot && h('p', { class: 'quiet' }, 'The primary key of the root user cannot be deleted and is not listed here.')), place)
   await draw()
 }
