@@ -79,6 +79,10 @@ async fn actions_of_session(site: &Site, issued: &Got) -> Value {
         session_token: issued.element("SessionToken"),
         ..site.signer("root")
     };
+    actions_of(site, &signer).await
+}
+
+async fn actions_of(site: &Site, signer: &Signer) -> Value {
     let request = signer.sign(&Method::GET, "/v1/caller", &[], b"");
     document(&site.send(request, Bytes::new()).await)["operator_actions"].take()
 }
@@ -307,6 +311,35 @@ async fn other_users_and_own_keys_need_no_operator_action() {
 }
 
 #[tokio::test]
+async fn a_service_account_has_the_actions_of_its_user_that_its_policy_spells() {
+    let site = with_administrators().await;
+    let read = "cairn.admin:ReadCluster";
+    let own = |action| json!({ "UserName": "anna", "PolicyDocument": policy("Allow", &[action]) });
+    for (parameters, expected) in [
+        (own(read), json!([read])),
+        (own("*"), json!([])),
+        (
+            json!({ "PolicyDocument": policy("Allow", &[read]) }),
+            json!([]),
+        ),
+    ] {
+        let created = "/v1/accounts/root/CreateServiceAccount";
+        let key = document(&post(&site, "root", created, &parameters).await)["AccessKey"].take();
+        let text = |field: &str| key[field].as_str().unwrap().to_owned();
+        let signer = Signer {
+            access_key: text("AccessKeyId"),
+            secret_key: text("SecretAccessKey"),
+            ..site.signer("root")
+        };
+        assert_eq!(actions_of(&site, &signer).await, expected, "{parameters}");
+    }
+    for path in ["/access-keys/anna/", "/access-keys/anna//"] {
+        let user = json!({ "UserName": "copy", "Path": path });
+        assert_ne!(iam(&site, "wide", "CreateUser", user).await.status, 200);
+    }
+}
+
+#[tokio::test]
 async fn only_sessions_of_roles_have_operator_actions() {
     let site = with_administrators().await;
     let trust = trusting(&json!({ "AWS": "*" }));
@@ -331,6 +364,8 @@ async fn only_sessions_of_roles_have_operator_actions() {
         ("root", "Action=GetSessionToken"),
         ("anna", "Action=GetSessionToken"),
         ("root", federated.as_str()),
+        ("root", "Action=AssumeRole"),
+        ("anna", "Action=AssumeRole"),
     ] {
         let issued = sts(&site, name, form).await;
         assert_eq!(

@@ -36,7 +36,7 @@ use super::documents::{
     RoleDocument, UserDocument,
 };
 use crate::users::ROOT;
-use crate::{Identities, Origin};
+use crate::{Identities, Origin, User};
 
 /// Returns whether a stored policy may allow an operator action. A policy that cannot be read may do so in a newer release.
 fn grants(document: &str) -> bool {
@@ -121,12 +121,12 @@ impl<'d> Protected<'d> {
             granting_groups.insert(&group.id);
             self.add_with_policies(group);
         }
-        let (mut ids, mut paths) = (BTreeSet::new(), BTreeSet::new());
+        let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
         for user in users.values().map(Arc::as_ref) {
             let is_member = user.groups.iter().any(|id| granting_groups.contains(id));
             if is_member || self.is_granting(&user.policies) {
                 ids.insert(user.id.as_str());
-                paths.insert(minio::keys_path(Some(&user.name)));
+                names.insert(user.name.as_str());
                 self.add_with_policies(user);
                 for group in user.groups.iter().filter_map(|id| groups.get(id)) {
                     self.add_with_policies(group.as_ref());
@@ -135,10 +135,11 @@ impl<'d> Protected<'d> {
         }
         for user in users.values().map(Arc::as_ref) {
             // The oldest service accounts name their user only in their path.
-            let is_owned = user.owner_id().is_some_and(|id| ids.contains(id));
+            let is_owned = user.owner_id().is_some_and(|id| ids.contains(id))
+                || minio::parent_of(&user.path).is_some_and(|name| names.contains(name));
             let mut personal = user.person.iter().flat_map(|person| &person.policies);
             let is_personal = personal.any(|policy| self.granting.contains(policy));
-            if is_owned || is_personal || paths.contains(&user.path) {
+            if is_owned || is_personal {
                 self.add_with_policies(user);
             }
         }
@@ -192,12 +193,15 @@ struct Change<'d> {
 }
 
 impl Change<'_> {
-    /// Returns the noun and the name of the first protected record that is changed. `caller` is the unique ID of the caller.
+    /// Returns the noun and the name of the first protected record that is changed.
     fn first_protected(
         &self,
         records: &[AccountRecord],
-        caller: &str,
+        caller: &User,
     ) -> Option<(&'static str, String)> {
+        let mut own = caller.limited().into_iter().flat_map(|one| &one.policies);
+        let is_administrator = own.any(|policy| policy.first_operator_action().is_some());
+        let is_exempt = |id: &str| is_administrator && self.is_own_key(id, &caller.unique_id());
         // A secret key can be replaced without a change of its user's record.
         let keys = self.after.directory.key_changes.iter();
         let keys = keys.filter_map(|change| match change {
@@ -209,7 +213,7 @@ impl Change<'_> {
         let records = records.iter().map(|one| (one.kind, one.name.as_str()));
         records
             .chain(keys)
-            .filter(|(kind, id)| *kind != UserDocument::KIND || !self.is_own_key(id, caller))
+            .filter(|(kind, id)| *kind != UserDocument::KIND || !is_exempt(id))
             .find_map(|(kind, id)| {
                 let found = self.before.find(kind, id);
                 let found = found.or_else(|| self.after.find(kind, id));
@@ -260,7 +264,7 @@ impl Identities {
             after: Protected::of(after),
         };
         if let Err(refused) = self.check_operator(origin, OperatorAction::ControlAdministrators)
-            && let Some((noun, name)) = change.first_protected(records, &origin.user.unique_id())
+            && let Some((noun, name)) = change.first_protected(records, &origin.user)
         {
             let why = refused.message();
             let message = format!(
