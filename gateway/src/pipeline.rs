@@ -160,6 +160,10 @@ async fn admit(
                 }
             }
         }
+        None if op == Op::ListBuckets => {
+            gateway.service.identities.check_bucket_list(&origin)?;
+            (None, None)
+        }
         None => {
             check_in_own_account(&gateway.service, &origin, actions(op, &head)?, &target)?;
             (None, None)

@@ -9,6 +9,7 @@
 //!
 //! A person belongs to the account `root`. Nothing is stored for a person without personal keys.
 
+mod bucket_list;
 mod mapping;
 mod rights;
 
@@ -22,6 +23,7 @@ use crate::caller::LimitedKind;
 use crate::iam::letters;
 use crate::users::User;
 
+pub use bucket_list::BucketList;
 pub use mapping::ClaimMapping;
 pub(crate) use mapping::{ConfiguredProvider, provider_of};
 
