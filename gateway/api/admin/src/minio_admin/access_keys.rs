@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use cairn_identity::iam::documents::{ROOT_ID, Tag, UserDocument};
 use cairn_identity::iam::{Directory, IamError, Target, Who};
+use cairn_identity::person::{Person, Source};
 use cairn_identity::{Identity, LimitedKind};
 use cairn_policy::minio;
 use cairn_s3::{Code, S3Error};
@@ -70,8 +71,23 @@ impl Owner {
         }
     }
 
+    /// As in MinIO, the name is the distinguished name, or a digest for a person of an identity provider.
+    fn of_person(person: &Person) -> Self {
+        let name = match person.source() {
+            Source::Directory => person.subject.clone(),
+            Source::Provider(_) => person.id(),
+        };
+        Self {
+            id: person.id(),
+            name,
+        }
+    }
+
     /// Returns the user itself, or the owner if it is a service account.
     fn of(all: &Directory, user: &UserDocument) -> Self {
+        if let Some(person) = &user.person {
+            return Self::of_person(person);
+        }
         let owner = all.owner_of(user);
         let (id, name) = match (&owner, user.is_service_account()) {
             (Some(owner), _) => (owner.id.as_str(), owner.name.as_str()),
@@ -103,9 +119,12 @@ impl Owner {
     }
 }
 
-/// Returns the unique ID of the caller, if it is a user that can have service accounts.
+/// Returns the unique ID of the caller, if it is a user or a person that can have service accounts.
 fn own_id<'a>(ask: &'a Ask<'_>) -> Option<&'a str> {
     let user = &ask.origin.user;
+    if user.key_owner().is_some() {
+        return user.limited().map(|person| person.id.as_str());
+    }
     let is_owner = !user.is_temporary() && !user.is_service_account();
     let limited = user.limited().filter(|_| is_owner)?;
     matches!(limited.kind, LimitedKind::User).then_some(limited.id.as_str())
@@ -194,11 +213,34 @@ impl Visible {
         found.ok_or_else(|| AdminError::no_key(access_key))
     }
 
+    /// Returns the person that a client names: the caller, or one that has keys.
+    fn person(&self, ask: &Ask<'_>, name: &str) -> Option<Person> {
+        let is_named = |person: &Person| Owner::of_person(person).name == name;
+        let caller = &ask.origin.user;
+        // mc names the caller by its access key, which a session does not know.
+        let is_caller = name.is_empty()
+            || name == caller.access_key
+            || caller.is_temporary() && name.starts_with("ASIA");
+        let own = caller
+            .person()
+            .filter(|person| is_caller || is_named(person));
+        let others = || {
+            self.all
+                .personal_keys()
+                .into_iter()
+                .map(|key| key.person)
+                .rfind(is_named)
+        };
+        own.cloned().or_else(others)
+    }
+
     /// Returns the user that a client names. An empty name stands for the caller, or for the owner of a service account.
     fn owner(&self, ask: &Ask<'_>, name: &str) -> Result<Owner, AdminError> {
         let (all, caller) = (&self.all, &ask.origin.user);
         let is_caller = name.is_empty() || name == caller.access_key;
-        let found = if is_caller && caller.is_account_root() {
+        let found = if let Some(person) = self.person(ask, name) {
+            Ok(Owner::of_person(&person))
+        } else if is_caller && caller.is_account_root() {
             Ok(Owner::root())
         } else if is_caller {
             let holder = all.owner_of_key(&caller.access_key);

@@ -94,6 +94,10 @@ impl Directory {
             Holders::Person(id) if holder.owner_id() != Some(id.as_str()) => {
                 Err(denied(OF_SESSION))
             }
+            // The key gets whatever its person gets later, which can be operator actions.
+            Holders::Anybody | Holders::AllBut(_) if holder.person.is_some() => Err(denied(
+                "Only its owner can extend a personal key or replace its secret key. Others can deactivate or delete it.",
+            )),
             Holders::Anybody | Holders::AllBut(_) | Holders::Person(_) => Ok(()),
             Holders::Nobody(reason) => Err(denied(*reason)),
         }

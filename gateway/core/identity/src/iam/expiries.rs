@@ -118,6 +118,7 @@ impl Directory {
             return Err(IamError::new(IamCode::InvalidInput, message));
         }
         if is_later(expires, before) {
+            user.check_personal_expiry(expires)?;
             self.check_creator(&user)?;
             self.creator.check_expiry(expires)?;
         }

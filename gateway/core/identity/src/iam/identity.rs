@@ -259,14 +259,22 @@ impl Identities {
                 continue;
             };
             let record = UserDocument::all(&directory).get(user);
-            // Only a search of all users finds the owner of a service account that names it by its path.
-            if record.is_some_and(|one| one.is_service_account() && one.owner_id().is_none()) {
+            // Only a search of all users finds the owner of a service account that names it by its path. A person depends on
+            // providers and on the names of policies.
+            let needs_all = |one: &Arc<UserDocument>| {
+                one.is_service_account() && (one.owner_id().is_none() || one.person.is_some())
+            };
+            if record.is_some_and(needs_all) {
                 let Some(known) = self.account(&row.id).await? else {
                     return Ok(None);
                 };
                 (revision, directory) = (known.revision.clone(), known.directory.clone());
             }
-            let found = directory.identity(user)?.map(Arc::new);
+            let found = match UserDocument::all(&directory).get(user) {
+                Some(key) if key.person.is_some() => self.personal_identity(&directory, key)?,
+                _ => directory.identity(user)?,
+            };
+            let found = found.map(Arc::new);
             self.records.put_identity(name, revision, &found);
             return Ok(found);
         }

@@ -359,7 +359,7 @@ impl Identities {
 
     /// Stores the changes of an operation. Returns whether they were based on the current records.
     #[boxed]
-    async fn store_changes(
+    pub(super) async fn store_changes(
         &self,
         id: &str,
         known: &Known,

@@ -13,6 +13,7 @@ use super::roles::DURATION_DEFAULT;
 use super::session::{SessionToken, Subject};
 use crate::Identities;
 use crate::caller::Identity;
+use crate::iam::IamError;
 use crate::person::Person;
 use crate::users::{ROOT, User};
 
@@ -49,6 +50,14 @@ impl Identities {
         mut parameters: SessionParameters,
     ) -> Result<PersonSession, StsError> {
         self.require_persons().await?;
+        self.update_personal_keys(&person)
+            .await
+            .map_err(|error| match error {
+                IamError::Refused(_, why) => {
+                    StsError::denied(format!("Your access keys cannot be updated: {why}"))
+                }
+                IamError::Other(error) => error.into(),
+            })?;
         let all = self.root_directory().await?;
         if self.policies_of_person(&all, &person).is_none() {
             return Err(StsError::denied(

@@ -146,6 +146,7 @@ pub(in crate::minio_admin) async fn create(ask: &Ask<'_>) -> Result<Reply, Admin
         Ok(()) => {}
     }
     let owner = visible.owner(ask, &asked.target_user)?;
+    let person = visible.person(ask, &asked.target_user);
     let (is_own, is_inactive) = (owner.is_caller(ask), is_disabled(&asked.status)?);
     let stamp = ask.service.identities.stamp();
     let new = asked.into_account(owner, &stamp)?;
@@ -155,14 +156,24 @@ pub(in crate::minio_admin) async fn create(ask: &Ask<'_>) -> Result<Reply, Admin
         needs(&new)
     };
     let access_key = new.access_key.as_str();
-    let created = ask.change(&needs, |all| {
+    let create = |all: &mut Directory| {
         if is_own {
             check_room(all, &new.owner_id)?;
         }
         let account = all.create_service_account(&new, &stamp)?;
         Ok(account.expiry_of(access_key))
-    });
-    let expires = created.await?;
+    };
+    let expires = match &person {
+        Some(person) => {
+            let identities = &ask.service.identities;
+            Some(
+                identities
+                    .add_personal_key(ask.origin, person, &new)
+                    .await?,
+            )
+        }
+        None => ask.change(&needs, create).await?,
+    };
     trail::issued(access_key);
     if is_inactive {
         // Only a stored key has a status.

@@ -1,5 +1,7 @@
 //! Shows access keys.
 
+use std::collections::BTreeMap;
+
 use cairn_identity::iam::Directory;
 use cairn_policy::minio;
 use cairn_s3::Timestamp;
@@ -46,7 +48,7 @@ fn describe(ask: &Ask<'_>, key: &Key) -> Value {
 }
 
 /// Returns the own policy of an access key, or the statements in the managed policies of its user.
-fn policy(all: &Directory, key: &Key) -> Value {
+fn policy(ask: &Ask<'_>, all: &Directory, key: &Key) -> Value {
     let read = |document: &str| serde_json::from_str::<Value>(document).ok();
     if let Some(own) = own_policy(key).and_then(read) {
         return own;
@@ -59,9 +61,19 @@ fn policy(all: &Directory, key: &Key) -> Value {
     let groups = all.groups_of(user);
     let sets = groups.iter().map(|group| &group.policies);
     let sets = [&user.policies].into_iter().chain(sets);
-    let statements: Vec<Value> = sets
-        .flat_map(|policies| all.attached(policies))
-        .filter_map(|policy| read(policy.document()))
+    let attached = sets.flat_map(|policies| all.attached(policies));
+    let person = key.user.person.as_ref();
+    let of_person =
+        person.and_then(|person| ask.service.identities.policies_of_person(all, person));
+    let statements: Vec<Value> = attached
+        .map(|policy| policy.document().to_owned())
+        .chain(
+            of_person
+                .into_iter()
+                .flatten()
+                .map(|(_, document)| document),
+        )
+        .filter_map(|document| read(&document))
         .flat_map(|document| minio::statements(&document).to_vec())
         .collect();
     json!({ "Version": "2012-10-17", "Statement": statements })
@@ -72,7 +84,7 @@ async fn details(ask: &Ask<'_>) -> Result<Value, AdminError> {
     let key = visible.key(ask)?;
     let mut shown = describe(ask, &key);
     if let Some(members) = shown.as_object_mut() {
-        let policy = policy(&visible.all, &key).to_string();
+        let policy = policy(ask, &visible.all, &key).to_string();
         members.insert("policy".to_owned(), json!(policy));
     }
     Ok(shown)
@@ -120,7 +132,14 @@ pub(in crate::minio_admin) async fn list_bulk(ask: &Ask<'_>) -> Result<Reply, Ad
         Some("true") if visible.is_limited => vec![visible.owner(ask, "")?],
         Some("true") => {
             let users = all_of(&visible.all).map(|user| Owner::of(&visible.all, user));
-            users.chain([Owner::root()]).collect()
+            let keys = visible.all.personal_keys().into_iter();
+            let persons: BTreeMap<String, Owner> = keys
+                .map(|key| (key.person.id(), Owner::of_person(&key.person)))
+                .collect();
+            users
+                .chain(persons.into_values())
+                .chain([Owner::root()])
+                .collect()
         }
         _ if query.has("users") => {
             let users = query.all("users").map(|name| visible.owner(ask, name));
