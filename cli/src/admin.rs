@@ -15,6 +15,7 @@ mod jobs;
 mod kms_keys;
 mod limits;
 mod lost;
+mod providers;
 pub(crate) mod receipt;
 mod receipts;
 mod repair;
@@ -51,6 +52,7 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Group(command) => accounts::group(&client, &command),
         AdminCommand::Role(command) => accounts::role(&client, &command),
         AdminCommand::Policy(command) => accounts::policy(&client, &command),
+        AdminCommand::Provider(command) => providers::run(&client, command),
         AdminCommand::Limit(command) => limits::run(&client, command),
         AdminCommand::Bucket(command) => buckets::run(&client, command),
         AdminCommand::Job(command) => jobs::run(&client, command),

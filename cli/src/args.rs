@@ -18,6 +18,7 @@ mod jobs;
 mod machine;
 mod new_store;
 mod parse;
+mod providers;
 mod proxy;
 mod receipts;
 mod repair;
@@ -72,6 +73,7 @@ pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
 use machine::{FastDirArgs, MachineArgs};
 use new_store::NewStoreArgs;
+pub(crate) use providers::ProviderCommand;
 pub(crate) use receipts::{
     GetReceiptArgs, LogArgs, ReceiptCommand, ReceiptsCommand, SaltArgs, VerifyArgs, WitnessArgs,
     WitnessCommand,

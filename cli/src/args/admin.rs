@@ -9,6 +9,7 @@ use super::accounts::{GroupCommand, KeyCommand, KmsKeysCommand, PolicyCommand, R
 use super::codings::CodingCommand;
 use super::import::{ImportArgs, ImportIamArgs};
 use super::jobs::JobCommand;
+use super::providers::ProviderCommand;
 use super::receipts::{ReceiptsCommand, WitnessCommand};
 use super::repair::{LostArgs, MaintenanceArgs, RepairArgs};
 use super::replication::{ReplicationArgs, TargetCommand};
@@ -66,6 +67,9 @@ pub(crate) enum AdminCommand {
     /// Manage the policies of an account
     #[command(subcommand)]
     Policy(PolicyCommand),
+    /// Map the claims of identity providers to policies, and manage personal access keys
+    #[command(subcommand)]
+    Provider(ProviderCommand),
     /// Manage rate limits for accounts and access keys
     #[command(subcommand)]
     Limit(LimitCommand),

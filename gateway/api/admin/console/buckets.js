@@ -1,6 +1,6 @@
 // The list of buckets, with what they contain.
 
-import { allowed, json, operates, s3, store, xml } from './api.js'
+import { allowed, json, operates, s3, store, unless, xml } from './api.js'
 import { ask, button, check, empty, field, h, icon, refresh, show, table } from './dom.js'
 import { bytes, number, time } from './format.js'
 import { all, one, text, write } from './xml.js'
@@ -24,7 +24,9 @@ export const buckets = async ({ caller, allowed }) => {
     return found
   }
   if (!allowed.buckets) return []
-  return all(one(await xml('GET'), 'Buckets'), 'Bucket').map((bucket) => ({ name: text(bucket, 'Name'), created: text(bucket, 'CreationDate') }))
+  const listed = await unless(['AccessDenied'], xml('GET'))
+  if (!listed) return []
+  return all(one(listed, 'Buckets'), 'Bucket').map((bucket) => ({ name: text(bucket, 'Name'), created: text(bucket, 'CreationDate') }))
 }
 
 // Adds the usage to the buckets of a user, some at a time. The audit log would show each question that is refused.

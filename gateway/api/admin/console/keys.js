@@ -3,6 +3,7 @@
 import { button, h, refresh, show, sure } from './dom.js'
 import { time } from './format.js'
 import { Account, showKey } from './iam.js'
+import { everybodysKeys, open as openPersonal } from './personal_keys.js'
 
 // Access keys that a user can have.
 const KEYS_MAX = 2
@@ -46,6 +47,7 @@ export const accessKeys = async (account, owner, redraw) => {
 }
 
 export const open = async ({ main, session }) => {
+  if (session.caller.person) return openPersonal({ main, session })
   const account = new Account(session.caller.account, session.caller.account)
   const place = h('div', { class: 'stack narrow', tabindex: '-1' })
   const draw = async () => {
@@ -56,9 +58,12 @@ export const open = async ({ main, session }) => {
       show(place, h('p', { class: 'note' }, 'You do not have permission to manage your own access keys. An administrator can grant it on the Users page, under "Bucket permissions".'))
     }
   }
+  const others = h('div', { class: 'stack' })
+  const drawOthers = async () => refresh(others, await everybodysKeys(drawOthers))
   const isRoot = session.caller.arn.endsWith(':root')
   show(main, h('div', {}, h('h1', {}, 'Access keys'),
     h('p', { class: 'quiet' }, 'Access keys let applications use the store on your behalf. To rotate a key, create a new key, update your applications, then delete the old key.'),
-    isRoot && h('p', { class: 'quiet' }, 'The primary key of the root user cannot be deleted and is not listed here.')), place)
+    isRoot && h('p', { class: 'quiet' }, 'The primary key of the root user cannot be deleted and is not listed here.')), place, others)
   await draw()
+  if (session.allowed.users && session.caller.account === 'root') await drawOthers()
 }

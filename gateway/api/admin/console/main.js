@@ -99,7 +99,8 @@ const signOut = async () => {
 
 const frame = () => {
   const { caller } = session
-  const name = caller.arn.split(/[:/]/).pop()
+  const last = caller.arn.split(/[:/]/).pop()
+  const name = caller.person?.name ?? (last === 'root' ? 'Root user' : last)
   const links = PAGES.filter((page) => page.title && isAllowed(page)).map((page) =>
     h('a', { href: `#/${page.name}`, 'data-page': page.name }, icon(page.icon), page.title))
   side = h('header', { class: 'side' },
@@ -109,7 +110,7 @@ const frame = () => {
     h('div', { class: 'foot' },
       button('Theme', changeTheme, { kind: 'plain', picture: 'theme' }),
       button('Sign out', signOut, { kind: 'plain', picture: 'leave' }),
-      h('p', { class: 'who' }, h('strong', {}, name === 'root' ? 'Root user' : name), `Account ${caller.account}`, h('br'), caller.account_number)))
+      h('p', { class: 'who' }, h('strong', {}, name), `Account ${caller.account}`, h('br'), caller.account_number)))
   main = h('main', { id: 'main', tabindex: '-1' })
   const skip = h('a', { class: 'skip', href: '#main', onclick: (event) => { event.preventDefault(); main.focus() } },
     'Skip to content')
@@ -117,7 +118,7 @@ const frame = () => {
 }
 
 // Finds out what the user can do. The server decides about each request nevertheless.
-const permissions = async ({ account_number: account, temporary }) => {
+const permissions = async ({ account_number: account, temporary, person }) => {
   const resources = {
     users: ['iam:ListUsers', `arn:aws:iam::${account}:user/`],
     jobs: ['s3:ListJobs', `arn:aws:s3:${session.region}:${account}:job/*`],
@@ -130,14 +131,15 @@ const permissions = async ({ account_number: account, temporary }) => {
     ...own,
     users: own.users || operates(session, 'ReadAccounts'),
     jobs: own.jobs || operates(session, 'ReadJobs'),
-    buckets: all.has('s3:ListAllMyBuckets'),
+    // A person gets the list of the buckets that it can use.
+    buckets: all.has('s3:ListAllMyBuckets') || Boolean(person),
     newBuckets: all.has('s3:CreateBucket'),
     changes: all.has('cairn:ReadChanges') || operates(session, 'ReadChanges'),
     bucketChanges: all.has('cairn:ReadChanges'),
     cluster: operates(session, 'ReadCluster'),
     sites: operates(session, 'ReadReplication'),
-    // Temporary credentials cannot manage keys.
-    keys: !temporary,
+    // A person manages its keys after a sign-in. Otherwise, temporary credentials cannot manage keys.
+    keys: person ? temporary : !temporary,
   }
 }
 

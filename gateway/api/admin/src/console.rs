@@ -69,7 +69,8 @@ impl Console {
     /// Returns whether a request is an attempt to sign in.
     pub fn is_sign_in(request: &Request<Body>) -> bool {
         let path = request.uri().path();
-        path == provider::END || (path == sign_in::PATH && request.method() == Method::POST)
+        [provider::END, provider::CALLBACK].contains(&path)
+            || (path == sign_in::PATH && request.method() == Method::POST)
     }
 
     /// Answers a request of a browser.

@@ -117,6 +117,9 @@ fn expected(operation: &Value) -> u16 {
         "resumeReceipts" | "resumeReceiptsOfCluster" | "receipt" => 409,
         "addCheckpoint" => 400,
         "witnessedCheckpoint" => 404,
+        // The operator is no person, and nobody has a personal key.
+        "createPersonalKey" => 403,
+        "deletePersonalKey" => 404,
         // Only a real leader plans tables.
         "setCoding" => 400,
         "removeDisk" | "removeNode" | "loseNode" => 409,

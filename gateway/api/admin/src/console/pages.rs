@@ -66,6 +66,7 @@ files! {
     "/objects.js"
     "/pairs.js"
     "/past.js"
+    "/personal_keys.js"
     "/policies.js"
     "/policy_text.js"
     "/preview.css"

@@ -131,6 +131,7 @@ pub(crate) async fn show(
         "operator": user.is_operator() && !user.is_temporary(),
         "operator_actions": actions,
         "temporary": user.is_temporary(),
+        "person": user.person().map(super::personal_keys::render_person),
     });
     if let Some((members, expires)) = caller.as_object_mut().zip(user.expires) {
         members.insert("key_expires".to_owned(), json!(expires.to_iso8601()));

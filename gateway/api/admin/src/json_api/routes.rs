@@ -8,10 +8,10 @@ use cairn_identity::OperatorAction;
 use http::Request;
 
 use super::{
-    accounts, backup, bucket_snapshots, caller, catalog, change_log, clock, cluster, codings,
-    commit, complete_backups, compression, description, disks, imports, jobs, keys, limits, load,
-    lost, nodes, receipts, release, repair, replication, replication_targets, restore, sites,
-    storage_classes, targets, usage, users, witness,
+    accounts, backup, bucket_snapshots, caller, catalog, change_log, claim_mappings, clock,
+    cluster, codings, commit, complete_backups, compression, description, disks, imports, jobs,
+    keys, limits, load, lost, nodes, personal_keys, receipts, release, repair, replication,
+    replication_targets, restore, sites, storage_classes, targets, usage, users, witness,
 };
 use crate::state::AdminState;
 
@@ -93,6 +93,12 @@ routes! {
     get "/v1/users" [Operator(ReadAccounts)] users::list;
     post "/v1/users" [Operator(ControlAccounts)] users::add;
     delete "/v1/users/{access_key}" [Operator(ControlAccounts)] users::remove;
+    get "/v1/claim-mappings" [Operator(ReadAccounts)] claim_mappings::list;
+    put "/v1/claim-mappings" [Operator(ControlAdministrators)] claim_mappings::set;
+    delete "/v1/claim-mappings" [Operator(ControlAdministrators)] claim_mappings::remove;
+    get "/v1/personal-keys" [PoliciesOr(ReadAccounts)] personal_keys::list;
+    post "/v1/personal-keys" [Policies] personal_keys::create;
+    delete "/v1/personal-keys/{access_key}" [PoliciesOr(ControlAccounts)] personal_keys::remove;
     get "/v1/keys" [Operator(ReadKmsKeys)] keys::list;
     post "/v1/keys" [Operator(ManageKmsKeys)] keys::create;
     get "/v1/keys/{*id}" [Operator(ReadKmsKeys)] keys::show;

@@ -1,0 +1,173 @@
+//! `cairn admin provider`.
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{Client, printable};
+use crate::args::ProviderCommand;
+use crate::{Fatal, console};
+
+const MAPPINGS: &str = "/v1/claim-mappings";
+const KEYS: &str = "/v1/personal-keys";
+
+#[derive(Debug, Deserialize)]
+struct Mappings {
+    mappings: Vec<Mapping>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Mapping {
+    issuer: String,
+    client_ids: Vec<String>,
+    claim: Option<String>,
+    prefix: String,
+    policies: Vec<String>,
+    stored: bool,
+}
+
+#[derive(Debug, Deserialize)]
+struct Keys {
+    keys: Vec<Key>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Key {
+    access_key: String,
+    person: Person,
+    policies: Vec<String>,
+    status: String,
+    expires: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Person {
+    source: String,
+    subject: String,
+    name: String,
+}
+
+pub(super) fn run(client: &Client, command: ProviderCommand) -> Result<(), Fatal> {
+    match command {
+        ProviderCommand::List => print_mappings(&client.fetch(MAPPINGS)?),
+        ProviderCommand::Map {
+            issuer,
+            claim,
+            prefix,
+            clients,
+        } => {
+            let prefix = prefix.unwrap_or_default();
+            let mapping = json!({ "issuer": issuer, "claim": claim, "prefix": prefix, "client_ids": clients });
+            print_mappings(&client.submit("PUT", MAPPINGS, &mapping)?);
+            if prefix.is_empty() {
+                console::notice(format_args!(
+                    "The claim {claim} can name every policy of the account root, including consoleAdmin. --prefix limits that."
+                ));
+            }
+        }
+        ProviderCommand::Unmap { issuer } => {
+            let issuer = utf8_percent_encode(&issuer, NON_ALPHANUMERIC);
+            client.call("DELETE", &format!("{MAPPINGS}?issuer={issuer}"), Vec::new())?;
+            console::line("removed");
+        }
+        ProviderCommand::Keys => print_keys(&keys(client)?),
+        ProviderCommand::Revoke {
+            access_key: Some(access_key),
+            ..
+        } => revoke(client, &access_key)?,
+        ProviderCommand::Revoke { subject, .. } => {
+            revoke_all(client, &subject.unwrap_or_default())?
+        }
+    }
+    Ok(())
+}
+
+fn keys(client: &Client) -> Result<Vec<Key>, Fatal> {
+    Ok(client.fetch::<Keys>(&format!("{KEYS}?all=true"))?.keys)
+}
+
+fn revoke(client: &Client, access_key: &str) -> Result<(), Fatal> {
+    let encoded = utf8_percent_encode(access_key, NON_ALPHANUMERIC);
+    client.call("DELETE", &format!("{KEYS}/{encoded}"), Vec::new())?;
+    console::line(format_args!("{}\tdeleted", printable(access_key)));
+    Ok(())
+}
+
+fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
+    let mut own = keys(client)?;
+    own.retain(|key| key.person.subject == subject);
+    let Some(first) = own.first() else {
+        let why = "no personal key has this subject. `cairn admin provider keys` lists them";
+        return Err(Fatal::new(subject, why));
+    };
+    if own
+        .iter()
+        .any(|key| key.person.source != first.person.source)
+    {
+        let why =
+            "people of several providers have this subject. Revoke their access keys one by one";
+        return Err(Fatal::new(subject, why));
+    }
+    own.iter()
+        .try_for_each(|key| revoke(client, &key.access_key))
+}
+
+fn print_mappings(found: &Mappings) {
+    if found.mappings.is_empty() {
+        console::notice("No provider maps claims to policies.");
+        return;
+    }
+    console::columns(&["provider", "clients", "policies", "set by"]);
+    for mapping in &found.mappings {
+        let Mapping {
+            prefix, policies, ..
+        } = mapping;
+        let rule = match &mapping.claim {
+            None => "none: two sites changed the mapping at once, so map it again".to_owned(),
+            Some(_) if !policies.is_empty() => format!("{} for everybody", policies.join(",")),
+            Some(claim) => format!("{prefix}* from the claim {claim}"),
+        };
+        let origin = if mapping.stored {
+            "command"
+        } else {
+            "variables"
+        };
+        let cells = [
+            mapping.issuer.as_str(),
+            &mapping.client_ids.join(","),
+            &rule,
+            origin,
+        ];
+        console::line(cells.map(printable).join("\t"));
+    }
+}
+
+fn print_keys(keys: &[Key]) {
+    console::columns(&[
+        "access key",
+        "status",
+        "expires",
+        "name",
+        "subject",
+        "provider",
+        "policies",
+    ]);
+    for key in keys {
+        let Person {
+            source,
+            subject,
+            name,
+        } = &key.person;
+        let policies = key.policies.join(",");
+        let cells = [
+            &key.access_key,
+            &key.status,
+            &key.expires,
+            name,
+            subject,
+            source,
+            &policies,
+        ];
+        console::line(cells.map(|cell| printable(cell)).join("\t"));
+    }
+}
