@@ -2,6 +2,7 @@
 
 mod buckets;
 mod compression;
+mod persons;
 mod renames;
 mod search;
 mod sites;

@@ -3,6 +3,7 @@
 mod expiry;
 mod identities;
 mod own_sessions;
+mod persons;
 mod roles;
 mod sessions;
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{check_accessible, fill, sign_in};
 
 /// Returns the access key and the secret key that a dialog shows.
-fn shown_keys(browser: &Browser) -> [String; 2] {
+pub(super) fn shown_keys(browser: &Browser) -> [String; 2] {
     browser.find("//h2[normalize-space()='New access key']");
     let script =
         "return [...document.querySelectorAll('dialog code')].map((one) => one.textContent)";

@@ -70,9 +70,15 @@ pub(crate) fn check_kept(statements: &Statements) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use serde_json::{Value, json};
 
-    use crate::{Place, Policy};
+    use super::UnknownClaims;
+    use crate::{
+        Account, Caller, Identity, Member, Place, Policies, Policy, Request, Resource, Unknown,
+        evaluate,
+    };
 
     fn policy(resource: &str, condition: &Value) -> String {
         let statement = json!({
@@ -105,6 +111,42 @@ mod tests {
             "Condition": { "StringEquals": { "id.example.com:department": "x" } },
         } });
         assert!(Policy::parse_new(&trust.to_string(), Place::Trust).is_ok());
+    }
+
+    #[test]
+    fn a_session_without_its_claims_is_denied_what_any_subject_could_be_denied() {
+        let all = r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#;
+        let is_allowed = |denial: &str, lacks_claims: UnknownClaims, key: &str| {
+            let identity =
+                [all, denial].map(|text| Arc::new(Policy::parse(text, Place::Identity).unwrap()));
+            let policies = Policies {
+                identity: &identity,
+                lacks_claims,
+                ..Policies::default()
+            };
+            let account = Account::default();
+            let request = Request {
+                caller: Caller::Member(Member {
+                    account,
+                    canonical_id: "",
+                    identity: Identity::User(""),
+                }),
+                action: "s3:GetObject",
+                resource: Resource::Object("a", key),
+                owner: account,
+                context: &Unknown,
+            };
+            evaluate(&policies, &request).is_allowed()
+        };
+        let of_one = policy(
+            "hr/*",
+            &json!({ "StringEquals": { "id.example.com:sub": "x" } }),
+        );
+        assert!(!is_allowed(&of_one, UnknownClaims::All, "hr/k"));
+        assert!(is_allowed(&of_one, UnknownClaims::All, "other/k"));
+        assert!(is_allowed(&of_one, UnknownClaims::None, "hr/k"));
+        let of_each = policy("${id.example.com:sub}/review", &json!({}));
+        assert!(!is_allowed(&of_each, UnknownClaims::All, "x/review"));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::*;
 use crate::fakes::Provider;
 
 /// Sends an unsigned request.
-async fn exchange(site: &Site, role: &str, token: &str) -> Got {
+pub(super) async fn exchange(site: &Site, role: &str, token: &str) -> Got {
     let parameters = [
         ("RoleArn", role),
         ("RoleSessionName", "web"),

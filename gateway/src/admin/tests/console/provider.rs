@@ -188,6 +188,64 @@ async fn a_session_without_a_refresh_token_lasts_for_as_long_as_the_role_allows(
 }
 
 #[tokio::test]
+async fn a_person_comes_back_to_the_callback_of_minio() {
+    let (site, provider) = (Site::new(1, 0), Provider::start().await);
+    let mapping = json!({"issuer": provider.url, "claim": "groups", "client_ids": ["console"]});
+    let mapped = site.call_as(
+        "root",
+        Method::PUT,
+        "/v1/claim-mappings",
+        &[],
+        mapping.to_string(),
+    );
+    value(&mapped.await);
+    let settings = ConsoleSettings {
+        provider: Some(ProviderSettings {
+            issuer: provider.url.clone(),
+            client: "console".to_owned(),
+            secret: None,
+            role: None,
+            scopes: "openid".to_owned(),
+            prompt: None,
+        }),
+        ..ConsoleSettings::default()
+    };
+    let mut browser = Browser::new(site, settings);
+    let prepare = |browser: &Browser, nonce: &str, group: &str| {
+        let end = browser.site.signer("root").now_ms / 1_000 + 300;
+        let claims = json!({
+            "iss": provider.url, "sub": "1", "aud": "console", "exp": end, "nonce": nonce, "email": "a@example.test", "groups": group,
+        });
+        *provider.token.lock().unwrap() = provider.token(&claims);
+    };
+    for (group, status) in [("staff", 303), ("readonly", 200)] {
+        let got = browser.visit("/provider/begin").await;
+        let asked = Query::parse(got.header("location").split_once('?').unwrap().1).unwrap();
+        assert_eq!(
+            asked.get("redirect_uri"),
+            Some("http://127.0.0.1:9001/oauth_callback")
+        );
+        prepare(&browser, asked.get("nonce").unwrap(), group);
+        let back = format!(
+            "/oauth_callback?code=42&state={}",
+            asked.get("state").unwrap()
+        );
+        assert_eq!(browser.visit(&back).await.status, status, "{group}");
+    }
+    value(&browser.send(Method::POST, "/v1/personal-keys", "{}").await);
+    browser.site.clock.advance(Duration::from_secs(1_800));
+    prepare(&browser, "", "writeonly");
+    let session = value(&browser.send(Method::GET, "/session", "").await);
+    assert_eq!(session["caller"]["person"]["name"], "a@example.test");
+    let listed = value(&browser.send(Method::GET, "/v1/personal-keys", "").await);
+    assert_eq!(
+        listed["keys"][0]["policies"],
+        json!(["writeonly"]),
+        "a renewal counts as a sign-in"
+    );
+}
+
+#[tokio::test]
 async fn the_way_out_leads_to_the_provider() {
     let (mut browser, provider) = open().await;
     let got = browser.visit("/provider/leave").await;
