@@ -21,6 +21,8 @@ pub(crate) struct ActionPattern {
     pub(crate) is_foreign: bool,
     /// Whether it spells the namespace of the [`operator`] actions.
     pub(crate) names_operator: bool,
+    /// Whether it is `s3:*`.
+    pub(crate) is_all_of_s3: bool,
 }
 
 impl ActionPattern {
@@ -46,6 +48,7 @@ impl ActionPattern {
             pattern: Pattern::parse(&text.to_ascii_lowercase(), syntax)?,
             is_foreign,
             names_operator: operator::is_spelled(text),
+            is_all_of_s3: text.eq_ignore_ascii_case("s3:*"),
         })
     }
 

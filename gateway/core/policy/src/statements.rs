@@ -41,6 +41,20 @@ impl Group {
         }
         patterns.any(|pattern| pattern.matches(action)) != self.actions.is_negated
     }
+
+    /// Whether a Deny of `s3:*` would cover an action of Cairn on a bucket. Policies close a bucket with it, for example
+    /// to other networks, and their authors know only the actions of S3.
+    fn closes_bucket_to(&self, action: &[u8]) -> bool {
+        action.starts_with(b"cairn:")
+            && self.effect == Effect::Deny
+            && !self.actions.is_negated
+            && self.actions.patterns.iter().any(|one| one.is_all_of_s3)
+    }
+
+    /// Whether the statements are about the action of a request.
+    fn is_about(&self, case: &Case<'_>) -> bool {
+        self.has(case.action) || self.closes_bucket_to(case.action) && case.target.is_in_bucket()
+    }
 }
 
 impl Statements {
@@ -76,12 +90,13 @@ impl Statements {
 
     /// Whether a statement denies an action in lower case to anyone.
     pub(crate) fn can_deny(&self, action: &[u8]) -> bool {
-        self.denying.iter().any(|group| group.has(action))
+        let mut groups = self.denying.iter();
+        groups.any(|group| group.has(action) || group.closes_bucket_to(action))
     }
 
     /// The first statement that denies a request.
     pub(crate) fn denial(&self, case: &Case<'_>) -> Option<&Statement> {
-        let groups = self.denying.iter().filter(|group| group.has(case.action));
+        let groups = self.denying.iter().filter(|group| group.is_about(case));
         let denies = |statement: &&Statement| statement.reach(case) > Reach::Nobody;
         groups
             .filter_map(|group| group.statements.iter().find(denies))
@@ -90,7 +105,7 @@ impl Statements {
 
     /// A statement that could deny a request, depending on claims of the caller.
     pub(crate) fn denial_by_claims(&self, case: &Case<'_>) -> Option<&Statement> {
-        let groups = self.denying.iter().filter(|group| group.has(case.action));
+        let groups = self.denying.iter().filter(|group| group.is_about(case));
         let mut statements = groups.flat_map(|group| &group.statements);
         statements.find(|statement| statement.depends_on_claims(case))
     }
@@ -98,7 +113,7 @@ impl Statements {
     /// All statements that apply to a request.
     pub(crate) fn matched(&self, case: &Case<'_>) -> Matched {
         let numbers = |groups: &[Group]| {
-            let groups = groups.iter().filter(|group| group.has(case.action));
+            let groups = groups.iter().filter(|group| group.is_about(case));
             let statements = groups.flat_map(|group| &group.statements);
             let applying = statements.filter(|statement| statement.reach(case) > Reach::Nobody);
             let mut numbers: Vec<usize> = applying
