@@ -71,6 +71,13 @@ impl Condition {
         }
         match quantifier {
             _ if is_absent && if_exists => true,
+            _ if !is_absent && self.key.has_spellings() => {
+                if is_negated {
+                    all
+                } else {
+                    any
+                }
+            }
             Quantifier::All => all,
             Quantifier::Any => any,
             Quantifier::None if is_negated => all,

@@ -205,6 +205,37 @@ impl Key {
         }
     }
 
+    /// Whether the values of this key are spellings of one thing, of which a policy needs to name only one.
+    pub(crate) fn has_spellings(&self) -> bool {
+        const SPELLED: [Plain; 10] = [
+            Plain::S3CopySource,
+            Plain::S3KmsKeyId,
+            Plain::S3IfMatch,
+            Plain::S3IfNoneMatch,
+            Plain::S3ObjectIfMatch,
+            Plain::S3GrantFullControl,
+            Plain::S3GrantRead,
+            Plain::S3GrantReadAcp,
+            Plain::S3GrantWrite,
+            Plain::S3GrantWriteAcp,
+        ];
+        matches!(self, Self::Plain(key) if SPELLED.contains(key))
+    }
+
+    /// Returns another spelling of a value that a policy lists for this key. Every account can use every KMS key, so the
+    /// region and the account in the ARN of a key say nothing.
+    pub(crate) fn respell(&self, value: &str) -> Option<String> {
+        if *self != Self::Plain(Plain::S3KmsKeyId) {
+            return None;
+        }
+        let parts: Vec<&str> = value.split(':').collect();
+        let ["arn", _, "kms", _, _, name] = parts.as_slice() else {
+            return None;
+        };
+        let id = name.strip_prefix("key/").or(name.strip_prefix("alias/"))?;
+        (!id.contains(['*', '?', '$'])).then(|| kms_key_anywhere(id))
+    }
+
     /// Whether a request can have several values for this key.
     pub(crate) fn is_list(&self) -> bool {
         use Plain::{S3RequestObjectTagKeys, StsTransitiveTagKeys, TagKeys};
@@ -215,6 +246,13 @@ impl Key {
             Self::Tag(..) => false,
         }
     }
+}
+
+/// Returns the ARN of a KMS key without a region and an account. As a value of the key of a request, it matches every
+/// ARN of that key in a policy.
+#[must_use]
+pub fn kms_key_anywhere(id: &str) -> String {
+    format!("arn:aws:kms:::key/{id}")
 }
 
 /// The rest of a name that begins with `start` in any letter case.

@@ -56,6 +56,11 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// Whether this is one bucket or an object in it.
+    pub(crate) fn is_in_bucket(&self) -> bool {
+        self.service == Some(Service::S3) && self.name() != b"*"
+    }
+
     pub(crate) fn name(&self) -> &[u8] {
         self.name.as_bytes()
     }

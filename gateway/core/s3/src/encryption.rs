@@ -10,6 +10,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cairn_model::kms_key::DEFAULT_KEY;
 use cairn_objects::encryption::{CustomerKey, EncryptionContext};
 use http::Response;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
@@ -75,7 +76,7 @@ pub fn requested(head: &Head) -> Result<Option<RequestedEncryption>, S3Error> {
     let (key, context) = (value(KMS_KEY)?, value(CONTEXT)?);
     match method {
         Some("aws:kms") => Ok(Some(RequestedEncryption::Kms(KmsRequest {
-            key: key.map(kms_key_id).transpose()?.flatten(),
+            key: key.map(named_key).transpose()?,
             context: context.map(parse_context).transpose()?.unwrap_or_default(),
             bucket_key: value(BUCKET_KEY)?.map(flag).transpose()?,
         }))),
@@ -95,6 +96,11 @@ pub fn requested(head: &Head) -> Result<Option<RequestedEncryption>, S3Error> {
             Err(S3Error::argument(ENCRYPTION, other, message))
         }
     }
+}
+
+/// Returns the ID of a key that a request names. Policies can tell the default key from none.
+fn named_key(name: &str) -> Result<String, S3Error> {
+    Ok(kms_key_id(name)?.unwrap_or_else(|| DEFAULT_KEY.to_owned()))
 }
 
 fn parse_context(text: &str) -> Result<EncryptionContext, S3Error> {

@@ -41,6 +41,14 @@ impl CannedAcl {
         Some(names.find(|(_, known)| *known == name)?.0)
     }
 
+    /// Returns the name of S3.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        let mut names = Self::NAMES.iter();
+        let found = names.find(|(known, _)| *known == self);
+        found.map_or("", |(_, name)| name)
+    }
+
     /// Returns the name of the list of an object, if it has one.
     #[must_use]
     pub fn name_of(acl: &Acl, bucket_owner: &str) -> Option<&'static str> {

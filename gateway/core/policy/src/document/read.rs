@@ -210,6 +210,10 @@ impl Reader<'_> {
                 for value in listed.items()? {
                     let added = values.add(operator.test, value.value()?, self.variables);
                     added.map_err(|end| value.fault(end))?;
+                    if let Some(respelled) = parsed.respell(value.value()?) {
+                        let added = values.add(operator.test, &respelled, self.variables);
+                        added.map_err(|end| value.fault(end))?;
+                    }
                 }
                 conditions.push(Condition {
                     operator,

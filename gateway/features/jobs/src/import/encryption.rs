@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_model::kms_key::DEFAULT_KEY;
 use cairn_model::kms_key::is_in_vault;
 use cairn_remote::s3::{Ask, Piece, Store};
 use cairn_s3::api::bucket_setting;
@@ -114,10 +115,12 @@ pub(super) fn requested(answer: &HeaderMap) -> Result<Option<RequestedEncryption
     cairn_s3::encryption::requested(&head)
 }
 
-/// Returns the KMS key that an encryption names.
+/// Returns the KMS key that an encryption names, unless it is the default key, which the store creates by itself.
 pub(super) fn kms_key(encryption: &RequestedEncryption) -> Option<&str> {
     match encryption {
-        RequestedEncryption::Kms(KmsRequest { key, .. }) => key.as_deref(),
+        RequestedEncryption::Kms(KmsRequest { key, .. }) => {
+            key.as_deref().filter(|key| *key != DEFAULT_KEY)
+        }
         RequestedEncryption::S3 | RequestedEncryption::Customer(_) => None,
     }
 }
