@@ -107,8 +107,6 @@ impl Identities {
                 now: Timestamp::from_millis(self.clock.wall()),
                 owner,
                 settings: None,
-                prefix: None,
-                object: None,
             },
         };
         match evaluate(&own_policies(user), &request) {

@@ -3,8 +3,8 @@
 //! ```text
 //!   protocol (s3_api, cas, admin)     parses a request, calls the service, renders the result
 //!        │
-//!        ├── access                   authorizes the request and returns a `BucketAccess`
-//!        ├── buckets, listings,       require a `BucketAccess`
+//!        ├── access                   opens a bucket as a `BucketAccess`, and decides on intents
+//!        ├── buckets, listings,       decide on what they do, or require a `BucketPermit`
 //!        │   settings, objects,
 //!        │   tags, locks, annotations,
 //!        │   uploads, copies, commits
@@ -97,7 +97,7 @@ use cairn_telemetry::{Counter, Registry, catalog};
 use cairn_wire::metadata as wire;
 use cairn_world::{Clock, Entropy, HealthBoard, TaskBoard};
 
-pub use access::BucketAccess;
+pub use access::{BucketAccess, BucketPermit};
 pub use cairn_cluster as cluster;
 
 use crate::account_shares::Shares;
@@ -141,7 +141,7 @@ pub struct Service {
     vault: Option<Arc<dyn KeyService>>,
     /// Whether objects are encrypted (SSE-S3) unless the request or the bucket says how.
     encrypts: bool,
-    /// The cached buckets by name, for [`Service::authorize_write`].
+    /// The cached buckets by name, for [`Service::open_for_write`].
     buckets: Cache<wire::Bucket>,
     /// What the IDs of uploads tell about this site.
     upload_mark: Cache<u64>,

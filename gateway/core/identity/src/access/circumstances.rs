@@ -1,16 +1,15 @@
-//! The values of condition keys about the caller, the time and the bucket. The protocol supplies the
-//! others.
+//! The values of condition keys about the caller, the time and the bucket. The protocol supplies those about the
+//! connection, and the object service those about the operation.
 
 use std::borrow::Cow;
 
 use cairn_objects::Timestamp;
 use cairn_objects::settings::Settings;
 use cairn_policy::{Account, Context, Key, Plain, Tagged};
-use cairn_wire::metadata as wire;
 
 use crate::{Identity, LimitedKind, Origin};
 
-/// All condition keys of a request.
+/// The condition keys of a request that do not depend on its operation.
 pub struct Circumstances<'a> {
     /// The caller, with what its protocol knows.
     pub origin: &'a Origin,
@@ -20,11 +19,6 @@ pub struct Circumstances<'a> {
     pub owner: Account,
     /// The settings of the bucket, which contain its tags.
     pub settings: Option<&'a Settings>,
-    /// The value of `s3:prefix` in a request for an object, which has none of its own. It decides
-    /// whether the caller could find the key in a listing.
-    pub prefix: Option<&'a str>,
-    /// The object, if it was read. It has the values of `s3:ExistingObjectTag`.
-    pub object: Option<&'a wire::Object>,
 }
 
 impl Context for Circumstances<'_> {
@@ -33,7 +27,6 @@ impl Context for Circumstances<'_> {
             Key::Plain(key) => self.plain(*key),
             Key::Tag(Tagged::Principal, name) => self.principal_tag(name).map(Cow::Borrowed),
             Key::Tag(Tagged::Bucket, name) => self.bucket_tag(name).map(Cow::Borrowed),
-            Key::Tag(Tagged::ExistingObject, name) => self.object_tag(name).map(Cow::Borrowed),
             Key::Claim(prefix, name) => {
                 let own = self.origin.user.value_of_claim(prefix, name, index);
                 let of_token = || self.origin.conditions.value(key, index);
@@ -56,7 +49,6 @@ impl Circumstances<'_> {
         let is_anonymous = matches!(user.identity, Identity::Anonymous);
         let borrowed = |text: &'_ Option<String>| text.clone().map(Cow::Owned);
         match key {
-            Plain::S3Prefix => self.prefix.map(Cow::Borrowed),
             Plain::CurrentTime => Some(self.now.to_iso8601().into()),
             Plain::EpochTime => Some(self.now.seconds().to_string().into()),
             Plain::PrincipalIsAwsService | Plain::ViaAwsService => Some("false".into()),
@@ -131,12 +123,6 @@ impl Circumstances<'_> {
 
     fn bucket_tag(&self, name: &str) -> Option<&str> {
         let tags = &self.settings?.tagging.as_ref()?.set.tags;
-        let found = tags.iter().find(|tag| tag.key == name);
-        found.map(|tag| tag.value.as_str())
-    }
-
-    fn object_tag(&self, name: &str) -> Option<&str> {
-        let tags = &self.object?.attributes.as_ref()?.tags;
         let found = tags.iter().find(|tag| tag.key == name);
         found.map(|tag| tag.value.as_str())
     }

@@ -42,8 +42,6 @@ pub(crate) fn check_trust(
         resource: Resource::Other(role.arn),
         owner: role.account,
         context: &Circumstances {
-            prefix: None,
-            object: None,
             origin,
             now,
             owner: role.account,

@@ -9,15 +9,15 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_data::origin::Principal;
-use cairn_identity::{Identity, Origin, User, owner_of, require};
+use cairn_identity::{Identity, Origin, User, owner_of};
 use cairn_model::DomainId;
-use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp};
-use cairn_policy::{Account, Acls, Caller, Context, Key, Plain, Policies, Request, Resource};
+use cairn_objects::{BucketName, Code, S3Error, Timestamp};
+use cairn_policy::{Account, Context, Key, Plain};
 use cairn_wire::metadata as wire;
 
-use super::{BucketAccess, Granted};
+use super::{BucketAccess, Entry, Intent, Opened, StoreAccess, Writing};
+use crate::Service;
 use crate::settings::BucketSettings;
-use crate::{Service, acls};
 
 /// A service of S3 that writes objects for itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Principal for Writer {
     }
 }
 
-/// The values of condition keys.
+/// The values of the condition keys about the service and the time.
 #[derive(Debug)]
 struct Circumstances {
     writer: Writer,
@@ -72,8 +72,6 @@ impl Context for Circumstances {
             // No network is involved, so the connection counts as secure.
             Plain::PrincipalIsAwsService | Plain::SecureTransport => "true".into(),
             Plain::ViaAwsService => "false".into(),
-            // What AWS sends, and what its sample policies ask for.
-            Plain::S3Acl => "bucket-owner-full-control".into(),
             Plain::CurrentTime => self.now.to_iso8601().into(),
             Plain::EpochTime => self.now.seconds().to_string().into(),
             _ => return None,
@@ -83,8 +81,8 @@ impl Context for Circumstances {
 }
 
 impl Service {
-    /// Authorizes a service of S3 to write an object about the bucket `source`. The access is that of the owner of the
-    /// target bucket.
+    /// Checks that a service of S3 may write an object about the bucket `source`. Decisions with the returned access
+    /// are about the service, and its objects belong to the owner of the target bucket.
     ///
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied` and `ServiceUnavailable`.
@@ -93,7 +91,7 @@ impl Service {
         writer: Writer,
         source: &wire::Bucket,
         target: &BucketName,
-        key: &ObjectKey,
+        writing: Writing<'_>,
     ) -> Result<BucketAccess, S3Error> {
         let name = target.as_str();
         let missing = || S3Error::new(Code::NoSuchBucket).with("BucketName", name);
@@ -107,26 +105,9 @@ impl Service {
             owner,
             now: Timestamp::from_millis(self.clock.wall()),
         });
-        let list = acls::of_bucket(&bucket, &settings);
-        let lists = Acls {
-            bucket: &list,
-            object: None,
-        };
-        let policies = Policies {
-            resource: settings.policy.as_ref(),
-            acls: self.has_acls(&settings).await?.then_some(lists),
-            public_access: settings.blocked(),
-            ..Policies::default()
-        };
-        let request = Request {
-            caller: Caller::Service(writer.name()),
-            action: "s3:PutObject",
-            resource: Resource::Object(name, key.as_str()),
-            owner,
-            context: circumstances.as_ref(),
-        };
-        require(&policies, &request)?;
-        Ok(of_owner(bucket, settings, circumstances))
+        let access = of_owner(bucket, settings, circumstances);
+        self.check(&access, Intent::Write(writing)).await?;
+        Ok(access)
     }
 
     /// Returns the access with which the store keeps a log of receipts in a bucket of the account that has asked for it.
@@ -139,7 +120,7 @@ impl Service {
         &self,
         target: &BucketName,
         owner: &str,
-    ) -> Result<BucketAccess, S3Error> {
+    ) -> Result<StoreAccess, S3Error> {
         let found = self
             .bucket(target)
             .await?
@@ -154,11 +135,11 @@ impl Service {
             owner: owner_of(&bucket),
             now: Timestamp::from_millis(self.clock.wall()),
         });
-        Ok(of_owner(bucket, settings, circumstances))
+        Ok(of_owner(bucket, settings, circumstances).for_store())
     }
 }
 
-/// Returns the access of the root user of the account that owns a bucket.
+/// Returns the access of a service that writes for the root user of the account that owns a bucket.
 fn of_owner(
     bucket: wire::Bucket,
     settings: Arc<BucketSettings>,
@@ -171,7 +152,8 @@ fn of_owner(
         identity: Identity::Root,
         ..User::anonymous()
     };
-    let granted = Granted {
+    let opened = Opened {
+        service: Some(circumstances.writer),
         origin: Origin {
             user: Arc::new(user),
             conditions: circumstances,
@@ -179,9 +161,11 @@ fn of_owner(
         settings,
         bucket,
         snapshot: None,
+        names_owner: false,
     };
     BucketAccess {
-        granted: Arc::new(granted),
+        opened: Arc::new(opened),
+        entry: Entry::Other,
         is_current: true,
     }
 }

@@ -3,7 +3,7 @@ use cairn_wire::metadata::entry::Command;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::fixture::{Fixture, key, refusal};
+use crate::fixture::{Fixture, bucket_name, key, refusal, s3_request};
 use crate::objects::{FoundFor, ObjectInfo, ReadObject, Version};
 
 /// The name of a caller whose requests are not signed.
@@ -15,7 +15,7 @@ const ON_POLICY: [&str; 3] = [
     "s3:DeleteBucketPolicy",
 ];
 
-async fn origin(fixture: &Fixture, user: &str) -> Origin {
+pub(crate) async fn origin(fixture: &Fixture, user: &str) -> Origin {
     if user != ANYBODY {
         return fixture.origin(user).await;
     }
@@ -33,27 +33,21 @@ pub(crate) async fn authorize(
     name: Option<&str>,
 ) -> Result<BucketAccess, S3Error> {
     let key = name.map(key);
-    let request = Request {
-        origin: &origin(fixture, user).await,
-        actions,
-        bucket: &BucketName::parse("bucket").unwrap(),
-        key: key.as_ref(),
-        expected_owner: None,
-    };
-    fixture.service.authorize(&request).await
+    let (origin, bucket) = (origin(fixture, user).await, bucket_name());
+    let service = &fixture.service;
+    let access = service.open_bucket(&s3_request(&origin, &bucket)).await?;
+    for action in actions {
+        service.check_named(&access, action, key.as_ref()).await?;
+    }
+    Ok(access)
 }
 
 /// Describes an object to a user who may read it.
 pub(crate) async fn read(fixture: &Fixture, user: &str, name: &str) -> Result<ObjectInfo, S3Error> {
     let (service, key) = (&fixture.service, key(name));
-    let request = Request {
-        origin: &origin(fixture, user).await,
-        actions: &["s3:GetObject"],
-        bucket: &BucketName::parse("bucket").unwrap(),
-        key: Some(&key),
-        expected_owner: None,
-    };
-    let found = service.find_object(&request, Version::Newest, FoundFor::Head);
+    let (origin, bucket) = (origin(fixture, user).await, bucket_name());
+    let request = s3_request(&origin, &bucket);
+    let found = service.find_object(&request, &key, Version::Newest, FoundFor::Head);
     let (access, found) = found.await?;
     let read = ReadObject::default();
     service.head_object(&access, &key, found, read).await
@@ -62,11 +56,17 @@ pub(crate) async fn read(fixture: &Fixture, user: &str, name: &str) -> Result<Ob
 /// Replaces a setting of the bucket for alice. Returns the error code.
 pub(crate) async fn set(fixture: &Fixture, setting: Setting) -> Option<Code> {
     let action = match setting {
-        Setting::Tagging(_) => "s3:PutBucketTagging",
-        _ => "s3:PutBucketPolicy",
+        Setting::Tagging(_) => BucketAction::PutBucketTagging,
+        _ => BucketAction::PutBucketPolicy,
     };
-    let alice = authorize(fixture, "alice", &[action], None).await.unwrap();
+    let alice = permit(fixture, action).await;
     refusal(fixture.service.put_setting(&alice, &setting).await)
+}
+
+async fn permit(fixture: &Fixture, action: BucketAction) -> BucketPermit {
+    let alice = fixture.open("alice").await;
+    let permit = fixture.service.permit_bucket(&alice, action.into());
+    permit.await.unwrap()
 }
 
 /// Replaces the policy of the bucket. Returns the error code.
@@ -76,7 +76,7 @@ pub(crate) async fn set_policy(fixture: &Fixture, statements: Value) -> Option<C
 }
 
 /// A statement about everybody, the bucket and its objects.
-fn statement(effect: &str, action: &str) -> Value {
+pub(super) fn statement(effect: &str, action: &str) -> Value {
     let resource = ["arn:aws:s3:::bucket", "arn:aws:s3:::bucket/*"];
     json!({
         "Sid": format!("{effect}1"), "Effect": effect, "Principal": "*", "Action": action, "Resource": resource,
@@ -132,8 +132,7 @@ async fn a_denied_owner_learns_the_statement_and_can_repair_the_policy() {
     assert!(message.contains("Deny1"), "{message}");
     let refused = write("bob").await.unwrap_err();
     assert_eq!(refused.message(), "Access Denied");
-    let repair = authorize(&fixture, "alice", &["s3:DeleteBucketPolicy"], None);
-    let repair = repair.await.unwrap();
+    let repair = permit(&fixture, BucketAction::DeleteBucketPolicy).await;
     let deleted = fixture.service.delete_setting(&repair, Kind::BucketPolicy);
     assert_eq!(refusal(deleted.await), None);
     assert_eq!(refusal(write("alice").await), None);
