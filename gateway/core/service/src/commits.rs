@@ -7,7 +7,6 @@
 //!                              of the bucket have changed
 //! ```
 
-mod equivalent_request;
 mod operation;
 mod prepare;
 mod source;
@@ -31,7 +30,7 @@ use prost::Message as _;
 pub use self::operation::{CommitAction, CommitOperation, CommitSource};
 pub use self::token::ClientToken;
 use self::token::TokenHashes;
-use crate::access::Request;
+use crate::access::BucketRequest;
 use crate::{BucketAccess, Service, bucket_snapshots, tuning};
 
 /// Why a commit was not carried out.
@@ -60,8 +59,8 @@ impl From<S3Error> for RefusedCommit {
 }
 
 impl Service {
-    /// Carries out all operations or none. Each is authorized here, so `access` need not allow anything. It may come from
-    /// [`Service::authorize_write`].
+    /// Carries out all operations or none. Each is decided by itself. `access` may come from
+    /// [`Service::open_for_write`].
     ///
     /// # Errors
     /// Those of the corresponding requests of S3; `InvalidRequest` and `EntityTooLarge` for the limits of a commit;
@@ -199,15 +198,12 @@ impl Service {
     async fn read_bucket_again(&self, access: &BucketAccess) -> Result<BucketAccess, S3Error> {
         let name = BucketName::parse(&access.bucket().name)?;
         self.buckets.remove(name.as_str());
-        let request = Request {
-            origin: access.origin(),
-            actions: &[],
-            bucket: &name,
-            key: None,
+        let request = BucketRequest {
             // Another account may have got the name in the meantime.
             expected_owner: Some(&access.bucket().owner),
+            ..access.request_for(&name)
         };
-        self.authorize(&request).await
+        self.open_bucket(&request).await
     }
 }
 

@@ -13,12 +13,12 @@ use cairn_data::readability::{Readability, ReadabilityCheck};
 use cairn_data::session::Entered;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_objects::digest::Algorithm;
-use cairn_objects::{Code, S3Error};
+use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use serde::Serialize;
 
 use super::object::is_own;
-use crate::access::Request;
+use crate::access::BucketRequest;
 use crate::objects::{Version, shown_id};
 use crate::{Service, attributes, tuning};
 
@@ -123,16 +123,17 @@ impl Service {
     #[boxed]
     pub async fn remove_contained(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
+        key: &ObjectKey,
         version: Version,
         offset: u64,
         chunks: &mut BTreeSet<Sha256>,
     ) -> Result<(), S3Error> {
         let _session = self.enter().await?;
-        let (access, found) = self.query_object(request, version, 0, false).await?;
-        let Some(key) = request.key.filter(|_| is_own(&access)) else {
+        let (access, found) = self.query_object(request, key, version, 0, false).await?;
+        if !is_own(&access) {
             return Ok(());
-        };
+        }
         let object = match self.present(&access, key, version, found.object).await {
             Err(absent) if absent.status() < 500 => return Ok(()),
             object => object?,
@@ -163,22 +164,20 @@ impl Service {
     #[boxed]
     pub async fn list_chunks(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
+        key: &ObjectKey,
         version: Version,
         offset: u64,
         limit: usize,
     ) -> Result<ChunkListing, S3Error> {
         // The session keeps the pages of the manifest.
         let session = self.enter().await?;
-        let found = self.query_object(request, version, tuning::CHUNK_ROWS_FOUND, false);
+        let found = self.query_object(request, key, version, tuning::CHUNK_ROWS_FOUND, false);
         let (access, found) = found.await?;
-        let key = request.key.filter(|_| is_own(&access));
-        let key = key.ok_or_else(|| {
-            S3Error::because(
-                Code::AccessDenied,
-                "The chunks of this bucket belong to another account.",
-            )
-        })?;
+        if !is_own(&access) {
+            let message = "The chunks of this bucket belong to another account.";
+            return Err(S3Error::because(Code::AccessDenied, message));
+        }
         let accepts_chunks = matches!(self.chosen_encryption(access.settings(), None), Ok(None));
         let object = match self.present(&access, key, version, found.object).await {
             Ok(object) => object,

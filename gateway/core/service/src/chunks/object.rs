@@ -23,7 +23,7 @@ use cairn_wire::metadata::entry::Command;
 
 use super::ChunkError;
 use super::rows::{self, Rows};
-use crate::access::Request;
+use crate::access::{BucketRequest, Intent, Requested, Stage, Writing};
 use crate::acls::NewObject;
 use crate::objects::{PutObject, PutOutput, StoredObject};
 use crate::usage::NewBytes;
@@ -47,17 +47,23 @@ fn checksum_of(written: &Written) -> Result<Checksum, S3Error> {
 }
 
 impl Service {
-    /// Authorizes an object of stored chunks. The chunks are looked up in the user's domain, so not even root may use
-    /// the bucket of another account.
+    /// Checks that the caller may send chunks for an object. The chunks are looked up in the user's domain, so not even
+    /// root may use the bucket of another account.
     ///
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied`, `ServiceUnavailable`, and `InvalidRequest` if new objects are encrypted.
     #[boxed]
     pub async fn authorize_object_of_chunks(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
+        key: &ObjectKey,
     ) -> Result<OwnBucket, S3Error> {
-        let access = self.authorize(request).await?;
+        let access = self.open_bucket(request).await?;
+        let chunks = Writing {
+            stage: Stage::Chunks,
+            ..Writing::new(key)
+        };
+        self.check(&access, Intent::Write(chunks)).await?;
         if !is_own(&access) {
             return Err(S3Error::new(Code::AccessDenied));
         }
@@ -81,6 +87,8 @@ impl Service {
         put: PutObject<'_>,
         chunks: &[(Sha256, u32)],
     ) -> Result<(PutOutput, u64), ChunkError> {
+        let writing = Writing::asked(put.key, &put.headers, None, None).only_if(&put.conditions);
+        let permit = self.permit_write(access, put.key, writing).await?;
         let rows = self.all_fit(access.domain(), chunks).await?;
         let written = gather(chunks, &rows, self.digest_format().await?)?;
         let size = written.length;
@@ -97,18 +105,19 @@ impl Service {
         };
         let session = self.enter().await?;
         let object = StoredObject {
-            key: put.key,
-            conditions: &put.conditions,
-            acl: None,
-            class: None,
-            encryption: None,
+            requested: Requested {
+                conditions: &put.conditions,
+                acl: None,
+                class: None,
+                encryption: None,
+            },
             is_form: false,
             // The caller owns the bucket.
             decided: NewObject::default(),
             attributes: output.attributes(headers, written.crc64nvme),
             written,
         };
-        match self.commit(access, &session, object).await {
+        match self.commit(&permit, &session, object).await {
             Ok(committed) => {
                 let output = PutOutput {
                     version_id: committed.version_id,

@@ -9,11 +9,11 @@ use cairn_data::error;
 use cairn_identity::{Identity, User};
 use cairn_model::format_version::LEVEL_OF_TARGET_LEASES;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
-use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
+use cairn_objects::{BucketName, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
-use crate::access::Request;
+use crate::access::BucketRequest;
 use crate::usage::NewBytes;
 use crate::{BucketAccess, Service};
 
@@ -70,14 +70,12 @@ impl Service {
     #[boxed]
     pub async fn authorize_target(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
+        key: &ObjectKey,
         size: Option<u64>,
         is_confined: bool,
     ) -> Result<ChunkTarget, S3Error> {
-        let key = request
-            .key
-            .ok_or_else(|| S3Error::new(Code::InternalError))?;
-        let access = self.authorize_object_of_chunks(request).await?.0;
+        let access = self.authorize_object_of_chunks(request, key).await?.0;
         if let Some(size) = size {
             self.check_new_object(&access, key.as_str().as_bytes(), size, NewBytes::OfChunks)
                 .await?;

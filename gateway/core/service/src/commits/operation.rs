@@ -11,6 +11,7 @@ use cairn_objects::{Code, ObjectKey, S3Error};
 
 use super::RefusedCommit;
 use crate::BucketAccess;
+use crate::access::Writing;
 
 /// An operation of a commit.
 #[derive(Clone, Debug)]
@@ -44,7 +45,7 @@ pub enum CommitAction {
     Copy(CommitSource),
     /// Copies an unencrypted object of a snapshot by reference. Both buckets belong to one account.
     Fork {
-        /// The access to the snapshot. It need not allow anything.
+        /// The snapshot.
         snapshot: BucketAccess,
         /// The object.
         source: CommitSource,
@@ -81,6 +82,15 @@ impl CommitSource {
 }
 
 impl CommitOperation {
+    /// Describes a write of the key under the conditions on the ETag.
+    pub(super) fn writing<'a>(&'a self, object: Writing<'a>) -> Writing<'a> {
+        Writing {
+            if_match: self.conditions.if_match.as_ref(),
+            if_none_match: self.conditions.if_none_match.as_ref(),
+            ..object
+        }
+    }
+
     /// Returns the conditions on the ETag.
     pub(super) fn etags(&self) -> WriteConditions {
         WriteConditions {

@@ -2,21 +2,19 @@
 
 use cairn_objects::conditions::ReadOutcome;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
-use cairn_policy::Acl;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::commit_operation::Operation;
 
-use super::equivalent_request::EquivalentRequest;
 use super::operation::invalid;
 use super::{CommitOperation, CommitSource};
-use crate::access::ObjectState;
+use crate::access::{Existing, Facet, Intent, NewAcl, WritePermit, Writing};
 use crate::objects::{Version, to_bytes};
-use crate::{BucketAccess, Service, acls, attributes};
+use crate::{BucketAccess, Service, attributes};
 
 /// A source that the caller may read.
 struct FoundSource<'a> {
-    /// The access for decisions on the source.
-    access: BucketAccess,
+    /// The bucket or the snapshot of the source.
+    access: &'a BucketAccess,
     key: &'a ObjectKey,
     object: wire::Object,
 }
@@ -31,8 +29,8 @@ impl Service {
         let found = self
             .find_commit_source(access, source, "x-amz-copy-source")
             .await?;
-        let copy = self
-            .authorize_destination(access, operation, &found, None)
+        let (permit, copy) = self
+            .authorize_destination(access, operation, &found, NewAcl::None)
             .await?;
         let encryption = found.object.attributes.and_then(|row| row.encryption);
         if let Some(encryption) = &encryption {
@@ -42,7 +40,7 @@ impl Service {
                 "The bucket encrypts new objects, and the source is not encrypted. Copy it with CopyObject.",
             ));
         }
-        let owner = self.new_object(access, &operation.key, None).await?.owner;
+        let owner = self.new_object(&permit, None).await?.owner;
         Ok(Operation::Copy(wire::CommitCopy { owner, ..copy }))
     }
 
@@ -56,8 +54,8 @@ impl Service {
         let found = self
             .find_commit_source(snapshot, source, "x-amz-copy-source")
             .await?;
-        let copy = self
-            .authorize_destination(access, operation, &found, None)
+        let (permit, copy) = self
+            .authorize_destination(access, operation, &found, NewAcl::None)
             .await?;
         // A data key is bound to its bucket.
         let needs_key = found
@@ -69,7 +67,7 @@ impl Service {
             return Err(invalid("The copy needs a key or bytes of its own."));
         }
         Ok(Operation::Copy(wire::CommitCopy {
-            owner: self.new_object(access, &operation.key, None).await?.owner,
+            owner: self.new_object(&permit, None).await?.owner,
             source_bucket: Some(snapshot.bucket().id),
             ..copy
         }))
@@ -84,13 +82,16 @@ impl Service {
         let found = self
             .find_commit_source(access, source, "x-amz-rename-source")
             .await?;
-        self.check_deletion(&found.access, found.key, None).await?;
+        let delete = Intent::Delete {
+            key: found.key,
+            version_id: None,
+            if_match: source.conditions.if_match.as_ref(),
+        };
+        self.record(access, delete).await?;
         let row = found.object.attributes.as_ref();
-        let has_acl =
-            row.is_some_and(|row| row.acl.is_some()) && self.has_acls(access.settings()).await?;
-        let acl = has_acl.then(|| acls::of_object(&found.object));
-        let copy = self
-            .authorize_destination(access, operation, &found, acl.as_ref())
+        let acl = row.map_or(NewAcl::None, |row| NewAcl::kept(&found.object.owner, row));
+        let (_, copy) = self
+            .authorize_destination(access, operation, &found, acl)
             .await?;
         Ok(Operation::Rename(wire::CommitCopy {
             // The listings of a live import show the object of the store in which it has the later time.
@@ -107,7 +108,7 @@ impl Service {
     ) -> Result<Option<wire::Object>, S3Error> {
         // Only a request that may read the object causes its transfer.
         if access.settings().import_source.is_some() && access.snapshot().is_none() {
-            self.check(access, &["s3:GetObject"], Some(key), ObjectState::NotRead)
+            self.check(access, reading(key, Facet::Content, Existing::Unknown))
                 .await?;
             self.fetch_missing(access, key).await?;
         }
@@ -120,20 +121,17 @@ impl Service {
     /// Finds a source and checks the conditions on it. The names of their headers begin with `header`.
     async fn find_commit_source<'a>(
         &self,
-        access: &BucketAccess,
+        access: &'a BucketAccess,
         source: &'a CommitSource,
         header: &str,
     ) -> Result<FoundSource<'a>, S3Error> {
-        let access = EquivalentRequest::new(access, &source.conditions).into_access(access);
         for key in [&source.key].into_iter().chain(&source.alternatives) {
-            let Some(object) = self.newest_row(&access, key).await? else {
+            let Some(object) = self.newest_row(access, key).await? else {
                 continue;
             };
-            self.check(
-                &access,
-                &["s3:GetObject"],
-                Some(key),
-                ObjectState::Found(&object),
+            self.record(
+                access,
+                reading(key, Facet::Content, Existing::Found(&object)),
             )
             .await?;
             let etag = object.attributes.as_ref().map_or("", |row| &row.etag);
@@ -158,10 +156,8 @@ impl Service {
             };
         }
         self.check(
-            &access,
-            &["s3:GetObject"],
-            Some(&source.key),
-            ObjectState::Missing,
+            access,
+            reading(&source.key, Facet::Content, Existing::Missing),
         )
         .await?;
         let message = format!(
@@ -172,13 +168,13 @@ impl Service {
     }
 
     /// Authorizes the new object, which gets the attributes of the source and the list `acl`.
-    async fn authorize_destination(
+    async fn authorize_destination<'k>(
         &self,
         access: &BucketAccess,
-        operation: &CommitOperation,
+        operation: &'k CommitOperation,
         source: &FoundSource<'_>,
-        acl: Option<&Acl>,
-    ) -> Result<wire::CommitCopy, S3Error> {
+        acl: NewAcl<'_>,
+    ) -> Result<(WritePermit<'k>, wire::CommitCopy), S3Error> {
         let CommitOperation {
             key, conditions, ..
         } = operation;
@@ -189,43 +185,36 @@ impl Service {
         }
         let none = wire::Attributes::default();
         let row = source.object.attributes.as_ref().unwrap_or(&none);
-        let mut reads = Vec::new();
-        let mut writes = Vec::new();
-        if !row.tags.is_empty() {
-            reads.push("s3:GetObjectTagging");
-            writes.push("s3:PutObjectTagging");
+        let has_annotations = source.object.annotations.is_some();
+        let facets = [
+            (!row.tags.is_empty()).then_some(Facet::Tags),
+            has_annotations.then_some(Facet::Annotation),
+        ];
+        for facet in facets.into_iter().flatten() {
+            let read = reading(source.key, facet, Existing::Found(&source.object));
+            self.record(source.access, read).await?;
         }
-        if source.object.annotations.is_some() {
-            reads.push("s3:GetObjectAnnotation");
-            writes.push("s3:PutObjectAnnotation");
-        }
-        if acl.is_some_and(acls::is_shared) {
-            writes.push("s3:PutObjectAcl");
-        }
-        self.check(
-            &source.access,
-            &reads,
-            Some(source.key),
-            ObjectState::Found(&source.object),
-        )
-        .await?;
-        let access = &EquivalentRequest::new(access, conditions)
-            .writing(self, access, row)
-            .copying(&source.access, source.key.as_str())
-            .sharing(access, acl)
-            .into_access(access);
-        self.check(access, &["s3:PutObject"], Some(key), ObjectState::NotRead)
-            .await?;
-        self.check(access, &writes, Some(key), ObjectState::New)
-            .await?;
-        Ok(wire::CommitCopy {
+        let writing = operation.writing(Writing {
+            source: Some((&source.access.bucket().name, source.key.as_str())),
+            acl,
+            has_annotations,
+            ..Writing::new(key).keeping(row)
+        });
+        let permit = self.permit_write(access, key, writing).await?;
+        let copy = wire::CommitCopy {
             source_key: to_bytes(source.key),
             source_version: source.object.version.clone(),
-            key: to_bytes(key),
+            key: to_bytes(permit.key()),
             conditions: attributes::conditions(&operation.etags()),
             if_modified_since_ms: conditions.if_modified_since.map(Timestamp::millis),
             if_unmodified_since_ms: conditions.if_unmodified_since.map(Timestamp::millis),
             ..Default::default()
-        })
+        };
+        Ok((permit, copy))
     }
+}
+
+/// Describes a read of the current version.
+fn reading<'a>(key: &'a ObjectKey, facet: Facet<'a>, object: Existing<'a>) -> Intent<'a> {
+    Intent::read(key, Version::Newest, facet, object)
 }

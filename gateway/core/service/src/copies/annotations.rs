@@ -18,7 +18,6 @@ use cairn_wire::metadata::entry::Command;
 use super::CopyObject;
 use super::body::CopyBody;
 use super::source::{Source, changed_too_often};
-use crate::access::ObjectState;
 use crate::annotations::{NO_CUSTOMER_KEYS, algorithm};
 use crate::change_version::propose;
 use crate::crypto::{self, ObjectEncryption};
@@ -35,13 +34,12 @@ pub(super) struct Rewritten {
 }
 
 impl Service {
-    /// Authorizes a copy that keeps the annotations of its source, if there are any.
+    /// Checks that a copy can keep the annotations of its source, if there are any.
     ///
     /// # Errors
-    /// `AccessDenied`, `ServiceUnavailable`; `InvalidRequest` for a copy with SSE-C; `NotImplemented` for a copy that
+    /// `InvalidRequest` for a copy with SSE-C; `NotImplemented` for a copy that
     /// is locked at once and whose bytes are written again, because it could not get annotations.
-    pub(super) async fn check_copied_annotations(
-        &self,
+    pub(super) fn check_copied_annotations(
         access: &BucketAccess,
         copy: &CopyObject<'_>,
         source: &Source<'_>,
@@ -53,17 +51,6 @@ impl Service {
         if matches!(copy.encryption, Some(RequestedEncryption::Customer(_))) {
             return Err(S3Error::because(Code::InvalidRequest, NO_CUSTOMER_KEYS));
         }
-        let from = copy.from.object;
-        let action = match from.version_id {
-            Some(_) => "s3:GetObjectVersionAnnotation",
-            None => "s3:GetObjectAnnotation",
-        };
-        let found = ObjectState::Found(&source.object);
-        self.check(&source.access, &[action], Some(&from.key), found)
-            .await?;
-        let action = "s3:PutObjectAnnotation";
-        self.check(access, &[action], Some(copy.key), ObjectState::New)
-            .await?;
         let is_locked =
             copy.lock != ObjectLock::default() || access.bucket().default_retention.is_some();
         if is_locked && !by_reference {

@@ -30,7 +30,9 @@ use cairn_wire::metadata::entry::Command;
 
 use super::source::{self, Failure, Source};
 use super::{CopyFrom, CopyOutput, OnTransfer};
-use crate::access::ObjectState;
+use crate::access::{
+    Directives, Encrypted, Existing, Facet, Intent, NewAcl, NewTags, WritePermit, Writing,
+};
 use crate::acls::NewObject;
 use crate::crypto::{self, ObjectEncryption};
 use crate::objects::{to_bytes, written_id};
@@ -66,17 +68,18 @@ pub struct CopyObject<'a> {
     pub acl: Option<&'a RequestedAcl>,
     /// How the copy is encrypted. `None` leaves it to the bucket of the copy.
     pub encryption: Option<&'a RequestedEncryption>,
+    /// The directives that the request names, for the conditions of policies.
+    pub directives: Directives,
 }
 
 impl Service {
-    /// Copies an object into the bucket of `access`. The user of `access` must be allowed to read
-    /// the source.
+    /// Copies an object into the bucket of `access`.
     ///
     /// # Errors
     /// - For the source: `NoSuchBucket`, `AccessDenied`, `NoSuchKey`, `NoSuchVersion`, `PreconditionFailed`,
     ///   `InvalidArgument` for an invalid version id, `InvalidRequest` if it is too long or a delete marker, or for a
     ///   missing, wrong or surplus key of the client; `DataLost`.
-    /// - For the copy: `InvalidStorageClass`, `PreconditionFailed`, `NoSuchKey`, `SlowDown`, `InsufficientStorage`,
+    /// - For the copy: `AccessDenied`, `InvalidStorageClass`, `PreconditionFailed`, `NoSuchKey`, `SlowDown`, `InsufficientStorage`,
     ///   `ServiceUnavailable`, and the errors of its encryption.
     #[boxed]
     pub async fn copy_object(
@@ -85,26 +88,25 @@ impl Service {
         copy: CopyObject<'_>,
         on_transfer: OnTransfer<'_>,
     ) -> Result<CopyOutput, S3Error> {
-        self.fetch_replaced(access, copy.key, !copy.conditions.is_empty())
-            .await?;
-        let has_tags = copy.tags.is_some_and(|tags| !tags.is_empty());
-        self.check_additions(access, copy.key, has_tags, copy.lock)
-            .await?;
-        let new = self.new_object(access, copy.key, copy.acl).await?;
-        let class = self.class_of_new(access, copy.storage_class).await?;
         for _ in 0..tuning::COPY_TRIES {
             let session = self.enter().await?;
             let source = self.find_source(access, copy.from, on_transfer).await?;
+            let permit = self.permit_copy(access, &copy, &source).await?;
+            let access = permit.access();
+            self.fetch_replaced(access, copy.key, !copy.conditions.is_empty())
+                .await?;
+            let has_tags = copy.tags.is_some_and(|tags| !tags.is_empty());
+            self.check_additions(access, has_tags, copy.lock).await?;
+            let new = self.new_object(&permit, copy.acl).await?;
+            let class = self.class_of_new(access, copy.storage_class).await?;
             if !copy.any_length || !source.shares_domain(access) {
                 source::check_length(source.object.length)?;
             }
-            self.check_copied_tags(access, &copy, &source).await?;
             let chosen = self.chosen_encryption(access.settings(), copy.encryption)?;
             let is_encrypted = source.encryption.is_some();
             let chosen = chosen.or_else(|| is_encrypted.then_some(RequestedEncryption::S3));
             let by_reference = source.shares_domain(access) && can_share(&source, chosen.as_ref());
-            self.check_copied_annotations(access, &copy, &source, by_reference)
-                .await?;
+            Self::check_copied_annotations(access, &copy, &source, by_reference)?;
             let data_key = match &source.encryption {
                 Some(known) if by_reference => known.data_key(),
                 _ => DataKey::generate(self.entropy.as_ref()),
@@ -120,10 +122,10 @@ impl Service {
                 encryption,
             };
             let copied = if by_reference {
-                self.copy_by_reference(access, session, &make, &source)
+                self.copy_by_reference(&permit, session, &make, &source)
                     .await
             } else {
-                self.copy_bytes(access, session, &make, &source).await
+                self.copy_bytes(&permit, session, &make, &source).await
             };
             match copied {
                 Ok(output) => return Ok(output),
@@ -138,37 +140,61 @@ impl Service {
         Err(source::changed_too_often())
     }
 
-    /// Authorizes a copy that keeps the tags of its source, if there are any.
-    async fn check_copied_tags(
+    /// Decides on a copy, and on reading what it keeps of its source besides the content.
+    async fn permit_copy<'k>(
         &self,
         access: &BucketAccess,
-        copy: &CopyObject<'_>,
+        copy: &CopyObject<'k>,
         source: &Source<'_>,
-    ) -> Result<(), S3Error> {
-        let row = source.object.attributes.as_ref();
-        let has_tags = row.is_some_and(|row| !row.tags.is_empty());
-        if copy.tags.is_some() || !has_tags {
-            return Ok(());
+    ) -> Result<WritePermit<'k>, S3Error> {
+        let (from, row) = (&copy.from.object.key, source.object.attributes.as_ref());
+        let kept_tags = row.filter(|row| copy.tags.is_none() && !row.tags.is_empty());
+        let has_annotations = copy.annotations && source.object.annotations.is_some();
+        let facets = [
+            kept_tags.map(|_| Facet::Tags),
+            has_annotations.then_some(Facet::Annotation),
+        ];
+        for facet in facets.into_iter().flatten() {
+            let read = Intent::read(from, source.version, facet, Existing::Found(&source.object));
+            self.record(&source.access, read).await?;
         }
-        let from = copy.from.object;
-        let action = match from.version_id {
-            Some(_) => "s3:GetObjectVersionTagging",
-            None => "s3:GetObjectTagging",
+        // The copy of an encrypted object is encrypted even if nobody asks for it.
+        let inherits_encryption = !access.is_plain_s3()
+            && source.encryption.is_some()
+            && copy.encryption.is_none()
+            && self.chosen_encryption(access.settings(), None)?.is_none();
+        let writing = Writing {
+            source: Some((&source.access.bucket().name, from.as_str())),
+            directives: copy.directives,
+            encryption: if inherits_encryption {
+                Encrypted::S3
+            } else {
+                Encrypted::asked(copy.encryption)
+            },
+            storage_class: copy.storage_class,
+            redirect: copy.redirect,
+            tags: match (copy.tags, kept_tags) {
+                (Some(tags), _) => NewTags::Asked(tags),
+                (None, Some(_)) if access.is_plain_s3() => NewTags::Unnamed,
+                (None, Some(row)) => NewTags::Kept(&row.tags),
+                (None, None) => NewTags::Asked(&[]),
+            },
+            lock: copy.lock,
+            acl: NewAcl::asked(copy.acl),
+            has_annotations,
+            ..Writing::new(copy.key).only_if(copy.conditions)
         };
-        let found = ObjectState::Found(&source.object);
-        self.check(&source.access, &[action], Some(&from.key), found)
-            .await?;
-        self.check_additions(access, copy.key, true, ObjectLock::default())
-            .await
+        self.permit_write(access, copy.key, writing).await
     }
 
     async fn copy_by_reference(
         &self,
-        access: &BucketAccess,
+        permit: &WritePermit<'_>,
         session: Entered,
         make: &NewCopy<'_>,
         source: &Source<'_>,
     ) -> Result<CopyOutput, Failure> {
+        let access = permit.access();
         self.check_not_lost(&session, source, 0..source.object.length)
             .await?;
         let row = source.attributes();
@@ -198,7 +224,7 @@ impl Service {
             source_key: source.object.key.clone(),
             source_version: source.object.version.clone(),
             bucket: access.bucket().id,
-            key: to_bytes(make.copy.key),
+            key: to_bytes(permit.key()),
             attributes: Some(copied.clone()),
             conditions: attributes::conditions(make.copy.conditions),
             owner: make.new.owner.clone(),
@@ -232,11 +258,12 @@ impl Service {
 
     async fn copy_bytes(
         &self,
-        access: &BucketAccess,
+        permit: &WritePermit<'_>,
         session: Entered,
         make: &NewCopy<'_>,
         source: &Source<'_>,
     ) -> Result<CopyOutput, Failure> {
+        let access = permit.access();
         let encryption = make.encryption.as_ref();
         let row = source.attributes();
         let shown = attributes::shown(&row).map(|shown| shown.checksum.algorithm());
@@ -255,7 +282,7 @@ impl Service {
         };
         let command = wire::PutObject {
             bucket: access.bucket().id,
-            key: to_bytes(make.copy.key),
+            key: to_bytes(permit.key()),
             attributes: Some(copied.clone()),
             digest: written.digest.clone(),
             content: Some(self.content(access, &session, written).await?),

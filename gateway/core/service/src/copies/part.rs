@@ -20,6 +20,7 @@ use cairn_wire::metadata::entry::Command;
 use super::range_digests::{CopiedRange, RangeDigests};
 use super::source::{self, Failure, Source};
 use super::{CopyFrom, CopyOutput, OnTransfer};
+use crate::access::{Stage, Writing};
 use crate::crypto::{self, ObjectEncryption};
 use crate::uploads::Upload;
 use crate::{BucketAccess, Service, attributes, tuning};
@@ -56,8 +57,7 @@ struct Part {
 }
 
 impl Service {
-    /// Copies a range of an object into a part of an upload in the bucket of `access`. The user of
-    /// `access` must be allowed to read the source.
+    /// Copies a range of an object into a part of an upload in the bucket of `access`.
     ///
     /// # Errors
     /// - For the source: those of [`Service::copy_object`], and `InvalidRequest` or
@@ -71,7 +71,16 @@ impl Service {
         copy: CopyPart<'_>,
         on_transfer: OnTransfer<'_>,
     ) -> Result<CopyOutput, S3Error> {
-        let upload = self.find_upload(access, copy.key, copy.upload_id).await?;
+        let (from, source_key) = (
+            copy.from.object.bucket.without_snapshot(),
+            &copy.from.object.key,
+        );
+        let part = Writing {
+            stage: Stage::Part,
+            source: Some((from.as_str(), source_key.as_str())),
+            ..Writing::new(copy.key)
+        };
+        let upload = self.open_upload(access, part, copy.upload_id).await?;
         let encryption = upload.encryption();
         let encryption = self.open_encryption(access, encryption, copy.customer_key);
         let encryption = encryption.await?;

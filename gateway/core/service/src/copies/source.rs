@@ -18,7 +18,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 
 use super::body::CopyBody;
-use crate::access::Request;
+use crate::access::BucketRequest;
 use crate::account_shares::Reservation;
 use crate::crypto::ObjectEncryption;
 use crate::objects::{Version, shown_id};
@@ -45,7 +45,7 @@ pub type OnTransfer<'a> = &'a (dyn Fn() + Sync);
 pub(super) struct Source<'a> {
     pub(super) access: BucketAccess,
     /// The version that the client means.
-    version: Version,
+    pub(super) version: Version,
     pub(super) object: wire::Object,
     /// The rows of its chunks, if it has only a few.
     chunks: Vec<wire::Chunk>,
@@ -121,19 +121,12 @@ impl Service {
             key,
             version_id,
         } = from.object;
-        let actions: &[&'static str] = match version_id {
-            Some(_) => &["s3:GetObjectVersion"],
-            None => &["s3:GetObject"],
-        };
-        let request = Request {
-            origin: access.origin(),
-            actions,
-            bucket,
-            key: Some(key),
+        let request = BucketRequest {
             expected_owner: from.expected_owner,
+            ..access.request_for(bucket)
         };
         let version = Version::named(version_id.as_deref())?;
-        let found = self.query_object(&request, version, tuning::CHUNK_ROWS_FOUND, false);
+        let found = self.query_object(&request, key, version, tuning::CHUNK_ROWS_FOUND, false);
         let (access, found) = found.await?;
         let object = self.present(&access, key, version, found.object);
         let object = *object.await.map_err(of_source)?;
@@ -194,7 +187,7 @@ impl Service {
             Failure::Final(error) => Err(error),
             Failure::Transfer(error) => {
                 let key = source.object.key.clone();
-                let now = self.version_row(&source.access, key, source.version);
+                let now = self.row_of(&source.access, key, source.version);
                 if now
                     .await?
                     .is_some_and(|now| now.version == source.object.version)

@@ -4,9 +4,8 @@ use serde_json::json;
 
 use super::*;
 use crate::BucketAccess;
-use crate::access::Request;
 use crate::access::tests::read;
-use crate::fixture::{Fixture, key, refusal};
+use crate::fixture::{Fixture, key, refusal, s3_request};
 use crate::testing::plain_bucket;
 
 const DENIED: Option<Code> = Some(Code::AccessDenied);
@@ -25,15 +24,10 @@ pub(crate) struct Asked<'a> {
 }
 
 async fn access(fixture: &Fixture, user: &str, path: &str) -> Result<BucketAccess, S3Error> {
-    let (bucket, name) = path.split_once('/').unwrap();
-    let request = Request {
-        origin: &fixture.origin(user).await,
-        actions: &["s3:PutObject"],
-        bucket: &BucketName::parse(bucket).unwrap(),
-        key: Some(&key(name)),
-        expected_owner: None,
-    };
-    fixture.service.authorize(&request).await
+    let bucket = BucketName::parse(path.split_once('/').unwrap().0).unwrap();
+    let origin = fixture.origin(user).await;
+    let request = s3_request(&origin, &bucket);
+    fixture.service.open_bucket(&request).await
 }
 
 /// Copies an object for a user. The paths begin with the bucket. Returns the error code.
@@ -63,6 +57,7 @@ pub(crate) async fn copy(
         },
         key: &key(to.split_once('/').unwrap().1),
         any_length: false,
+        directives: Default::default(),
         headers: None,
         redirect: None,
         tags: asked.tags.as_ref(),

@@ -8,6 +8,7 @@ use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 
 use super::find::{Version, shown_id};
+use crate::access::Facet;
 use crate::{BucketAccess, Service, attributes, storage_classes};
 
 /// Input of [`Service::object_attributes`].
@@ -77,14 +78,14 @@ impl Service {
     /// Reads the attributes of an object.
     ///
     /// # Errors
-    /// Those of [`Service::object_version`], and `InvalidRequest` for a missing, wrong or surplus key of the client.
+    /// Those of [`Service::read_row`], and `InvalidRequest` for a missing, wrong or surplus key of the client.
     #[boxed]
     pub async fn object_attributes(
         &self,
         access: &BucketAccess,
         read: ReadAttributes<'_>,
     ) -> Result<ObjectAttributes, S3Error> {
-        let object = self.object_version(access, read.key, read.version);
+        let object = self.read_row(access, read.key, read.version, Facet::Attributes);
         let object = object.await?;
         let version_id = shown_id(access.bucket(), &object);
         let last_modified = attributes::modified(&object);

@@ -6,23 +6,21 @@
 //! | a key and a version id | `DeleteVersions` | deletes the version for good |
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Entered;
+use cairn_data::{WriteError, error};
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_model::limits;
 use cairn_objects::conditions::{DeleteConditions, WriteConditions};
-use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Refusal, Versioning};
 use futures_util::future::join_all;
 use prost::Message;
 
-use super::Version;
 use super::find::{to_bytes, to_row_version};
-use crate::access::{Decided, ObjectState, Request};
-use crate::acls::Own;
+use crate::access::DeletePermit;
 use crate::{BucketAccess, Service, attributes};
 
 /// The maximum length of the items in one entry, in bytes. The rest of the entry is reserved for
@@ -41,7 +39,7 @@ pub struct DeleteObject<'a> {
     pub version_id: Option<&'a str>,
     /// The conditions under which the object is deleted.
     pub conditions: &'a DeleteConditions,
-    /// Whether a retention in governance mode does not protect the version.
+    /// Whether the caller asks to ignore a retention in governance mode. This has an effect only with the permission.
     pub bypass_governance: bool,
 }
 
@@ -74,12 +72,14 @@ impl DeleteObject<'_> {
     fn named(self) -> Result<Option<VersionId>, S3Error> {
         self.version_id.map(VersionId::parse).transpose()
     }
+}
 
+impl DeletePermit<'_> {
     /// Returns what has to be removed. `has_versions` tells whether the cluster has reached the level of
     /// versions. Below it, all objects are null versions.
-    fn removal(self, named: Option<VersionId>, has_versions: bool) -> Removal {
-        let key = to_bytes(self.key);
-        let conditions = attributes::delete_conditions(self.conditions);
+    fn removal(&self, named: Option<VersionId>, has_versions: bool) -> Removal {
+        let key = to_bytes(self.object().key);
+        let conditions = attributes::delete_conditions(self.object().conditions);
         match named {
             Some(id) if has_versions => Removal::Version(wire::DeleteVersion {
                 key,
@@ -94,17 +94,19 @@ impl DeleteObject<'_> {
 
 impl Service {
     /// Deletes an object or a version. It succeeds if there is none, unless a condition requires an
-    /// object. `access` may come from [`Service::authorize_write`].
+    /// object. `access` may come from [`Service::open_for_write`].
     ///
     /// # Errors
-    /// `InvalidArgument` for an invalid version id; `AccessDenied` for a locked version; `NoSuchBucket`,
+    /// `InvalidArgument` for an invalid version id; `AccessDenied`, also for a locked version; `NoSuchBucket`,
     /// `NoSuchKey`, `PreconditionFailed`, `ServiceUnavailable`.
     #[boxed]
     pub async fn delete_object(
         &self,
         access: &BucketAccess,
-        object: DeleteObject<'_>,
+        asked: DeleteObject<'_>,
     ) -> Result<DeletedObject, S3Error> {
+        let permit = self.permit_deletion(access, asked).await?;
+        let (access, object) = (permit.access(), permit.object());
         let named = object.named()?;
         if named.is_none() {
             let is_conditional = !object.conditions.is_empty();
@@ -113,64 +115,30 @@ impl Service {
         }
         let has_versions = named.is_some() && self.path.views.has_level(LEVEL_OF_VERSIONS).await?;
         let bucket = access.bucket().id;
-        let command = match object.removal(named, has_versions) {
+        let mut command = match permit.removal(named, has_versions) {
             Removal::Object(item) => delete_objects(bucket, vec![item]),
             Removal::Version(item) => delete_versions(bucket, vec![item], object.bypass_governance),
             Removal::Nothing => return Ok(DeletedObject::default()),
         };
-        let session = self.enter().await?;
-        let actions: &[&'static str] = match object.version_id {
-            Some(_) if object.bypass_governance => {
-                &["s3:DeleteObjectVersion", "s3:BypassGovernanceRetention"]
-            }
-            Some(_) => &["s3:DeleteObjectVersion"],
-            None => &["s3:DeleteObject"],
-        };
-        let decided = Decided {
-            actions,
-            key: object.key,
-            acl: None,
-            class: None,
-            encryption: None,
-        };
-        let sent = self.propose_decided(access, &session, decided, command);
-        let reply = match sent.await.map_err(error::of_write) {
+        access.name_settings(&mut command);
+        let reply = match self.enter().await?.propose(command).await {
             Ok(reply) => reply,
-            Err(refused) if refused.code() == Code::NoSuchBucket => {
-                return Box::pin(self.delete_from_successor(access, object, actions, refused))
-                    .await;
+            Err(CommitError::Refused {
+                refusal: Refusal::RowChanged | Refusal::NoSuchBucket,
+                ..
+            }) if access.assumed_settings().is_some() => {
+                // The cached row has other settings, or is that of an earlier bucket with the same name.
+                let current = self.open_again(access).await?;
+                return self.delete_object(&current, asked).await;
             }
-            Err(refused) => return Err(refused),
+            Err(refused) => {
+                let refused = error::of_write(WriteError::from(refused));
+                return Err(self.refused(access, refused).await);
+            }
         };
         let etags = &object.conditions.etags;
         outcome(access, named, reply.deleted.first())
             .map_err(|refused| attributes::refused_write(object.key, etags, refused))
-    }
-
-    /// Deletes an object after its bucket was not found. The cached row of the bucket can be that of an earlier one with
-    /// the same name.
-    async fn delete_from_successor(
-        &self,
-        access: &BucketAccess,
-        object: DeleteObject<'_>,
-        actions: &[&'static str],
-        refused: S3Error,
-    ) -> Result<DeletedObject, S3Error> {
-        let name = BucketName::parse(&access.bucket().name)?;
-        self.buckets.remove(name.as_str());
-        let request = Request {
-            origin: access.origin(),
-            actions,
-            bucket: &name,
-            key: Some(object.key),
-            expected_owner: None,
-        };
-        let successor = self.authorize(&request).await?;
-        if successor.bucket().id == access.bucket().id {
-            Err(self.refused(access, refused).await)
-        } else {
-            self.delete_object(&successor, object).await
-        }
     }
 
     /// Writes the delete marker that another store wrote at `original`, for an import.
@@ -186,6 +154,18 @@ impl Service {
         conditions: &WriteConditions,
         original: Timestamp,
     ) -> Result<(), S3Error> {
+        let asked = DeleteConditions {
+            etags: conditions.clone(),
+            ..DeleteConditions::default()
+        };
+        let object = DeleteObject {
+            key,
+            version_id: None,
+            conditions: &asked,
+            bypass_governance: false,
+        };
+        let permit = self.permit_deletion(access, object).await?;
+        let access = permit.access();
         if access.bucket().versioning() == Versioning::None {
             let message = "A delete marker needs a bucket with versions.";
             return Err(S3Error::because(Code::InvalidRequest, message));
@@ -204,37 +184,8 @@ impl Service {
         outcome(access, None, reply.deleted.first()).map(drop)
     }
 
-    /// Authorizes the deletion of one of many objects or versions.
-    ///
-    /// # Errors
-    /// `AccessDenied`, and `ServiceUnavailable`.
-    #[boxed]
-    pub async fn check_deletion(
-        &self,
-        access: &BucketAccess,
-        key: &ObjectKey,
-        version_id: Option<&str>,
-    ) -> Result<(), S3Error> {
-        let action = [match version_id {
-            Some(_) => "s3:DeleteObjectVersion",
-            None => "s3:DeleteObject",
-        }];
-        let checked = self.check(access, &action, Some(key), ObjectState::NotRead);
-        let Err(denied) = checked.await else {
-            return Ok(());
-        };
-        match Version::named(version_id) {
-            Ok(version) => {
-                let own = Own::Object(version);
-                Box::pin(self.check_own_object(access, &action, key, own, denied)).await
-            }
-            // No version has an invalid id, so it has no owner.
-            Err(_) => Err(denied),
-        }
-    }
-
-    /// Deletes many objects and versions and returns the result of each, in the same order. Versions are
-    /// deleted before objects.
+    /// Deletes many objects and versions and returns the result of each, in the same order. Each is
+    /// decided by itself. Versions are deleted before objects.
     ///
     /// # Errors
     /// `ServiceUnavailable`, if nothing was deleted.
@@ -244,21 +195,29 @@ impl Service {
         access: &BucketAccess,
         objects: &[DeleteObject<'_>],
     ) -> Result<Vec<Outcome>, S3Error> {
+        let mut permits = Vec::with_capacity(objects.len());
+        for object in objects {
+            // Decisions do not wait for anything, so this lets other requests run.
+            tokio::task::coop::consume_budget().await;
+            permits.push(self.permit_deletion(access, *object).await);
+        }
         if access.settings().import_source.is_some() {
+            let permitted: Vec<_> = permits.iter().flatten().map(DeletePermit::object).collect();
             // Boxed, because requests rarely take this path and would all reserve the memory for it.
-            Box::pin(self.fetch_deleted(access, objects)).await?;
+            Box::pin(self.fetch_deleted(access, &permitted)).await?;
         }
         let names_version = objects.iter().any(|object| object.version_id.is_some());
         let has_versions = names_version && self.path.views.has_level(LEVEL_OF_VERSIONS).await?;
         let mut results = Vec::with_capacity(objects.len());
         let (mut items, mut versions, mut bypassed) = (Vec::new(), Vec::new(), Vec::new());
-        for (at, object) in objects.iter().enumerate() {
-            // For a single object, AWS returns `InvalidArgument` instead.
-            let named = object.named();
-            let named = named.map_err(|_| S3Error::new(Code::NoSuchVersion));
-            results.push(named.map(|named| {
+        for (at, permit) in permits.into_iter().enumerate() {
+            results.push(permit.and_then(|permit| {
+                let object = permit.object();
+                // For a single object, AWS returns `InvalidArgument` instead.
+                let named = object.named();
+                let named = named.map_err(|_| S3Error::new(Code::NoSuchVersion))?;
                 let place = Place { at, named };
-                match object.removal(named, has_versions) {
+                match permit.removal(named, has_versions) {
                     Removal::Object(item) => items.push((place, item)),
                     Removal::Version(item) if object.bypass_governance => {
                         bypassed.push((place, item));
@@ -266,7 +225,7 @@ impl Service {
                     Removal::Version(item) => versions.push((place, item)),
                     Removal::Nothing => {}
                 }
-                DeletedObject::default()
+                Ok(DeletedObject::default())
             }));
         }
         let bucket = access.bucket().id;

@@ -21,7 +21,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Versioning;
 use cairn_wire::metadata::find_version::Which;
 
-use crate::access::{ObjectState, Request};
+use crate::access::{About, BucketRequest, Existing, Facet, Intent, Purpose, StoreAccess};
 use crate::old_store::{self, Fetched};
 use crate::{BucketAccess, Service, attributes, bucket_snapshots, tuning};
 
@@ -84,11 +84,10 @@ pub enum FoundFor {
     Head,
     /// To read its bytes.
     Bytes,
-    /// To read or change what is stored with it, such as its access control list.
-    Row,
 }
 
-/// The result of a lookup by [`Service::find_object`].
+/// The result of a lookup by [`Service::find_object`], and the proof that the caller may read the content. The methods
+/// that take it read only the row in it, so it is no proof for another key.
 #[derive(Debug)]
 pub struct Found {
     /// The session, if bytes are to be read. It was entered before the query, so the chunks in the
@@ -150,16 +149,17 @@ fn enters_before_it_asks() -> bool {
 }
 
 impl Service {
-    /// Authorizes a read of an object and finds the object, with a single query. It replaces
-    /// [`Service::authorize`]. If the object does not exist, only the read itself returns an error.
+    /// Finds the bucket and the object with a single query, and decides on a read of the content.
+    /// If the object does not exist, only the read itself returns an error.
     ///
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied`, `ServiceUnavailable`; `InvalidArgument` for a time that the
-    /// bucket does not know; `InternalError` for a request without a key, which is a bug.
+    /// bucket does not know.
     #[boxed]
     pub async fn find_object(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
+        key: &ObjectKey,
         version: Version,
         purpose: FoundFor,
     ) -> Result<(BucketAccess, Found), S3Error> {
@@ -176,9 +176,9 @@ impl Service {
         let wanted = Wanted {
             chunks,
             bare: !reads,
-            passes_on: purpose != FoundFor::Row,
+            passes_on: true,
         };
-        let (access, answer, is_elsewhere) = self.look_up(request, version, wanted).await?;
+        let (access, answer, is_elsewhere) = self.look_up(request, key, version, wanted).await?;
         let found = Found {
             session,
             version,
@@ -197,7 +197,8 @@ impl Service {
     #[boxed]
     pub async fn query_object(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
+        key: &ObjectKey,
         version: Version,
         chunks: u32,
         bare: bool,
@@ -207,7 +208,7 @@ impl Service {
             bare,
             passes_on: false,
         };
-        let (access, answer, _) = self.look_up(request, version, wanted).await?;
+        let (access, answer, _) = self.look_up(request, key, version, wanted).await?;
         Ok((access, answer))
     }
 
@@ -215,12 +216,11 @@ impl Service {
     /// being imported.
     async fn look_up(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
+        key: &ObjectKey,
         version: Version,
         wanted: Wanted,
     ) -> Result<(BucketAccess, wire::FoundAnswer, bool), S3Error> {
-        let key = request.key;
-        let key = key.ok_or_else(|| S3Error::new(Code::InternalError))?;
         let query = || wire::FindObject {
             bucket: request.bucket.as_str().to_owned(),
             key: to_bytes(key),
@@ -229,7 +229,7 @@ impl Service {
         };
         if let Some(alias) = request.bucket.snapshot() {
             let (access, answer) =
-                Box::pin(self.look_up_in_snapshot(request, alias, query(), version)).await?;
+                Box::pin(self.look_up_in_snapshot(request, key, alias, query(), version)).await?;
             return Ok((access, answer, false));
         }
         let mut answer = match version {
@@ -262,13 +262,15 @@ impl Service {
         let bucket = answer.bucket.take();
         let looked = match &answer.object {
             // The bucket does not know the object of that time, or it is in the other store.
-            _ if answer.earliest_ms != 0 || is_elsewhere => ObjectState::NotRead,
+            _ if answer.earliest_ms != 0 || is_elsewhere => Existing::Unknown,
             Some(marker) if marker.delete_marker && !matches!(version, Version::Id(_)) => {
-                ObjectState::Missing
+                Existing::Missing
             }
-            object => ObjectState::of(object.as_deref()),
+            object => Existing::of(object.as_deref()),
         };
-        let access = self.grant(request, bucket, looked).await?;
+        let access = self.open_row(request, bucket, None).await?;
+        let intent = Intent::read(key, version, Facet::Content, looked);
+        self.decide(&access, &intent, Purpose::Access).await?;
         check_time(access.bucket(), answer.earliest_ms)?;
         Ok((access, answer, is_elsewhere))
     }
@@ -281,7 +283,7 @@ impl Service {
     #[boxed]
     pub async fn find_unchecked(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         key: &ObjectKey,
         version: Version,
     ) -> Result<Option<Found>, S3Error> {
@@ -347,27 +349,65 @@ impl Service {
         })
     }
 
-    /// Reads the row of an object. Without a version id, this is the newest version.
+    /// Reads the row of a version, and decides on a read of one of its facets.
     ///
     /// # Errors
-    /// `InvalidArgument` for an invalid version id, and those of [`Service::object_version`].
+    /// `AccessDenied`; `NoSuchKey`, `NoSuchVersion` and `MethodNotAllowed` if the caller may know that there is no such
+    /// object; `ServiceUnavailable`.
     #[boxed]
-    pub async fn object(
+    pub async fn read_row(
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
-        version_id: Option<&str>,
+        version: Version,
+        facet: Facet<'_>,
     ) -> Result<wire::Object, S3Error> {
-        let version = Version::named(version_id)?;
-        self.object_version(access, key, version).await
+        let about = About::Read(facet);
+        self.decided_row(access, key, version, about, Purpose::Access)
+            .await
     }
 
-    /// Reads the row of a version of an object.
+    /// Reads the row of a version, and decides by what the row has: the owner, the access control list and the tags.
+    ///
+    /// # Errors
+    /// As [`Service::read_row`].
+    #[boxed]
+    pub(crate) async fn decided_row(
+        &self,
+        access: &BucketAccess,
+        key: &ObjectKey,
+        version: Version,
+        about: About<'_>,
+        purpose: Purpose,
+    ) -> Result<wire::Object, S3Error> {
+        if version == Version::Newest && access.settings().import_source.is_some() {
+            let here = self.row_of(access, to_bytes(key), version).await?;
+            // Only a request that may use the object causes its transfer.
+            if here.as_ref().is_none_or(attributes::is_imported) {
+                self.check(access, about.intent(key, version, Existing::Unknown))
+                    .await?;
+            }
+        }
+        let row = self.object_version(access, key, version).await;
+        let object = match &row {
+            Ok(row) => Existing::Found(row),
+            // Whether the object exists is unknown, so it must not count as missing.
+            Err(failed) if failed.status() >= 500 => return row,
+            // The bucket does not know the object of that time.
+            Err(refused) if refused.code() == Code::InvalidArgument => Existing::Unknown,
+            Err(_) => Existing::Missing,
+        };
+        self.decide(access, &about.intent(key, version, object), purpose)
+            .await?;
+        row
+    }
+
+    /// Reads the row of a version of an object, without a decision.
     ///
     /// # Errors
     /// Those of [`Service::present`].
     #[boxed]
-    pub async fn object_version(
+    pub(crate) async fn object_version(
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
@@ -376,7 +416,7 @@ impl Service {
         if version == Version::Newest && access.snapshot().is_none() {
             self.fetch_missing(access, key).await?;
         }
-        let object = self.version_row(access, to_bytes(key), version).await?;
+        let object = self.row_of(access, to_bytes(key), version).await?;
         let object = object.map(Box::new);
         Ok(*self.present(access, key, version, object).await?)
     }
@@ -415,6 +455,17 @@ impl Service {
     #[boxed]
     pub async fn version_row(
         &self,
+        access: &StoreAccess,
+        key: Bytes,
+        version: Version,
+    ) -> Result<Option<wire::Object>, S3Error> {
+        self.row_of(access, key, version).await
+    }
+
+    /// As [`Service::version_row`], for a decision that needs the row.
+    #[boxed]
+    pub(crate) async fn row_of(
+        &self,
         access: &BucketAccess,
         key: Bytes,
         version: Version,
@@ -432,7 +483,7 @@ impl Service {
     #[boxed]
     pub async fn committed(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         key: &ObjectKey,
         version: VersionId,
     ) -> Result<Option<Timestamp>, S3Error> {

@@ -16,7 +16,6 @@ use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 
 use super::find::{Found, Version, shown_id};
-use crate::access::ObjectState;
 use crate::{BucketAccess, Service, attributes, lifecycle};
 
 /// Input of [`Service::get_object`] and [`Service::head_object`], without the key.
@@ -192,7 +191,7 @@ impl Service {
         if info.not_modified {
             return Ok(info);
         }
-        self.hide_additions(access, key, ObjectState::Found(object), &mut info.headers)
+        self.hide_additions(access, key, object, &mut info.headers)
             .await?;
         if read.wants_salt {
             let opened = self.open_encryption(access, row.encryption.as_ref(), customer_key);

@@ -16,10 +16,10 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use super::find::{to_bytes, written_id};
-use crate::access::Decided;
+use crate::access::{Requested, WritePermit, Writing};
 use crate::acls::NewObject;
 use crate::crypto::{self, ObjectEncryption};
-use crate::{BucketAccess, Service, attributes, lifecycle, tags_and_lock};
+use crate::{BucketAccess, Service, attributes, lifecycle};
 
 /// Input of [`Service::put_object`], without the body.
 #[derive(Clone, Debug)]
@@ -36,6 +36,15 @@ pub struct PutObject<'a> {
     pub encryption: Option<RequestedEncryption>,
     /// Whether the object comes from a browser form. Notifications tell this.
     pub is_form: bool,
+}
+
+impl PutObject<'_> {
+    /// Describes the write for a decision.
+    #[must_use]
+    pub fn writing(&self) -> Writing<'_> {
+        let (acl, encryption) = (self.acl.as_ref(), self.encryption.as_ref());
+        Writing::asked(self.key, &self.headers, acl, encryption).only_if(&self.conditions)
+    }
 }
 
 /// An object that was written.
@@ -67,16 +76,8 @@ impl PutOutput {
 /// An object with stored bytes but without a row.
 #[derive(Debug)]
 pub(crate) struct StoredObject<'a> {
-    /// The key.
-    pub(crate) key: &'a ObjectKey,
-    /// The conditions under which the row is written.
-    pub(crate) conditions: &'a WriteConditions,
-    /// The access control list that the client asks for.
-    pub(crate) acl: Option<&'a RequestedAcl>,
-    /// The storage class that the client names.
-    pub(crate) class: Option<&'a str>,
-    /// The encryption that the client asks for.
-    pub(crate) encryption: Option<&'a RequestedEncryption>,
+    /// What the client has asked for.
+    pub(crate) requested: Requested<'a>,
     /// Whether the object comes from a browser form.
     pub(crate) is_form: bool,
     /// The owner and the list that were decided from it.
@@ -98,10 +99,10 @@ pub(crate) struct Committed {
 
 impl Service {
     /// Stores a body and makes it the object of its key. `access` may come from
-    /// [`Service::authorize_write`].
+    /// [`Service::open_for_write`]. A write that is not allowed is refused before the body is read.
     ///
     /// # Errors
-    /// The errors of the body, the access control list, the storage class and the encryption; `NoSuchBucket`,
+    /// The errors of the body, the access control list, the storage class and the encryption; `AccessDenied`, `NoSuchBucket`,
     /// `PreconditionFailed`, `NoSuchKey` if a condition requires an object; `SlowDown`, `InsufficientStorage`,
     /// `ServiceUnavailable`.
     pub async fn put_object<S: Source<Proof = Verified>>(
@@ -110,18 +111,20 @@ impl Service {
         put: PutObject<'_>,
         body: S,
     ) -> Result<PutOutput, S3Error> {
-        match self.publish(access, put, body).await {
-            Err(refused) => Err(self.refused(access, refused).await),
+        let permit = self.permit_write(access, put.key, put.writing()).await?;
+        match self.publish(&permit, put, body).await {
+            Err(refused) => Err(self.refused(permit.access(), refused).await),
             done => done,
         }
     }
 
     async fn publish<S: Source<Proof = Verified>>(
         &self,
-        access: &BucketAccess,
+        permit: &WritePermit<'_>,
         put: PutObject<'_>,
         body: S,
     ) -> Result<PutOutput, S3Error> {
+        let access = permit.access();
         let PutObject {
             key,
             mut headers,
@@ -135,9 +138,8 @@ impl Service {
                 .await?;
         }
         let has_tags = !headers.tags.is_empty();
-        self.check_additions(access, key, has_tags, headers.lock)
-            .await?;
-        let decided = self.new_object(access, key, acl.as_ref()).await?;
+        self.check_additions(access, has_tags, headers.lock).await?;
+        let decided = self.new_object(permit, acl.as_ref()).await?;
         let named_class = headers.storage_class.take();
         let class = self.class_of_new(access, named_class.as_deref()).await?;
         self.check_quotas(access, key.as_str().as_bytes(), body.length())
@@ -156,11 +158,12 @@ impl Service {
             encryption: encryption.as_ref().map(|known| known.shown.clone()),
         };
         let object = StoredObject {
-            key,
-            conditions: &conditions,
-            acl: acl.as_ref(),
-            class: named_class.as_deref(),
-            encryption: requested.as_ref(),
+            requested: Requested {
+                conditions: &conditions,
+                acl: acl.as_ref(),
+                class: named_class.as_deref(),
+                encryption: requested.as_ref(),
+            },
             is_form,
             decided,
             attributes: wire::Attributes {
@@ -169,7 +172,7 @@ impl Service {
             },
             written,
         };
-        match self.commit(access, &session, object).await {
+        match self.commit(permit, &session, object).await {
             Ok(committed) => Ok(PutOutput {
                 version_id: committed.version_id,
                 expiry: committed.expiry,
@@ -242,20 +245,17 @@ impl Service {
     #[boxed]
     pub(crate) async fn commit(
         &self,
-        access: &BucketAccess,
+        permit: &WritePermit<'_>,
         session: &Entered,
         object: StoredObject<'_>,
     ) -> Result<Committed, WriteError> {
-        let conditions = attributes::conditions(object.conditions);
+        let (access, key) = (permit.access(), permit.key());
+        let conditions = attributes::conditions(object.requested.conditions);
         #[cfg(debug_assertions)]
         let conditions = self
-            .simulate_late_commit(access, object.key, conditions)
+            .simulate_late_commit(access, key, conditions)
             .await
             .map_err(WriteError::Body)?;
-        let has_tags = !object.attributes.tags.is_empty();
-        let lock = attributes::lock(&object.attributes);
-        let mut actions = vec!["s3:PutObject"];
-        actions.extend(tags_and_lock::actions(has_tags, lock));
         let (length, digest) = (object.written.length, object.written.digest.clone());
         let attributes = wire::Attributes {
             acl: object.decided.acl,
@@ -265,7 +265,7 @@ impl Service {
         let judged = expires.then(|| attributes.clone());
         let command = wire::PutObject {
             bucket: access.bucket().id,
-            key: to_bytes(object.key),
+            key: to_bytes(key),
             attributes: Some(attributes),
             content: Some(self.stage(access, session, object.written).await?),
             conditions,
@@ -275,20 +275,10 @@ impl Service {
             digest,
             ..Default::default()
         };
-        let decided = Decided {
-            actions: &actions,
-            key: object.key,
-            acl: object.acl,
-            class: object.class,
-            encryption: object.encryption,
-        };
         let command = Command::PutObject(command);
-        let reply = self.propose_decided(access, session, decided, command);
+        let reply = self.propose_put(permit, session, object.requested, command);
         let reply = reply.await?;
-        let (key, written) = (
-            object.key.as_str(),
-            Timestamp::from_millis(reply.modified_ms),
-        );
+        let (key, written) = (key.as_str(), Timestamp::from_millis(reply.modified_ms));
         Ok(Committed {
             version_id: written_id(&reply),
             expiry: judged.and_then(|row| lifecycle::expiry(access, key, &row, length, written)),

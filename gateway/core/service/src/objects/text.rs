@@ -46,7 +46,7 @@ impl Source for MemoryBody {
 }
 
 impl Service {
-    /// Makes a text the object of a key. The access must allow `s3:PutObject`.
+    /// Makes a text the object of a key.
     ///
     /// # Errors
     /// Those of [`Service::put_object`].
@@ -62,7 +62,7 @@ impl Service {
         self.put_made(access, put, text).await
     }
 
-    /// Stores bytes that the gateway has made. The access must allow `s3:PutObject`.
+    /// Stores bytes that the gateway has made.
     ///
     /// # Errors
     /// Those of [`Service::put_object`].

@@ -7,6 +7,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use super::id;
+use crate::access::{Intent, UploadAction};
 use crate::objects::to_bytes;
 use crate::{BucketAccess, Service};
 
@@ -14,7 +15,7 @@ impl Service {
     /// Aborts an upload and releases its parts.
     ///
     /// # Errors
-    /// `NoSuchUpload`, `ServiceUnavailable`.
+    /// `AccessDenied`, `NoSuchUpload`, `ServiceUnavailable`.
     #[boxed]
     pub async fn abort_multipart_upload(
         &self,
@@ -22,6 +23,12 @@ impl Service {
         key: &ObjectKey,
         upload_id: &str,
     ) -> Result<(), S3Error> {
+        let intent = Intent::Upload {
+            key,
+            id: upload_id,
+            action: UploadAction::Abort,
+        };
+        self.record(access, intent).await?;
         let command = Command::AbortUpload(wire::AbortUpload {
             bucket: access.bucket().id,
             key: to_bytes(key),

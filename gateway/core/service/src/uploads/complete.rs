@@ -26,6 +26,7 @@ use cairn_wire::metadata::{EncryptionMode, Refusal};
 use super::find::is_from;
 use super::selection::{Selection, combined_etag};
 use super::{Upload, id};
+use crate::access::{Intent, Purpose, Stage, Writing};
 use crate::copies::OnTransfer;
 use crate::objects::{to_bytes, written_id};
 use crate::{BucketAccess, Service, acls, attributes, lifecycle, tuning};
@@ -85,11 +86,39 @@ pub struct CompletedUpload {
     pub encryption: Option<ShownEncryption>,
 }
 
+/// Describes a completion without the attributes of its upload.
+fn completing<'a>(key: &'a ObjectKey, conditions: &'a WriteConditions) -> Writing<'a> {
+    Writing {
+        stage: Stage::Completion,
+        ..Writing::new(key).only_if(conditions)
+    }
+}
+
 impl Service {
+    /// Refuses a completion before its list of parts is read.
+    ///
+    /// # Errors
+    /// `AccessDenied`, `NoSuchUpload` for a text that is no upload ID of this site, and `ServiceUnavailable`.
+    #[boxed]
+    pub async fn check_completion(
+        &self,
+        access: &BucketAccess,
+        key: &ObjectKey,
+        upload_id: &str,
+        conditions: &WriteConditions,
+    ) -> Result<(), S3Error> {
+        let asked = completing(key, conditions);
+        if self.is_unlimited(access, Intent::Write(asked)) {
+            return Ok(());
+        }
+        let upload = self.decided_upload(access, asked, upload_id, Purpose::Precheck);
+        upload.await.map(drop)
+    }
+
     /// Makes the listed parts of an upload the object of its key.
     ///
     /// # Errors
-    /// `NoSuchUpload`, `InvalidPart`, `EntityTooSmall`, `EntityTooLarge`. `InvalidRequest` and
+    /// `AccessDenied`, `NoSuchUpload`, `InvalidPart`, `EntityTooSmall`, `EntityTooLarge`. `InvalidRequest` and
     /// `BadDigest` if the object is not the expected one. `PreconditionFailed`, `NoSuchKey` if a
     /// condition requires an object. `OperationAborted` if parts are being replaced all the time.
     /// `ServiceUnavailable`. `on_transfer` is called if the parts have to be read, which can take long.
@@ -102,7 +131,9 @@ impl Service {
     ) -> Result<CompletedUpload, S3Error> {
         let CompleteUpload { key, upload_id, .. } = complete;
         for _ in 0..tuning::COMPLETE_TRIES {
-            let Some(upload) = self.upload(access, key, upload_id).await? else {
+            let asked = completing(key, complete.conditions);
+            let upload = self.decided_upload(access, asked, upload_id, Purpose::Access);
+            let Some(upload) = upload.await? else {
                 return self.completed_before(access, complete).await;
             };
             if !upload.is_imported() {
@@ -158,14 +189,14 @@ impl Service {
         Err(S3Error::new(Code::OperationAborted))
     }
 
-    /// Returns the command that completes an upload as a part of a commit.
+    /// Decides on a completion, and returns the command that completes an upload as a part of a commit.
     pub(crate) async fn completion(
         &self,
         access: &BucketAccess,
         complete: &CompleteUpload<'_>,
-        upload: Option<Upload>,
     ) -> Result<wire::CompleteUpload, S3Error> {
-        let upload = upload.ok_or_else(|| id::no_such_upload(complete.upload_id))?;
+        let asked = completing(complete.key, complete.conditions);
+        let upload = self.open_upload(access, asked, complete.upload_id).await?;
         let parts = self.all_parts(&upload).await?;
         let selection = Selection::new(complete, &upload, &parts)?;
         let controls = self.ownership_of(Some(access)).await?;

@@ -13,6 +13,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use super::id;
+use crate::access::{Stage, Writing};
 use crate::objects::to_bytes;
 use crate::{BucketAccess, Service, acls, attributes, lifecycle};
 
@@ -31,6 +32,16 @@ pub struct CreateUpload<'a> {
     pub encryption: Option<RequestedEncryption>,
 }
 
+impl CreateUpload<'_> {
+    pub(super) fn writing(&self) -> Writing<'_> {
+        let (acl, encryption) = (self.acl.as_ref(), self.encryption.as_ref());
+        Writing {
+            stage: Stage::Beginning,
+            ..Writing::asked(self.key, &self.headers, acl, encryption)
+        }
+    }
+}
+
 /// An upload that was created.
 #[derive(Clone, Debug)]
 pub struct CreatedUpload {
@@ -47,15 +58,19 @@ impl Service {
     ///
     /// # Errors
     /// The errors of the access control list, the tags, the lock, the storage class and the encryption, `NoSuchBucket`,
-    /// `ServiceUnavailable`.
+    /// `AccessDenied`, `ServiceUnavailable`.
     #[boxed]
     pub async fn create_multipart_upload(
         &self,
         access: &BucketAccess,
         mut create: CreateUpload<'_>,
     ) -> Result<CreatedUpload, S3Error> {
+        let permit = self
+            .permit_write(access, create.key, create.writing())
+            .await?;
+        let access = permit.access();
         let has_tags = !create.headers.tags.is_empty();
-        self.check_additions(access, create.key, has_tags, create.headers.lock)
+        self.check_additions(access, has_tags, create.headers.lock)
             .await?;
         let acl = create.acl.as_ref();
         let acl = self.requested_list(access, create.key, acl).await?;
@@ -74,7 +89,7 @@ impl Service {
             .then(|| checksum.algorithm().name().to_lowercase());
         let command = Command::CreateUpload(wire::CreateUpload {
             bucket: access.bucket().id,
-            key: to_bytes(create.key),
+            key: to_bytes(permit.key()),
             upload: Bytes::copy_from_slice(&upload),
             attributes: Some(wire::Attributes {
                 acl: acl.as_ref().and_then(acls::to_row),

@@ -11,10 +11,12 @@ use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::object::Place;
 
 use super::id;
+use crate::access::{Intent, Purpose, Stage, Writing};
 use crate::objects::to_bytes;
 use crate::{BucketAccess, Service, attributes, storage_classes};
 
-/// A multipart upload that has been neither completed nor aborted.
+/// A multipart upload that has been neither completed nor aborted. Other crates get it only from
+/// [`Service::find_upload`], as the proof that the caller may add a part to it.
 #[derive(Clone, Debug)]
 pub struct Upload {
     pub(crate) row: wire::Upload,
@@ -71,10 +73,10 @@ pub(super) fn is_from(object: &wire::Object, upload: &Bytes) -> bool {
 }
 
 impl Service {
-    /// Finds an upload.
+    /// Finds an upload, and decides on a new part of it.
     ///
     /// # Errors
-    /// `NoSuchUpload`, `ServiceUnavailable`.
+    /// `AccessDenied`, `NoSuchUpload`, `ServiceUnavailable`.
     #[boxed]
     pub async fn find_upload(
         &self,
@@ -82,11 +84,58 @@ impl Service {
         key: &ObjectKey,
         upload_id: &str,
     ) -> Result<Upload, S3Error> {
-        let upload = self.upload(access, key, upload_id).await?;
-        upload.ok_or_else(|| id::no_such_upload(upload_id))
+        let part = Writing {
+            stage: Stage::Part,
+            ..Writing::new(key)
+        };
+        self.open_upload(access, part, upload_id).await
     }
 
-    /// Finds an upload. Returns `None` if it does not exist or no longer exists.
+    /// As [`Service::decided_upload`], for an upload that must exist.
+    pub(crate) async fn open_upload(
+        &self,
+        access: &BucketAccess,
+        asked: Writing<'_>,
+        upload_id: &str,
+    ) -> Result<Upload, S3Error> {
+        let upload = self.decided_upload(access, asked, upload_id, Purpose::Access);
+        upload.await?.ok_or_else(|| id::no_such_upload(upload_id))
+    }
+
+    /// Finds an upload, and decides on a request that continues it. The request counts with the attributes of the upload,
+    /// because clients name them only when they create it.
+    ///
+    /// # Errors
+    /// `AccessDenied`, and those of [`Service::upload`].
+    #[boxed]
+    pub(crate) async fn decided_upload(
+        &self,
+        access: &BucketAccess,
+        asked: Writing<'_>,
+        upload_id: &str,
+        purpose: Purpose,
+    ) -> Result<Option<Upload>, S3Error> {
+        let found = self.upload(access, asked.key, upload_id).await;
+        let completed;
+        let writing = match &found {
+            Ok(Some(upload)) => asked.continuing(&upload.row),
+            // A client that has missed the response repeats the completion.
+            Ok(None) if asked.stage == Stage::Completion => {
+                let upload = id::from_text(upload_id)?;
+                let object = self.object_row(access, to_bytes(asked.key)).await?;
+                completed = object.filter(|object| is_from(object, &upload));
+                let row = completed.as_ref().and_then(|one| one.attributes.as_ref());
+                row.map_or(asked, |row| asked.keeping(row))
+            }
+            Err(failed) if failed.status() >= 500 => return found,
+            Ok(None) | Err(_) => asked,
+        };
+        self.decide(access, &Intent::Write(writing), purpose)
+            .await?;
+        found
+    }
+
+    /// Finds an upload without a decision. Returns `None` if it does not exist or no longer exists.
     ///
     /// # Errors
     /// `NoSuchUpload` if the text is not an upload id of this site, `ServiceUnavailable`.

@@ -18,14 +18,13 @@ use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::range::{ByteRange, Span};
 use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
 use cairn_wire::metadata as wire;
-use cairn_wire::metadata::Versioning;
 use cairn_wire::metadata::object::Place;
 use cairn_wire::metadata::part_read::Place as PartPlace;
 
 use super::{Upload, id};
-use crate::access::ObjectState;
+use crate::access::{Existing, Facet, Intent};
 use crate::crypto::ObjectEncryption;
-use crate::objects::shown_id;
+use crate::objects::{Version, shown_id};
 use crate::{BucketAccess, Service, acls, attributes};
 
 /// Input of [`Service::get_part`].
@@ -74,8 +73,7 @@ struct FoundPart {
 }
 
 impl Service {
-    /// Reads a part of an open or completed upload, and decides whether the caller may do so. `access`
-    /// needs no action.
+    /// Reads a part of an open or completed upload, and decides whether the caller may do so.
     ///
     /// # Errors
     /// `AccessDenied`, `NoSuchUpload`, `NoSuchPart`, `InvalidRange`, `ServiceUnavailable`;
@@ -215,8 +213,8 @@ impl Service {
             }),
             ..Default::default()
         };
-        let actions = [action(access.bucket()), "s3:GetIncompleteUpload"];
-        self.check(access, &actions, Some(key), ObjectState::Found(&future))
+        let (facet, object) = (Facet::Part { is_open: true }, Existing::Found(&future));
+        self.record(access, Intent::read(key, Version::Newest, facet, object))
             .await
     }
 
@@ -230,9 +228,15 @@ impl Service {
             Ok(upload) => self.completed_version(access, read.key, upload).await?,
             Err(_) => None,
         };
-        let looked = ObjectState::of(object.as_ref());
-        let actions = [action(access.bucket())];
-        self.check(access, &actions, Some(read.key), looked).await?;
+        let (facet, looked) = (
+            Facet::Part { is_open: false },
+            Existing::of(object.as_ref()),
+        );
+        self.record(
+            access,
+            Intent::read(read.key, Version::Newest, facet, looked),
+        )
+        .await?;
         if object.is_none() {
             self.refuse_foreign_upload(read.upload_id).await?;
         }
@@ -265,14 +269,6 @@ impl Service {
             info,
             encryption: object.attributes.and_then(|row| row.encryption),
         })
-    }
-}
-
-/// Returns the action that reads an object of a bucket, and also its parts.
-fn action(bucket: &wire::Bucket) -> &'static str {
-    match bucket.versioning() {
-        Versioning::None => "s3:GetObject",
-        Versioning::Enabled | Versioning::Suspended => "s3:GetObjectVersion",
     }
 }
 

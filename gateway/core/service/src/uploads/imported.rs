@@ -9,6 +9,7 @@ use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
 
 use super::{CreateUpload, ListUploads, ListedPart, ListedUpload, Upload, list_parts};
+use crate::access::{Intent, ListParameters};
 use crate::{BucketAccess, Service, attributes};
 
 /// The upload of an import.
@@ -52,6 +53,7 @@ impl Service {
         create: CreateUpload<'_>,
         resumes: bool,
     ) -> Result<ImportedUpload, S3Error> {
+        self.check(access, Intent::Write(create.writing())).await?;
         if resumes && let Some(found) = self.interrupted_upload(access, &create).await? {
             return Ok(found);
         }
@@ -75,8 +77,12 @@ impl Service {
             after_key: "",
             after_upload: None,
             limit: limits::LIST_KEYS_MAX,
+            sent: ListParameters::All,
         };
-        let listed = self.list_multipart_uploads(access, list).await?.uploads;
+        let listed = self
+            .list_multipart_uploads(&access.for_store(), list)
+            .await?
+            .uploads;
         let is_own = |one: &ListedUpload| one.is_imported && one.key == key;
         for one in listed.into_iter().filter(is_own) {
             let upload = self.upload(access, create.key, &one.upload_id).await?;

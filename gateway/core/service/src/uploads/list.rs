@@ -9,6 +9,7 @@ use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
 use super::{find, id};
+use crate::access::{Intent, ListParameters, Listed};
 use crate::listings::{skip_group, to_text};
 use crate::{BucketAccess, Service, acls};
 
@@ -27,6 +28,8 @@ pub struct ListUploads<'a> {
     pub after_upload: Option<&'a str>,
     /// The maximum number of uploads and common prefixes in the page.
     pub limit: u32,
+    /// Which of these the caller has named.
+    pub sent: ListParameters,
 }
 
 /// A page of uploads and common prefixes.
@@ -74,13 +77,17 @@ impl Service {
     /// Lists the uploads of a bucket that have been neither completed nor aborted.
     ///
     /// # Errors
-    /// `NoSuchUpload` if `after_upload` is not an upload id, `ServiceUnavailable`.
+    /// `AccessDenied`, `NoSuchUpload` if `after_upload` is not an upload id, `ServiceUnavailable`.
     #[boxed]
     pub async fn list_multipart_uploads(
         &self,
         access: &BucketAccess,
         list: ListUploads<'_>,
     ) -> Result<UploadPage, S3Error> {
+        let listing = list
+            .sent
+            .listing(Listed::Uploads, list.prefix, list.delimiter, list.limit);
+        self.record(access, Intent::List(listing)).await?;
         if list.limit == 0 || access.snapshot().is_some() {
             return Ok(UploadPage::default());
         }

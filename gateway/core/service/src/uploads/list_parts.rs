@@ -10,7 +10,8 @@ use cairn_objects::lifecycle::Expiry;
 use cairn_objects::{ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
-use super::{Upload, find};
+use super::{Upload, find, id};
+use crate::access::{Intent, UploadAction};
 use crate::{BucketAccess, Service, acls, attributes, lifecycle};
 
 /// Input of [`Service::list_parts`].
@@ -75,14 +76,21 @@ impl Service {
     /// Lists the stored parts of an upload.
     ///
     /// # Errors
-    /// `NoSuchUpload`, `ServiceUnavailable`.
+    /// `AccessDenied`, `NoSuchUpload`, `ServiceUnavailable`.
     #[boxed]
     pub async fn list_parts(
         &self,
         access: &BucketAccess,
         list: ListParts<'_>,
     ) -> Result<PartPage, S3Error> {
-        let upload = self.find_upload(access, list.key, list.upload_id).await?;
+        let intent = Intent::Upload {
+            key: list.key,
+            id: list.upload_id,
+            action: UploadAction::ListParts,
+        };
+        self.record(access, intent).await?;
+        let upload = self.upload(access, list.key, list.upload_id).await?;
+        let upload = upload.ok_or_else(|| id::no_such_upload(list.upload_id))?;
         let checksum = upload.checksum();
         let initiated = Timestamp::from_millis(upload.row.initiated_ms);
         let controls = self.ownership_of(Some(access)).await?;
