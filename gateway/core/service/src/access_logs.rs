@@ -12,7 +12,7 @@ use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_policy::{Grantee, Permission, RequestedAcl, RequestedGrant, RequestedGrantee};
 use cairn_wire::metadata as wire;
 
-use crate::access::Writer;
+use crate::access::{Writer, Writing};
 use crate::objects::{PutObject, plain};
 use crate::settings::BucketSettings;
 use crate::{BucketAccess, Service};
@@ -143,7 +143,8 @@ impl Service {
             unique: &hex::encode_upper(random),
         });
         let (bucket, key) = (BucketName::parse(&target.bucket)?, ObjectKey::parse(key)?);
-        let access = self.authorize_delivery(Writer::AccessLogs, source, &bucket, &key);
+        let access =
+            self.authorize_delivery(Writer::AccessLogs, source, &bucket, Writing::new(&key));
         let access = access.await?;
         // The target may have been deleted, and created again by another account.
         if access.bucket().owner == source.owner {

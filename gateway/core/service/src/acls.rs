@@ -28,8 +28,8 @@ use crate::{BucketAccess, Service};
 
 pub(crate) use new_object::{NewObject, accounts_of_upload, of_upload};
 pub use object::ObjectRequest;
-pub use own::Own;
-pub(crate) use requested::Holder;
+pub(crate) use own::Own;
+pub(crate) use requested::{Holder, check_not_blocked};
 
 /// The numbers of groups in rows. They never change.
 const GROUPS: [(u32, Grantee); 3] = [

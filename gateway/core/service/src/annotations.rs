@@ -20,6 +20,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use self::text::TextBody;
+use crate::access::{About, Change, Facet, ListParameters, Listed};
 use crate::acls::ObjectRequest;
 use crate::crypto::{self, ObjectEncryption};
 use crate::objects::{shown_id, to_bytes};
@@ -90,6 +91,8 @@ pub struct AnnotationRange<'a> {
     pub after: &'a str,
     /// The maximum number of annotations, at least 1.
     pub limit: u32,
+    /// Which of these the caller has named.
+    pub sent: ListParameters,
 }
 
 impl Service {
@@ -113,7 +116,10 @@ impl Service {
         self.require_annotations("writing one").await?;
         check_length(body.length())?;
         // The body is not received before the caller is authorized.
-        let row = self.owned_row(access, object).await?;
+        let intended = Change::Annotation(if_match);
+        let row = self
+            .owned_row(access, object, About::Change(intended))
+            .await?;
         check_object(&row, if_match)?;
         let encryption = self.open_object(access, &row).await?;
         let _place = self.reserve_upload(access.user().domain, body.length())?;
@@ -145,7 +151,7 @@ impl Service {
                 ..command.clone()
             })))
         };
-        let changed = self.amend_in(&session, access, object, change);
+        let changed = self.amend_in(&session, access, object, intended, change);
         Ok(StoredAnnotation {
             version_id: changed.await?,
             etag,
@@ -177,7 +183,8 @@ impl Service {
                 ..Default::default()
             })))
         };
-        self.amend(access, object, change).await
+        self.amend(access, object, Change::DeleteAnnotation(if_match), change)
+            .await
     }
 
     /// Reads an annotation.
@@ -199,7 +206,9 @@ impl Service {
             name: name.as_str().to_owned(),
             ..Default::default()
         };
-        let (row, mut answer) = self.annotations_of(access, object, asked).await?;
+        let (row, mut answer) = self
+            .annotations_of(access, object, Facet::Annotation, asked)
+            .await?;
         let missing = || S3Error::new(Code::NoSuchAnnotation).with("AnnotationName", name.as_str());
         let mut annotation = answer.annotations.pop().ok_or_else(missing)?;
         let content = annotation.content.take().unwrap_or_default();
@@ -237,7 +246,14 @@ impl Service {
             limit: range.limit,
             ..Default::default()
         };
-        let (row, answer) = self.annotations_of(access, object, asked).await?;
+        let named = range
+            .sent
+            .listing(Listed::Objects, range.prefix, None, range.limit);
+        let facet = Facet::Annotations {
+            prefix: named.prefix,
+            max_results: named.max_keys,
+        };
+        let (row, answer) = self.annotations_of(access, object, facet, asked).await?;
         let described = |mut annotation: wire::Annotation| {
             let content = annotation.content.take().unwrap_or_default();
             info(annotation, &content)
@@ -265,10 +281,11 @@ impl Service {
         &self,
         access: &BucketAccess,
         object: ObjectRequest<'_>,
+        facet: Facet<'_>,
         asked: wire::GetAnnotations,
     ) -> Result<(wire::Object, wire::AnnotationsAnswer), S3Error> {
         for _ in 0..tuning::AMEND_TRIES {
-            let row = self.owned_row(access, object).await?;
+            let row = self.owned_row(access, object, About::Read(facet)).await?;
             let answer = self.query_annotations(access, &row, asked.clone()).await?;
             if !answer.missing {
                 return Ok((row, answer));

@@ -115,6 +115,12 @@ pub fn to_headers(row: &wire::Attributes) -> ObjectHeaders {
     headers
 }
 
+/// Returns the redirection in the attributes of a row.
+pub(crate) fn redirect(row: &wire::Attributes) -> Option<&str> {
+    let found = row.headers.iter().find(|header| header.name == REDIRECT);
+    found.map(|header| header.value.as_str())
+}
+
 /// Replaces the redirection among the headers of a row.
 pub(crate) fn set_redirect(row: &mut Vec<wire::Header>, redirect: Option<&str>) {
     row.retain(|header| header.name != REDIRECT);

@@ -6,12 +6,12 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
-use cairn_objects::{Code, S3Error, VersionId};
+use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{BucketSnapshotId, BucketSnapshotState, Versioning};
 
-use crate::access::{ObjectState, Request};
+use crate::access::{BucketRequest, Existing, Facet, Intent, Listed, Listing};
 use crate::objects::Version;
 use crate::{BucketAccess, Service};
 
@@ -45,22 +45,6 @@ pub fn has_no_past() -> S3Error {
         Code::InvalidArgument,
         "A snapshot has only one state, so it cannot be read as of a time.",
     )
-}
-
-/// Returns the action on a bucket that allows an action on its snapshots. No policy can allow one that is not listed.
-pub(crate) fn action_on_bucket(action: &str) -> Result<&str, S3Error> {
-    Ok(match action {
-        "s3:ListBucket" | "s3:ListBucketVersions" => "s3:ListBucketVersions",
-        "s3:GetObject" => "s3:GetObjectVersion",
-        "s3:GetObjectAcl" => "s3:GetObjectVersionAcl",
-        "s3:GetObjectAnnotation" => "s3:GetObjectVersionAnnotation",
-        "s3:GetObjectAttributes" => "s3:GetObjectVersionAttributes",
-        "s3:GetObjectTagging" => "s3:GetObjectVersionTagging",
-        "s3:ListObjectAnnotations" => "s3:ListObjectVersionAnnotations",
-        _ if action.starts_with("s3:Get") || action.starts_with("s3:ListObject") => action,
-        "s3:ListBucketMultipartUploads" => action,
-        _ => return Err(read_only()),
-    })
 }
 
 /// A snapshot that can be read.
@@ -137,7 +121,7 @@ impl Service {
         })
     }
 
-    /// Finds a snapshot of a bucket, and authorizes a listing of it.
+    /// Finds a snapshot of a bucket, if the caller may list its keys with a prefix.
     ///
     /// # Errors
     /// `AccessDenied`, `NoSuchBucket`, and `ServiceUnavailable`, also while it arrives from another site.
@@ -146,14 +130,10 @@ impl Service {
         &self,
         access: &BucketAccess,
         name: &str,
+        prefix: &str,
     ) -> Result<Box<BucketSnapshotId>, S3Error> {
-        self.check(
-            access,
-            &["s3:ListBucketVersions"],
-            None,
-            ObjectState::NotRead,
-        )
-        .await?;
+        let listing = Listing::of(Listed::Past, prefix);
+        self.check(access, Intent::List(listing)).await?;
         let bucket = &access.bucket().name;
         Ok(self
             .readable_snapshot(BucketSnapshotAlias { bucket, name })
@@ -172,12 +152,17 @@ impl Service {
     /// Returns the next keys that differ from a snapshot which [`Service::snapshot_id`] has found.
     ///
     /// # Errors
-    /// `NoSuchBucket` if it was deleted since, and `ServiceUnavailable`.
+    /// `AccessDenied`, `NoSuchBucket` if it was deleted since, and `ServiceUnavailable`.
     #[boxed]
     pub async fn diff_snapshot(
         &self,
-        query: wire::DiffBucketSnapshot,
+        access: &BucketAccess,
+        mut query: wire::DiffBucketSnapshot,
     ) -> Result<wire::BucketSnapshotDiff, S3Error> {
+        let prefix = String::from_utf8_lossy(&query.prefix).into_owned();
+        let listing = Listing::of(Listed::Past, &prefix);
+        self.record(access, Intent::List(listing)).await?;
+        query.bucket = access.bucket().id;
         let answer = self
             .path
             .metadata
@@ -191,21 +176,21 @@ impl Service {
         }
     }
 
-    /// As [`Service::authorize`], for an alias.
-    pub(crate) async fn authorize_snapshot(
+    /// As [`Service::open_bucket`], for an alias.
+    pub(crate) async fn open_snapshot(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
         alias: BucketSnapshotAlias<'_>,
     ) -> Result<BucketAccess, S3Error> {
         let ReadableSnapshot { bucket, id, .. } = self.readable_snapshot(alias).await?;
-        self.grant_in(request, Some(bucket), Some(id), ObjectState::NotRead)
-            .await
+        self.open_row(request, Some(bucket), Some(id)).await
     }
 
     /// As [`Service::query_object`], for an alias.
     pub(crate) async fn look_up_in_snapshot(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
+        key: &ObjectKey,
         alias: BucketSnapshotAlias<'_>,
         mut query: wire::FindObject,
         version: Version,
@@ -213,9 +198,9 @@ impl Service {
         let ReadableSnapshot { bucket, id, .. } = self.readable_snapshot(alias).await?;
         query.bucket.clone_from(&bucket.name);
         let answer = self.query_snapshot(query, id.clone(), version).await?;
-        let object = ObjectState::of(answer.object.as_deref());
-        let access = self
-            .grant_in(request, Some(bucket), Some(id), object)
+        let access = self.open_row(request, Some(bucket), Some(id)).await?;
+        let object = Existing::of(answer.object.as_deref());
+        self.record(&access, Intent::read(key, version, Facet::Content, object))
             .await?;
         Ok((access, answer))
     }

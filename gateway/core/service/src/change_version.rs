@@ -11,6 +11,7 @@ use cairn_objects::{Code, S3Error, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
+use crate::access::{About, Change};
 use crate::acls::ObjectRequest;
 use crate::objects::shown_id;
 use crate::{BucketAccess, Service, tuning};
@@ -28,10 +29,12 @@ impl Service {
         &self,
         access: &BucketAccess,
         object: ObjectRequest<'_>,
+        intended: Change<'_>,
         change: impl Fn(&wire::Object) -> Result<Option<Command>, S3Error>,
     ) -> Result<Option<VersionId>, S3Error> {
         let session = self.enter().await?;
-        self.amend_in(&session, access, object, change).await
+        self.amend_in(&session, access, object, intended, change)
+            .await
     }
 
     /// As [`Service::amend`], for a command that only this session can commit.
@@ -43,10 +46,13 @@ impl Service {
         session: &Entered,
         access: &BucketAccess,
         object: ObjectRequest<'_>,
+        intended: Change<'_>,
         change: impl Fn(&wire::Object) -> Result<Option<Command>, S3Error>,
     ) -> Result<Option<VersionId>, S3Error> {
         for _ in 0..tuning::AMEND_TRIES {
-            let row = self.owned_row(access, object).await?;
+            let row = self
+                .owned_row(access, object, About::Change(intended))
+                .await?;
             let version_id = shown_id(access.bucket(), &row);
             let Some(command) = change(&row)? else {
                 return Ok(version_id);

@@ -25,13 +25,10 @@ use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 
-use crate::{BucketAccess, Service, notifications, tuning};
+use crate::{BucketPermit, Service, notifications, tuning};
 
 pub use reader::{AfterGap, ChangeReader};
 pub(crate) use tail::Tail;
-
-/// The action that a reader of the changes of a bucket needs.
-pub const READ_CHANGES: &str = "cairn:ReadChanges";
 
 /// A position in the change log. Clients see it as an opaque text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,7 +139,7 @@ pub fn record_name(kind: u32) -> &'static str {
 
 impl Service {
     /// Begins to read the changes of a bucket, including those of its objects. The caller needs the action
-    /// [`READ_CHANGES`].
+    /// `cairn:ReadChanges`.
     ///
     /// # Errors
     /// `NotImplemented` while the cluster is below the feature level of versions, and
@@ -150,7 +147,7 @@ impl Service {
     #[boxed]
     pub async fn bucket_changes(
         &self,
-        access: &BucketAccess,
+        access: &BucketPermit,
         start: Start,
     ) -> Result<ChangeReader, S3Error> {
         self.begin_changes(access.bucket().id, start).await
@@ -166,7 +163,11 @@ impl Service {
         self.begin_changes(0, start).await
     }
 
-    async fn begin_changes(&self, bucket: u64, start: Start) -> Result<ChangeReader, S3Error> {
+    pub(crate) async fn begin_changes(
+        &self,
+        bucket: u64,
+        start: Start,
+    ) -> Result<ChangeReader, S3Error> {
         self.require_versions("Readers of the change log", "reading changes")
             .await?;
         let position = match start {

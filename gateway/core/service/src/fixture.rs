@@ -14,7 +14,7 @@ use cairn_wire::metadata::Versioning;
 use futures_util::TryStreamExt as _;
 use serde_json::{Value, json};
 
-use crate::access::Request;
+use crate::access::{BucketAction, BucketRequest, Entry, ListParameters};
 use crate::buckets::CreateBucket;
 use crate::listings::ListObjects;
 use crate::objects::{
@@ -22,7 +22,7 @@ use crate::objects::{
 };
 use crate::testing::{self, TestGateway};
 pub(crate) use crate::testing::{key, plain_bucket};
-use crate::{BucketAccess, Service};
+use crate::{BucketAccess, BucketPermit, Service};
 
 /// A service with alice's bucket `bucket`. Another account belongs to bob.
 #[derive(Debug)]
@@ -39,10 +39,19 @@ pub(crate) const ALL: ListObjects<'_> = ListObjects {
     after: "",
     limit: 1_000,
     as_of: None,
+    sent: ListParameters::All,
 };
 
 pub(crate) fn bucket_name() -> BucketName {
     BucketName::parse("bucket").unwrap()
+}
+
+/// Describes a request to the S3 API.
+pub(crate) fn s3_request<'a>(origin: &'a Origin, bucket: &'a BucketName) -> BucketRequest<'a> {
+    BucketRequest {
+        entry: Entry::S3,
+        ..BucketRequest::new(origin, bucket)
+    }
 }
 
 /// Returns the error code of a result.
@@ -90,28 +99,18 @@ impl Fixture {
         testing::origin_of(&self.service, user).await
     }
 
-    /// Authorizes a request of a user for a key of the bucket.
-    pub(crate) async fn access(
-        &self,
-        user: &str,
-        actions: &[&'static str],
-        name: &str,
-    ) -> Result<BucketAccess, S3Error> {
-        let request = Request {
-            origin: &self.origin(user).await,
-            actions,
-            bucket: &bucket_name(),
-            key: Some(&key(name)),
-            expected_owner: None,
-        };
-        self.service.authorize(&request).await
+    /// Finds the bucket for an S3 request of a user.
+    pub(crate) async fn open(&self, user: &str) -> BucketAccess {
+        let (origin, bucket) = (self.origin(user).await, bucket_name());
+        let request = s3_request(&origin, &bucket);
+        self.service.open_bucket(&request).await.unwrap()
     }
 
-    /// Returns the access of the owner, who may do everything.
-    pub(crate) async fn alice(&self) -> BucketAccess {
-        self.access("alice", &["s3:PutObject"], "key")
-            .await
-            .unwrap()
+    /// Returns the access of the owner. No policy can deny it the action of this proof.
+    pub(crate) async fn alice(&self) -> BucketPermit {
+        let (alice, action) = (self.open("alice").await, BucketAction::PutBucketPolicy);
+        let permit = self.service.permit_bucket(&alice, action.into());
+        permit.await.unwrap()
     }
 
     /// Writes an object for a user.
@@ -121,7 +120,7 @@ impl Fixture {
         name: &str,
         headers: ObjectHeaders,
     ) -> Result<PutOutput, S3Error> {
-        let access = self.access(user, &["s3:PutObject"], name).await?;
+        let access = self.open(user).await;
         let key = key(name);
         let put = PutObject {
             headers,
@@ -140,14 +139,9 @@ impl Fixture {
     /// Reads the text of a version for alice.
     pub(crate) async fn read(&self, name: &str, version: Version) -> Result<String, S3Error> {
         let (service, key) = (&self.service, key(name));
-        let request = Request {
-            origin: &self.origin("alice").await,
-            actions: &["s3:GetObject"],
-            bucket: &bucket_name(),
-            key: Some(&key),
-            expected_owner: None,
-        };
-        let found = service.find_object(&request, version, FoundFor::Bytes);
+        let (alice, bucket) = (self.origin("alice").await, bucket_name());
+        let request = s3_request(&alice, &bucket);
+        let found = service.find_object(&request, &key, version, FoundFor::Bytes);
         let (access, found) = found.await?;
         let read = service.get_object(&access, &key, found, ReadObject::default());
         let (_, body) = read.await?;

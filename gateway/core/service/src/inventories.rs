@@ -8,9 +8,9 @@ use cairn_objects::settings::{Inventories, Inventory, InventoryConfiguration, Se
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 
-use crate::access::Writer;
+use crate::access::{Encrypted, Writer, Writing};
 use crate::settings::BucketSettings;
-use crate::{BucketAccess, Service};
+use crate::{BucketAccess, BucketPermit, Service};
 
 /// Returns the error for an inventory that does not exist.
 #[must_use]
@@ -45,7 +45,7 @@ impl Service {
     #[boxed]
     pub async fn put_inventory(
         &self,
-        access: &BucketAccess,
+        access: &BucketPermit,
         configuration: InventoryConfiguration,
     ) -> Result<(), S3Error> {
         self.path
@@ -89,7 +89,7 @@ impl Service {
     /// # Errors
     /// `NoSuchConfiguration`, `NoSuchBucket`, `OperationAborted`, `ServiceUnavailable`.
     #[boxed]
-    pub async fn delete_inventory(&self, access: &BucketAccess, id: &str) -> Result<(), S3Error> {
+    pub async fn delete_inventory(&self, access: &BucketPermit, id: &str) -> Result<(), S3Error> {
         let delete = |all: &mut Vec<Inventory>| {
             let count = all.len();
             all.retain(|one| one.configuration.id != id);
@@ -136,10 +136,15 @@ impl Service {
             let refused = S3Error::because(Code::InvalidS3DestinationBucket, message);
             refused.with("BucketName", target.as_str())
         };
-        let access = self.authorize_delivery(Writer::Inventories, source, &target, key);
+        let encryption = configuration.encryption();
+        let writing = Writing {
+            encryption: Encrypted::asked(encryption.as_ref()),
+            ..Writing::new(key)
+        };
+        let access = self.authorize_delivery(Writer::Inventories, source, &target, writing);
         let access = access.await.map_err(|error| match error.code() {
             Code::AccessDenied | Code::NoSuchBucket => refused(format!(
-                "The destination bucket does not exist, or its policy does not allow s3:PutObject to the service {}.",
+                "The destination bucket does not exist, or its policy does not allow s3:PutObject to the service {} with the encryption of the report.",
                 Writer::Inventories.name()
             )),
             _ => error,

@@ -12,6 +12,7 @@ use cairn_wire::metadata as wire;
 
 pub use versions::{ListedVersion, ListedVersions, VersionMarker, VersionPage};
 
+use crate::access::{Intent, ListParameters, Listed, Purpose};
 use crate::{BucketAccess, Service, attributes, storage_classes};
 
 /// Input of [`Service::list_objects`] and [`Service::list_object_versions`].
@@ -29,6 +30,17 @@ pub struct ListObjects<'a> {
     /// The time whose objects are listed. `None` means the present. Versions are always listed as they are
     /// now.
     pub as_of: Option<Timestamp>,
+    /// Which of these the caller has named.
+    pub sent: ListParameters,
+}
+
+impl<'a> ListObjects<'a> {
+    fn intent(self, of: Listed) -> Intent<'a> {
+        Intent::List(
+            self.sent
+                .listing(of, self.prefix, self.delimiter, self.limit),
+        )
+    }
 }
 
 /// A page of objects and common prefixes.
@@ -107,7 +119,7 @@ impl Service {
     /// another page follows.
     ///
     /// # Errors
-    /// `ServiceUnavailable`, and `InvalidArgument` for a time that the bucket does not know.
+    /// `AccessDenied`, `ServiceUnavailable`, and `InvalidArgument` for a time that the bucket does not know.
     #[boxed]
     pub async fn list_objects(
         &self,
@@ -136,6 +148,9 @@ impl Service {
         list: ListObjects<'_>,
         commit_times: bool,
     ) -> Result<ObjectPage, S3Error> {
+        let of = list.as_of.map_or(Listed::Objects, |_| Listed::Past);
+        self.decide(access, &list.intent(of), Purpose::Access)
+            .await?;
         if list.limit == 0 {
             return Ok(ObjectPage::default());
         }
@@ -163,7 +178,8 @@ impl Service {
             && !commit_times
         {
             // Boxed for the same reason.
-            answer = Box::pin(self.add_old_objects(access, source, list, answer)).await?;
+            answer =
+                Box::pin(self.add_old_objects(&access.for_store(), source, list, answer)).await?;
         }
         let prefixes = std::mem::take(&mut answer.common_prefixes).into_iter();
         let next = std::mem::take(&mut answer.next_after);

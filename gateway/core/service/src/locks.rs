@@ -9,10 +9,10 @@ use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
-use crate::access::ObjectState;
+use crate::access::{About, Change, Existing, Facet};
 use crate::acls::ObjectRequest;
-use crate::objects::to_bytes;
-use crate::{BucketAccess, Service, attributes};
+use crate::objects::{Version, to_bytes};
+use crate::{BucketAccess, BucketPermit, Service, attributes};
 
 impl Service {
     /// Returns the default retention of a bucket with object lock, if it has one.
@@ -37,7 +37,7 @@ impl Service {
     #[boxed]
     pub async fn put_lock_configuration(
         &self,
-        access: &BucketAccess,
+        access: &BucketPermit,
         default: Option<DefaultRetention>,
     ) -> Result<(), S3Error> {
         self.require_versions("Locks of objects", "PutObjectLockConfiguration")
@@ -57,17 +57,41 @@ impl Service {
         })
     }
 
-    /// Returns what protects a version of an object.
+    /// Returns the retention of a version.
     ///
     /// # Errors
-    /// Those of [`Service::owned_row`], and `InvalidRequest` for a bucket without object lock.
+    /// Those of [`Service::read_row`], and `InvalidRequest` for a bucket without object lock.
     #[boxed]
-    pub async fn object_lock(
+    pub async fn object_retention(
         &self,
         access: &BucketAccess,
         object: ObjectRequest<'_>,
+    ) -> Result<Option<Retention>, S3Error> {
+        let lock = self.object_lock(access, object, Facet::Retention).await?;
+        Ok(lock.retention)
+    }
+
+    /// Returns whether a version has a legal hold.
+    ///
+    /// # Errors
+    /// As [`Service::object_retention`].
+    #[boxed]
+    pub async fn has_legal_hold(
+        &self,
+        access: &BucketAccess,
+        object: ObjectRequest<'_>,
+    ) -> Result<bool, S3Error> {
+        let lock = self.object_lock(access, object, Facet::LegalHold).await?;
+        Ok(lock.legal_hold)
+    }
+
+    async fn object_lock(
+        &self,
+        access: &BucketAccess,
+        object: ObjectRequest<'_>,
+        facet: Facet<'_>,
     ) -> Result<ObjectLock, S3Error> {
-        let row = self.owned_row(access, object).await?;
+        let row = self.owned_row(access, object, About::Read(facet)).await?;
         require_lock(access.bucket())?;
         let attributes = row.attributes.as_ref();
         Ok(attributes.map(attributes::lock).unwrap_or_default())
@@ -90,7 +114,11 @@ impl Service {
         if let Some(retention) = retention {
             self.check_end(retention, "RetainUntilDate")?;
         }
-        let bypass_governance = bypass && self.may_bypass_governance(access, object.key).await?;
+        let version = Version::named(object.version_id)?;
+        let bypassing = About::Change(Change::BypassGovernance(retention));
+        let bypassing = bypassing.intent(object.key, version, Existing::Unknown);
+        // Without the permission, a request has the same result as if it did not ask.
+        let bypass_governance = bypass && self.allows(access, bypassing).await?;
         let change = |row: &wire::Object| {
             require_lock(access.bucket())?;
             Ok(Some(Command::PutObjectLock(wire::PutObjectLock {
@@ -99,7 +127,9 @@ impl Service {
                 ..lock_of(access, object.key, row)
             })))
         };
-        self.amend(access, object, change).await.map(drop)
+        self.amend(access, object, Change::Retention(retention), change)
+            .await
+            .map(drop)
     }
 
     /// Gives a version a legal hold, or removes it.
@@ -120,22 +150,9 @@ impl Service {
                 ..lock_of(access, object.key, row)
             })))
         };
-        self.amend(access, object, change).await.map(drop)
-    }
-
-    /// Returns whether a caller that asks to bypass retentions in governance mode may do so. Without the
-    /// permission, a request has the same result as if it did not ask.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
-    #[boxed]
-    pub async fn may_bypass_governance(
-        &self,
-        access: &BucketAccess,
-        key: &ObjectKey,
-    ) -> Result<bool, S3Error> {
-        let action = "s3:BypassGovernanceRetention";
-        self.allows(access, action, key, ObjectState::NotRead).await
+        self.amend(access, object, Change::LegalHold { is_on }, change)
+            .await
+            .map(drop)
     }
 
     /// Checks that a retention ends in the future. `argument` is the name that the client knows.

@@ -24,10 +24,11 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::find_version::Which;
 use serde::{Deserialize, Serialize};
 
+use crate::access::StoreAccess;
 use crate::objects::{Version, to_bytes, to_row_version};
 use crate::uploads::{as_object, id_text};
 use crate::version_scan::{ScanStart, VersionScan};
-use crate::{BucketAccess, Service, tuning};
+use crate::{Service, tuning};
 
 /// A version or an open upload with lost data.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,7 +173,7 @@ impl Service {
     #[boxed]
     pub async fn unreadable_parts(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         key: &ObjectKey,
         id: VersionId,
     ) -> Result<UnreadableParts, S3Error> {

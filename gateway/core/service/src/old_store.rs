@@ -29,7 +29,7 @@ use cairn_wire::metadata as wire;
 
 pub use changed::{ChangedHere, Detail, ImportedVersion};
 
-use crate::access::{ObjectState, Request};
+use crate::access::{BucketRequest, Existing, Facet, Intent, StoreAccess};
 use crate::listings::ListObjects;
 use crate::objects::{Version, to_bytes};
 use crate::{BucketAccess, Service, attributes};
@@ -126,7 +126,7 @@ impl Service {
     /// `AccessDenied`, and `ServiceUnavailable` if the other store cannot be read.
     pub(crate) async fn find_in_old_store(
         &self,
-        request: &Request<'_>,
+        request: &BucketRequest<'_>,
         bucket: &wire::Bucket,
         key: &ObjectKey,
         passes_on: bool,
@@ -136,8 +136,9 @@ impl Service {
             return Ok(None);
         };
         // Only a request that may read the object causes its transfer.
-        let access = self.grant(request, Some(bucket.clone()), ObjectState::NotRead);
-        let access = access.await?;
+        let access = self.open_row(request, Some(bucket.clone()), None).await?;
+        let read = Intent::read(key, Version::Newest, Facet::Content, Existing::Unknown);
+        self.check(&access, read).await?;
         let fetched = self.fetch(&access, source, key, passes_on);
         fetched.await.map(Some)
     }
@@ -207,7 +208,7 @@ impl Service {
     /// `ServiceUnavailable`.
     pub(crate) async fn add_old_objects(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         source: &ImportSource,
         list: ListObjects<'_>,
         here: wire::ListAnswer,

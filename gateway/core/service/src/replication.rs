@@ -28,7 +28,7 @@ use cairn_wire::metadata::{EncryptionMode, Refusal};
 use prost::Message as _;
 
 use crate::settings::to_row;
-use crate::{BucketAccess, Service, attributes};
+use crate::{BucketAccess, BucketPermit, Service, attributes};
 
 /// The code in the row of a delete marker that waits for earlier writes. The marker is listed like a failure, but is none.
 pub const DELETION_WAITS: &str = "DeletionWaits";
@@ -215,7 +215,7 @@ impl Service {
     #[boxed]
     pub async fn put_replication(
         &self,
-        access: &BucketAccess,
+        access: &BucketPermit,
         rules: Option<&Replication>,
         scope: RuleScope,
     ) -> Result<(), S3Error> {

@@ -32,7 +32,7 @@ use cairn_world::lock;
 
 use crate::buckets::ownership;
 use crate::replication::RuleScope;
-use crate::{BucketAccess, Service, tuning};
+use crate::{BucketAccess, BucketPermit, Service, tuning};
 
 /// The settings of a bucket, prepared for requests.
 #[derive(Debug, Default)]
@@ -262,7 +262,7 @@ impl Service {
     #[boxed]
     pub async fn put_setting(
         &self,
-        access: &BucketAccess,
+        access: &BucketPermit,
         setting: &Setting,
     ) -> Result<(), S3Error> {
         match setting {
@@ -315,7 +315,7 @@ impl Service {
     /// # Errors
     /// `NoSuchBucket`, `ServiceUnavailable`.
     #[boxed]
-    pub async fn delete_setting(&self, access: &BucketAccess, kind: Kind) -> Result<(), S3Error> {
+    pub async fn delete_setting(&self, access: &BucketPermit, kind: Kind) -> Result<(), S3Error> {
         // A bucket that stores no controls has those of the cluster, so their deletion is stored.
         if kind == Kind::OwnershipControls && self.has_settings().await? {
             let deleted = Setting::OwnershipControls(OwnershipControls::deleted());

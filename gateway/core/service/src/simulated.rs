@@ -14,6 +14,7 @@ use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_world::buggify;
 
+use crate::objects::Version;
 use crate::{BucketAccess, Service};
 
 /// The delay before a commit.
@@ -83,7 +84,7 @@ impl Service {
         key: &ObjectKey,
         asked: &wire::Conditions,
     ) -> Result<(), S3Error> {
-        let found = self.object(access, key, None).await;
+        let found = self.object_version(access, key, Version::Newest).await;
         let etag = match found {
             Ok(row) => Some(row.attributes.unwrap_or_default().etag),
             Err(missing) if missing.code() == Code::NoSuchKey => None,

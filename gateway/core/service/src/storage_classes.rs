@@ -8,6 +8,7 @@ use cairn_objects::settings::DefaultStorageClass;
 use cairn_objects::storage_class::STANDARD;
 use cairn_objects::{ObjectKey, S3Error};
 
+use crate::access::{About, Change, Existing};
 use crate::objects::Version;
 use crate::{BucketAccess, Service};
 
@@ -29,10 +30,10 @@ fn stored(name: &str) -> String {
 }
 
 impl Service {
-    /// Returns the class of a version.
+    /// Returns the class of a version, for `RestoreObject`.
     ///
     /// # Errors
-    /// Those of [`Service::object_version`].
+    /// `AccessDenied`, `NoSuchKey`, `NoSuchVersion`, `MethodNotAllowed`, `ServiceUnavailable`.
     #[boxed]
     pub async fn storage_class(
         &self,
@@ -40,6 +41,8 @@ impl Service {
         key: &ObjectKey,
         version: Version,
     ) -> Result<String, S3Error> {
+        let intent = About::Change(Change::Restore).intent(key, version, Existing::Unknown);
+        self.record(access, intent).await?;
         let row = self.object_version(access, key, version).await?;
         let attributes = row.attributes.unwrap_or_default();
         Ok(shown(&attributes.storage_class).to_owned())

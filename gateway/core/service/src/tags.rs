@@ -5,6 +5,7 @@ use cairn_objects::{ObjectTags, S3Error, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
+use crate::access::{About, Change, Facet};
 use crate::acls::ObjectRequest;
 use crate::objects::{shown_id, to_bytes};
 use crate::{BucketAccess, Service, attributes};
@@ -20,7 +21,9 @@ impl Service {
         access: &BucketAccess,
         object: ObjectRequest<'_>,
     ) -> Result<(ObjectTags, Option<VersionId>), S3Error> {
-        let row = self.owned_row(access, object).await?;
+        let row = self
+            .owned_row(access, object, About::Read(Facet::Tags))
+            .await?;
         Ok((tags_of(&row), shown_id(access.bucket(), &row)))
     }
 
@@ -36,6 +39,31 @@ impl Service {
         object: ObjectRequest<'_>,
         tags: &ObjectTags,
     ) -> Result<Option<VersionId>, S3Error> {
+        self.replace_tags(access, object, tags, Change::Tags(tags))
+            .await
+    }
+
+    /// Deletes the tags of a version of an object, and returns the id of the version.
+    ///
+    /// # Errors
+    /// Those of [`Service::amend`].
+    #[boxed]
+    pub async fn delete_object_tags(
+        &self,
+        access: &BucketAccess,
+        object: ObjectRequest<'_>,
+    ) -> Result<Option<VersionId>, S3Error> {
+        self.replace_tags(access, object, &ObjectTags::default(), Change::DeleteTags)
+            .await
+    }
+
+    async fn replace_tags(
+        &self,
+        access: &BucketAccess,
+        object: ObjectRequest<'_>,
+        tags: &ObjectTags,
+        intended: Change<'_>,
+    ) -> Result<Option<VersionId>, S3Error> {
         let change = |row: &wire::Object| {
             let command = || {
                 Command::PutObjectTags(wire::PutObjectTags {
@@ -48,7 +76,7 @@ impl Service {
             };
             Ok((tags_of(row) != *tags).then(command))
         };
-        self.amend(access, object, change).await
+        self.amend(access, object, intended, change).await
     }
 }
 

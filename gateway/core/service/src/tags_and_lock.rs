@@ -1,40 +1,29 @@
-//! The tags and the lock that a write gives to an object. Each needs a permission of its own.
+//! The tags and the lock that a write gives to an object, and that a read shows.
 
 use cairn_boxed::boxed;
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::{BucketName, ObjectKey, ObjectLock, ObjectTags, S3Error};
+use cairn_wire::metadata as wire;
 
-use crate::access::ObjectState;
+use crate::access::{Existing, Facet, Intent};
 use crate::locks::require_lock;
+use crate::objects::Version;
 use crate::{BucketAccess, Service};
 
 /// The end of a retention in a request, as clients know it.
 const RETAIN_UNTIL: &str = "x-amz-object-lock-retain-until-date";
 
-/// Returns the actions of a write with tags or a lock, besides `s3:PutObject`.
-pub(crate) fn actions(has_tags: bool, lock: ObjectLock) -> impl Iterator<Item = &'static str> {
-    let needed = [
-        (has_tags, "s3:PutObjectTagging"),
-        (lock.retention.is_some(), "s3:PutObjectRetention"),
-        (lock.legal_hold, "s3:PutObjectLegalHold"),
-    ];
-    needed
-        .into_iter()
-        .filter_map(|(is_needed, action)| is_needed.then_some(action))
-}
-
 impl Service {
-    /// Authorizes the tags and the lock of a new object, and checks that the bucket can have them.
+    /// Checks that the bucket can have the tags and the lock of a new object.
     ///
     /// # Errors
-    /// `AccessDenied`; `InvalidArgument` for a retention that has ended; `InvalidRequest` for a lock in a
+    /// `InvalidArgument` for a retention that has ended; `InvalidRequest` for a lock in a
     /// bucket without object lock; `NotImplemented` below the feature level of versions;
     /// `ServiceUnavailable`.
     #[boxed]
     pub(crate) async fn check_additions(
         &self,
         access: &BucketAccess,
-        key: &ObjectKey,
         has_tags: bool,
         lock: ObjectLock,
     ) -> Result<(), S3Error> {
@@ -48,9 +37,6 @@ impl Service {
             }
             let what = "Tags and locks of objects";
             self.require_versions(what, "writing an object with them")
-                .await?;
-            let actions: Vec<&str> = actions(has_tags, lock).collect();
-            self.check(access, &actions, Some(key), ObjectState::New)
                 .await?;
             if lock == ObjectLock::default() {
                 Ok(())
@@ -83,7 +69,7 @@ impl Service {
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
-        object: ObjectState<'_>,
+        object: &wire::Object,
         headers: &mut ObjectHeaders,
     ) -> Result<(), S3Error> {
         if headers.tags.is_empty() && headers.lock == ObjectLock::default() {
@@ -91,14 +77,16 @@ impl Service {
         }
         // Boxed, because requests rarely take this path and would all reserve the memory for it.
         Box::pin(async {
-            let allows = |action| self.allows(access, action, key, object);
-            if !headers.tags.is_empty() && !allows("s3:GetObjectTagging").await? {
+            let found = Existing::Found(object);
+            let allows =
+                |facet| self.allows(access, Intent::read(key, Version::Newest, facet, found));
+            if !headers.tags.is_empty() && !allows(Facet::Tags).await? {
                 headers.tags = ObjectTags::default();
             }
-            if headers.lock.retention.is_some() && !allows("s3:GetObjectRetention").await? {
+            if headers.lock.retention.is_some() && !allows(Facet::Retention).await? {
                 headers.lock.retention = None;
             }
-            if headers.lock.legal_hold && !allows("s3:GetObjectLegalHold").await? {
+            if headers.lock.legal_hold && !allows(Facet::LegalHold).await? {
                 headers.lock.legal_hold = false;
             }
             Ok(())

@@ -23,13 +23,13 @@ use cairn_world::sim::SimEntropy;
 use futures_util::TryStreamExt as _;
 use tokio::task::JoinSet;
 
-use crate::access::Request;
+use crate::access::{BucketAction, BucketRequest};
 use crate::acls::ObjectRequest;
 use crate::buckets::CreateBucket;
 use crate::listings::ListObjects;
 use crate::objects::{DeleteObject, FoundFor, PutOutput, ReadObject, Version};
 use crate::old_store::{Fetched, OldPage, OldStore};
-use crate::{BucketAccess, Parts, Service};
+use crate::{BucketPermit, Parts, Service};
 
 /// The access key of the operator.
 pub const ROOT_KEY: &str = "rootkey";
@@ -205,20 +205,16 @@ impl TestGateway {
     }
 
     /// Returns the access of the operator to a bucket.
-    pub async fn access(&self, bucket: &str) -> BucketAccess {
+    pub async fn access(&self, bucket: &str) -> BucketPermit {
         self.access_as(&self.root().await, bucket).await
     }
 
     /// Returns the access of a user to a bucket.
-    pub async fn access_as(&self, origin: &Origin, bucket: &str) -> BucketAccess {
-        let request = Request {
-            origin,
-            actions: &["s3:ListBucket"],
-            bucket: &BucketName::parse(bucket).unwrap(),
-            key: None,
-            expected_owner: None,
-        };
-        self.service.authorize(&request).await.unwrap()
+    pub async fn access_as(&self, origin: &Origin, bucket: &str) -> BucketPermit {
+        let bucket = BucketName::parse(bucket).unwrap();
+        let request = BucketRequest::new(origin, &bucket);
+        let allowed = self.service.authorize(&request, BucketAction::ListBucket);
+        allowed.await.unwrap()
     }
 
     /// Writes an object.
@@ -237,7 +233,6 @@ impl TestGateway {
         let object = ObjectRequest {
             key: &key(name),
             version_id: None,
-            actions: &["s3:PutObjectAnnotation"],
         };
         let annotation = AnnotationName::parse(annotation).unwrap();
         let service = &self.service;
@@ -249,15 +244,10 @@ impl TestGateway {
     /// Reads an object, if the bucket has it.
     pub async fn get(&self, bucket: &str, name: &str) -> Option<Bytes> {
         let key = key(name);
-        let request = Request {
-            origin: &self.root().await,
-            actions: &["s3:GetObject"],
-            bucket: &BucketName::parse(bucket).unwrap(),
-            key: Some(&key),
-            expected_owner: None,
-        };
+        let (root, bucket) = (self.root().await, BucketName::parse(bucket).unwrap());
+        let request = BucketRequest::new(&root, &bucket);
         let service = &self.service;
-        let found = service.find_object(&request, Version::Newest, FoundFor::Bytes);
+        let found = service.find_object(&request, &key, Version::Newest, FoundFor::Bytes);
         let (access, found) = found.await.ok()?;
         let read = service.get_object(&access, &key, found, ReadObject::default());
         let (_, body) = read.await.ok()?;

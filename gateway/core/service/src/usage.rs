@@ -17,10 +17,7 @@ use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{Refusal, Versioning};
 
 use crate::chunks::ChunkTarget;
-use crate::{BucketAccess, Service, tuning};
-
-/// The action that a reader of the usage of a bucket needs.
-pub const READ_USAGE: &str = "cairn:ReadUsage";
+use crate::{BucketAccess, BucketPermit, Service, tuning};
 
 /// The most that a bucket, or all buckets of an account together, may contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -147,13 +144,13 @@ impl From<S3Error> for UsageError {
 }
 
 impl Service {
-    /// Returns what a bucket contains. The caller needs the action [`READ_USAGE`].
+    /// Returns what a bucket contains. The caller needs the action `cairn:ReadUsage`.
     ///
     /// # Errors
     /// `NotImplemented` while the cluster is below the feature level of versions, and
     /// `ServiceUnavailable`.
     #[boxed]
-    pub async fn bucket_usage(&self, access: &BucketAccess) -> Result<Usage, S3Error> {
+    pub async fn bucket_usage(&self, access: &BucketPermit) -> Result<Usage, S3Error> {
         self.require_usage().await?;
         self.usage_of(access.bucket()).await
     }

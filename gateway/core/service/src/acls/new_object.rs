@@ -9,12 +9,12 @@
 use cairn_boxed::boxed;
 use cairn_objects::settings::OwnershipControls;
 use cairn_objects::{ObjectKey, S3Error};
-use cairn_policy::{Acl, CannedAcl, Grantee, RequestedAcl};
+use cairn_policy::{Acl, CannedAcl, RequestedAcl};
 use cairn_wire::metadata as wire;
 
 use super::requested::Holder;
 use super::{of_stored, to_row, writer_of};
-use crate::access::ObjectState;
+use crate::access::WritePermit;
 use crate::{BucketAccess, Service};
 
 /// The owner and the access control list of a new object.
@@ -35,10 +35,10 @@ impl Service {
     #[boxed]
     pub(crate) async fn new_object(
         &self,
-        access: &BucketAccess,
-        key: &ObjectKey,
+        permit: &WritePermit<'_>,
         requested: Option<&RequestedAcl>,
     ) -> Result<NewObject, S3Error> {
+        let (access, key) = (permit.access(), permit.key());
         let writer = writer_of(access);
         if requested.is_none() && writer == access.bucket().owner {
             return Ok(NewObject::default());
@@ -78,15 +78,6 @@ impl Service {
         };
         if to_row(&acl).is_some() {
             self.require_acls().await?;
-        }
-        let is_shared = |grantee: &Grantee| match grantee {
-            Grantee::Account(id) => id != owner && id != bucket_owner,
-            _ => true,
-        };
-        if acl.grants.iter().any(|grant| is_shared(&grant.grantee)) {
-            let actions = ["s3:PutObjectAcl"];
-            self.check(access, &actions, Some(key), ObjectState::New)
-                .await?;
         }
         Ok(Some(acl))
     }

@@ -9,8 +9,8 @@ use cairn_wire::metadata::entry::Command;
 
 use super::requested::Holder;
 use super::{of_object, to_row};
-use crate::access::ObjectState;
-use crate::objects::to_bytes;
+use crate::access::{About, Change, Facet, Purpose};
+use crate::objects::{Version, to_bytes};
 use crate::{BucketAccess, Service, tuning};
 
 /// A request for what is stored with a version of an object besides its content: the list, the tags and
@@ -21,8 +21,6 @@ pub struct ObjectRequest<'a> {
     pub key: &'a ObjectKey,
     /// The version. `None` means the current version.
     pub version_id: Option<&'a str>,
-    /// The IAM actions of the request.
-    pub actions: &'a [&'static str],
 }
 
 impl Service {
@@ -30,14 +28,16 @@ impl Service {
     /// control to the owner of the bucket.
     ///
     /// # Errors
-    /// Those of [`Service::object`], and `AccessDenied`.
+    /// Those of [`Service::read_row`].
     #[boxed]
     pub async fn object_acl(
         &self,
         access: &BucketAccess,
         object: ObjectRequest<'_>,
     ) -> Result<Acl, S3Error> {
-        let row = self.owned_row(access, object).await?;
+        let row = self
+            .owned_row(access, object, About::Read(Facet::Acl))
+            .await?;
         Ok(if self.has_acls(access.settings()).await? {
             of_object(&row)
         } else {
@@ -57,8 +57,9 @@ impl Service {
         object: ObjectRequest<'_>,
         requested: &RequestedAcl,
     ) -> Result<(), S3Error> {
+        let about = About::Change(Change::Acl(Some(requested)));
         for _ in 0..tuning::AMEND_TRIES {
-            let row = self.owned_row(access, object).await?;
+            let row = self.owned_row(access, object, about).await?;
             let holder = Holder::Object {
                 key: object.key,
                 owner: &row.owner,
@@ -84,26 +85,39 @@ impl Service {
         Err(S3Error::new(Code::OperationAborted))
     }
 
-    /// Reads the row of an object and authorizes the request by what the row has: the owner, the access
-    /// control list and the tags.
+    /// Refuses a change of a version before the document of the request is read.
     ///
     /// # Errors
-    /// `AccessDenied`, and those of [`Service::object`] if the caller may know that there is no such object.
+    /// `AccessDenied`, and `InvalidArgument` for an invalid version ID.
+    #[boxed]
+    pub async fn check_change(
+        &self,
+        access: &BucketAccess,
+        object: ObjectRequest<'_>,
+        change: Change<'_>,
+    ) -> Result<(), S3Error> {
+        let (version, about) = (Version::named(object.version_id)?, About::Change(change));
+        let row = self.decided_row(access, object.key, version, about, Purpose::Precheck);
+        match row.await {
+            // The change itself reports that the object is missing.
+            Err(refused) if refused.code() == Code::AccessDenied => Err(refused),
+            _ => Ok(()),
+        }
+    }
+
+    /// Reads the row of the version that a request names, and decides on the request.
+    ///
+    /// # Errors
+    /// Those of [`Service::read_row`], and `InvalidArgument` for an invalid version ID.
     #[boxed]
     pub(crate) async fn owned_row(
         &self,
         access: &BucketAccess,
         object: ObjectRequest<'_>,
+        about: About<'_>,
     ) -> Result<wire::Object, S3Error> {
-        let row = self.object(access, object.key, object.version_id).await;
-        let is_fault = |code| matches!(code, Code::ServiceUnavailable | Code::InternalError);
-        if row.as_ref().is_err_and(|failed| is_fault(failed.code())) {
-            // Whether the object exists is unknown, so it must not count as missing.
-            return row;
-        }
-        let looked = ObjectState::of(row.as_ref().ok());
-        self.check(access, object.actions, Some(object.key), looked)
-            .await?;
-        row
+        let version = Version::named(object.version_id)?;
+        self.decided_row(access, object.key, version, about, Purpose::Access)
+            .await
     }
 }

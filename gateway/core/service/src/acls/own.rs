@@ -5,15 +5,14 @@
 //! need, so it is read only if it can make a difference.
 
 use cairn_boxed::boxed;
-use cairn_objects::{Code, ObjectKey, S3Error};
+use cairn_objects::{ObjectKey, S3Error};
 
-use crate::access::{ObjectState, Request};
 use crate::objects::{Version, to_bytes};
 use crate::{BucketAccess, Service};
 
 /// What the caller may own.
 #[derive(Clone, Copy, Debug)]
-pub enum Own<'a> {
+pub(crate) enum Own<'a> {
     /// This version of the object.
     Object(Version),
     /// The upload with this id.
@@ -21,52 +20,19 @@ pub enum Own<'a> {
 }
 
 impl Service {
-    /// Authorizes a request again that was `denied`, in case the caller owns the object or the upload.
+    /// Returns whether the account of the caller owns an object, or has begun an upload.
     ///
     /// # Errors
-    /// `denied`, and `ServiceUnavailable`.
+    /// `NoSuchUpload` for a text that is no upload ID of this site, and `ServiceUnavailable`.
     #[boxed]
-    pub async fn authorize_own(
-        &self,
-        request: &Request<'_>,
-        own: Own<'_>,
-        denied: S3Error,
-    ) -> Result<BucketAccess, S3Error> {
-        let (Some(key), Code::AccessDenied) = (request.key, denied.code()) else {
-            return Err(denied);
-        };
-        // Without an action this gives no access yet.
-        let bucket = Request {
-            actions: &[],
-            ..*request
-        };
-        let access = self.authorize(&bucket).await?;
-        self.check_own_object(&access, request.actions, key, own, denied)
-            .await?;
-        Ok(access)
-    }
-
-    /// Authorizes further actions as [`Service::authorize_own`] does.
-    ///
-    /// # Errors
-    /// `denied`, and `ServiceUnavailable`.
-    #[boxed]
-    pub async fn check_own_object(
+    pub(crate) async fn is_owned(
         &self,
         access: &BucketAccess,
-        actions: &[&str],
         key: &ObjectKey,
         own: Own<'_>,
-        denied: S3Error,
-    ) -> Result<(), S3Error> {
-        let looked = match own {
-            // The row of an upload names the account only, so its users need permissions.
-            Own::Upload(_) if access.user().is_account_root() => ObjectState::OwnUpload,
-            _ => ObjectState::Own,
-        };
-        let as_owner = self.check(access, actions, Some(key), looked).await;
-        if access.user().id.is_empty() || as_owner.is_err() {
-            return Err(denied);
+    ) -> Result<bool, S3Error> {
+        if access.user().id.is_empty() {
+            return Ok(false);
         }
         let owner = match own {
             Own::Upload(id) => {
@@ -74,14 +40,10 @@ impl Service {
                 upload.map(|upload| upload.row.owner)
             }
             Own::Object(version) => {
-                let object = self.version_row(access, to_bytes(key), version).await?;
+                let object = self.row_of(access, to_bytes(key), version).await?;
                 object.map(|object| object.owner)
             }
         };
-        if owner.is_some_and(|owner| owner == access.user().id) {
-            Ok(())
-        } else {
-            Err(denied)
-        }
+        Ok(owner.is_some_and(|owner| owner == access.user().id))
     }
 }

@@ -9,6 +9,7 @@ use cairn_policy::{
 use cairn_wire::metadata as wire;
 
 use super::writer_of;
+use crate::settings::BucketSettings;
 use crate::{BucketAccess, Service};
 
 /// What an access control list belongs to.
@@ -54,6 +55,19 @@ fn is_public_anyway(access: &BucketAccess, holder: Holder<'_>, requested: &Reque
     asks_to_read && !is_restricted && policy.opens("s3:GetObject", object)
 }
 
+/// Refuses a public list in a bucket with `BlockPublicAcls`.
+///
+/// # Errors
+/// `AccessDenied`.
+pub(crate) fn check_not_blocked(settings: &BucketSettings, acl: &Acl) -> Result<(), S3Error> {
+    if settings.blocked().refuses_acl(acl) {
+        let message = "The access control list gives access to the public, and the setting BlockPublicAcls of \
+                       the bucket forbids this.";
+        return Err(S3Error::because(Code::AccessDenied, message));
+    }
+    Ok(())
+}
+
 impl Service {
     /// Returns the list that a request asks for, or `None` if the bucket has no access control lists and the request
     /// asks for what is already the case: full control of its owner, or an object that anonymous callers can read by
@@ -82,11 +96,7 @@ impl Service {
             };
         }
         let acl = self.resolve(holder, requested).await?;
-        if access.settings().blocked().refuses_acl(&acl) {
-            let message = "The access control list gives access to the public, and the setting BlockPublicAcls of \
-                           the bucket forbids this.";
-            return Err(S3Error::because(Code::AccessDenied, message));
-        }
+        check_not_blocked(access.settings(), &acl)?;
         Ok(Some(acl))
     }
 

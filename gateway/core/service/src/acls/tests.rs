@@ -9,7 +9,7 @@ use serde_json::json;
 use super::*;
 use crate::access::tests::{ANYBODY, authorize, read, set, set_policy};
 use crate::fixture::{Fixture, key, refusal};
-use crate::objects::{PutObject, plain};
+use crate::objects::{DeleteObject, PutObject, plain};
 
 const DENIED: Option<Code> = Some(Code::AccessDenied);
 
@@ -27,10 +27,7 @@ async fn set_ownership(fixture: &Fixture, ownership: &str) -> Option<Code> {
 
 /// Writes an object with a list. Returns the error code.
 async fn write(fixture: &Fixture, user: &str, name: &str, acl: RequestedAcl) -> Option<Code> {
-    let access = match authorize(fixture, user, &["s3:PutObject"], Some(name)).await {
-        Ok(access) => access,
-        Err(refused) => return Some(refused.code()),
-    };
+    let access = authorize(fixture, user, &[], None).await.unwrap();
     let key = key(name);
     let put = PutObject {
         acl: Some(acl),
@@ -47,7 +44,7 @@ async fn put(fixture: &Fixture, user: &str, name: &str, acl: CannedAcl) -> Optio
 /// Replaces the list of an object for alice. Returns the error code.
 async fn set_list(fixture: &Fixture, name: &str, acl: CannedAcl) -> Option<Code> {
     let (key, acl) = (key(name), RequestedAcl::Canned(acl));
-    let object = request(&key, &["s3:PutObjectAcl"]);
+    let object = request(&key);
     let alice = fixture.alice().await;
     refusal(fixture.service.put_object_acl(&alice, object, &acl).await)
 }
@@ -58,11 +55,10 @@ async fn set_bucket_list(fixture: &Fixture, acl: CannedAcl) -> Option<Code> {
     refusal(fixture.service.put_bucket_acl(&alice, &acl).await)
 }
 
-fn request<'a>(key: &'a ObjectKey, actions: &'a [&'static str]) -> ObjectRequest<'a> {
+fn request(key: &ObjectKey) -> ObjectRequest<'_> {
     ObjectRequest {
         key,
         version_id: None,
-        actions,
     }
 }
 
@@ -70,7 +66,7 @@ fn request<'a>(key: &'a ObjectKey, actions: &'a [&'static str]) -> ObjectRequest
 async fn owner_of(fixture: &Fixture, user: &str, name: &str) -> Result<String, Code> {
     let key = key(name);
     let access = authorize(fixture, user, &[], Some(name)).await.unwrap();
-    let object = request(&key, &["s3:GetObjectAcl"]);
+    let object = request(&key);
     let acl = fixture.service.object_acl(&access, object).await;
     acl.map(|acl| acl.owner).map_err(|refused| refused.code())
 }
@@ -154,7 +150,13 @@ async fn anonymous_writes_belong_to_the_owner_of_the_bucket() {
     let anybody = authorize(&fixture, ANYBODY, &["s3:ListBucket"], None).await;
     assert_eq!(reads(&fixture, ANYBODY, "key").await, DENIED);
     let (anybody, key) = (anybody.unwrap(), key("key"));
-    let deleted = fixture.service.check_deletion(&anybody, &key, None);
+    let object = DeleteObject {
+        key: &key,
+        version_id: None,
+        conditions: &Default::default(),
+        bypass_governance: false,
+    };
+    let deleted = fixture.service.delete_object(&anybody, object);
     assert_eq!(refusal(deleted.await), DENIED);
 }
 

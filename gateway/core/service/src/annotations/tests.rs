@@ -14,6 +14,7 @@ const ALL: AnnotationRange<'static> = AnnotationRange {
     prefix: "",
     after: "",
     limit: 9,
+    sent: ListParameters::All,
 };
 
 /// A text in memory.
@@ -59,7 +60,6 @@ async fn annotate(fixture: &Fixture, name: &str) -> Option<Code> {
     let object = ObjectRequest {
         key: &key,
         version_id: None,
-        actions: &["s3:PutObjectAnnotation"],
     };
     let put = fixture
         .service
@@ -72,7 +72,6 @@ async fn names(fixture: &Fixture, object: &str) -> Vec<String> {
     let object = ObjectRequest {
         key: &key(object),
         version_id: None,
-        actions: &["s3:ListObjectAnnotations"],
     };
     let alice = fixture.alice().await;
     let page = fixture.service.list_annotations(&alice, object, ALL).await;
@@ -125,17 +124,12 @@ async fn nobody_can_change_the_annotations_of_a_locked_version() {
     let object = ObjectRequest {
         key: &key,
         version_id: None,
-        actions: &["s3:PutObjectRetention"],
     };
     let (service, alice) = (&fixture.service, fixture.alice().await);
     let locked = service.put_retention(&alice, object, Some(retention), false);
     assert_eq!(refusal(locked.await), None);
     assert_eq!(annotate(&fixture, "another").await, DENIED);
     let name = AnnotationName::parse("name").unwrap();
-    let object = ObjectRequest {
-        actions: &["s3:DeleteObjectAnnotation"],
-        ..object
-    };
     let deleted = service.delete_annotation(&alice, object, None, &name);
     assert_eq!(refusal(deleted.await), DENIED);
     assert_eq!(names(&fixture, "key").await, ["name"]);

@@ -6,7 +6,7 @@ use cairn_objects::settings::{Kind, Setting};
 use cairn_policy::{Acl, CannedAcl, RequestedAcl};
 
 use crate::acls::{self, Holder};
-use crate::{BucketAccess, Service};
+use crate::{BucketAccess, BucketPermit, Service};
 
 impl Service {
     /// Returns the access control list of a bucket. Without such lists, only the owner has access.
@@ -31,7 +31,7 @@ impl Service {
     #[boxed]
     pub async fn put_bucket_acl(
         &self,
-        access: &BucketAccess,
+        access: &BucketPermit,
         requested: &RequestedAcl,
     ) -> Result<(), S3Error> {
         let holder = Holder::Bucket(&access.bucket().owner);

@@ -7,13 +7,14 @@ use cairn_identity::Origin;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
 use cairn_objects::settings::{OwnershipControls, PublicAccessBlock, Setting, Tagging};
 use cairn_objects::{BucketName, Code, S3Error};
-use cairn_policy::{Acl, CannedAcl, RequestedAcl, Resource};
+use cairn_policy::{Acl, CannedAcl, RequestedAcl};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 
 use super::location::{LOCAL, US_EAST_1};
 use crate::Service;
+use crate::access::BucketAction;
 use crate::acls::{self, Holder};
 use crate::settings::to_row;
 
@@ -34,6 +35,13 @@ pub struct CreateBucket<'a> {
     pub tags: Option<Tagging>,
     /// Whether the bucket gets versioning and object lock, which cannot be undone.
     pub object_lock: bool,
+}
+
+impl CreateBucket<'_> {
+    /// Returns what conditions see of the request.
+    fn named(&self) -> (Option<&RequestedAcl>, Option<&str>) {
+        (self.acl.as_ref(), self.object_ownership)
+    }
 }
 
 /// Returns the command that creates a bucket as a request without options does. It is for a store that is starting, and
@@ -81,7 +89,7 @@ impl Service {
     ) -> Result<(), S3Error> {
         let has_tags = bucket.tags.is_some();
         if bucket.object_lock {
-            self.check_object_lock(origin, bucket.name).await?;
+            self.check_object_lock(origin, &bucket).await?;
         }
         let acl = self.first_acl(origin, &bucket).await?;
         let settings = self.first_settings(origin, &bucket, &acl).await?;
@@ -165,13 +173,16 @@ impl Service {
     }
 
     /// Authorizes the creation of a bucket with object lock.
-    async fn check_object_lock(&self, origin: &Origin, name: &BucketName) -> Result<(), S3Error> {
-        let resource = Resource::Bucket(name.as_str());
+    async fn check_object_lock(
+        &self,
+        origin: &Origin,
+        bucket: &CreateBucket<'_>,
+    ) -> Result<(), S3Error> {
         for action in [
-            "s3:PutBucketVersioning",
-            "s3:PutBucketObjectLockConfiguration",
+            BucketAction::PutBucketVersioning,
+            BucketAction::PutBucketObjectLockConfiguration,
         ] {
-            self.identities.check_own(origin, action, resource)?;
+            self.check_new_bucket(origin, bucket.name, action, bucket.named())?;
         }
         self.require_versions("Locks of objects", "creating a bucket with object lock")
             .await
@@ -187,9 +198,12 @@ impl Service {
         if acls::to_setting(&acl).is_none() {
             return Ok(acl);
         }
-        let resource = Resource::Bucket(bucket.name.as_str());
-        self.identities
-            .check_own(origin, "s3:PutBucketAcl", resource)?;
+        self.check_new_bucket(
+            origin,
+            bucket.name,
+            BucketAction::PutBucketAcl,
+            bucket.named(),
+        )?;
         let controls = match bucket.object_ownership {
             Some(ownership) => OwnershipControls::of(ownership),
             None => self.ownership_of(None).await?,
@@ -231,14 +245,21 @@ impl Service {
         if settings.is_empty() {
             return Ok(Vec::new());
         }
-        let resource = Resource::Bucket(bucket.name.as_str());
         if bucket.tags.is_some() {
-            self.identities
-                .check_own(origin, "s3:TagResource", resource)?;
+            self.check_new_bucket(
+                origin,
+                bucket.name,
+                BucketAction::TagResource,
+                bucket.named(),
+            )?;
         }
         if let Some(controls) = &controls {
-            self.identities
-                .check_own(origin, "s3:PutBucketOwnershipControls", resource)?;
+            self.check_new_bucket(
+                origin,
+                bucket.name,
+                BucketAction::PutBucketOwnershipControls,
+                bucket.named(),
+            )?;
             self.check_stored(controls).await?;
         }
         if !self.has_settings().await? {

@@ -7,7 +7,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Versioning;
 use cairn_wire::metadata::entry::Command;
 
-use crate::{BucketAccess, Service};
+use crate::{BucketPermit, Service};
 
 impl Service {
     /// Deletes an empty bucket. Older versions and delete markers count as content.
@@ -15,7 +15,7 @@ impl Service {
     /// # Errors
     /// `BucketNotEmpty`, `NoSuchBucket` and `ServiceUnavailable`.
     #[boxed]
-    pub async fn delete_bucket(&self, access: &BucketAccess) -> Result<(), S3Error> {
+    pub async fn delete_bucket(&self, access: &BucketPermit) -> Result<(), S3Error> {
         let bucket = access.bucket();
         let name = bucket.name.as_str();
         // The command makes every voter search for the first object. The search passes all rows

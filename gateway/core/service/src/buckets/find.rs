@@ -41,7 +41,7 @@ impl Service {
         }
     }
 
-    /// Corrects the error of a write that [`Service::authorize_write`] allowed, because the cached
+    /// Corrects the error of a write after [`Service::open_for_write`], because the cached
     /// row of its bucket may have been outdated. `NoSuchBucket` remains only if the bucket does not
     /// exist now. Otherwise the error becomes `ServiceUnavailable`, and the client can try again.
     #[boxed]

@@ -17,6 +17,7 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
+use cairn_objects::conditions::EtagMatch;
 use cairn_objects::{ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
@@ -24,18 +25,10 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::find_version::Which;
 use futures_util::future::join_all;
 
-use crate::access::ObjectState;
+use crate::access::{Existing, Facet, Intent, ListParameters, NewAcl, Purpose, Writing};
 use crate::listings::{ListObjects, ObjectPage, to_text};
-use crate::objects::{check_time, to_bytes};
+use crate::objects::{Version, check_time, to_bytes};
 use crate::{BucketAccess, Service, attributes, tuning};
-
-/// The actions for a copy of a version with annotations.
-const WITH_ANNOTATIONS: [&str; 4] = [
-    "s3:GetObjectVersion",
-    "s3:GetObjectVersionAnnotation",
-    "s3:PutObject",
-    "s3:PutObjectAnnotation",
-];
 
 /// Input of [`Service::restore_bucket`].
 #[derive(Clone, Copy, Debug)]
@@ -102,7 +95,7 @@ impl Service {
     /// Restores the next objects of a bucket, in the order of their keys.
     ///
     /// # Errors
-    /// `InvalidArgument` for a time that the bucket does not know, `NotImplemented` below the feature
+    /// `AccessDenied`, `InvalidArgument` for a time that the bucket does not know, `NotImplemented` below the feature
     /// level of versions, and `ServiceUnavailable`.
     #[boxed]
     pub async fn restore_bucket(
@@ -116,6 +109,7 @@ impl Service {
             after: restore.after,
             limit: tuning::RESTORED_PER_CALL,
             as_of,
+            sent: ListParameters::All,
         };
         let then = self.list_objects(access, list(Some(restore.to))).await?;
         let now = self.list_commits(access, list(None)).await?;
@@ -142,7 +136,7 @@ impl Service {
             prefix: restore.prefix.to_owned().into(),
             after: restore.after.to_owned().into(),
         };
-        let mut page = self.diff_snapshot(query).await?;
+        let mut page = self.diff_snapshot(access, query).await?;
         let alias = BucketSnapshotAlias {
             bucket: &access.bucket().name,
             name: &id.name,
@@ -208,17 +202,13 @@ impl Service {
         let then = self.find_row(access, key, Some(goal.state.clone())).await?;
         let now = self.find_row(access, key, None).await?;
         let step = plan(then, now, goal.began);
-        let (actions, done): (&[&str], _) = match &step {
+        let done = match &step {
             Step::Nothing => return Ok(None),
             Step::Keep => return Ok(Some(Restored::Kept)),
-            Step::Delete(_) => (&["s3:DeleteObject"], Restored::Deleted),
-            Step::Copy(then, _) if then.annotations.is_some() => {
-                (&WITH_ANNOTATIONS, Restored::Copied)
-            }
-            Step::Copy(..) => (&["s3:GetObjectVersion", "s3:PutObject"], Restored::Copied),
+            Step::Delete(_) => Restored::Deleted,
+            Step::Copy(..) => Restored::Copied,
         };
-        self.check(access, actions, Some(key), ObjectState::NotRead)
-            .await?;
+        self.decide_step(access, goal, key, &step).await?;
         let command = command(access.bucket().id, key, step).filter(|_| !goal.dry_run);
         let Some(command) = command else {
             return Ok(Some(done));
@@ -229,6 +219,56 @@ impl Service {
             Refusal::PreconditionFailed | Refusal::NoSuchKey => Ok(Some(Restored::Kept)),
             other => Err(error::of_refusal(other, "a restored object")),
         }
+    }
+
+    /// Decides on a step as on the deletion or the copy that it is, with the preconditions of its command.
+    async fn decide_step(
+        &self,
+        access: &BucketAccess,
+        goal: &Goal,
+        key: &ObjectKey,
+        step: &Step,
+    ) -> Result<(), S3Error> {
+        let purpose = if goal.dry_run {
+            Purpose::Precheck
+        } else {
+            Purpose::Access
+        };
+        let (Step::Delete(conditions) | Step::Copy(_, conditions)) = step else {
+            return Ok(());
+        };
+        let is_absent = conditions.if_match.is_empty();
+        let if_match = (!is_absent).then(|| EtagMatch::OneOf(conditions.if_match.clone()));
+        let (if_match, if_none_match) = (if_match.as_ref(), is_absent.then_some(EtagMatch::Any));
+        let Step::Copy(then, _) = step else {
+            let delete = Intent::Delete {
+                key,
+                version_id: None,
+                if_match,
+            };
+            return self.decide(access, &delete, purpose).await.map(drop);
+        };
+        let (row, has_annotations) = (copied(then), then.annotations.is_some());
+        let facets = [
+            Some(Facet::Content),
+            (!row.tags.is_empty()).then_some(Facet::Tags),
+            has_annotations.then_some(Facet::Annotation),
+        ];
+        // The caller has not named the version, whether a time or a snapshot selects it.
+        let version = Version::AsOf(Timestamp::from_millis(then.modified_ms));
+        for facet in facets.into_iter().flatten() {
+            let read = Intent::read(key, version, facet, Existing::InPlace(then));
+            self.decide(access, &read, purpose).await?;
+        }
+        let write = Intent::Write(Writing {
+            if_match,
+            if_none_match: if_none_match.as_ref(),
+            source: Some((&access.bucket().name, key.as_str())),
+            acl: NewAcl::kept(&then.owner, &row),
+            has_annotations,
+            ..Writing::new(key).keeping(&row)
+        });
+        self.decide(access, &write, purpose).await.map(drop)
     }
 
     /// Reads a version with its bytes if they are stored in the metadata. Without `which`, this is the

@@ -6,7 +6,7 @@ use cairn_objects::S3Error;
 use cairn_objects::settings::{Setting, Tag, Tagging};
 
 use crate::settings::BucketSettings;
-use crate::{BucketAccess, Service};
+use crate::{BucketAccess, BucketPermit, Service};
 
 impl BucketSettings {
     /// Returns the tags of the bucket.
@@ -24,7 +24,7 @@ impl Service {
     /// `BadRequest` for too many tags, `InvalidTag`, `NotImplemented` below the feature level of settings,
     /// `NoSuchBucket`, `OperationAborted`, `ServiceUnavailable`.
     #[boxed]
-    pub async fn add_bucket_tags(&self, access: &BucketAccess, new: &[Tag]) -> Result<(), S3Error> {
+    pub async fn add_bucket_tags(&self, access: &BucketPermit, new: &[Tag]) -> Result<(), S3Error> {
         let change = |mut tags: Vec<Tag>| {
             for tag in new {
                 match tags.iter_mut().find(|known| known.key == tag.key) {
@@ -44,7 +44,7 @@ impl Service {
     #[boxed]
     pub async fn remove_bucket_tags(
         &self,
-        access: &BucketAccess,
+        access: &BucketPermit,
         keys: &[String],
     ) -> Result<(), S3Error> {
         let change = |mut tags: Vec<Tag>| {

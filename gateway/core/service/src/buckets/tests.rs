@@ -14,7 +14,7 @@ use cairn_wire::metadata::entry::Command;
 
 use super::*;
 use crate::BucketAccess;
-use crate::access::Request;
+use crate::access::BucketRequest;
 use crate::fixture::{Fixture, bucket_name, key, plain_bucket, refusal};
 use crate::objects::DeleteObject;
 
@@ -177,27 +177,22 @@ async fn a_bucket_from_before_versions_is_counted_first() {
     passing.abort();
 }
 
-/// Authorizes a write with a row of the bucket that may be cached.
-async fn authorize_write(fixture: &Fixture) -> Result<BucketAccess, S3Error> {
-    let request = Request {
-        origin: &fixture.origin("alice").await,
-        actions: &["s3:PutObject"],
-        bucket: &bucket_name(),
-        key: Some(&key("key")),
-        expected_owner: None,
-    };
-    fixture.service.authorize_write(&request).await
+/// Finds the bucket by a row that may be cached.
+async fn open_for_write(fixture: &Fixture) -> Result<BucketAccess, S3Error> {
+    let (alice, bucket) = (fixture.origin("alice").await, bucket_name());
+    let request = BucketRequest::new(&alice, &bucket);
+    fixture.service.open_for_write(&request).await
 }
 
 async fn put(fixture: &Fixture) -> Option<Code> {
-    let access = authorize_write(fixture).await.unwrap();
+    let access = open_for_write(fixture).await.unwrap();
     let key = key("key");
     let written = fixture.service.put_text(&access, &key, "", "x".into());
     refusal(written.await)
 }
 
 async fn delete(fixture: &Fixture) -> Option<Code> {
-    let access = authorize_write(fixture).await.unwrap();
+    let access = open_for_write(fixture).await.unwrap();
     let object = DeleteObject {
         key: &key("key"),
         version_id: None,

@@ -8,7 +8,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Refusal, Versioning};
 
-use crate::{BucketAccess, Service, tuning};
+use crate::{BucketPermit, Service, tuning};
 
 impl Service {
     /// Changes the versioning of a bucket.
@@ -24,7 +24,7 @@ impl Service {
     #[boxed]
     pub async fn put_versioning(
         &self,
-        access: &BucketAccess,
+        access: &BucketPermit,
         versioning: Versioning,
     ) -> Result<(), S3Error> {
         let bucket = access.bucket();

@@ -11,6 +11,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use super::{ObjectEncryption, has_md5};
+use crate::access::{About, Change};
 use crate::acls::ObjectRequest;
 use crate::objects::to_bytes;
 use crate::{BucketAccess, Service, tuning};
@@ -32,9 +33,10 @@ impl Service {
         object: ObjectRequest<'_>,
         kms: KmsRequest,
     ) -> Result<(), S3Error> {
-        let requested = RequestedEncryption::Kms(kms);
+        let requested = RequestedEncryption::Kms(kms.clone());
+        let about = About::Change(Change::Encryption(&kms));
         for _ in 0..tuning::AMEND_TRIES {
-            let row = self.owned_row(access, object).await?;
+            let row = self.owned_row(access, object, about).await?;
             let stored = row
                 .attributes
                 .as_ref()

@@ -12,6 +12,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::{EncryptionMode, Versioning};
 
 use super::{ListObjects, ListedObject, ObjectPage, group_of, to_text};
+use crate::access::{Listed, Purpose};
 use crate::objects::to_row_version;
 use crate::{BucketAccess, Service, attributes, storage_classes};
 
@@ -120,7 +121,7 @@ impl Service {
     /// key in `list.after`, or after all of its versions.
     ///
     /// # Errors
-    /// `InvalidArgument` for an invalid version id, and `ServiceUnavailable`.
+    /// `AccessDenied`, `InvalidArgument` for an invalid version id, and `ServiceUnavailable`.
     #[boxed]
     pub async fn list_object_versions(
         &self,
@@ -128,12 +129,14 @@ impl Service {
         list: ListObjects<'_>,
         after: Option<&str>,
     ) -> Result<VersionPage, S3Error> {
+        self.decide(access, &list.intent(Listed::Versions), Purpose::Access)
+            .await?;
         let after = after.map(marker).transpose()?;
         if list.limit == 0 {
             return Ok(VersionPage::default());
         }
         if access.snapshot().is_some() || !self.path.views.has_level(LEVEL_OF_VERSIONS).await? {
-            return null_versions(self.list_objects(access, list).await?);
+            return null_versions(self.list_objects(&access.for_store(), list).await?);
         }
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
         // A page that begins within a common prefix omits it with all its versions.

@@ -44,19 +44,7 @@ async fn delete(
         conditions: &Default::default(),
         bypass_governance,
     };
-    let action = match version {
-        Some(_) => "s3:DeleteObjectVersion",
-        None => "s3:DeleteObject",
-    };
-    let access = match fixture.access(user, &[action], "key").await {
-        Ok(access) => access,
-        Err(refused) => return Some(refused.code()),
-    };
-    let may_bypass = fixture.service.may_bypass_governance(&access, &key).await;
-    let object = DeleteObject {
-        bypass_governance: bypass_governance && may_bypass.unwrap(),
-        ..object
-    };
+    let access = fixture.open(user).await;
     refusal(fixture.service.delete_object(&access, object).await)
 }
 
@@ -71,9 +59,8 @@ async fn retain(
     let object = ObjectRequest {
         key: &key,
         version_id: None,
-        actions: &["s3:PutObjectRetention"],
     };
-    let access = fixture.access(user, &[], "key").await.unwrap();
+    let access = fixture.open(user).await;
     let service = &fixture.service;
     refusal(
         service

@@ -11,6 +11,7 @@ use cairn_objects::{ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, Versi
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 
+use crate::access::StoreAccess;
 use crate::changes::{ChangeReader, Start};
 use crate::objects::{Version, to_bytes};
 use crate::{BucketAccess, Service, attributes};
@@ -69,7 +70,7 @@ impl Service {
     #[boxed]
     pub async fn imported_version(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         key: &ObjectKey,
         id: VersionId,
     ) -> Result<Option<ImportedVersion>, S3Error> {
@@ -120,7 +121,10 @@ impl Service {
     ) -> Result<(), S3Error> {
         if known.reader.is_none() {
             known.since = Some(self.oldest_change().await?);
-            known.reader = Some(self.bucket_changes(access, Start::Oldest).await?);
+            known.reader = Some(
+                self.begin_changes(access.bucket().id, Start::Oldest)
+                    .await?,
+            );
         }
         let Some(reader) = &mut known.reader else {
             return Ok(());

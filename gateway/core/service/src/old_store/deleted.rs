@@ -11,9 +11,10 @@ use cairn_objects::{ObjectKey, S3Error};
 use futures_util::future::try_join_all;
 
 use super::{OldPage, away, is_settled};
+use crate::Service;
+use crate::access::{ListParameters, StoreAccess};
 use crate::listings::{ListObjects, VersionPage};
 use crate::objects::{Version, to_bytes};
-use crate::{BucketAccess, Service};
 
 /// The objects that are looked up at the same time.
 const LOOKS_AT_ONCE: usize = 64;
@@ -61,7 +62,7 @@ impl Service {
     /// Removes what was deleted here from a page of the old store. `known` are the keys and common prefixes that exist here.
     pub(super) async fn remove_deleted(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         source: &ImportSource,
         list: ListObjects<'_>,
         known: &BTreeSet<&str>,
@@ -86,7 +87,7 @@ impl Service {
     /// Reads the versions on a page with these names.
     async fn read_traces(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         list: ListObjects<'_>,
         names: &[&str],
     ) -> Result<Traces, S3Error> {
@@ -119,7 +120,7 @@ impl Service {
     /// Returns the keys whose objects were deleted here. None of them has an object here.
     async fn deleted_keys(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         keys: &[&str],
         traces: &Traces,
     ) -> Result<BTreeSet<String>, S3Error> {
@@ -138,7 +139,7 @@ impl Service {
     /// Returns the common prefixes whose objects were all deleted here. Nothing here has one of them now.
     async fn deleted_prefixes(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         source: &ImportSource,
         prefixes: &[&str],
         traces: &Traces,
@@ -159,7 +160,7 @@ impl Service {
     /// Returns whether the old store has objects with a prefix that were not deleted here. Nothing here has the prefix now.
     async fn has_objects(
         &self,
-        access: &BucketAccess,
+        access: &StoreAccess,
         source: &ImportSource,
         prefix: &str,
     ) -> Result<bool, S3Error> {
@@ -170,6 +171,7 @@ impl Service {
             after: "",
             limit: 1,
             as_of: None,
+            sent: ListParameters::All,
         };
         let versions = self.list_object_versions(access, all, None).await?;
         if versions.versions.decode()?.is_empty() {
@@ -200,7 +202,7 @@ impl Service {
     }
 
     /// Returns whether an object that is not here was deleted here.
-    async fn is_deleted(&self, access: &BucketAccess, key: &str) -> Result<bool, S3Error> {
+    async fn is_deleted(&self, access: &StoreAccess, key: &str) -> Result<bool, S3Error> {
         let key = ObjectKey::parse(key.to_owned())?;
         let newest = self.named_row(access, to_bytes(&key), Version::Newest);
         let newest = newest.await?;

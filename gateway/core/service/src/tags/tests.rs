@@ -29,26 +29,22 @@ async fn read_tags(fixture: &Fixture, name: &str) -> Option<Code> {
     let object = ObjectRequest {
         key: &key(name),
         version_id: None,
-        actions: &["s3:GetObjectTagging"],
     };
-    let bob = fixture.access("bob", &[], name).await.unwrap();
+    let bob = fixture.open("bob").await;
     refusal(fixture.service.object_tags(&bob, object).await)
 }
 
-/// Replaces the tags of an object for bob, who needs permission for the action. Returns the error code.
-async fn replace_tags(
-    fixture: &Fixture,
-    name: &str,
-    action: &'static str,
-    tags: &ObjectTags,
-) -> Option<Code> {
+/// Replaces or deletes the tags of an object for bob. Returns the error code.
+async fn replace_tags(fixture: &Fixture, name: &str, tags: Option<&ObjectTags>) -> Option<Code> {
     let object = ObjectRequest {
         key: &key(name),
         version_id: None,
-        actions: &[action],
     };
-    let bob = fixture.access("bob", &[], name).await.unwrap();
-    refusal(fixture.service.put_object_tags(&bob, object, tags).await)
+    let (service, bob) = (&fixture.service, fixture.open("bob").await);
+    refusal(match tags {
+        Some(tags) => service.put_object_tags(&bob, object, tags).await,
+        None => service.delete_object_tags(&bob, object).await,
+    })
 }
 
 #[tokio::test]
@@ -69,10 +65,9 @@ async fn a_policy_can_depend_on_the_tags_of_an_object() {
         );
         assert_eq!(read_tags(&fixture, name).await, refused, "{name}");
         let public = tag("security", "public");
-        let replaced = replace_tags(&fixture, name, "s3:PutObjectTagging", &public).await;
+        let replaced = replace_tags(&fixture, name, Some(&public)).await;
         assert_eq!(replaced, refused, "{name}");
-        let none = ObjectTags::default();
-        let removed = replace_tags(&fixture, name, "s3:DeleteObjectTagging", &none).await;
+        let removed = replace_tags(&fixture, name, None).await;
         assert_eq!(removed, DENIED, "{name}");
     }
 }
@@ -103,10 +98,7 @@ async fn tags_need_permissions_of_their_own() {
         acl: None,
         encryption: None,
     };
-    let bob = fixture
-        .access("bob", &["s3:PutObject"], "new")
-        .await
-        .unwrap();
+    let bob = fixture.open("bob").await;
     let begun = fixture.service.create_multipart_upload(&bob, create).await;
     assert_eq!(refusal(begun), DENIED);
     for (user, shown) in [("alice", tag("a", "b")), ("bob", ObjectTags::default())] {
