@@ -10,7 +10,7 @@ use cairn_s3::upload::{Document, Upload};
 use cairn_s3::{BucketName, Code, Head, ObjectKey, Op, S3Error, Target, encryption};
 use cairn_service::account_shares::Reservation;
 use cairn_service::acls::ObjectRequest;
-use cairn_service::{BucketAccess, Service};
+use cairn_service::{BucketAccess, BucketPermit, Service};
 use cairn_telemetry::RequestId;
 use tokio::sync::Notify;
 
@@ -31,8 +31,10 @@ pub(crate) struct Call {
     /// `https` for a request over TLS, otherwise `http`.
     pub(crate) scheme: &'static str,
     pub(crate) target: Target,
-    /// The access to the bucket. `None` for `ListBuckets` and `CreateBucket`.
+    /// The bucket. `None` for `ListBuckets` and `CreateBucket`.
     pub(crate) access: Option<BucketAccess>,
+    /// The proof for an operation on the bucket itself.
+    pub(crate) permit: Option<BucketPermit>,
 }
 
 impl Call {
@@ -47,6 +49,16 @@ impl Call {
     /// `InternalError` for an operation without an existing bucket, which is a bug.
     pub(crate) fn access(&self) -> Result<&BucketAccess, S3Error> {
         self.access
+            .as_ref()
+            .ok_or_else(|| S3Error::new(Code::InternalError))
+    }
+
+    /// Returns the proof for an operation on the bucket itself.
+    ///
+    /// # Errors
+    /// `InternalError` for any other operation, which is a bug.
+    pub(crate) fn permit(&self) -> Result<&BucketPermit, S3Error> {
+        self.permit
             .as_ref()
             .ok_or_else(|| S3Error::new(Code::InternalError))
     }
@@ -71,8 +83,7 @@ impl Call {
             .ok_or_else(|| S3Error::new(Code::InternalError))
     }
 
-    /// Returns the object of the request with the IAM actions that it needs. `version_id` is the version that the
-    /// request names.
+    /// Returns the object of the request. `version_id` is the version that the request names.
     ///
     /// # Errors
     /// As [`Call::key`].
@@ -83,7 +94,6 @@ impl Call {
         Ok(ObjectRequest {
             key: self.key()?,
             version_id,
-            actions: self.op.actions(self.head.query()),
         })
     }
 

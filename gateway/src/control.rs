@@ -9,9 +9,9 @@ use cairn_identity::Origin;
 use cairn_requests::body::Incoming;
 use cairn_requests::{Client, HttpConditions, trail};
 use cairn_s3::api::control::{self, TagOp};
-use cairn_s3::{BucketName, Head, S3Error, Target, error};
+use cairn_s3::{Head, S3Error, Target, error};
 use cairn_service::BucketAccess;
-use cairn_service::access::Request as AccessRequest;
+use cairn_service::access::{BucketAction, BucketRequest};
 use cairn_telemetry::RequestId;
 use futures_util::future::BoxFuture;
 use http::{Extensions, Request, Response};
@@ -94,7 +94,13 @@ async fn admit(
         user,
         conditions: Arc::<HttpConditions>::clone(&head),
     };
-    let access = authorize(gateway, &origin, op, &bucket).await?;
+    let action = match op {
+        TagOp::List => BucketAction::ListTagsForResource,
+        TagOp::Tag => BucketAction::TagResource,
+        TagOp::Untag => BucketAction::UntagResource,
+    };
+    let request = BucketRequest::new(&origin, &bucket);
+    let permit = gateway.service.authorize(&request, action).await?;
     let call = Call {
         gateway: Arc::clone(gateway),
         head,
@@ -105,33 +111,16 @@ async fn admit(
         data_moves: Notify::new(),
         scheme: client.scheme(),
         target: Target::Bucket(bucket),
-        access: Some(access),
+        access: Some(BucketAccess::clone(&permit)),
+        permit: Some(permit),
     };
     Ok((op, call))
-}
-
-async fn authorize(
-    gateway: &AppState,
-    origin: &Origin,
-    op: TagOp,
-    bucket: &BucketName,
-) -> Result<BucketAccess, S3Error> {
-    let request = AccessRequest {
-        origin,
-        actions: &[],
-        bucket,
-        key: None,
-        expected_owner: None,
-    };
-    let access = gateway.service.authorize(&request).await?;
-    gateway.service.check_any(&access, &op.actions()).await?;
-    Ok(access)
 }
 
 async fn run(op: TagOp, call: &Call, body: Incoming) -> Result<control::Response, S3Error> {
     let (document, _room) = call.document(body).await?;
     let document = document.finish()?;
-    let (service, access) = (call.service(), call.access()?);
+    let (service, access) = (call.service(), call.permit()?);
     match op {
         TagOp::List => return Ok(control::listed(access.settings().tags())),
         TagOp::Tag => {

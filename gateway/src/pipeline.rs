@@ -6,9 +6,10 @@
 //!                            input ──> body (100 Continue) ──> service ──> response
 //! ```
 //!
-//! The signed head alone decides whether a request is accepted. hyper sends `100 Continue` when the
-//! body is polled for the first time, so a client that waits for it does not send the body of a
-//! request that is refused.
+//! The signed head alone decides whether a request is accepted. The step `access` decides on operations
+//! on a bucket itself and on reads of objects. On the others, the object service decides from their
+//! input, before it polls their body. hyper sends `100 Continue` when the body is polled for the first
+//! time, so a client that waits for it does not send the body of a request that is refused.
 //!
 //! The form of a browser has its signature in the body. [`post_object`](s3_api::post_object) takes
 //! the same steps with the fields that precede the file.
@@ -22,10 +23,9 @@ use cairn_requests::body::Incoming;
 use cairn_requests::{Client, HttpConditions, trail};
 use cairn_s3::api::acl;
 use cairn_s3::{BucketName, Code, Head, Kind, Op, S3Error, Target, form, headers, minio};
-use cairn_service::access::Request as AccessRequest;
-use cairn_service::acls::Own;
+use cairn_service::access::{BucketAction, BucketIntent, BucketRequest, Entry};
 use cairn_service::objects::{Found, FoundFor};
-use cairn_service::{BucketAccess, Service};
+use cairn_service::{BucketAccess, BucketPermit, Service};
 use cairn_telemetry::RequestId;
 use http::{Extensions, HeaderName, Method, Request, Response};
 use tokio::sync::Notify;
@@ -122,7 +122,7 @@ async fn admit(
     let id = extensions.get::<RequestId>().copied();
     let identified = gateway.authenticator.identify_caller(&head).await;
     let (authenticated, user) = identified.inspect_err(|_| note_refused(gateway, &head))?;
-    let user = own_user(&extensions, user);
+    let (user, entry) = own_user(&extensions, user);
     *signer = Some(Arc::clone(&user));
     let target = Target::parse(head.host(), head.path(), &gateway.hosts)?;
     if let Some(refused) = minio::refusal(&target)
@@ -140,33 +140,28 @@ async fn admit(
         user,
         conditions: Arc::<HttpConditions>::clone(&head),
     };
-    let (access, found) = match target.bucket().filter(|_| op != Op::CreateBucket) {
-        _ if s3_api::bucket_snapshot::is_managed(op, &target) => (None, None),
+    let (access, permit, found) = match target.bucket().filter(|_| op != Op::CreateBucket) {
+        _ if s3_api::bucket_snapshot::is_managed(op, &target) => (None, None, None),
         Some(bucket) => {
-            let request = AccessRequest {
+            let request = BucketRequest {
                 origin: &origin,
-                actions: actions(op, &head)?,
                 bucket,
-                key: target.key(),
                 expected_owner: demands.expected_bucket_owner.as_deref(),
+                entry,
             };
-            match authorize(gateway, op, &head, &request).await {
-                Ok((access, found)) => {
+            match authorize(&gateway.service, op, &head, &target, &request).await {
+                Ok((access, permit, found)) => {
                     cors::note_bucket(&extensions, access.bucket());
-                    (Some(access), found)
+                    (Some(access), permit, found)
                 }
                 Err(refused) => {
                     return Err(Box::pin(missing(gateway, &head, bucket, refused)).await);
                 }
             }
         }
-        None if op == Op::ListBuckets => {
-            gateway.service.identities.check_bucket_list(&origin)?;
-            (None, None)
-        }
         None => {
-            check_in_own_account(&gateway.service, &origin, actions(op, &head)?, &target)?;
-            (None, None)
+            check_in_own_account(&gateway.service, &origin, op, &head, &target)?;
+            (None, None, None)
         }
     };
     let call = Call {
@@ -180,6 +175,7 @@ async fn admit(
         scheme: client.scheme(),
         target,
         access,
+        permit,
     };
     Ok((call, found))
 }
@@ -188,34 +184,37 @@ async fn admit(
 fn check_in_own_account(
     service: &Service,
     origin: &Origin,
-    actions: &[&str],
+    op: Op,
+    head: &HttpConditions,
     target: &Target,
 ) -> Result<(), S3Error> {
-    let resource = match target.bucket() {
-        Some(bucket) => Resource::Bucket(bucket.as_str()),
-        None => Resource::Buckets,
+    version::time(head)?;
+    if op == Op::ListBuckets {
+        return service.identities.check_bucket_list(origin).map(drop);
+    }
+    if let Some(bucket) = target.bucket() {
+        // The handler reports invalid headers.
+        let acl = acl::from_headers(head).ok().flatten();
+        let ownership = head.header("x-amz-object-ownership").ok().flatten();
+        let named = (acl.as_ref(), ownership);
+        return service.check_new_bucket(origin, bucket, BucketAction::CreateBucket, named);
+    }
+    let check = |action: &&str| {
+        service
+            .identities
+            .check_own(origin, action, Resource::Buckets)
     };
-    actions
-        .iter()
-        .try_for_each(|action| service.identities.check_own(origin, action, resource))
+    op.actions(head.query()).iter().try_for_each(check)
 }
 
-/// Returns the user for which the gateway has sent a request to itself, or else the caller. Such a request has no signature.
-fn own_user(extensions: &Extensions, caller: Arc<User>) -> Arc<User> {
+/// Returns the user for which replication has sent a request to its own gateway, or else the caller. Such a request has no
+/// signature.
+fn own_user(extensions: &Extensions, caller: Arc<User>) -> (Arc<User>, Entry) {
     let is_unsigned = matches!(caller.identity, Identity::Anonymous);
-    let own = is_unsigned.then(|| extensions.get::<OwnUser>()).flatten();
-    own.map_or(caller, |own| Arc::clone(&own.0))
-}
-
-/// Returns the IAM actions that a request needs on its target.
-///
-/// # Errors
-/// As [`version::time`].
-fn actions(op: Op, head: &HttpConditions) -> Result<&'static [&'static str], S3Error> {
-    Ok(match version::time(head)? {
-        Some(_) => op.past_actions(),
-        None => op.actions(head.query()),
-    })
+    match is_unsigned.then(|| extensions.get::<OwnUser>()).flatten() {
+        Some(own) => (Arc::clone(&own.0), Entry::Replication),
+        None => (caller, Entry::S3),
+    }
 }
 
 /// Notes an operation for the audit log. Changes of buckets and of their settings are administrative.
@@ -236,89 +235,67 @@ fn note_refused(gateway: &AppState, head: &Head) {
     }
 }
 
-/// Authorizes an operation on a bucket, with the query that the operation needs anyway.
+/// Finds the bucket with the query that the operation needs anyway. Also returns the proof that the handler requires, unless
+/// the object service decides from the input of the operation.
 async fn authorize(
-    gateway: &AppState,
+    service: &Service,
     op: Op,
     head: &HttpConditions,
-    request: &AccessRequest<'_>,
-) -> Result<(BucketAccess, Option<Found>), S3Error> {
-    let service = &gateway.service;
-    let purpose = match op {
-        Op::GetObject => FoundFor::Bytes,
-        Op::HeadObject => FoundFor::Head,
-        // The access control list of the object takes part in the decision.
-        Op::GetObjectAcl | Op::PutObjectAcl | Op::GetObjectAttributes => {
-            let version = version::of_request(head)?;
-            let found = service.find_object(request, version, FoundFor::Row);
-            let (access, _) = found.await?;
-            return Ok((access, None));
+    target: &Target,
+    request: &BucketRequest<'_>,
+) -> Result<(BucketAccess, Option<BucketPermit>, Option<Found>), S3Error> {
+    version::time(head)?;
+    let (key, purpose) = match (op, target.key()) {
+        (Op::GetObject, Some(key)) => (key, FoundFor::Bytes),
+        (Op::HeadObject, Some(key)) => (key, FoundFor::Head),
+        (Op::PutObject | Op::RenameObject | Op::DeleteObject, _) => {
+            return Ok((service.open_for_write(request).await?, None, None));
         }
-        Op::PutObject => return Ok((service.authorize_write(request).await?, None)),
-        // The service decides when it has read the source.
-        Op::RenameObject => {
-            let request = AccessRequest {
-                actions: &[],
-                ..*request
-            };
-            return Ok((service.authorize_write(&request).await?, None));
+        (_, Some(_))
+        | (
+            Op::DeleteObjects
+            | Op::ListMultipartUploads
+            | Op::ListObjectVersions
+            | Op::ListObjects
+            | Op::ListObjectsV2
+            | Op::PostObject,
+            None,
+        ) => return Ok((service.open_bucket(request).await?, None, None)),
+        (_, None) => {
+            let permit = Box::pin(permit_bucket(service, op, head, request)).await?;
+            return Ok((BucketAccess::clone(&permit), Some(permit), None));
         }
-        Op::DeleteObject | Op::AbortMultipartUpload | Op::ListParts => {
-            let access = Box::pin(authorize_owner(service, head, request));
-            return Ok((access.await?, None));
-        }
-        // Each key in the document is authorized on its own. Tags and locks, those in the document and those
-        // of the object, take part in the decision, which the service makes when it has read them. Reading a
-        // part needs other permissions before and after the completion of its upload.
-        Op::DeleteObjects
-        | Op::GetPart
-        | Op::GetObjectAnnotation
-        | Op::ListObjectAnnotations
-        | Op::PutObjectAnnotation
-        | Op::DeleteObjectAnnotation
-        | Op::GetObjectTagging
-        | Op::PutObjectTagging
-        | Op::DeleteObjectTagging
-        | Op::GetObjectRetention
-        | Op::PutObjectRetention
-        | Op::GetObjectLegalHold
-        | Op::PutObjectLegalHold
-        | Op::UpdateObjectEncryption => {
-            let request = AccessRequest {
-                actions: &[],
-                ..*request
-            };
-            return Ok((service.authorize(&request).await?, None));
-        }
-        _ => return Ok((service.authorize(request).await?, None)),
     };
     let version = version::of_request(head)?;
-    let (access, found) = service.find_object(request, version, purpose).await?;
-    Ok((access, Some(found)))
+    let (access, found) = service.find_object(request, key, version, purpose).await?;
+    Ok((access, None, Some(found)))
 }
 
-/// Authorizes an operation that is also allowed to the owner of the object, or to who has begun the
-/// upload.
-async fn authorize_owner(
+/// Decides on an operation on a bucket itself.
+async fn permit_bucket(
     service: &Service,
+    op: Op,
     head: &HttpConditions,
-    request: &AccessRequest<'_>,
-) -> Result<BucketAccess, S3Error> {
-    let upload_id = head.query().get("uploadId");
-    let allowed = match upload_id {
-        None => service.authorize_write(request).await,
-        Some(_) => service.authorize(request).await,
+    request: &BucketRequest<'_>,
+) -> Result<BucketPermit, S3Error> {
+    let name = op.actions(head.query()).first();
+    let action = name.and_then(|name| BucketAction::parse(name));
+    let action = action.ok_or_else(|| S3Error::new(Code::InternalError))?;
+    // The handler reports invalid headers.
+    let acl = acl::from_headers(head).ok().flatten();
+    let intent = match op {
+        Op::PutBucketAcl => BucketIntent::Configure {
+            action,
+            acl: acl.as_ref(),
+            ownership: None,
+        },
+        Op::ListenBucketNotification => BucketIntent::Listen {
+            prefix: head.query().get("prefix"),
+        },
+        _ => action.into(),
     };
-    match allowed {
-        Err(denied) => {
-            let own = match upload_id {
-                Some(id) => Own::Upload(id),
-                None => Own::Object(version::of_request(head)?),
-            };
-            service.authorize_own(request, own, denied).await
-        }
-        allowed => allowed,
-    }
+    let access = service.open_bucket(request).await?;
+    service.permit_bucket(&access, intent).await
 }
 
 /// Adds advice to the error of an operation that needs a bucket, if the request has none in its path

@@ -132,6 +132,7 @@ async fn copy(call: &Arc<Call>, body: Incoming) -> Result<Response<Body>, S3Erro
 /// Handles the completion of an upload. It can continue after its response has begun, because the parts may have to be
 /// read to check the object.
 async fn complete(call: &Arc<Call>, body: Incoming) -> Result<Response<Body>, S3Error> {
+    check_head(call).await?;
     let (document, _room) = call.document(body).await?;
     let document = document.finish()?;
     let held = Arc::clone(call);
@@ -139,8 +140,19 @@ async fn complete(call: &Arc<Call>, body: Incoming) -> Result<Response<Body>, S3
     long_copy::answer(call, Box::pin(completing)).await
 }
 
+/// Refuses an operation on an object before its document is read, if conditions see nothing of that document.
+async fn check_head(call: &Call) -> Result<(), S3Error> {
+    match call.op {
+        Op::CompleteMultipartUpload => complete_multipart_upload::check(call).await,
+        Op::PutObjectAcl => acl::check(call).await,
+        Op::RestoreObject => restore_object::check(call).await,
+        _ => Ok(()),
+    }
+}
+
 /// Handles the operations whose body is a document or empty.
 async fn with_document(call: &Call, body: Incoming) -> Result<cairn_s3::api::Response, S3Error> {
+    check_head(call).await?;
     let (document, _room) = call.document(body).await?;
     cairn_s3::api::object_lock::check_digest(call.op, &document)?;
     let document = document.finish()?;

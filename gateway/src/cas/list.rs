@@ -5,7 +5,7 @@ use cairn_model::limits::CAS_MISSING_MAX;
 use cairn_requests::json::{self, JsonError};
 use cairn_s3::api::configuration;
 use cairn_s3::{BucketName, ObjectKey, Op, as_of};
-use cairn_service::access::Request;
+use cairn_service::access::BucketRequest;
 use cairn_service::objects::Version;
 use http::{Response, StatusCode};
 use serde_json::json;
@@ -22,12 +22,9 @@ pub(super) async fn answer(
     let caller = reach.caller;
     let head = &caller.head;
     let op = Op::GetObject;
-    let (version, actions) = match as_of::requested_beside(head, op, head.now, &[BASE, TARGET])? {
-        Some(time) => (Version::AsOf(time), op.past_actions()),
-        None => (
-            Version::named(configuration::version_id(head)?.as_deref())?,
-            op.actions(head.query()),
-        ),
+    let version = match as_of::requested_beside(head, op, head.now, &[BASE, TARGET])? {
+        Some(time) => Version::AsOf(time),
+        None => Version::named(configuration::version_id(head)?.as_deref())?,
     };
     let offset = head.query().get("offset").map_or(Ok(0), str::parse);
     let offset = offset.map_err(|_| JsonError::invalid("offset is a number of bytes"))?;
@@ -40,16 +37,13 @@ pub(super) async fn answer(
     let limit = limit.filter(|limit| (1..=CAS_MISSING_MAX).contains(limit));
     let limit =
         limit.ok_or_else(|| JsonError::invalid(format!("limit is from 1 to {CAS_MISSING_MAX}")))?;
-    let request = Request {
-        origin: &caller.origin,
-        actions,
-        bucket,
-        key: Some(key),
+    let request = BucketRequest {
         expected_owner: head.header("x-amz-expected-bucket-owner")?,
+        ..BucketRequest::new(&caller.origin, bucket)
     };
     let listing = caller
         .service()
-        .list_chunks(&request, version, offset, limit)
+        .list_chunks(&request, key, version, offset, limit)
         .await?;
     let page = listing
         .page

@@ -7,7 +7,7 @@ use cairn_s3::api::upload_part::UploadPart;
 use cairn_s3::conditions::WriteConditions;
 use cairn_s3::head::FromHead;
 use cairn_s3::{BucketName, ObjectKey};
-use cairn_service::access::Request;
+use cairn_service::access::BucketRequest;
 use cairn_service::chunks::ChunkError;
 use cairn_service::objects::PutObject;
 use http::header::{ETAG, HeaderName, HeaderValue};
@@ -27,15 +27,12 @@ pub(super) async fn put(
 ) -> Result<Response<Body>, JsonError> {
     let caller = reach.caller;
     let conditions = WriteConditions::from_head(&caller.head)?;
-    let request = Request {
-        origin: &caller.origin,
-        actions: &["s3:PutObject"],
-        bucket,
-        key: Some(key),
+    let request = BucketRequest {
         expected_owner: caller.head.header("x-amz-expected-bucket-owner")?,
+        ..BucketRequest::new(&caller.origin, bucket)
     };
     let service = caller.service();
-    let access = service.authorize_object_of_chunks(&request).await?;
+    let access = service.authorize_object_of_chunks(&request, key).await?;
     let (document, _memory) = documents::read(caller, body, limits::CAS_OBJECT_LEN_MAX).await?;
     let ObjectQuery { chunks, headers } = ObjectQuery::parse(&document)?;
     let hashes: Vec<_> = chunks.iter().map(|(hash, _)| *hash).collect();

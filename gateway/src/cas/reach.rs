@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use cairn_model::Sha256;
 use cairn_requests::Caller;
 use cairn_requests::json::JsonError;
-use cairn_s3::{BucketName, Hosts, ObjectKey, Op, Query, Target};
-use cairn_service::access::Request;
+use cairn_s3::{BucketName, Hosts, ObjectKey, Query, Target};
+use cairn_service::access::BucketRequest;
 use cairn_service::chunks::{ChunkTarget, EMPTY, LeaseHolder};
 use cairn_service::objects::Version;
 use http::HeaderName;
@@ -50,16 +50,6 @@ impl NamedObject {
             return Err(refused.with("parameter", name));
         }
         Ok(Some(Self { bucket, key, query }))
-    }
-
-    fn request<'a>(&'a self, caller: &'a Caller, actions: &'a [&'static str]) -> Request<'a> {
-        Request {
-            origin: &caller.origin,
-            actions,
-            bucket: &self.bucket,
-            key: Some(&self.key),
-            expected_owner: None,
-        }
     }
 }
 
@@ -114,11 +104,11 @@ impl<'a> ChunkReach<'a> {
             return admission::check_permission(self.caller).map(|()| None);
         };
         let size = chunk::number(&self.caller.head, &TARGET_SIZE)?;
-        let request = target.request(self.caller, &["s3:PutObject"]);
-        let authorized = self
-            .caller
-            .service()
-            .authorize_target(&request, size, self.is_confined);
+        let request = BucketRequest::new(&self.caller.origin, &target.bucket);
+        let authorized =
+            self.caller
+                .service()
+                .authorize_target(&request, &target.key, size, self.is_confined);
         Ok(Some(authorized.await?))
     }
 
@@ -143,9 +133,9 @@ impl<'a> ChunkReach<'a> {
             let offset = base.query.get("offset").map_or(Ok(0), str::parse);
             let offset = offset.map_err(|_| JsonError::invalid("offset is a number of bytes"))?;
             let version = Version::named(base.query.get("versionId"))?;
-            let request = base.request(self.caller, Op::GetObject.actions(&base.query));
+            let request = BucketRequest::new(&self.caller.origin, &base.bucket);
             service
-                .remove_contained(&request, version, offset, &mut hidden)
+                .remove_contained(&request, &base.key, version, offset, &mut hidden)
                 .await?;
         }
         Ok(hidden)

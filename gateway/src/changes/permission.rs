@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use cairn_identity::{OperatorAction, Origin};
 use cairn_requests::Caller;
-use cairn_s3::{BucketName, Code, Head, ObjectKey, S3Error};
-use cairn_service::access::{ObjectState, Request};
-use cairn_service::changes::{ChangePage, ChangeReader, READ_CHANGES, Start};
-use cairn_service::{BucketAccess, Service};
+use cairn_s3::{BucketName, Code, Head, S3Error};
+use cairn_service::access::{BucketAction, BucketIntent, BucketRequest, Facet};
+use cairn_service::changes::{ChangePage, ChangeReader, Start};
+use cairn_service::{BucketPermit, Service};
 use cairn_wire::metadata::ChangeRecord;
 
 use super::asked::Asked;
@@ -18,10 +18,6 @@ use crate::call::Call;
 use crate::state::AppState;
 
 const SESSION_TOKEN: &str = "x-amz-security-token";
-/// The action of clients of MinIO that listen for events.
-const LISTEN: &str = "s3:ListenBucketNotification";
-/// The actions that show what protects a version.
-const ON_LOCKS: [&str; 2] = ["s3:GetObjectRetention", "s3:GetObjectLegalHold"];
 
 /// How a reader has proven who it is.
 enum Credentials {
@@ -31,15 +27,22 @@ enum Credentials {
     Bearer(String),
 }
 
+/// How a reader reads the changes of a bucket.
+enum Reading {
+    /// From the change log.
+    Log,
+    /// As events, with the prefix that a client of MinIO has named.
+    Events(Option<String>),
+}
+
 /// The permission of a reader.
 pub(super) struct Permission {
     pub(super) gateway: Arc<AppState>,
     origin: Origin,
     credentials: Credentials,
     /// The bucket and the access to it. `None` means everything.
-    bucket: Option<(BucketName, BucketAccess)>,
-    /// The action that the caller needs on the bucket.
-    action: &'static str,
+    bucket: Option<(BucketName, BucketPermit)>,
+    reading: Reading,
 }
 
 impl Permission {
@@ -56,7 +59,10 @@ impl Permission {
         let (bucket, reader) = match &asked.bucket {
             None => (None, everything(service, &caller.origin, start).await?),
             Some(name) => {
-                let access = authorize(service, &caller.origin, name, READ_CHANGES).await?;
+                let request = BucketRequest::new(&caller.origin, name);
+                let access = service
+                    .authorize(&request, BucketAction::ReadChanges)
+                    .await?;
                 let reader = service.bucket_changes(&access, start).await?;
                 (Some((name.clone(), access)), reader)
             }
@@ -70,7 +76,7 @@ impl Permission {
             origin: caller.origin.clone(),
             credentials,
             bucket,
-            action: READ_CHANGES,
+            reading: Reading::Log,
         };
         Ok((permission, reader))
     }
@@ -86,7 +92,7 @@ impl Permission {
             let message = "Only signed requests can listen for events.";
             return Err(S3Error::because(Code::AccessDenied, message));
         }
-        let (bucket, reader) = match &call.access {
+        let (bucket, reader) = match &call.permit {
             None => (
                 None,
                 everything(call.service(), &call.origin, Start::End).await?,
@@ -102,7 +108,7 @@ impl Permission {
             origin: call.origin.clone(),
             credentials: Credentials::Key(access_key.to_owned(), session_token(&call.head)),
             bucket,
-            action: LISTEN,
+            reading: Reading::Events(call.head.query().get("prefix").map(str::to_owned)),
         };
         Ok((permission, reader))
     }
@@ -119,8 +125,10 @@ impl Permission {
         let sees_quotas = identities.may_operate(&self.origin, OperatorAction::ReadUsage);
         for change in &mut page.changes {
             let hides_digest =
-                !change.digest.is_empty() && !self.may(access, change, &["s3:GetObject"]).await;
-            let hides_lock = change.lock.is_some() && !self.may(access, change, &ON_LOCKS).await;
+                !change.digest.is_empty() && !self.may(access, change, Facet::Content).await;
+            let hides_lock = change.lock.is_some()
+                && !(self.may(access, change, Facet::Retention).await
+                    && self.may(access, change, Facet::LegalHold).await);
             let hides_quota = change.quota.is_some() && !sees_quotas;
             if !(hides_digest || hides_lock || hides_quota) {
                 continue;
@@ -136,16 +144,15 @@ impl Permission {
 
     async fn may(
         &self,
-        access: Option<&BucketAccess>,
+        access: Option<&BucketPermit>,
         change: &ChangeRecord,
-        actions: &[&str],
+        facet: Facet<'_>,
     ) -> bool {
-        let (Some(access), Some(key)) = (access, object_key(change)) else {
+        let Some(access) = access else {
             return false;
         };
-        let service = &self.gateway.service;
-        let checked = service.check(access, actions, Some(&key), ObjectState::NotRead);
-        checked.await.is_ok()
+        let allowed = self.gateway.service.allows_changed(access, change, facet);
+        allowed.await.unwrap_or(false)
     }
 
     /// Returns the reader.
@@ -171,7 +178,15 @@ impl Permission {
         let Some((name, known)) = &mut self.bucket else {
             return identities.check_operator(&self.origin, OperatorAction::ReadChanges);
         };
-        let access = authorize(service, &self.origin, name, self.action).await?;
+        let intent = match &self.reading {
+            Reading::Log => BucketAction::ReadChanges.into(),
+            Reading::Events(prefix) => BucketIntent::Listen {
+                prefix: prefix.as_deref(),
+            },
+        };
+        let request = BucketRequest::new(&self.origin, name);
+        let access = service.open_bucket(&request).await?;
+        let access = service.permit_bucket(&access, intent).await?;
         if access.bucket().id != known.bucket().id {
             return Err(S3Error::new(Code::NoSuchBucket));
         }
@@ -193,27 +208,6 @@ async fn everything(
         S3Error::because(Code::AccessDenied, message)
     })?;
     service.all_changes(start).await
-}
-
-async fn authorize(
-    service: &Service,
-    origin: &Origin,
-    bucket: &BucketName,
-    action: &'static str,
-) -> Result<BucketAccess, S3Error> {
-    let request = Request {
-        origin,
-        actions: &[action],
-        bucket,
-        key: None,
-        expected_owner: None,
-    };
-    service.authorize(&request).await
-}
-
-fn object_key(change: &ChangeRecord) -> Option<ObjectKey> {
-    let key = String::from_utf8(change.key.to_vec()).ok()?;
-    ObjectKey::parse(key).ok()
 }
 
 /// Returns the session token, which is a header or a parameter of the URL.

@@ -8,7 +8,7 @@ use crate::call::Call;
 use crate::loopback;
 
 pub(super) async fn answer(call: &Call, kind: Kind, document: &[u8]) -> Result<Response, S3Error> {
-    let (service, access) = (call.service(), call.access()?);
+    let (service, access) = (call.service(), call.permit()?);
     match call.op.method() {
         "PUT" if kind == Kind::Website && call.gateway.sites.is_empty() => {
             let message = "This gateway serves no websites, so the configuration would have no effect. Start it \
@@ -48,14 +48,14 @@ async fn put_replication(call: &Call, document: &[u8]) -> Result<Response, S3Err
         return Err(S3Error::new(Code::InternalError));
     };
     let (replicator, own) = (&call.gateway.replicator, loopback::of(&call.gateway));
-    replicator.put_rules(&own, call.access()?, rules).await?;
+    replicator.put_rules(&own, call.permit()?, rules).await?;
     Ok(response)
 }
 
 /// Stores the notifications of a bucket after their targets have been checked. A configuration without any
 /// deletes them.
 async fn put_notification(call: &Call, document: &[u8]) -> Result<Response, S3Error> {
-    let (service, access, kind) = (call.service(), call.access()?, Kind::Notification);
+    let (service, access, kind) = (call.service(), call.permit()?, Kind::Notification);
     let setting = bucket_setting::parse(kind, &call.head, document)?;
     let Setting::Notification(notification) = &setting else {
         return Err(S3Error::new(Code::InternalError));

@@ -9,7 +9,7 @@ use crate::call::Call;
 
 pub(super) fn get(call: &Call) -> Result<Response, S3Error> {
     Ok(bucket_versioning::render(
-        match call.access()?.bucket().versioning() {
+        match call.permit()?.bucket().versioning() {
             Versioning::None => None,
             Versioning::Enabled => Some(Status::Enabled),
             Versioning::Suspended => Some(Status::Suspended),
@@ -22,7 +22,7 @@ pub(super) async fn put(call: &Call, document: &[u8]) -> Result<Response, S3Erro
         Status::Enabled => Versioning::Enabled,
         Status::Suspended => Versioning::Suspended,
     };
-    let (service, access) = (call.service(), call.access()?);
+    let (service, access) = (call.service(), call.permit()?);
     service.put_versioning(access, versioning).await?;
     Ok(bucket_versioning::stored())
 }

@@ -9,6 +9,14 @@ use cairn_service::uploads::CompleteUpload;
 
 use crate::call::Call;
 
+/// Refuses the request before its document is read.
+pub(super) async fn check(call: &Call) -> Result<(), S3Error> {
+    let input = CompleteMultipartUpload::from_head(&call.head)?;
+    let (service, access, key) = (call.service(), call.access()?, call.key()?);
+    let checked = service.check_completion(access, key, &input.upload_id, &input.conditions);
+    checked.await
+}
+
 pub(super) async fn complete(call: &Call, document: &[u8]) -> Result<Response, S3Error> {
     let input = CompleteMultipartUpload::from_head(&call.head)?;
     let parts = match parse_parts(document) {

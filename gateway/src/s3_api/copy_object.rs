@@ -3,6 +3,7 @@
 use cairn_s3::api::copy_object::{CopyObject, CopyOutput};
 use cairn_s3::api::{Response, acl, lifecycle};
 use cairn_s3::{S3Error, encryption};
+use cairn_service::access::{Directives, Intent, Writing};
 use cairn_service::copies::{self, CopyFrom};
 
 use crate::call::Call;
@@ -11,7 +12,17 @@ pub(super) async fn copy(call: &Call) -> Result<Response, S3Error> {
     let input = CopyObject::from_head(&call.head)?;
     let default = call.access()?.settings().encryption.as_ref();
     let encrypts = default.is_some_and(|setting| setting.by_default().is_some());
-    input.check_changes(call.bucket_name()?, call.key()?, encrypts)?;
+    if let Err(refused) = input.check_changes(call.bucket_name()?, call.key()?, encrypts) {
+        // This error depends on a setting of the bucket, which only its writers may learn.
+        let write = Intent::Write(Writing::new(call.key()?));
+        call.service().check(call.access()?, write).await?;
+        return Err(refused);
+    }
+    let names = |header: &str| call.head.headers().contains_key(header);
+    let directives = Directives {
+        replaces_metadata: names("x-amz-metadata-directive").then_some(input.headers.is_some()),
+        copies_annotations: names("x-amz-object-annotation-directive").then_some(input.annotations),
+    };
     let acl = acl::from_headers(&call.head)?;
     let requested = encryption::requested(&call.head)?;
     let source_key = encryption::source_key(&call.head)?;
@@ -34,6 +45,7 @@ pub(super) async fn copy(call: &Call) -> Result<Response, S3Error> {
         conditions: &input.conditions,
         acl: acl.as_ref(),
         encryption: requested.as_ref(),
+        directives,
     };
     let on_transfer = || call.data_moves.notify_one();
     let mut copied = call

@@ -16,7 +16,7 @@ pub(super) async fn delete(call: &Call) -> Result<Response, S3Error> {
         key: call.key()?,
         version_id: input.version_id.as_deref(),
         conditions: &input.conditions,
-        bypass_governance: bypass && service.may_bypass_governance(access, call.key()?).await?,
+        bypass_governance: bypass,
     };
     let deleted = service.delete_object(access, object).await?;
     let output = DeleteObjectOutput {

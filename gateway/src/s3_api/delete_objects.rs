@@ -13,24 +13,12 @@ use crate::access_log::Deletions;
 use crate::call::Call;
 
 pub(super) async fn delete(call: &Call, document: Document) -> Result<Response, S3Error> {
-    let mut input = DeleteObjects::from_document(document)?;
-    for object in &mut input.objects {
-        // Decisions do not wait for anything, so this lets other requests run.
-        tokio::task::coop::consume_budget().await;
-        let Ok(key) = &object.checked else {
-            continue;
-        };
-        let (service, access) = (call.service(), call.access()?);
-        let checked = service.check_deletion(access, key, object.version_id.as_deref());
-        if let Err(refused) = checked.await {
-            object.checked = Err(refused);
-        }
-    }
+    let input = DeleteObjects::from_document(document)?;
     let (service, access) = (call.service(), call.access()?);
     let mut named: Vec<DeleteObject<'_>> = input.objects.iter().filter_map(named).collect();
     if access.bucket().object_lock && bypasses_governance(&call.head)? {
         for object in &mut named {
-            object.bypass_governance = service.may_bypass_governance(access, object.key).await?;
+            object.bypass_governance = true;
         }
     }
     let outcomes = service.delete_objects(access, &named).await?;

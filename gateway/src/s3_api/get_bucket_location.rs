@@ -7,6 +7,6 @@ use cairn_s3::api::get_bucket_location::GetBucketLocationOutput;
 use crate::call::Call;
 
 pub(super) fn get(call: &Call) -> Result<Response, S3Error> {
-    let location = call.service().bucket_location(call.access()?).to_owned();
+    let location = call.service().bucket_location(call.permit()?).to_owned();
     Ok(GetBucketLocationOutput { location }.into_response())
 }

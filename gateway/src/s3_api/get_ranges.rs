@@ -94,8 +94,9 @@ async fn open(
     span: Span,
 ) -> Result<Body, S3Error> {
     let (service, access, key) = (call.service(), call.access()?, call.key()?);
+    // The caller was allowed to read this version when the response began.
     let found = service
-        .find_unchecked(access, key, Version::Id(*id))
+        .find_unchecked(&access.for_store(), key, Version::Id(*id))
         .await?;
     let found = found.filter(|found| found.row().is_some_and(|row| row.version == version));
     let read = ReadObject {

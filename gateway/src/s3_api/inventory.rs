@@ -9,7 +9,7 @@ use crate::call::Call;
 const PAGE: usize = 100;
 
 pub(super) async fn answer(call: &Call, document: &[u8]) -> Result<Response, S3Error> {
-    let (service, access) = (call.service(), call.access()?);
+    let (service, access) = (call.service(), call.permit()?);
     let query = call.head.query();
     let id = query.get("id").unwrap_or_default();
     match call.op {

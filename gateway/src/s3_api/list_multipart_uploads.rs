@@ -10,6 +10,7 @@ use cairn_s3::api::list_multipart_uploads::{
 };
 use cairn_service::uploads::{ListUploads, ListedUpload};
 
+use super::listing;
 use crate::call::Call;
 
 pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
@@ -21,6 +22,7 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         after_key: &input.key_marker,
         after_upload: input.upload_id_marker.as_deref(),
         limit: input.request.max_keys,
+        sent: listing::sent(call),
     };
     let page = service.list_multipart_uploads(access, list).await?;
     let accounts = page

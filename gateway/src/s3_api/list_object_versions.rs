@@ -14,7 +14,7 @@ use crate::call::Call;
 pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
     let input = ListObjectVersions::from_head(&call.head)?;
     let (service, access) = (call.service(), call.access()?);
-    let list = listing::input(&input.request, &input.key_marker);
+    let list = listing::input(call, &input.request, &input.key_marker);
     let after = input.version_id_marker.as_deref();
     let page = service.list_object_versions(access, list, after).await?;
     let owners = page.versions.owners();

@@ -12,7 +12,7 @@ use crate::version;
 pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
     let input = ListObjects::from_head(&call.head)?;
     let (service, access) = (call.service(), call.access()?);
-    let mut list = listing::input(&input.request, &input.marker);
+    let mut list = listing::input(call, &input.request, &input.marker);
     list.as_of = version::time(&call.head)?;
     let page = service.list_objects(access, list).await?;
     let owners = page.objects.owners();

@@ -17,7 +17,7 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         (None, Some(start)) => start,
         (None, None) => "",
     };
-    let mut list = listing::input(&input.request, after);
+    let mut list = listing::input(call, &input.request, after);
     list.as_of = version::time(&call.head)?;
     let page = service.list_objects(access, list).await?;
     let owners = if input.fetch_owner {

@@ -4,19 +4,33 @@ use cairn_catalog::ListedName;
 use cairn_identity::DisplayNames;
 use cairn_s3::api::{Entry, ListRequest, ListedDetails};
 use cairn_s3::{S3Error, Timestamp};
+use cairn_service::access::ListParameters;
 use cairn_service::listings::{ListObjects, ListedObject, ListedObjects, ListedVersion};
 
 use crate::call::Call;
 
 /// Returns the input of the object service for a listing of the present. The page begins after the key or
 /// common prefix `after`.
-pub(super) fn input<'a>(request: &'a ListRequest, after: &'a str) -> ListObjects<'a> {
+pub(super) fn input<'a>(call: &Call, request: &'a ListRequest, after: &'a str) -> ListObjects<'a> {
     ListObjects {
         prefix: &request.prefix,
         delimiter: request.delimiter.as_deref(),
         after,
         limit: request.max_keys,
         as_of: None,
+        sent: sent(call),
+    }
+}
+
+/// Returns which parameters of a listing the request contains. An operation ignores those that it does not use.
+pub(super) fn sent(call: &Call) -> ListParameters {
+    let query = call.head.query();
+    let is_limited = call.op.reads().contains(&"max-keys");
+    let max_keys = query.get("max-keys").filter(|_| is_limited);
+    ListParameters::Sent {
+        has_prefix: query.has("prefix"),
+        has_delimiter: query.has("delimiter"),
+        max_keys: max_keys.and_then(|limit| limit.parse().ok()),
     }
 }
 

@@ -10,6 +10,7 @@ use cairn_s3::api::object_annotation::{
 use cairn_s3::api::{ContinuationToken, Response};
 use cairn_s3::upload::Upload;
 use cairn_s3::{S3Error, encryption};
+use cairn_service::access::ListParameters;
 use cairn_service::annotations::{AnnotationInfo, AnnotationRange, ReadAnnotation};
 
 use crate::call::Call;
@@ -70,6 +71,11 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         prefix: input.prefix.as_deref().unwrap_or_default(),
         after: after.unwrap_or_default(),
         limit: input.limit.unwrap_or(ANNOTATIONS_MAX),
+        sent: ListParameters::Sent {
+            has_prefix: call.head.query().has("annotation-prefix"),
+            has_delimiter: false,
+            max_keys: input.limit.map(u64::from),
+        },
     };
     let (service, access) = (call.service(), call.access()?);
     let page = service.list_annotations(access, object, range).await?;

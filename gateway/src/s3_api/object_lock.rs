@@ -1,15 +1,14 @@
 //! `GET` and `PUT` of `/bucket?object-lock`, `/bucket/key?retention` and `/bucket/key?legal-hold`
 
 use cairn_s3::api::{Response, configuration, object_lock};
-use cairn_s3::object_headers::ObjectHeaders;
-use cairn_s3::{Code, ObjectLock, Op, S3Error};
+use cairn_s3::{Code, Op, S3Error};
 use cairn_service::Service;
 
 use crate::call::Call;
 
 /// Answers an operation on the configuration of a bucket.
 pub(super) async fn of_bucket(call: &Call, document: &[u8]) -> Result<Response, S3Error> {
-    let access = call.access()?;
+    let access = call.permit()?;
     if call.op == Op::GetObjectLockConfiguration {
         let default = Service::lock_configuration(access)?;
         return Ok(object_lock::render_configuration(default));
@@ -27,47 +26,25 @@ pub(super) async fn of_object(call: &Call, document: &[u8]) -> Result<Response, 
     let object = call.object(version_id.as_deref())?;
     match call.op {
         Op::GetObjectRetention => {
-            let lock = service.object_lock(access, object).await?;
+            let retention = service.object_retention(access, object).await?;
             let missing = || S3Error::new(Code::NoSuchObjectLockConfiguration);
-            let retention = lock.retention.ok_or_else(missing)?;
+            let retention = retention.ok_or_else(missing)?;
             return Ok(object_lock::render_retention(retention));
         }
         Op::GetObjectLegalHold => {
-            let lock = service.object_lock(access, object).await?;
-            return Ok(object_lock::render_legal_hold(lock.legal_hold));
+            let is_on = service.has_legal_hold(access, object).await?;
+            return Ok(object_lock::render_legal_hold(is_on));
         }
         Op::PutObjectRetention => {
             let retention = object_lock::parse_retention(document)?;
-            note(
-                call,
-                ObjectLock {
-                    retention,
-                    legal_hold: false,
-                },
-            );
             let bypass = object_lock::bypasses_governance(&call.head)?;
             let put = service.put_retention(access, object, retention, bypass);
             put.await?;
         }
         _ => {
             let legal_hold = object_lock::parse_legal_hold(document)?;
-            note(
-                call,
-                ObjectLock {
-                    retention: None,
-                    legal_hold,
-                },
-            );
             service.put_legal_hold(access, object, legal_hold).await?;
         }
     }
     Ok(object_lock::stored())
-}
-
-/// Notes the lock in the document for the conditions of policies.
-fn note(call: &Call, lock: ObjectLock) {
-    call.head.note_document(ObjectHeaders {
-        lock,
-        ..ObjectHeaders::default()
-    });
 }

@@ -1,8 +1,7 @@
 //! `GET`, `PUT` and `DELETE` of `/bucket/key?tagging`
 
 use cairn_s3::api::{Response, configuration, object_tagging};
-use cairn_s3::object_headers::ObjectHeaders;
-use cairn_s3::{Code, ObjectTags, Op, S3Error};
+use cairn_s3::{Code, Op, S3Error};
 use http::{HeaderName, HeaderValue};
 
 use crate::call::Call;
@@ -35,16 +34,11 @@ async fn change(call: &Call, document: &[u8]) -> Result<Response, S3Error> {
             (object_tagging::render(&tags), version_id)
         }
         Op::DeleteObjectTagging => {
-            let none = ObjectTags::default();
-            let version_id = service.put_object_tags(access, object, &none).await?;
+            let version_id = service.delete_object_tags(access, object).await?;
             (object_tagging::removed(), version_id)
         }
         _ => {
             let tags = object_tagging::parse(document)?;
-            call.head.note_document(ObjectHeaders {
-                tags: tags.clone(),
-                ..ObjectHeaders::default()
-            });
             let version_id = service.put_object_tags(access, object, &tags).await?;
             (object_tagging::stored(), version_id)
         }

@@ -17,7 +17,7 @@ use cairn_s3::form::{Form, FormFile, FormReader, LengthRange, Policy};
 use cairn_s3::sigv4::Authenticated;
 use cairn_s3::upload::Upload;
 use cairn_s3::{Code, Head, Op, S3Error, Target, Timestamp, as_of, encryption, headers};
-use cairn_service::access::Request as AccessRequest;
+use cairn_service::access::{BucketRequest, Entry, Intent};
 use cairn_service::objects;
 use cairn_telemetry::RequestId;
 use http::{Request, Response};
@@ -103,14 +103,13 @@ async fn admit(
         user,
         conditions: Arc::<HttpConditions>::clone(&put),
     };
-    let request = AccessRequest {
+    let request = BucketRequest {
         origin: &origin,
-        actions: Op::PostObject.actions(head.query()),
         bucket,
-        key: Some(&key),
         expected_owner: demands.expected_bucket_owner.as_deref(),
+        entry: Entry::S3,
     };
-    let access = gateway.service.authorize_write(&request).await?;
+    let access = gateway.service.open_for_write(&request).await?;
     let file = file.limited(lengths)?;
     let call = Call {
         gateway: Arc::clone(gateway),
@@ -123,6 +122,7 @@ async fn admit(
         data_moves: Notify::new(),
         scheme: client.scheme(),
         access: Some(access),
+        permit: None,
     };
     Ok((call, put, file))
 }
@@ -154,6 +154,8 @@ async fn store(
     let body = body.limited(&call.origin.user.limits);
     let mut body = call.object_body(body, Upload::for_form(put, file)?);
     if body.length() == 0 {
+        let write = Intent::Write(object.writing());
+        call.service().check(call.access()?, write).await?;
         // A short body is received as a whole, so that it is stored like that of a PutObject.
         room.take(usize::try_from(kept).unwrap_or(usize::MAX))?;
         body.rest().await?;

@@ -91,7 +91,7 @@ pub(super) async fn answer(call: &Call, document: &[u8]) -> Result<Response, S3E
     let Some((op, answer)) = row else {
         return Err(S3Error::not_implemented(call.op.name()));
     };
-    let (service, access) = (call.service(), call.access()?);
+    let (service, access) = (call.service(), call.permit()?);
     Ok(match answer {
         Missing(code) => return Err(S3Error::new(*code)),
         Empty(root) => configuration::empty(root),

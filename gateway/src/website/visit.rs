@@ -7,7 +7,7 @@ use cairn_identity::Origin;
 use cairn_requests::{Client, HttpConditions, ResponseBody};
 use cairn_s3::settings::{Destination, Website};
 use cairn_s3::{BucketName, Code, Head, ObjectKey, Op, S3Error, error, website};
-use cairn_service::access::Request as AccessRequest;
+use cairn_service::access::BucketRequest;
 use cairn_service::objects::{FoundFor, ReadObject, Version};
 use http::header::AUTHORIZATION;
 use http::request::Parts;
@@ -103,14 +103,14 @@ impl<'a> Visit<'a> {
     async fn read(&self, key: &str, read: ReadObject) -> Result<Response<Body>, S3Error> {
         let service = &self.gateway.service;
         let key = ObjectKey::parse(key.to_owned())?;
-        let request = self.request(&key);
+        let request = BucketRequest::new(&self.origin, self.bucket);
         let (info, body) = if self.head.method() == Method::HEAD {
-            let found = service.find_object(&request, Version::Newest, FoundFor::Head);
+            let found = service.find_object(&request, &key, Version::Newest, FoundFor::Head);
             let (access, found) = found.await?;
             let info = service.head_object(&access, &key, found, read);
             (info.await?, None)
         } else {
-            let found = service.find_object(&request, Version::Newest, FoundFor::Bytes);
+            let found = service.find_object(&request, &key, Version::Newest, FoundFor::Bytes);
             let (access, found) = found.await?;
             service.get_object(&access, &key, found, read).await?
         };
@@ -120,16 +120,6 @@ impl<'a> Visit<'a> {
         let (limits, clock) = (&self.origin.user.limits, &self.gateway.clock);
         let body = ResponseBody::send(body, limits, clock);
         Ok(output(info, Shown::default()).map(|()| body))
-    }
-
-    fn request<'r>(&'r self, key: &'r ObjectKey) -> AccessRequest<'r> {
-        AccessRequest {
-            origin: &self.origin,
-            actions: Op::GetObject.actions(self.head.query()),
-            bucket: self.bucket,
-            key: Some(key),
-            expected_owner: None,
-        }
     }
 
     /// Redirects a request for `folder` to `folder/`, if that has an index document that everyone may read.
@@ -142,8 +132,8 @@ impl<'a> Visit<'a> {
             return Ok(None);
         };
         let service = &self.gateway.service;
-        let request = self.request(&key);
-        let found = service.find_object(&request, Version::Newest, FoundFor::Head);
+        let request = BucketRequest::new(&self.origin, self.bucket);
+        let found = service.find_object(&request, &key, Version::Newest, FoundFor::Head);
         let found = match found.await {
             Ok((access, found)) => {
                 let read = ReadObject::default();

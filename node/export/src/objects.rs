@@ -23,7 +23,7 @@ use cairn_rpc::{
     MetadataError, MetadataService, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead,
     ShardService, ShardUpload,
 };
-use cairn_service::access::Request;
+use cairn_service::access::{BucketRequest, Entry};
 use cairn_service::listings::ListObjects;
 use cairn_service::old_store::{Fetched, OldPage, OldStore};
 use cairn_service::{Parts, Service};
@@ -253,14 +253,12 @@ impl ObjectReader {
             conditions: Arc::new(cairn_policy::Unknown),
         };
         let open = async {
-            let request = Request {
-                origin: &origin,
-                actions: &[],
-                bucket: &BucketName::parse(bucket)?,
-                key: None,
-                expected_owner: None,
+            let bucket = BucketName::parse(bucket)?;
+            let request = BucketRequest {
+                entry: Entry::Store,
+                ..BucketRequest::new(&origin, &bucket)
             };
-            let access = self.service.authorize(&request).await?;
+            let access = self.service.open_bucket(&request).await?;
             self.service.object_key(&access, Some(row)).await
         };
         match open.await {

@@ -117,7 +117,7 @@ pub fn requested_beside(
     let Some(text) = text(head, known)? else {
         return Ok(None);
     };
-    if op.past_actions().is_empty() {
+    if !op.reads_past() {
         let message = format!("{} does not accept {AS_OF}.", op.name());
         return Err(S3Error::because(Code::InvalidRequest, message));
     }

@@ -179,8 +179,8 @@ impl Op {
         self.row().map_or(&[], |row| row.reads)
     }
 
-    /// Returns the IAM actions that the caller needs on the target. `DeleteObjects` and copies need
-    /// more, which depend on the document or the source.
+    /// Returns the IAM actions that AWS documents for the operation. Those of operations on objects only describe it:
+    /// the object service derives the actions from what a request really does.
     #[must_use]
     pub fn actions(self, query: &Query) -> &'static [&'static str] {
         match self.row() {
@@ -190,18 +190,17 @@ impl Op {
         }
     }
 
-    /// Returns the IAM actions that the caller needs on the target to read it as it was in the past. The
-    /// result can show versions and keys that were deleted since. Operations that cannot do this have
-    /// no such actions.
+    /// Returns whether the operation can read its target as it was in the past.
     #[must_use]
-    pub fn past_actions(self) -> &'static [&'static str] {
-        match self {
-            Self::GetObject | Self::HeadObject | Self::GetObjectAttributes => {
-                self.row().map_or(&[], |row| row.versioned)
-            }
-            Self::ListObjects | Self::ListObjectsV2 => &["s3:ListBucketVersions"],
-            _ => &[],
-        }
+    pub fn reads_past(self) -> bool {
+        matches!(
+            self,
+            Self::GetObject
+                | Self::HeadObject
+                | Self::GetObjectAttributes
+                | Self::ListObjects
+                | Self::ListObjectsV2
+        )
     }
 
     /// Returns whether the body is the content of an object or of an annotation. Only such a body may

@@ -56,10 +56,6 @@ use crate::row::LogSubject;
 
 /// The name of the job that writes the logs.
 pub const JOB_NAME: &str = "receipts";
-/// The action with which a caller gets the receipts of a bucket.
-pub const GET_RECEIPT: &str = "cairn:GetReceipt";
-/// The action with which a caller manages the log of a bucket, or lets a bucket store one.
-pub const MANAGE_RECEIPTS: &str = "cairn:ManageReceipts";
 
 /// What a log is about.
 #[derive(Debug)]

@@ -140,7 +140,8 @@ async fn buckets_may_be_called_like_paths_of_the_server() {
     let site = Site::new(1, 0);
     let unsigned = async |method: Method, target: &str| {
         let request = Request::builder().method(method).uri(target);
-        let request = request.header("host", "s3.test").body(Body::empty());
+        let request = request.header("host", "s3.test");
+        let request = request.header("content-length", "0").body(Body::empty());
         site.gateway.respond(request.unwrap()).await.status()
     };
     for (bucket, target) in [("/metrics", "/metrics"), ("/health", "/health/live")] {

@@ -1,11 +1,11 @@
-//! The values that requests give the keys of conditions in policies.
+//! The values that the connection and the signature of a request give the keys of conditions in policies.
 
 use std::sync::Arc;
 
-use cairn_policy::{Context as _, Key, Plain, Tagged};
+use cairn_policy::{Context as _, Key, Plain};
 use cairn_requests::{Client, HttpConditions};
-use cairn_s3::object_headers::ObjectHeaders;
-use cairn_s3::{Head, Op, Timestamp};
+use cairn_s3::{Head, Kind, Op, Query, Timestamp};
+use cairn_service::access::BucketAction;
 use http::{Method, Request};
 
 use crate::fakes::Site;
@@ -48,19 +48,12 @@ fn each_key_has_its_part_of_the_request() {
         ),
         (Plain::UserAgent, None, None),
         (Plain::RequestedRegion, Some("us-east-1"), Some("us-east-1")),
-        (Plain::S3Prefix, Some("a/"), None),
-        (Plain::S3MaxKeys, Some("7"), None),
-        (Plain::S3Delimiter, None, None),
-        (Plain::S3Acl, Some("private"), None),
         (Plain::S3AuthType, Some("REST-QUERY-STRING"), None),
         (Plain::S3SignatureVersion, Some("AWS4-HMAC-SHA256"), None),
         (Plain::S3SignatureAge, Some("5000"), None),
-        (
-            Plain::S3ObjectCreationOperation,
-            Some("false"),
-            Some("true"),
-        ),
-        (Plain::S3CopySource, None, None),
+        // The object service supplies the values about the operation.
+        (Plain::S3Prefix, None, None),
+        (Plain::S3Acl, None, None),
     ] {
         let name = Key::Plain(key);
         assert_eq!(signed.value(&name, 0).as_deref(), of_signed, "{key:?}");
@@ -70,39 +63,13 @@ fn each_key_has_its_part_of_the_request() {
 }
 
 #[test]
-fn tags_and_locks_come_from_the_request_that_sets_them() {
-    let query = "x-amz-tagging=team%3Dblue%26a%3Db&x-amz-object-lock-mode=GOVERNANCE\
-                 &x-amz-object-lock-retain-until-date=2030-01-11T00:00:00Z&x-amz-object-lock-legal-hold=ON";
-    let target = format!("/bucket/key?{query}");
-    let team = Key::Tag(Tagged::RequestObject, "team".into());
-    let keys = Key::Plain(Plain::S3RequestObjectTagKeys);
-    let put = conditions(Op::PutObject, &target);
-    assert_eq!(put.value(&team, 0).as_deref(), Some("blue"));
-    assert_eq!(put.value(&team, 1), None);
-    let all: Vec<_> = (0..3).map_while(|index| put.value(&keys, index)).collect();
-    assert_eq!(all, ["a", "team"]);
-    for (key, value) in [
-        (Plain::S3ObjectLockMode, "GOVERNANCE"),
-        (
-            Plain::S3ObjectLockRetainUntilDate,
-            "2030-01-11T00:00:00.000Z",
-        ),
-        (Plain::S3ObjectLockRemainingRetentionDays, "10"),
-        (Plain::S3ObjectLockLegalHold, "ON"),
-    ] {
-        let key = Key::Plain(key);
-        assert_eq!(put.value(&key, 0).as_deref(), Some(value), "{key}");
-        // These operations ignore the headers.
-        for op in [Op::GetObject, Op::PutObjectTagging, Op::UploadPart] {
-            let other = conditions(op, &target);
-            assert_eq!(other.value(&key, 0), None, "{key} {op:?}");
-            assert_eq!(other.value(&team, 0), None, "{op:?}");
-        }
+fn each_operation_on_a_bucket_itself_has_an_action() {
+    let on_objects = [Op::DeleteObjects, Op::ListMultipartUploads, Op::PostObject];
+    let on_buckets = Op::all().filter(|op| op.is_built() && op.kind() == Kind::Bucket);
+    for op in on_buckets.filter(|op| !on_objects.contains(op)) {
+        let [name] = op.actions(&Query::parse("").unwrap()) else {
+            panic!("{op:?} has several actions");
+        };
+        assert!(BucketAction::parse(name).is_some(), "{op:?}");
     }
-    let copy = conditions(Op::CopyObject, &target);
-    assert_eq!(copy.value(&team, 0), None);
-    let hold = conditions(Op::PutObjectLegalHold, &target);
-    hold.note_document(ObjectHeaders::default());
-    let key = Key::Plain(Plain::S3ObjectLockLegalHold);
-    assert_eq!(hold.value(&key, 0).as_deref(), Some("OFF"));
 }

@@ -8,7 +8,7 @@ use cairn_identity::{OperatorAction, Origin};
 use cairn_policy::Resource;
 use cairn_requests::{json, trail};
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error};
-use cairn_service::access::{ObjectState, Request as AccessRequest};
+use cairn_service::access::BucketRequest;
 use cairn_service::{BucketAccess, Service};
 use http::{Request, Response, StatusCode};
 use serde::Deserialize;
@@ -55,15 +55,8 @@ impl Question {
             }
         };
         let key = self.key.clone().map(ObjectKey::parse).transpose()?;
-        let request = AccessRequest {
-            origin,
-            // The actions are checked one by one.
-            actions: &[],
-            bucket: &name,
-            key: key.as_ref(),
-            expected_owner: None,
-        };
-        let access = Box::new(service.authorize(&request).await?);
+        let request = BucketRequest::new(origin, &name);
+        let access = Box::new(service.open_bucket(&request).await?);
         Ok(Place::Bucket(access, key))
     }
 }
@@ -87,10 +80,7 @@ impl Place {
             Self::Other(arn) => service
                 .identities
                 .check_own(origin, action, Resource::Other(arn)),
-            Self::Bucket(access, key) => {
-                let (key, looked) = (key.as_ref(), ObjectState::NotRead);
-                service.check(access, &[action], key, looked).await
-            }
+            Self::Bucket(access, key) => service.check_named(access, action, key.as_ref()).await,
         };
         match checked {
             Ok(()) => Ok(true),

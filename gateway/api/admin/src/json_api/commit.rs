@@ -10,7 +10,7 @@ use cairn_model::limits;
 use cairn_requests::json::{self, JsonError};
 use cairn_requests::trail;
 use cairn_s3::{BucketName, S3Error, Timestamp, VersionId};
-use cairn_service::access::Request as AccessRequest;
+use cairn_service::access::BucketRequest;
 use cairn_service::commits::{CommitOperation, RefusedCommit};
 use cairn_wire::metadata::CommitOutcome;
 use http::{Request, Response, StatusCode};
@@ -40,16 +40,10 @@ pub(crate) async fn commit(
     let document: CommitDocument = json::read(&document, "a commit").map_err(ApiError::invalid)?;
     let token = document.token()?;
     let operations = document.into_operations()?;
-    let request = AccessRequest {
-        origin: &origin,
-        // The service authorizes each operation.
-        actions: &[],
-        bucket: &BucketName::parse_readable(&bucket)?,
-        key: None,
-        expected_owner: None,
-    };
+    let bucket = BucketName::parse_readable(&bucket)?;
+    let request = BucketRequest::new(&origin, &bucket);
     let service = &gateway.service;
-    let access = service.authorize_write(&request).await?;
+    let access = service.open_for_write(&request).await?;
     let record = service
         .commit_operations(&access, &operations, token.as_ref())
         .await?;

@@ -7,12 +7,10 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use bytes::Bytes;
 use cairn_identity::Origin;
-use cairn_receipts::{
-    Asked, Enable, Erase, GET_RECEIPT, MANAGE_RECEIPTS, ReceiptError, Resume, Subject,
-};
+use cairn_receipts::{Asked, Enable, Erase, ReceiptError, Resume, Subject};
 use cairn_requests::json;
 use cairn_s3::{BucketName, Query};
-use cairn_service::access;
+use cairn_service::access::{BucketAction, BucketRequest};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, StatusCode};
 use serde::Serialize;
@@ -60,14 +58,14 @@ pub(super) fn text(status: u16, kind: &'static str, body: String) -> Answer {
 async fn admit_to(
     gateway: &Arc<AdminState>,
     bucket: Option<&str>,
-    actions: &'static [&'static str],
+    action: BucketAction,
     request: Request<Body>,
 ) -> Result<(Subject, Origin, Bytes), ApiError> {
     let Some(bucket) = bucket else {
         let (document, origin) = admit_caller(gateway, request).await?;
         return Ok((Subject::Cluster(origin.user.id.clone()), origin, document));
     };
-    let (access, document) = admit_with_document(gateway, bucket, actions, request).await?;
+    let (access, document) = admit_with_document(gateway, bucket, action, request).await?;
     let origin = access.origin().clone();
     Ok((Subject::Bucket(access), origin, document))
 }
@@ -78,7 +76,7 @@ async fn admit_manager(
     request: Request<Body>,
 ) -> Result<(Subject, Origin, Bytes), ApiError> {
     let bucket = bucket.as_ref().map(|name| name.as_str());
-    admit_to(gateway, bucket, &[MANAGE_RECEIPTS], request).await
+    admit_to(gateway, bucket, BucketAction::ManageReceipts, request).await
 }
 
 /// `PUT /v1/buckets/{bucket}/receipts` and `PUT /v1/cluster/receipts`
@@ -90,14 +88,12 @@ pub(crate) async fn enable(
     let (subject, origin, document) = admit_manager(&gateway, bucket, request).await?;
     let enable: Enable =
         json::read(&document, "the settings of a log").map_err(ApiError::invalid)?;
-    let target = access::Request {
-        origin: &origin,
-        actions: &[MANAGE_RECEIPTS],
-        bucket: &BucketName::parse(enable.to.trim())?,
-        key: None,
-        expected_owner: None,
-    };
-    let target = gateway.service.authorize(&target).await?;
+    let target = BucketName::parse(enable.to.trim())?;
+    let request = BucketRequest::new(&origin, &target);
+    let target = gateway
+        .service
+        .authorize(&request, BucketAction::ManageReceipts)
+        .await?;
     cairn_requests::trail::target("bucket", enable.to.trim());
     let log = gateway
         .receipts
@@ -114,7 +110,7 @@ pub(crate) async fn show(
     request: Request<Body>,
 ) -> Answer {
     let bucket = bucket.as_ref().map(|name| name.as_str());
-    let (subject, ..) = admit_to(&gateway, bucket, &[GET_RECEIPT], request).await?;
+    let (subject, ..) = admit_to(&gateway, bucket, BucketAction::GetReceipt, request).await?;
     done(gateway.receipts.report(&subject).await)
 }
 
@@ -166,8 +162,13 @@ pub(crate) async fn list(State(gateway): Gateway, request: Request<Body>) -> Ans
 pub(crate) async fn prove(State(gateway): Gateway, request: Request<Body>) -> Answer {
     let query = Query::parse(request.uri().query().unwrap_or_default())?;
     let asked = Asked::parse(query.pairs())?;
-    let (subject, origin, _) =
-        admit_to(&gateway, asked.bucket.as_deref(), &[GET_RECEIPT], request).await?;
+    let (subject, origin, _) = admit_to(
+        &gateway,
+        asked.bucket.as_deref(),
+        BucketAction::GetReceipt,
+        request,
+    )
+    .await?;
     let _place = gateway.service.reserve_reader(origin.user.domain)?;
     let may_wait = || !gateway.is_stopping.load(Ordering::Relaxed);
     let receipt = gateway.receipts.prove(&subject, &asked, may_wait).await?;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use bytes::Bytes;
-use cairn_identity::Origin;
 use cairn_replication::Ask;
 use cairn_requests::json;
 use cairn_s3::{BucketName, Code, Query, S3Error};
-use cairn_service::{BucketAccess, access};
+use cairn_service::BucketAccess;
+use cairn_service::access::{BucketAction, BucketRequest};
 use cairn_wire::metadata::Bucket;
 use http::{Request, Response, StatusCode};
 use serde_json::json;
@@ -19,17 +19,20 @@ use crate::api_error::ApiError;
 use crate::state::AdminState;
 
 /// The actions for the numbers of the rules.
-pub(super) const READ: &[&str] = &["s3:GetReplicationConfiguration"];
+pub(super) const READ: &[BucketAction] = &[BucketAction::GetReplicationConfiguration];
 /// The actions for the failures, which name keys and versions.
-const LIST: &[&str] = &["s3:GetReplicationConfiguration", "s3:ListBucketVersions"];
+const LIST: &[BucketAction] = &[
+    BucketAction::GetReplicationConfiguration,
+    BucketAction::ListBucketVersions,
+];
 /// The actions for more work.
-pub(super) const CHANGE: &[&str] = &["s3:PutReplicationConfiguration"];
+pub(super) const CHANGE: &[BucketAction] = &[BucketAction::PutReplicationConfiguration];
 
 /// Like [`admit_to_bucket`], but returns only the ID of the bucket.
 async fn admit_to(
     gateway: &Arc<AdminState>,
     bucket: &str,
-    actions: &'static [&'static str],
+    actions: &[BucketAction],
     request: Request<Body>,
 ) -> Result<u64, ApiError> {
     let (bucket, _) = admit_to_bucket(gateway, bucket, actions, request).await?;
@@ -41,7 +44,7 @@ async fn admit_to(
 pub(super) async fn admit_to_bucket(
     gateway: &Arc<AdminState>,
     bucket: &str,
-    actions: &'static [&'static str],
+    actions: &[BucketAction],
     request: Request<Body>,
 ) -> Result<(Bucket, Bytes), ApiError> {
     let action = RouteAccess::of(&request).and_then(RouteAccess::action);
@@ -51,38 +54,27 @@ pub(super) async fn admit_to_bucket(
         let found = found.ok_or_else(|| S3Error::new(Code::NoSuchBucket))?;
         return Ok((found, document));
     }
-    let access = authorize(gateway, &origin, bucket, actions).await?;
+    let (service, bucket) = (&gateway.service, BucketName::parse(bucket)?);
+    let request = BucketRequest::new(&origin, &bucket);
+    let access = service.open_bucket(&request).await?;
+    for action in actions {
+        service.permit_bucket(&access, (*action).into()).await?;
+    }
     Ok((access.bucket().clone(), document))
 }
 
-/// Admits a caller that may carry out these actions on a bucket. Returns its access, and the document of the request.
+/// Admits a caller that may carry out an action on a bucket. Returns its access, and the document of the request.
 pub(super) async fn admit_with_document(
     gateway: &Arc<AdminState>,
     bucket: &str,
-    actions: &'static [&'static str],
+    action: BucketAction,
     request: Request<Body>,
 ) -> Result<(BucketAccess, Bytes), ApiError> {
     let (document, origin) = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await?;
-    Ok((
-        authorize(gateway, &origin, bucket, actions).await?,
-        document,
-    ))
-}
-
-async fn authorize(
-    gateway: &AdminState,
-    origin: &Origin,
-    bucket: &str,
-    actions: &'static [&'static str],
-) -> Result<BucketAccess, ApiError> {
-    let request = access::Request {
-        origin,
-        actions,
-        bucket: &BucketName::parse(bucket)?,
-        key: None,
-        expected_owner: None,
-    };
-    Ok(gateway.service.authorize(&request).await?)
+    let bucket = BucketName::parse(bucket)?;
+    let request = BucketRequest::new(&origin, &bucket);
+    let permit = gateway.service.authorize(&request, action).await?;
+    Ok((permit.into_access(), document))
 }
 
 /// `GET /v1/replication`

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use cairn_requests::json;
 use cairn_s3::{BucketName, ObjectKey, S3Error, Timestamp, as_of};
-use cairn_service::access::Request as AccessRequest;
+use cairn_service::access::BucketRequest;
 use cairn_service::buckets::{RestoreBucket, Restored};
 use http::{Request, Response, StatusCode};
 use serde::Deserialize;
@@ -56,14 +56,8 @@ pub(crate) async fn restore(
         None => service.cluster().cluster_clock().await?.time,
     };
     let bucket = BucketName::parse(&bucket)?;
-    let access = AccessRequest {
-        origin: &origin,
-        actions: &["s3:ListBucket", "s3:ListBucketVersions"],
-        bucket: &bucket,
-        key: None,
-        expected_owner: None,
-    };
-    let access = service.authorize(&access).await?;
+    let request = BucketRequest::new(&origin, &bucket);
+    let access = service.open_bucket(&request).await?;
     let restore = RestoreBucket {
         to,
         began,

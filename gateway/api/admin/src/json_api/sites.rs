@@ -7,6 +7,7 @@ use axum::extract::{Path, State};
 use cairn_exchange::SiteError;
 use cairn_requests::json;
 use cairn_s3::Query;
+use cairn_service::access::BucketAction;
 use cairn_wire::metadata::Bucket;
 use http::{Request, Response, StatusCode};
 use serde::Serialize;
@@ -22,7 +23,7 @@ type Gateway = State<Arc<AdminState>>;
 type Answer = Result<Response<Body>, ApiError>;
 
 /// The actions for what depends on all versions of a bucket.
-const LIST: &[&str] = &["s3:ListBucketVersions"];
+const LIST: &[BucketAction] = &[BucketAction::ListBucketVersions];
 
 impl From<SiteError> for ApiError {
     fn from(error: SiteError) -> Self {

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use cairn_requests::{Caller, Client, json};
 use cairn_s3::{BucketName, Head};
-use cairn_service::access;
+use cairn_service::access::{BucketAction, BucketRequest};
 use http::{Request, Response, StatusCode};
 use serde_json::json;
 
@@ -14,7 +14,7 @@ use crate::api_error::ApiError;
 use crate::state::AdminState;
 
 /// Callers that may set up notifications see the targets.
-const ACTIONS: &[&str] = &["s3:PutBucketNotification"];
+const ACTION: BucketAction = BucketAction::PutBucketNotification;
 
 /// `GET /v1/buckets/{bucket}/notification-targets`
 pub(crate) async fn list(
@@ -27,14 +27,8 @@ pub(crate) async fn list(
     let head = Head::new(parts.method, &parts.uri, parts.headers)?;
     let caller = Caller::signed(&gateway.authenticator, head, client).await?;
     let bucket = BucketName::parse(&bucket)?;
-    let request = access::Request {
-        origin: &caller.origin,
-        actions: ACTIONS,
-        bucket: &bucket,
-        key: None,
-        expected_owner: None,
-    };
-    gateway.service.authorize(&request).await?;
+    let request = BucketRequest::new(&caller.origin, &bucket);
+    gateway.service.authorize(&request, ACTION).await?;
     let arns = gateway.notifications.arns();
     Ok(json::answer(StatusCode::OK, &json!({ "targets": arns })))
 }

@@ -7,8 +7,8 @@ use axum::extract::{Path, State};
 use cairn_identity::OperatorAction;
 use cairn_requests::{Caller, Client, json};
 use cairn_s3::{BucketName, Head};
-use cairn_service::access;
-use cairn_service::usage::{Holder, Holders, Quota, READ_USAGE, Usage, UsageError};
+use cairn_service::access::{BucketAction, BucketRequest};
+use cairn_service::usage::{Holder, Holders, Quota, Usage, UsageError};
 use http::{Request, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -116,14 +116,11 @@ pub(crate) async fn bucket(
     if oversees(&gateway.service, &caller.origin, OperatorAction::ReadUsage) {
         return Ok(answer(&gateway.service.any_bucket_usage(&bucket).await?));
     }
-    let request = access::Request {
-        origin: &caller.origin,
-        actions: &[READ_USAGE],
-        bucket: &bucket,
-        key: None,
-        expected_owner: None,
-    };
-    let access = gateway.service.authorize(&request).await?;
+    let request = BucketRequest::new(&caller.origin, &bucket);
+    let access = gateway
+        .service
+        .authorize(&request, BucketAction::ReadUsage)
+        .await?;
     Ok(answer(&gateway.service.bucket_usage(&access).await?))
 }
 

@@ -2,8 +2,8 @@
 
 use cairn_identity::OperatorAction;
 use cairn_s3::BucketName;
-use cairn_service::access::Request;
-use cairn_service::usage::{Holder, Quota, READ_USAGE, Usage};
+use cairn_service::access::{BucketAction, BucketRequest};
+use cairn_service::usage::{Holder, Quota, Usage};
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
@@ -46,14 +46,11 @@ async fn usage(ask: &Ask<'_>, bucket: &BucketName) -> Result<Usage, AdminError> 
     if oversees(ask.service, ask.origin, OperatorAction::ReadUsage) {
         return Ok(ask.service.any_bucket_usage(bucket).await?);
     }
-    let request = Request {
-        origin: ask.origin,
-        actions: &[READ_USAGE],
-        bucket,
-        key: None,
-        expected_owner: None,
-    };
-    let access = ask.service.authorize(&request).await?;
+    let request = BucketRequest::new(ask.origin, bucket);
+    let access = ask
+        .service
+        .authorize(&request, BucketAction::ReadUsage)
+        .await?;
     Ok(ask.service.bucket_usage(&access).await?)
 }
 

@@ -60,17 +60,6 @@ impl TagOp {
         }
     }
 
-    /// Returns the IAM actions of which one is needed: that of the operation, and the one with which policies give
-    /// access to the tags of buckets.
-    #[must_use]
-    pub fn actions(self) -> [&'static str; 2] {
-        match self {
-            Self::List => ["s3:ListTagsForResource", "s3:GetBucketTagging"],
-            Self::Tag => ["s3:TagResource", "s3:PutBucketTagging"],
-            Self::Untag => ["s3:UntagResource", "s3:PutBucketTagging"],
-        }
-    }
-
     /// Returns the operation of S3 that does the same with all tags of a bucket. The body has its limits.
     #[must_use]
     pub fn counterpart(self) -> Op {
