@@ -13,7 +13,7 @@ use bytes::Bytes;
 use cairn_identity::Origin;
 use cairn_model::limits;
 use cairn_objects::{BucketName, ObjectKey, S3Error};
-use cairn_service::access::Request;
+use cairn_service::access::{BucketRequest, Intent, Writing};
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -188,14 +188,13 @@ pub(super) async fn authorize(
 ) -> Result<(BucketAccess, ObjectKey), S3Error> {
     let bucket = BucketName::parse(&destination.bucket)?;
     let key = ObjectKey::parse(format!("{}{name}.csv", destination.prefix))?;
-    let request = Request {
-        origin,
-        actions: &["s3:PutObject"],
-        bucket: &bucket,
-        key: Some(&key),
-        expected_owner: None,
-    };
-    Ok((service.authorize(&request).await?, key))
+    let access = service
+        .open_bucket(&BucketRequest::new(origin, &bucket))
+        .await?;
+    service
+        .check(&access, Intent::Write(Writing::new(&key)))
+        .await?;
+    Ok((access, key))
 }
 
 fn len_of(text: &[u8]) -> u64 {

@@ -25,6 +25,7 @@ mod actions;
 mod bucket_action;
 mod decide;
 mod delivery;
+mod demands;
 mod intent;
 mod permit;
 mod recheck;
@@ -45,6 +46,7 @@ use crate::settings::BucketSettings;
 
 pub use self::bucket_action::BucketAction;
 pub(crate) use self::delivery::Writer;
+pub use self::demands::WriteDemands;
 pub(crate) use self::intent::About;
 pub use self::intent::{
     BucketIntent, Change, Existing, Facet, Intent, ListParameters, Listed, Listing, NamedAction,

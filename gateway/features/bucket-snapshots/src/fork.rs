@@ -22,7 +22,7 @@ impl BucketSnapshots<'_> {
         to: &BucketName,
         submission: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
-        self.service.snapshot_id(&self.access, name).await?;
+        self.service.snapshot_id(&self.access, name, "").await?;
         let bucket = self.create_target(to).await?;
         let submitted = submission.await;
         if submitted.is_err() {

@@ -12,9 +12,5 @@ pub use job::BucketSnapshotsJob;
 pub use manage::{BucketSnapshots, list_aliases};
 pub use schedule::{BucketSnapshotSchedule, StoredSchedule};
 
-/// The action that creates a snapshot. It is none of S3, so that `s3:*` does not let a writer keep data for ever.
-pub const CREATE_SNAPSHOT: &str = "cairn:CreateSnapshot";
-/// The action that deletes a snapshot. It is none of S3, so that a snapshot survives a stolen key with `s3:*`.
-pub const DELETE_SNAPSHOT: &str = "cairn:DeleteSnapshot";
 /// The permanent job that carries out the schedules.
 pub const JOB_NAME: &str = "snapshot-schedules";

@@ -7,15 +7,13 @@ use cairn_identity::Origin;
 use cairn_model::bucket_snapshot::{BucketSnapshotAlias, SEPARATOR};
 use cairn_model::limits::BUCKET_SNAPSHOTS_MAX;
 use cairn_objects::{BucketName, Code, S3Error, Timestamp};
-use cairn_service::access::{ObjectState, Request};
+use cairn_service::access::{BucketAction, BucketRequest};
 use cairn_service::bucket_snapshots::missing;
 use cairn_service::buckets::{BucketPage, ListBuckets, ListedBucket};
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{BucketSnapshotState, ListedBucketSnapshot, Refusal};
-
-use crate::{CREATE_SNAPSHOT, DELETE_SNAPSHOT};
 
 /// The snapshots of a bucket, for one caller. Each method authorizes what it does.
 #[derive(Debug)]
@@ -34,22 +32,22 @@ impl<'a> BucketSnapshots<'a> {
         expected_owner: Option<&str>,
     ) -> Result<Self, S3Error> {
         let bucket = &BucketName::parse(bucket)?;
-        let request = Request {
-            origin,
-            actions: &[],
-            bucket,
-            key: None,
+        let request = BucketRequest {
             expected_owner,
+            ..BucketRequest::new(origin, bucket)
         };
-        let access = service.authorize(&request).await?;
+        let access = service.open_bucket(&request).await?;
         service.require_bucket_snapshots().await?;
         Ok(Self { service, access })
     }
 
-    pub(crate) async fn check(&self, actions: &[&str]) -> Result<(), S3Error> {
-        self.service
-            .check(&self.access, actions, None, ObjectState::NotRead)
-            .await
+    pub(crate) async fn check(&self, actions: &[BucketAction]) -> Result<(), S3Error> {
+        for &action in actions {
+            self.service
+                .permit_bucket(&self.access, action.into())
+                .await?;
+        }
+        Ok(())
     }
 
     /// Returns the alias of a snapshot.
@@ -64,7 +62,7 @@ impl<'a> BucketSnapshots<'a> {
     /// Returns all snapshots, the oldest first.
     #[boxed]
     pub async fn list(&self) -> Result<Vec<ListedBucketSnapshot>, S3Error> {
-        self.check(&["s3:ListBucketVersions"]).await?;
+        self.check(&[BucketAction::ListBucketVersions]).await?;
         self.read("").await
     }
 
@@ -91,7 +89,7 @@ impl<'a> BucketSnapshots<'a> {
     /// `InvalidBucketName`, `BucketAlreadyOwnedByYou`, and `InvalidBucketState` with the reason.
     #[boxed]
     pub async fn create(&self, name: &str) -> Result<ListedBucketSnapshot, S3Error> {
-        self.check(&[CREATE_SNAPSHOT]).await?;
+        self.check(&[BucketAction::CreateSnapshot]).await?;
         self.commit_creation(name, false).await?;
         self.find(name).await
     }
@@ -117,7 +115,7 @@ impl<'a> BucketSnapshots<'a> {
     /// Deletes a snapshot. Its versions stay in the bucket.
     #[boxed]
     pub async fn delete(&self, name: &str) -> Result<(), S3Error> {
-        self.check(&[DELETE_SNAPSHOT]).await?;
+        self.check(&[BucketAction::DeleteSnapshot]).await?;
         self.commit_deletion(self.find(name).await?).await
     }
 
@@ -156,15 +154,15 @@ impl<'a> BucketSnapshots<'a> {
     ) -> Result<wire::BucketSnapshotDiff, S3Error> {
         let mut query = wire::DiffBucketSnapshot {
             bucket: self.access.bucket().id,
-            from: Some(self.service.snapshot_id(&self.access, from).await?),
+            from: Some(self.service.snapshot_id(&self.access, from, prefix).await?),
             to: None,
             prefix: prefix.to_owned().into(),
             after: after.to_owned().into(),
         };
         if let Some(to) = to {
-            query.to = Some(self.service.snapshot_id(&self.access, to).await?);
+            query.to = Some(self.service.snapshot_id(&self.access, to, prefix).await?);
         }
-        let mut page = self.service.diff_snapshot(query).await?;
+        let mut page = self.service.diff_snapshot(&self.access, query).await?;
         page.keys.retain(|key| !key.is_equal);
         Ok(page)
     }

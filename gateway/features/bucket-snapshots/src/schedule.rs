@@ -11,11 +11,14 @@ use cairn_identity::Origin;
 use cairn_model::limits::BUCKET_SNAPSHOTS_MAX;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
+use cairn_service::access::BucketAction;
 use cairn_wire::metadata::ListedBucketSnapshot;
 use serde::{Deserialize, Serialize};
 
-use crate::{BucketSnapshots, CREATE_SNAPSHOT, DELETE_SNAPSHOT};
+use crate::BucketSnapshots;
 
+/// What a schedule does, and so what its author must be allowed to do.
+const ACTIONS: [BucketAction; 2] = [BucketAction::CreateSnapshot, BucketAction::DeleteSnapshot];
 /// What the names of the documents begin with. The id of the bucket follows.
 const DOCUMENTS: &str = "snapshots/schedules/";
 const MINUTE: u64 = 60;
@@ -66,7 +69,7 @@ impl BucketSnapshots<'_> {
     /// Returns the schedule, if the bucket has one.
     #[boxed]
     pub async fn schedule(&self) -> Result<Option<BucketSnapshotSchedule>, S3Error> {
-        self.check(&["s3:ListBucketVersions"]).await?;
+        self.check(&[BucketAction::ListBucketVersions]).await?;
         let stored = self.service.documents.read(&self.document_name()).await?;
         Ok(stored.map(|stored| stored.document))
     }
@@ -81,7 +84,7 @@ impl BucketSnapshots<'_> {
         every_seconds: u64,
         keep: u64,
     ) -> Result<BucketSnapshotSchedule, S3Error> {
-        self.check(&[CREATE_SNAPSHOT, DELETE_SNAPSHOT]).await?;
+        self.check(&ACTIONS).await?;
         if !PERIODS.contains(&every_seconds) || !every_seconds.is_multiple_of(MINUTE) {
             let message = "The period of a schedule is a whole number of minutes, from 1m to 366d.";
             return Err(S3Error::because(Code::InvalidArgument, message));
@@ -114,7 +117,7 @@ impl BucketSnapshots<'_> {
     /// `OperationAborted` if the schedule changes at the same moment.
     #[boxed]
     pub async fn delete_schedule(&self) -> Result<(), S3Error> {
-        self.check(&[CREATE_SNAPSHOT, DELETE_SNAPSHOT]).await?;
+        self.check(&ACTIONS).await?;
         let documents = &self.service.documents;
         let name = self.document_name();
         if let Some(stored) = documents.read::<BucketSnapshotSchedule>(&name).await? {
@@ -289,7 +292,7 @@ mod tests {
         snapshots.delete(&names(&snapshots).await[0]).await.unwrap();
         gateway
             .service
-            .put_versioning(&snapshots.access, Versioning::Suspended)
+            .put_versioning(&gateway.access("photos").await, Versioning::Suspended)
             .await
             .unwrap();
         assert_eq!(next_minute(&gateway).await, 1);
@@ -298,7 +301,7 @@ mod tests {
 
         gateway
             .service
-            .delete_bucket(&snapshots.access)
+            .delete_bucket(&gateway.access("photos").await)
             .await
             .unwrap();
         let successor = open(&gateway).await;

@@ -8,12 +8,13 @@ use cairn_model::limits::CATALOG_DESCRIBED_MAX;
 use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::{ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId};
-use cairn_service::objects::to_row_version;
+use cairn_service::access::Facet;
+use cairn_service::objects::{Version, to_row_version};
 use cairn_service::{BucketAccess, attributes};
 use cairn_wire::metadata as wire;
 
 use crate::Catalog;
-use crate::permissions::{HEADERS, NamedVersion, ObjectPermissions, TAGS};
+use crate::permissions::{NamedVersion, ObjectPermissions};
 
 /// An object or a version that a listing has shown.
 #[derive(Clone, Copy, Debug)]
@@ -78,22 +79,21 @@ impl Catalog {
                     && let Some(row) = &object.attributes
                     && row.etag == name.etag
                 {
-                    let id = VersionId::of_row(object.versioned, &object.version);
                     let version = NamedVersion {
                         key: ObjectKey::parse(name.key.to_owned())?,
                         object,
                         is_current: name.is_current,
-                        id: (name.version.is_some() || as_of.is_some()).then_some(id),
+                        listed_as: as_of.map(Version::AsOf).or(name.version.map(Version::Id)),
                     };
                     details.tags = permissions
-                        .allows(TAGS, &version)
+                        .allows(Facet::Tags, &version)
                         .await?
                         .then(|| attributes::tags(row));
                     // With SSE-C this fails, as HeadObject does without the key.
                     if let Ok(encryption) =
                         self.service
                             .shown_encryption(access, row.encryption.as_ref(), None)
-                        && permissions.allows(HEADERS, &version).await?
+                        && permissions.allows(Facet::Content, &version).await?
                     {
                         details.encryption = encryption;
                         details.sha256 = described.sha256;

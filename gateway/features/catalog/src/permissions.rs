@@ -1,85 +1,46 @@
-//! Decides what a caller may learn, by authorizing the requests of S3 that would tell the same.
+//! Decides what a caller may learn, as for the requests of S3 that would tell the same.
 
-use std::borrow::Cow;
-use std::sync::Arc;
-
-use cairn_identity::{Conditions, Origin};
-use cairn_objects::{BucketName, ObjectKey, S3Error, VersionId};
-use cairn_policy::{Context, Key, Plain};
-use cairn_service::access::{ObjectState, Request};
+use cairn_identity::Origin;
+use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_service::access::{BucketRequest, Existing, Facet, Intent, Listed, Listing};
+use cairn_service::objects::Version;
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 
 use crate::SearchRequest;
 
-/// The actions that show something of the current object, and of a version that is named.
-#[derive(Clone, Copy)]
-pub(crate) struct ReadActions {
-    current: &'static str,
-    version: &'static str,
-}
-
-pub(crate) const HEADERS: ReadActions = ReadActions {
-    current: "s3:GetObject",
-    version: "s3:GetObjectVersion",
-};
-pub(crate) const TAGS: ReadActions = ReadActions {
-    current: "s3:GetObjectTagging",
-    version: "s3:GetObjectVersionTagging",
-};
-
-/// The request of S3 that policies see: that of the client with other parameters.
-#[derive(Debug)]
-struct EquivalentRequest {
-    sent: Arc<dyn Conditions>,
-    prefix: Option<String>,
-    max_keys: Option<u32>,
-    version: Option<VersionId>,
-}
-
-impl Context for EquivalentRequest {
-    fn value(&self, key: &Key, index: usize) -> Option<Cow<'_, str>> {
-        let value = match key {
-            Key::Plain(Plain::S3Prefix) => self.prefix.clone(),
-            Key::Plain(Plain::S3MaxKeys) => self.max_keys.map(|most| most.to_string()),
-            Key::Plain(Plain::S3VersionId) => self.version.map(|id| id.to_string()),
-            // Even the sum of a folder tells something about the keys in it.
-            Key::Plain(Plain::S3Delimiter) => None,
-            Key::Plain(Plain::S3ObjectCreationOperation) => Some("false".to_owned()),
-            _ => return self.sent.value(key, index),
-        };
-        value.filter(|_| index == 0).map(Cow::Owned)
-    }
-}
-
-/// Authorizes a listing of everything that the search reads in a bucket.
+/// Authorizes a listing of everything that the search reads in a bucket. Returns `None` for a bucket that a search of all
+/// buckets passes over.
 pub(crate) async fn authorize(
     service: &Service,
     origin: &Origin,
     bucket: &str,
     search: &SearchRequest,
-) -> Result<BucketAccess, S3Error> {
-    let listing = EquivalentRequest {
-        sent: Arc::clone(&origin.conditions),
-        prefix: Some(search.query.prefix.clone()),
-        max_keys: Some(search.limit.max(1)),
-        version: None,
+) -> Result<Option<BucketAccess>, S3Error> {
+    let of = match search.query.as_of_ms {
+        Some(_) => Listed::Past,
+        None if search.query.versions => Listed::Versions,
+        None => Listed::Objects,
     };
-    let request = Request {
-        origin: &Origin {
-            user: Arc::clone(&origin.user),
-            conditions: Arc::new(listing),
-        },
-        actions: if search.shows_versions() {
-            &["s3:ListBucketVersions"]
-        } else {
-            &["s3:ListBucket"]
-        },
-        bucket: &BucketName::parse_readable(bucket)?,
-        key: None,
-        expected_owner: None,
+    // There is no delimiter, because even the sum of a folder tells something about the keys in it.
+    let listing = Intent::List(Listing {
+        max_keys: Some(search.limit.max(1).into()),
+        ..Listing::of(of, &search.query.prefix)
+    });
+    let is_named = search.bucket.is_some();
+    let bucket = BucketName::parse_readable(bucket)?;
+    let access = match service
+        .open_bucket(&BucketRequest::new(origin, &bucket))
+        .await
+    {
+        Err(error) if !is_named && error.code() == Code::NoSuchBucket => return Ok(None),
+        opened => opened?,
     };
-    service.authorize(&request).await
+    if !is_named && !service.allows(&access, listing).await? {
+        return Ok(None);
+    }
+    service.record(&access, listing).await?;
+    Ok(Some(access))
 }
 
 /// A version, and the ways in which the caller can name it.
@@ -87,63 +48,56 @@ pub(crate) struct NamedVersion<'a> {
     pub(crate) key: ObjectKey,
     pub(crate) object: &'a wire::Object,
     pub(crate) is_current: bool,
-    /// Its ID, if the caller may list versions.
-    pub(crate) id: Option<VersionId>,
+    /// Its ID or its date, if the listing has shown one.
+    pub(crate) listed_as: Option<Version>,
 }
 
 /// Decides on the objects of a listing.
 pub(crate) struct ObjectPermissions<'a> {
     service: &'a Service,
-    access: BucketAccess,
-}
-
-fn for_object(access: &BucketAccess, version: Option<VersionId>) -> BucketAccess {
-    access.under(Arc::new(EquivalentRequest {
-        sent: Arc::clone(&access.origin().conditions),
-        prefix: None,
-        max_keys: None,
-        version,
-    }))
+    access: &'a BucketAccess,
 }
 
 impl<'a> ObjectPermissions<'a> {
-    pub(crate) fn new(service: &'a Service, listing: &BucketAccess) -> Self {
-        Self {
-            service,
-            access: for_object(listing, None),
-        }
+    pub(crate) fn new(service: &'a Service, access: &'a BucketAccess) -> Self {
+        Self { service, access }
     }
 
     /// Returns the account whose objects need no decision.
     pub(crate) fn readable_owner(&self) -> Option<String> {
-        let all = [HEADERS.current, HEADERS.version, TAGS.current, TAGS.version];
-        let is_unlimited = all
-            .iter()
-            .all(|action| self.service.is_unlimited(&self.access, action));
-        is_unlimited.then(|| self.access.bucket().owner.clone())
+        // The answer depends neither on the key nor on the version, but on the way in which the version is selected.
+        let key = ObjectKey::parse("key".to_owned()).ok()?;
+        let versions = [
+            Version::Newest,
+            Version::Id(VersionId::Null),
+            Version::AsOf(Timestamp::from_millis(0)),
+        ];
+        let is_unlimited = |facet| {
+            versions.into_iter().all(|version| {
+                let read = Intent::read(&key, version, facet, Existing::Unknown);
+                self.service.is_unlimited(self.access, read)
+            })
+        };
+        (is_unlimited(Facet::Content) && is_unlimited(Facet::Tags))
+            .then(|| self.access.bucket().owner.clone())
     }
 
     pub(crate) async fn allows(
         &self,
-        actions: ReadActions,
+        facet: Facet<'_>,
         version: &NamedVersion<'_>,
     ) -> Result<bool, S3Error> {
-        let state = ObjectState::Found(version.object);
-        if version.is_current
-            && self
-                .service
-                .allows(&self.access, actions.current, &version.key, state)
-                .await?
-        {
-            return Ok(true);
+        let ways = [
+            version.is_current.then_some(Version::Newest),
+            version.listed_as,
+        ];
+        for way in ways.into_iter().flatten() {
+            let read = Intent::read(&version.key, way, facet, Existing::Found(version.object));
+            if self.service.allows(self.access, read).await? {
+                return Ok(true);
+            }
         }
-        if version.id.is_none() {
-            return Ok(false);
-        }
-        let access = for_object(&self.access, version.id);
-        self.service
-            .allows(&access, actions.version, &version.key, state)
-            .await
+        Ok(false)
     }
 
     /// Returns whether the caller may read all that a filter asks for.
@@ -153,8 +107,8 @@ impl<'a> ObjectPermissions<'a> {
         version: &NamedVersion<'_>,
     ) -> Result<bool, S3Error> {
         Ok(
-            (filter.tags.is_empty() || self.allows(TAGS, version).await?)
-                && (!filter.needs_headers() || self.allows(HEADERS, version).await?),
+            (filter.tags.is_empty() || self.allows(Facet::Tags, version).await?)
+                && (!filter.needs_headers() || self.allows(Facet::Content, version).await?),
         )
     }
 }

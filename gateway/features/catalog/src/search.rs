@@ -8,11 +8,11 @@ use cairn_data::error;
 use cairn_identity::Origin;
 use cairn_model::format_version::LEVEL_OF_CATALOG;
 use cairn_model::limits::{CATALOG_RESTARTS_MAX, LIST_BUCKETS_MAX};
-use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
+use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_policy::Resource;
 use cairn_service::BucketAccess;
 use cairn_service::buckets::ListBuckets;
-use cairn_service::objects::check_time;
+use cairn_service::objects::{Version, check_time};
 use cairn_wire::metadata::FindObjects;
 use serde_json::Value;
 use tokio::sync::Semaphore;
@@ -137,16 +137,7 @@ impl SearchCall<'_> {
 
     /// Authorizes the search of a bucket. Returns `None` for one that a search of all buckets passes over.
     pub(crate) async fn open(&self, bucket: &str) -> Result<Option<BucketAccess>, S3Error> {
-        match permissions::authorize(&self.catalog.service, self.origin, bucket, self.request).await
-        {
-            Err(error)
-                if self.request.bucket.is_none()
-                    && matches!(error.code(), Code::AccessDenied | Code::NoSuchBucket) =>
-            {
-                Ok(None)
-            }
-            opened => opened.map(Some),
-        }
+        permissions::authorize(&self.catalog.service, self.origin, bucket, self.request).await
     }
 
     fn must_stop(&self, scan: &RunningScan<'_>) -> bool {
@@ -208,10 +199,12 @@ impl SearchCall<'_> {
                     key: ObjectKey::parse(entry.rank().key.to_owned())?,
                     object: &undecided.object.unwrap_or_default(),
                     is_current: entry.latest,
-                    id: self
-                        .request
-                        .shows_versions()
-                        .then(|| VersionId::of_row(entry.versioned, &entry.version)),
+                    listed_as: match self.request.query.as_of_ms {
+                        Some(time) => Some(Version::AsOf(Timestamp::from_millis(time))),
+                        None => (self.request.query.versions).then(|| {
+                            Version::Id(VersionId::of_row(entry.versioned, &entry.version))
+                        }),
+                    },
                 };
                 if permissions.allows_filter(&filter, &version).await? {
                     scan.add_match(entry);

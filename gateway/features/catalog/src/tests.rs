@@ -7,6 +7,7 @@ use cairn_fakes::keyspace::cluster::{ClusterKey, CountersKey};
 use cairn_objects::settings::{BucketPolicy, Setting, Tag};
 use cairn_objects::{Code, ObjectTags, S3Error, Timestamp};
 use cairn_s3::{Query, uri};
+use cairn_service::access::ListParameters;
 use cairn_service::listings::{ListObjects, ListedObject};
 use cairn_service::objects::plain;
 use cairn_service::testing::{TestGateway, key, new_metadata};
@@ -135,6 +136,7 @@ impl Model {
             after: "",
             limit: 1_000,
             as_of: None,
+            sent: ListParameters::All,
         };
         model.set("prefix", prefix);
         model.set("versions", versions);

@@ -8,7 +8,6 @@
 //! The cursor of a step is the place after its last item. A step can be repeated, so each operation recognizes what it
 //! has already done. Deletions leave objects alone that were written after the job was submitted.
 
-mod conditions;
 mod copy;
 mod delete;
 mod healing;
@@ -173,11 +172,13 @@ impl Batch<'_> {
         Ok(row.filter(|row| Timestamp::from_millis(row.modified_ms) <= self.work.submitted))
     }
 
-    /// Returns the version that an item means.
+    /// Returns the version that an item means. The submitter must not learn anything of it without a decision.
     async fn row(&self, item: &Item) -> Result<Option<wire::Object>, S3Error> {
         let (key, version) = (to_bytes(&item.key), item.version());
-        let row = self.work.service.version_row(&self.access, key, version);
-        row.await
+        self.work
+            .service
+            .version_row(&self.access.for_store(), key, version)
+            .await
     }
 }
 

@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use cairn_objects::conditions::DeleteConditions;
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
+use cairn_service::Service;
+use cairn_service::access::{ListParameters, StoreAccess};
 use cairn_service::listings::ListObjects;
 use cairn_service::objects::{DeleteObject, ReadObject, Version, plain};
-use cairn_service::{BucketAccess, Service};
 use cairn_tlog::Files;
 use cairn_tlog::tile::{BUNDLE_LEN_MAX, CHECKPOINT, Tile};
 use cairn_tlog::witness::TEXT;
@@ -21,7 +22,7 @@ const VERSIONS_MAX: u32 = 1_000;
 /// The objects below the prefix of a log.
 pub(crate) struct LogFolder<'s> {
     service: &'s Service,
-    access: BucketAccess,
+    access: StoreAccess,
     prefix: String,
 }
 
@@ -124,6 +125,7 @@ impl<'s> LogFolder<'s> {
             after: "",
             limit: VERSIONS_MAX,
             as_of: None,
+            sent: ListParameters::All,
         };
         let page = self
             .service

@@ -130,7 +130,10 @@ impl Receipts {
             return Err(S3Error::new(Code::NoSuchKey).into());
         };
         let version = id.map_or(Version::Newest, Version::Id);
-        let found = self.service.find_unchecked(access, key, version).await?;
+        let found = self
+            .service
+            .find_unchecked(&access.for_store(), key, version)
+            .await?;
         let object = found.as_ref().and_then(|found| found.row());
         let object = object.ok_or_else(|| S3Error::new(Code::NoSuchKey))?;
         let id = VersionId::of_row(object.versioned, &object.version);

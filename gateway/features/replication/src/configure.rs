@@ -18,7 +18,7 @@ use cairn_policy::Resource;
 use cairn_remote::s3::{Call, Payload};
 use cairn_s3::client::writes::{element, object_headers};
 use cairn_service::BucketAccess;
-use cairn_service::access::{ObjectState, Request};
+use cairn_service::access::{BucketPermit, BucketRequest, Writing};
 use cairn_service::replication::{RuleScope, needs_versioning};
 use cairn_wire::metadata::Versioning;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -205,7 +205,7 @@ impl Replicator {
     pub async fn put_rules(
         &self,
         gateway: &Arc<dyn Loopback>,
-        access: &BucketAccess,
+        access: &BucketPermit,
         rules: Replication,
     ) -> Result<(), S3Error> {
         self.service
@@ -294,35 +294,30 @@ impl Replicator {
         rule: &ReplicationRule,
     ) -> Result<(), S3Error> {
         let key = ObjectKey::parse(test_key(rule))?;
-        let read = self.service.check(
-            access,
-            &["s3:GetObjectVersion"],
-            Some(&key),
-            ObjectState::NotRead,
-        );
-        read.await?;
+        self.service
+            .check_named(access, "s3:GetObjectVersion", Some(&key))
+            .await?;
         let named = DestinationBucket::parse(rule.arn());
         let Some(named) = named.filter(|named| named.target.is_none()) else {
             return Ok(());
         };
-        let request = Request {
-            origin: access.origin(),
-            actions: &["s3:PutObject"],
-            bucket: &BucketName::parse(named.bucket)
-                .map_err(|error| refused(rule, error.message()))?,
-            key: Some(&key),
-            expected_owner: None,
-        };
-        match self.service.authorize(&request).await {
+        let bucket =
+            BucketName::parse(named.bucket).map_err(|error| refused(rule, error.message()))?;
+        let request = BucketRequest::new(access.origin(), &bucket);
+        let there = match self.service.open_bucket(&request).await {
             Err(error) if error.code() == Code::NoSuchBucket => {
-                Err(refused(rule, "Destination bucket must exist."))
+                return Err(refused(rule, "Destination bucket must exist."));
             }
-            // As on AWS, this holds for disabled rules too, which get no test object.
-            Ok(there) if there.bucket().versioning() != Versioning::Enabled => {
-                Err(refused(rule, NOT_VERSIONED))
-            }
-            authorized => authorized.map(drop),
+            opened => opened?,
+        };
+        self.service
+            .write_demands(&there, Writing::new(&key))
+            .await?;
+        // As on AWS, this holds for disabled rules too, which get no test object.
+        if there.bucket().versioning() != Versioning::Enabled {
+            return Err(refused(rule, NOT_VERSIONED));
         }
+        Ok(())
     }
 
     /// Returns the way to the destination of a rule, if the caller may use it.

@@ -1,6 +1,5 @@
 //! What the tasks of a turn share: the source, the destination, and the way back for their results.
 
-use std::borrow::Cow;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,8 +9,8 @@ use cairn_identity::{Origin, User};
 use cairn_model::{RowVersion, limits};
 use cairn_objects::settings::{DestinationBucket, Replication, ReplicationRule};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
-use cairn_policy::{Context, Key};
-use cairn_service::access::Request;
+use cairn_policy::Unknown;
+use cairn_service::access::{BucketRequest, Entry};
 use cairn_service::objects::{Found, FoundFor, Version};
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
@@ -40,16 +39,6 @@ pub(crate) enum TaskReport {
     Trouble { key: Bytes, why: String },
     /// All reports about the key were sent.
     Done(Bytes),
-}
-
-/// Work of the cluster itself has no circumstances.
-#[derive(Debug)]
-struct NoConditions;
-
-impl Context for NoConditions {
-    fn value(&self, _key: &Key, _index: usize) -> Option<Cow<'_, str>> {
-        None
-    }
 }
 
 /// The last test of whether the destination accepts uploads.
@@ -95,7 +84,7 @@ impl DestinationLink {
             versioning: VersioningGuard::default(),
             origin: Origin {
                 user: Arc::new(User::cluster()),
-                conditions: Arc::new(NoConditions),
+                conditions: Arc::new(Unknown),
             },
             rules: Mutex::new(rules),
             line: Mutex::new(line),
@@ -146,17 +135,14 @@ impl DestinationLink {
     ) -> Result<(BucketAccess, Found), CopyFault> {
         let version = RowVersion::from_bytes(version);
         let version = version.ok_or_else(|| S3Error::new(Code::InternalError))?;
-        let request = Request {
-            origin: &self.origin,
-            actions: &[],
-            bucket: &self.source,
-            key: Some(key),
-            expected_owner: None,
+        let request = BucketRequest {
+            entry: Entry::Store,
+            ..BucketRequest::new(&self.origin, &self.source)
         };
         let version = Version::Id(VersionId::Id(version));
         Ok(self
             .service
-            .find_object(&request, version, FoundFor::Bytes)
+            .find_object(&request, key, version, FoundFor::Bytes)
             .await?)
     }
 

@@ -211,7 +211,7 @@ impl TestSite {
     }
 
     pub(crate) async fn access(&self) -> BucketAccess {
-        self.gateway.access(BUCKET).await
+        self.gateway.access(BUCKET).await.into_access()
     }
 
     pub(crate) async fn put(&self, name: &str, body: impl Into<Bytes>) -> VersionId {

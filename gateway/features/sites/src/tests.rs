@@ -318,14 +318,15 @@ async fn a_store_that_joins_with_data_serves_its_own_buckets_but_no_incomplete_o
     assert_eq!(west.report().await.state, State::Uniting);
     assert_eq!(west.exchange.require_open(true).await, Ok(()));
     west.gateway.put("own", "key", "text").await;
-    let request = cairn_service::access::Request {
-        origin: &west.gateway.root().await,
-        actions: &["s3:ListBucket"],
-        bucket: &cairn_objects::BucketName::parse("bucket").unwrap(),
-        key: None,
-        expected_owner: None,
-    };
-    let refusal = west.gateway.service.authorize(&request).await.unwrap_err();
+    let root = west.gateway.root().await;
+    let bucket = cairn_objects::BucketName::parse("bucket").unwrap();
+    let request = cairn_service::access::BucketRequest::new(&root, &bucket);
+    let refusal = west
+        .gateway
+        .service
+        .open_bucket(&request)
+        .await
+        .unwrap_err();
     assert!(refusal.message().contains("joining"));
     network.set(NetworkState::Up);
     pass(20).await;

@@ -7,9 +7,12 @@ use cairn_identity::Origin;
 use cairn_objects::conditions::{EtagMatch, ReadConditions, WriteConditions};
 use cairn_objects::encryption::{EncryptionContext, KmsRequest, RequestedEncryption};
 use cairn_objects::{BucketName, Code, CopySource, ObjectKey, ObjectLock, S3Error};
-use cairn_service::access::Request;
+use cairn_service::access::{
+    BucketRequest, Directives, Encrypted, Facet, ListParameters, NewTags, Writing,
+};
 use cairn_service::commits::{CommitAction, CommitOperation, CommitSource};
 use cairn_service::copies::{CopyFrom, CopyObject};
+use cairn_service::listings::ListObjects;
 use cairn_service::objects::{Version, to_bytes};
 use cairn_service::{BucketAccess, Service, attributes, crypto, storage_classes};
 use cairn_wire::metadata as wire;
@@ -17,10 +20,13 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects, Versions};
-use super::{AT_ONCE, Batch, Operation, Outcome, Specified, conditions};
+use super::{AT_ONCE, Batch, Operation, Outcome, Specified};
+use crate::Work;
 
 /// The objects in one commit of a fork. They share the cost of an entry.
 const FORKED_AT_ONCE: usize = 125;
+/// How often the target of a copy is looked at. An object can appear there after each look.
+const LOOKS: usize = 3;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -68,22 +74,34 @@ impl Specification {
             && !self.objects.is_list()
     }
 
-    /// Authorizes a write into the target.
-    async fn target(
+    /// Checks that the submitter may create a key in the target, as a copy of this object if one is given.
+    async fn check_creation(
         &self,
         service: &Service,
-        origin: &Origin,
+        target: &BucketAccess,
         key: &ObjectKey,
-    ) -> Result<BucketAccess, S3Error> {
-        let bucket = BucketName::parse(&self.to.bucket)?;
-        let request = Request {
-            origin,
-            actions: &["s3:PutObject"],
-            bucket: &bucket,
-            key: Some(key),
-            expected_owner: None,
+        source: Option<(&ObjectKey, &wire::Object)>,
+    ) -> Result<(), S3Error> {
+        let row = source.and_then(|(_, row)| row.attributes.as_ref());
+        let preserved = self.preserved(row)?;
+        let writing = Writing {
+            source: source.map(|(key, _)| (self.objects.bucket(), key.as_str())),
+            encryption: Encrypted::asked(preserved.encryption.as_ref()),
+            storage_class: self.storage_class.as_deref().or(preserved.storage_class),
+            tags: NewTags::Kept(row.map(|row| row.tags.as_slice()).unwrap_or_default()),
+            ..Writing::new(key)
         };
-        service.authorize_write(&request).await
+        service.write_demands(target, writing).await.map(drop)
+    }
+
+    fn preserved<'a>(
+        &self,
+        source: Option<&'a wire::Attributes>,
+    ) -> Result<Preserved<'a>, S3Error> {
+        match source {
+            Some(source) if self.preserve => Preserved::of(source),
+            _ => Ok(Preserved::default()),
+        }
     }
 
     /// Returns whether the job is a fork, in which each copy is new and has all attributes of its source.
@@ -117,16 +135,11 @@ impl Specification {
             .iter()
             .map(operation)
             .collect::<Result<_, S3Error>>()?;
-        let request = Request {
-            origin: batch.work.origin,
-            // The commit authorizes each operation.
-            actions: &[],
-            bucket: &BucketName::parse(&self.to.bucket)?,
-            key: None,
-            expected_owner: None,
-        };
+        let bucket = BucketName::parse(&self.to.bucket)?;
         let service = batch.work.service;
-        let target = service.authorize(&request).await?;
+        let target = service
+            .open_bucket(&BucketRequest::new(batch.work.origin, &bucket))
+            .await?;
         let committed = service.commit_operations(&target, &operations, None).await;
         let outcomes = committed.map_err(|refused| refused.error)?.outcomes;
         Ok(outcomes
@@ -141,41 +154,82 @@ impl Specification {
         if self.is_copy(&item.key) {
             return Ok(Outcome::Skipped);
         }
-        let row = batch.row(item).await?;
-        let Some(row) = row.filter(|row| !row.delete_marker) else {
+        let row = match service
+            .read_row(&batch.access, &item.key, item.version(), Facet::Content)
+            .await
+        {
+            Err(error) if !is_absence(&error) => return Err(error),
             // A list that names unknown objects is probably wrong.
-            return if self.objects.is_list() {
-                Err(S3Error::new(Code::NoSuchKey))
-            } else {
-                Ok(Outcome::Skipped)
-            };
+            Err(_) if self.objects.is_list() => return Err(S3Error::new(Code::NoSuchKey)),
+            Err(_) => return Ok(Outcome::Skipped),
+            Ok(row) => row,
         };
+        let bucket = BucketName::parse(&self.to.bucket)?;
+        let target = service
+            .open_bucket(&BucketRequest::new(work.origin, &bucket))
+            .await?;
+        for _ in 0..LOOKS {
+            let old = service
+                .version_row(&target.for_store(), to_bytes(&key), Version::Newest)
+                .await?;
+            if let Some(old) = &old
+                && let Some(outcome) = self.kept(work, &target, old, &row).await?
+            {
+                // The outcome tells something about the target.
+                self.check_creation(service, &target, &key, Some((&item.key, &row)))
+                    .await?;
+                return Ok(outcome);
+            }
+            // Policies for write-once objects allow only a write that cannot replace anything.
+            let conditions = WriteConditions {
+                if_match: None,
+                if_none_match: old.is_none().then_some(EtagMatch::Any),
+            };
+            match self
+                .write(service, &target, &key, (item, &row), &conditions)
+                .await
+            {
+                Err(error) if error.code() == Code::PreconditionFailed => {}
+                written => return written.map(|()| Outcome::Done(row.length)),
+            }
+        }
+        let message = "The object in the target is being written and deleted by others.";
+        Err(S3Error::because(Code::ServiceUnavailable, message))
+    }
+
+    /// Returns the outcome of an item if the object `old` in the target stays as it is.
+    async fn kept(
+        &self,
+        work: &Work<'_>,
+        target: &BucketAccess,
+        old: &wire::Object,
+        source: &wire::Object,
+    ) -> Result<Option<Outcome>, S3Error> {
+        // A copy that is encrypted with another key has another ETag, so its length has to be enough.
+        let is_newer = old.modified_ms > work.submitted.millis();
+        if work.is_repeated && is_newer && old.length == source.length {
+            return Ok(Some(Outcome::Done(source.length)));
+        }
+        let stays = !self.overwrite
+            || (is_equal(old, source)
+                && work.service.readability(target, old).await? == Readability::Readable);
+        Ok(stays.then_some(Outcome::Skipped))
+    }
+
+    async fn write(
+        &self,
+        service: &Service,
+        target: &BucketAccess,
+        key: &ObjectKey,
+        (item, row): (&Item, &wire::Object),
+        conditions: &WriteConditions,
+    ) -> Result<(), S3Error> {
         let source = CopySource {
             bucket: BucketName::parse_readable(self.objects.bucket())?,
             key: item.key.clone(),
             version_id: item.version.map(|id| id.to_string()),
         };
-        let origin = conditions::copying(work.origin, source.clone());
-        let target = self.target(service, &origin, &key).await?;
-        let old = service.version_row(&target, to_bytes(&key), Version::Newest);
-        if let Some(old) = old.await? {
-            // A copy that is encrypted with another key has another ETag, so its length has to be enough.
-            let is_newer = old.modified_ms > work.submitted.millis();
-            if work.is_repeated && is_newer && old.length == row.length {
-                return Ok(Outcome::Done(row.length));
-            }
-            if !self.overwrite
-                || (is_equal(&old, &row)
-                    && service.readability(&target, &old).await? == Readability::Readable)
-            {
-                return Ok(Outcome::Skipped);
-            }
-        }
-        let preserved = row.attributes.as_ref().filter(|_| self.preserve);
-        let preserved = preserved
-            .map(Preserved::of)
-            .transpose()?
-            .unwrap_or_default();
+        let preserved = self.preserved(row.attributes.as_ref())?;
         let copy = CopyObject {
             from: CopyFrom {
                 object: &source,
@@ -183,8 +237,9 @@ impl Specification {
                 expected_owner: None,
                 customer_key: None,
             },
-            key: &key,
+            key,
             any_length: true,
+            directives: Directives::default(),
             headers: None,
             redirect: preserved.redirect.as_deref(),
             tags: None,
@@ -192,13 +247,54 @@ impl Specification {
             lock: ObjectLock::default(),
             storage_class: self.storage_class.as_deref().or(preserved.storage_class),
             checksum: None,
-            conditions: &WriteConditions::default(),
+            conditions,
             acl: None,
             encryption: preserved.encryption.as_ref(),
         };
-        service.copy_object(&target, copy, &|| {}).await?;
-        Ok(Outcome::Done(row.length))
+        service.copy_object(target, copy, &|| {}).await.map(drop)
     }
+
+    /// Returns the first object with the prefix, if the submitter may read it.
+    async fn first(
+        &self,
+        service: &Service,
+        origin: &Origin,
+    ) -> Result<Option<(ObjectKey, wire::Object)>, S3Error> {
+        if self.objects.is_list() {
+            return Ok(None);
+        }
+        let access = self.objects.access(service, origin).await?;
+        let list = ListObjects {
+            prefix: &self.objects.prefix,
+            delimiter: None,
+            after: "",
+            limit: 1,
+            as_of: None,
+            sent: ListParameters::All,
+        };
+        let page = service.list_objects(&access, list).await?;
+        let Some(key) = page
+            .objects
+            .decode()?
+            .next()
+            .map(|object| object.key.to_owned())
+        else {
+            return Ok(None);
+        };
+        let key = ObjectKey::parse(key)?;
+        let row = service
+            .read_row(&access, &key, Version::Newest, Facet::Content)
+            .await?;
+        Ok(Some((key, row)))
+    }
+}
+
+/// Returns whether a lookup has found nothing, or a delete marker.
+fn is_absence(error: &S3Error) -> bool {
+    matches!(
+        error.code(),
+        Code::NoSuchKey | Code::NoSuchVersion | Code::MethodNotAllowed
+    )
 }
 
 /// What a copy gets from its source only on request.
@@ -302,6 +398,19 @@ impl Specified for Specification {
             return Err(invalid("the objects would be copied to themselves"));
         }
         let key = ObjectKey::parse(format!("{}key", to.prefix))?;
-        self.target(service, origin, &key).await.map(drop)
+        let bucket = BucketName::parse(&to.bucket)?;
+        let target = service
+            .open_bucket(&BucketRequest::new(origin, &bucket))
+            .await?;
+        let Err(denied) = self.check_creation(service, &target, &key, None).await else {
+            return Ok(());
+        };
+        // A policy can ask for what only a real object has, such as a tag.
+        let Ok(Some((first, row))) = self.first(service, origin).await else {
+            return Err(denied);
+        };
+        let key = self.target_key(&first)?;
+        self.check_creation(service, &target, &key, Some((&first, &row)))
+            .await
     }
 }

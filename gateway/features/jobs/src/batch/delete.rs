@@ -3,8 +3,9 @@
 use async_trait::async_trait;
 use cairn_objects::conditions::{DeleteConditions, EtagMatch, WriteConditions};
 use cairn_objects::{Code, S3Error};
-use cairn_service::objects::{DeleteObject, DeletedObject};
-use cairn_service::{Service, attributes};
+use cairn_service::access::Intent;
+use cairn_service::attributes;
+use cairn_service::objects::DeleteObject;
 use cairn_wire::metadata as wire;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -43,13 +44,8 @@ enum Found {
 }
 
 impl Specification {
-    /// Looks for the object of an item, and checks whether it may be deleted.
+    /// Looks for the object of an item.
     async fn find(&self, batch: &Batch<'_>, item: &Item) -> Result<Found, S3Error> {
-        let service = batch.work.service;
-        let id = item.version.map(|id| id.to_string());
-        service
-            .check_deletion(&batch.access, &item.key, id.as_deref())
-            .await?;
         let Some(row) = batch.old(item).await? else {
             return Ok(Found::Nothing(self.missing(batch, item).await?));
         };
@@ -64,6 +60,14 @@ impl Specification {
     /// Decides about an item without an object, or with one that is newer than the job. A list that names
     /// unknown objects is probably wrong.
     async fn missing(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error> {
+        // Only a submitter that could have deleted it learns this. The job would have named its ETag.
+        let (id, any) = (item.version.map(|id| id.to_string()), EtagMatch::Any);
+        let deletion = Intent::Delete {
+            key: &item.key,
+            version_id: id.as_deref(),
+            if_match: id.is_none().then_some(&any),
+        };
+        batch.work.service.check(&batch.access, deletion).await?;
         let is_known = !self.objects.is_list() || batch.work.is_repeated;
         if is_known || batch.row(item).await?.is_some() {
             return Ok(Outcome::Skipped);
@@ -107,7 +111,7 @@ impl Operation for Specification {
                     key: &item.key,
                     version_id: id.as_deref(),
                     conditions,
-                    bypass_governance: self.bypass_governance,
+                    bypass_governance: self.bypass_governance && batch.access.bucket().object_lock,
                 }),
                 _ => None,
             })
@@ -115,7 +119,7 @@ impl Operation for Specification {
         let deleted = if deletions.is_empty() {
             Ok(Vec::new())
         } else {
-            self.delete(service, batch, deletions).await
+            service.delete_objects(&batch.access, &deletions).await
         };
         let mut deleted = match deleted {
             Ok(deleted) => deleted.into_iter(),
@@ -137,22 +141,5 @@ impl Operation for Specification {
             Err(error) => Outcome::Failed(error),
         };
         found.into_iter().map(outcome).collect()
-    }
-}
-
-impl Specification {
-    async fn delete(
-        &self,
-        service: &Service,
-        batch: &Batch<'_>,
-        mut deletions: Vec<DeleteObject<'_>>,
-    ) -> Result<Vec<Result<DeletedObject, S3Error>>, S3Error> {
-        for deletion in deletions.iter_mut().filter(|one| one.bypass_governance) {
-            deletion.bypass_governance = batch.access.bucket().object_lock
-                && service
-                    .may_bypass_governance(&batch.access, deletion.key)
-                    .await?;
-        }
-        service.delete_objects(&batch.access, &deletions).await
     }
 }

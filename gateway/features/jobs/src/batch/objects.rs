@@ -7,7 +7,7 @@ use cairn_model::limits;
 use cairn_objects::conditions::{EtagMatch, ReadConditions};
 use cairn_objects::range::ByteRange;
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
-use cairn_service::access::Request;
+use cairn_service::access::{BucketAction, BucketRequest, Intent, ListParameters, Listed, Listing};
 use cairn_service::listings::ListObjects;
 use cairn_service::objects::{FoundFor, ReadObject, Version};
 use cairn_service::{BucketAccess, Service, bucket_snapshots};
@@ -222,23 +222,28 @@ impl Objects {
         origin: &Origin,
     ) -> Result<BucketAccess, S3Error> {
         let bucket = BucketName::parse_readable(&self.bucket)?;
-        let actions: &[&'static str] = match (&self.list, self.versions) {
-            (Some(_), _) => &[],
-            (None, Versions::Current) => &["s3:ListBucket"],
-            (None, _) => &["s3:ListBucketVersions"],
-        };
-        let request = Request {
-            origin,
-            actions,
-            bucket: &bucket,
-            key: None,
-            expected_owner: None,
-        };
-        let access = service.authorize(&request).await?;
+        let access = service
+            .open_bucket(&BucketRequest::new(origin, &bucket))
+            .await?;
+        if self.list.is_none() {
+            let of = match self.versions {
+                Versions::Current => Listed::Objects,
+                Versions::Noncurrent | Versions::All => Listed::Versions,
+            };
+            service.check(&access, self.listing(of)).await?;
+        }
         if let Some(id) = access.snapshot() {
             self.check_snapshot(&id)?;
         }
         Ok(access)
+    }
+
+    /// Describes a page of the listing with which the job finds its objects.
+    pub(super) fn listing(&self, of: Listed) -> Intent<'_> {
+        Intent::List(Listing {
+            max_keys: Some(limits::LIST_KEYS_MAX.into()),
+            ..Listing::of(of, &self.prefix)
+        })
     }
 
     /// Notes the snapshot of a new job.
@@ -314,6 +319,7 @@ impl Objects {
             after,
             limit: limits::LIST_KEYS_MAX,
             as_of: None,
+            sent: ListParameters::All,
         };
         let service = batch.work.service;
         if self.versions != Versions::Current {
@@ -333,7 +339,10 @@ impl Objects {
         let is_first =
             after.is_empty() && self.prefix.is_empty() && batch.access.snapshot().is_none();
         let usage = if is_first {
-            service.bucket_usage(&batch.access).await.ok()
+            // Whoever may list the whole bucket can count its objects.
+            let access = batch.access.for_store();
+            let permit = service.permit_bucket(&access, BucketAction::ReadUsage.into());
+            service.bucket_usage(&permit.await?).await.ok()
         } else {
             None
         };
@@ -562,8 +571,10 @@ impl ListObject {
         purpose: FoundFor,
     ) -> Result<(String, u64), S3Error> {
         let (bucket, key) = self.names()?;
-        let request = request(origin, &bucket, &key);
-        let (access, found) = service.find_object(&request, version, purpose).await?;
+        let request = BucketRequest::new(origin, &bucket);
+        let (access, found) = service
+            .find_object(&request, &key, version, purpose)
+            .await?;
         let info = service.head_object(&access, &key, found, ReadObject::default());
         let info = info.await?;
         Ok((info.etag, info.size))
@@ -582,8 +593,8 @@ impl ListObject {
         offset: u64,
     ) -> Result<Bytes, S3Error> {
         let (bucket, key) = self.names()?;
-        let request = request(origin, &bucket, &key);
-        let found = service.find_object(&request, Version::Newest, FoundFor::Bytes);
+        let request = BucketRequest::new(origin, &bucket);
+        let found = service.find_object(&request, &key, Version::Newest, FoundFor::Bytes);
         let (access, found) = found.await?;
         let read = ReadObject {
             range: Some(ByteRange::FromTo(offset, offset + PART - 1)),
@@ -605,15 +616,5 @@ impl ListObject {
             }
         }
         Ok(text.freeze())
-    }
-}
-
-fn request<'a>(origin: &'a Origin, bucket: &'a BucketName, key: &'a ObjectKey) -> Request<'a> {
-    Request {
-        origin,
-        actions: &["s3:GetObject"],
-        bucket,
-        key: Some(key),
-        expected_owner: None,
     }
 }

@@ -96,7 +96,11 @@ async fn rename_all(batch: &Batch<'_>, renames: &[CommitOperation]) -> Vec<Outco
                 most = 2 * next.len();
             }
             Err(refused) => {
-                let outcome = outcome_of(refused.error);
+                let mut outcome = outcome_of(refused.error);
+                if let [rename] = next {
+                    outcome = create_instead(batch, rename, &token, outcome).await;
+                    counted += u64::from(matches!(outcome, Outcome::Done(_)));
+                }
                 if passing_error(&outcome).is_some() {
                     outcomes.resize(renames.len(), outcome);
                 } else if next.len() == 1 {
@@ -108,6 +112,31 @@ async fn rename_all(batch: &Batch<'_>, renames: &[CommitOperation]) -> Vec<Outco
         }
     }
     outcomes
+}
+
+/// Repeats a denied rename so that it cannot replace an object, which is what a policy for write-once objects requires.
+/// The denial stands if the new name is taken.
+async fn create_instead(
+    batch: &Batch<'_>,
+    rename: &CommitOperation,
+    token: &ClientToken,
+    first: Outcome,
+) -> Outcome {
+    let is_denied = matches!(&first, Outcome::Failed(error) if error.code() == Code::AccessDenied);
+    if !is_denied || rename.conditions.if_none_match.is_some() {
+        return first;
+    }
+    let mut rename = rename.clone();
+    rename.conditions.if_none_match = Some(EtagMatch::Any);
+    let (service, renames) = (batch.work.service, [rename]);
+    match service
+        .commit_operations(&batch.access, &renames, Some(token))
+        .await
+    {
+        Ok(record) => Outcome::Done(record.outcomes.iter().map(|one| one.length).sum()),
+        Err(refused) if refused.error.code() == Code::PreconditionFailed => first,
+        Err(refused) => outcome_of(refused.error),
+    }
 }
 
 fn outcome_of(refusal: S3Error) -> Outcome {

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use cairn_identity::Origin;
 use cairn_objects::{Code, S3Error, Timestamp};
+use cairn_service::access::Listed;
 use cairn_service::buckets::{RestoreBucket, Restored, RestoredPage};
 use cairn_service::{BucketAccess, Service};
 use futures_util::future::join_all;
@@ -72,7 +73,10 @@ impl Specification {
                 .restore_bucket(access, self.restoration(work, after)?)
                 .await;
         };
-        let id = work.service.snapshot_id(access, name).await?;
+        let id = work
+            .service
+            .snapshot_id(access, name, &self.objects.prefix)
+            .await?;
         self.objects.check_snapshot(&id)?;
         let restoration = RestoreBucket {
             to: id,
@@ -178,16 +182,23 @@ impl Specified for Specification {
                 ));
             }
             let access = self.objects.access(service, origin).await?;
-            let id = service.snapshot_id(&access, name).await?;
+            let id = service
+                .snapshot_id(&access, name, &self.objects.prefix)
+                .await?;
             self.objects.bind_to(&id);
             return self.check_alone(service).await;
         }
         let now = Timestamp::from_millis(service.clock.wall());
         if self.time()? > now {
-            Err(invalid("the time to restore is in the future"))
-        } else {
-            Ok(())
+            return Err(invalid("the time to restore is in the future"));
         }
+        if !self.objects.is_list() {
+            let access = self.objects.access(service, origin).await?;
+            service
+                .check(&access, self.objects.listing(Listed::Past))
+                .await?;
+        }
+        Ok(())
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {

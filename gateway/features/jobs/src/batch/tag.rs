@@ -7,14 +7,14 @@ use cairn_identity::Origin;
 use cairn_objects::settings::Tag as TagPair;
 use cairn_objects::{ObjectTags, S3Error};
 use cairn_service::Service;
-use cairn_service::access::ObjectState;
+use cairn_service::access::Facet;
 use cairn_service::acls::ObjectRequest;
 use cairn_service::attributes;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects};
-use super::{Batch, Operation, Outcome, Specified, conditions};
+use super::{Batch, Operation, Outcome, Specified};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -51,33 +51,38 @@ impl Specification {
     async fn tag(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error> {
         let service = batch.work.service;
         let (access, key) = (&batch.access, &item.key);
-        let row = service.object_version(access, key, item.version()).await?;
-        let old = row.attributes.as_ref().map(attributes::tags);
-        let old = old.unwrap_or_default();
-        let tags = self.tags(&old)?;
-        let (put, get) = match item.version {
-            Some(_) => ("s3:PutObjectVersionTagging", "s3:GetObjectVersionTagging"),
-            None => ("s3:PutObjectTagging", "s3:GetObjectTagging"),
+        let row = if self.replace {
+            // The old tags only tell whether anything changes. The change decides on the object, and reports a missing one.
+            let access = access.for_store();
+            service
+                .read_row(&access, key, item.version(), Facet::Tags)
+                .await
+                .ok()
+        } else {
+            Some(
+                service
+                    .read_row(access, key, item.version(), Facet::Tags)
+                    .await?,
+            )
         };
-        if !self.replace {
-            let looked = ObjectState::Found(&row);
-            service.check(access, &[get], Some(key), looked).await?;
-        }
-        // Policies can depend on the new tags.
-        let asked = conditions::tagging(access.origin(), tags.clone());
-        let access = access.under(asked.conditions);
+        let old = row.as_ref().map(|row| {
+            row.attributes
+                .as_ref()
+                .map(attributes::tags)
+                .unwrap_or_default()
+        });
+        let tags = self.tags(old.as_ref().unwrap_or(&ObjectTags::default()))?;
         let id = item.version.map(|id| id.to_string());
         let request = ObjectRequest {
             key,
             version_id: id.as_deref(),
-            actions: &[put],
         };
-        service.put_object_tags(&access, request, &tags).await?;
+        service.put_object_tags(access, request, &tags).await?;
         // A step that is repeated finds its own tags.
-        Ok(if tags == old && !batch.work.is_repeated {
+        Ok(if old == Some(tags) && !batch.work.is_repeated {
             Outcome::Skipped
         } else {
-            Outcome::Done(row.length)
+            Outcome::Done(row.map_or(0, |row| row.length))
         })
     }
 }

@@ -16,7 +16,7 @@ use cairn_data::{error, layout};
 use cairn_identity::Origin;
 use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_objects::{BucketName, Code, S3Error};
-use cairn_service::access::Request;
+use cairn_service::access::BucketRequest;
 use cairn_service::spare_copies::CopyKeeper;
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
@@ -73,18 +73,9 @@ async fn verify(
     // What the row refers to is kept from here on.
     let session = service.enter().await?;
     let bucket = BucketName::parse_readable(objects.bucket())?;
-    let request = Request {
-        origin: batch.work.origin,
-        actions: match item.version {
-            Some(_) => &["s3:GetObjectVersion"],
-            None => &["s3:GetObject"],
-        },
-        bucket: &bucket,
-        key: Some(&item.key),
-        expected_owner: None,
-    };
+    let request = BucketRequest::new(batch.work.origin, &bucket);
     let (access, found) = service
-        .query_object(&request, item.version(), 0, false)
+        .query_object(&request, &item.key, item.version(), 0, false)
         .await?;
     let Some(row) = found.object.filter(|row| !row.delete_marker) else {
         // A list that names unknown objects is probably wrong.

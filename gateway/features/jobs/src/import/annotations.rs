@@ -9,6 +9,7 @@ use cairn_s3::sigv4::PayloadSigning;
 use cairn_s3::upload::Upload;
 use cairn_s3::{AnnotationName, Code, S3Error, VersionId};
 use cairn_service::BucketAccess;
+use cairn_service::access::ListParameters;
 use cairn_service::acls::ObjectRequest;
 use cairn_service::annotations::AnnotationRange;
 use http::header::HeaderMap;
@@ -70,7 +71,9 @@ impl Transfer<'_> {
             prefix: "",
             after: "",
             limit: ANNOTATIONS_MAX,
+            sent: ListParameters::All,
         };
+        let access = &access.for_store();
         let here = self.service.list_annotations(access, object, range).await;
         let here = match here {
             Ok(page) => page.annotations,

@@ -10,8 +10,7 @@ use cairn_remote::s3::Store;
 use cairn_s3::api::{bucket_setting, object_lock};
 use cairn_s3::settings::{ImportSource, Kind, Notification, NotificationRule, Setting};
 use cairn_s3::{BucketName, Code, S3Error};
-use cairn_service::BucketAccess;
-use cairn_service::access::Request;
+use cairn_service::access::{BucketAction, BucketPermit, BucketRequest};
 use cairn_service::buckets::CreateBucket;
 use cairn_service::usage::{Holder, Quota, UsageError};
 use cairn_wire::metadata::Versioning;
@@ -20,12 +19,11 @@ use http::HeaderMap;
 use super::{Cursor, encryption, may_pass, plan, uploads};
 use crate::notifications::Notifications;
 
-/// What an import does to a bucket.
-const ACTIONS: [&str; 4] = [
-    "s3:PutBucketVersioning",
-    "s3:PutBucketObjectLockConfiguration",
-    "s3:PutBucketPolicy",
-    "s3:PutBucketCORS",
+/// What an import does to a bucket, besides enabling its versioning.
+const ACTIONS: [BucketAction; 3] = [
+    BucketAction::PutBucketObjectLockConfiguration,
+    BucketAction::PutBucketPolicy,
+    BucketAction::PutBucketCors,
 ];
 
 /// The settings that belong to one store: access control lists and inventories name its accounts, and replication rules
@@ -161,15 +159,16 @@ impl Bucket<'_> {
         Ok(failures)
     }
 
-    async fn access(&self) -> Result<BucketAccess, S3Error> {
-        let request = Request {
-            origin: self.work.origin,
-            actions: &ACTIONS,
-            bucket: self.to,
-            key: None,
-            expected_owner: None,
-        };
-        self.work.service.authorize(&request).await
+    async fn access(&self) -> Result<BucketPermit, S3Error> {
+        let service = self.work.service;
+        let request = BucketRequest::new(self.work.origin, self.to);
+        let permit = service
+            .authorize(&request, BucketAction::PutBucketVersioning)
+            .await?;
+        for action in ACTIONS {
+            service.permit_bucket(&permit, action.into()).await?;
+        }
+        Ok(permit)
     }
 
     async fn document(&self, parameter: &str) -> Result<Option<Bytes>, S3Error> {
@@ -225,7 +224,7 @@ impl Bucket<'_> {
     /// The others stay in the list of failures until it has their targets.
     async fn notify(
         &self,
-        access: &BucketAccess,
+        access: &BucketPermit,
         here: Option<Setting>,
         there: Notification,
     ) -> Result<(), S3Error> {

@@ -24,20 +24,13 @@ use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
-use cairn_service::access::Request;
+use cairn_service::access::BucketRequest;
 use cairn_service::{BucketAccess, Service};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use self::matching::{Finding, Own, match_versions};
 use super::{AT_ONCE, Import, Specification, TRIES, bucket, may_pass};
-
-/// What a comparison does to a bucket.
-const ACTIONS: [&str; 3] = [
-    "s3:ListBucketVersions",
-    "s3:GetObject",
-    "s3:GetObjectVersion",
-];
 
 /// The kind of job.
 #[derive(Debug)]
@@ -337,13 +330,7 @@ impl Kind for Compare {
             .open_foreign(&specification.access_key, sealed);
         let store = self.import.store(&specification, secret.await?)?;
         let to = BucketName::parse(&specification.to)?;
-        let request = Request {
-            origin: work.origin,
-            actions: &ACTIONS,
-            bucket: &to,
-            key: None,
-            expected_owner: None,
-        };
+        let request = BucketRequest::new(work.origin, &to);
         let comparison = Comparison {
             import: &self.import,
             service: work.service,
@@ -351,7 +338,7 @@ impl Kind for Compare {
             store: &store,
             from: &specification.bucket,
             to: &to,
-            access: work.service.authorize(&request).await?,
+            access: work.service.open_bucket(&request).await?,
             prefix: &specification.prefix,
             now: self.import.now(),
         };

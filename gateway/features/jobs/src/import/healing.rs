@@ -64,9 +64,10 @@ impl Transfer<'_> {
         copies: &[&Held],
     ) -> Result<bool, S3Error> {
         for copy in copies {
+            let access = missing.access.for_store();
             let unreadable = self
                 .service
-                .unreadable_parts(&missing.access, &missing.key, copy.id);
+                .unreadable_parts(&access, &missing.key, copy.id);
             if !unreadable.await?.content {
                 return Ok(true);
             }

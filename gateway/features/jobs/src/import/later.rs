@@ -77,7 +77,10 @@ impl Transfer<'_> {
         };
         for (version, held) in &missing.common {
             let Missing { access, key, .. } = missing;
-            let here = self.service.imported_version(access, key, held.id).await?;
+            let here = self
+                .service
+                .imported_version(&access.for_store(), key, held.id)
+                .await?;
             // An interrupted step may have left a version without its details.
             let is_due =
                 |here: &ImportedVersion| here.committed <= job.submitted || self.repeats.is_some();
@@ -98,7 +101,11 @@ impl Transfer<'_> {
         moved: &mut Moved,
     ) -> Result<(), S3Error> {
         let Missing { access, key, .. } = missing;
-        match self.service.imported_version(access, key, id).await? {
+        match self
+            .service
+            .imported_version(&access.for_store(), key, id)
+            .await?
+        {
             Some(here) => {
                 let updated = self.update(None, missing, version, id, &here);
                 self.note(updated.await, version, moved)
@@ -149,26 +156,22 @@ impl Transfer<'_> {
         };
         let headers = answer.headers();
         let id_text = id.to_string();
-        let object = |actions| ObjectRequest {
+        let object = ObjectRequest {
             key,
             version_id: Some(&id_text),
-            actions,
         };
         let tags = self.tags_there(version, headers, &here.tags).await?;
         if tags != here.tags && self.may_change(job, missing, here, Detail::Tags).await? {
-            let object = object(&["s3:PutObjectTagging"]);
             self.service.put_object_tags(access, object, &tags).await?;
         }
         // A locked version keeps its annotations, so they come first.
-        let object_of_annotations = object(&["s3:PutObjectAnnotation"]);
-        let difference =
-            self.annotations_differ(access, object_of_annotations, id, version, headers);
+        let difference = self.annotations_differ(access, object, id, version, headers);
         if let Some(difference) = difference.await?
             && self
                 .may_change(job, missing, here, Detail::Annotations)
                 .await?
         {
-            let copied = self.copy_annotations(access, object_of_annotations, version, &difference);
+            let copied = self.copy_annotations(access, object, version, &difference);
             copied.await?;
         }
         let there = ObjectHeaders::from_head(&plan::request(headers, 0)?)?.lock;
@@ -176,12 +179,10 @@ impl Transfer<'_> {
         if wanted.is_changed && self.may_change(job, missing, here, Detail::Lock).await? {
             let (service, retention) = (self.service, wanted.lock.retention);
             if retention != here.lock.retention {
-                let object = object(&["s3:PutObjectRetention"]);
                 let put = service.put_retention(access, object, retention, true);
                 put.await?;
             }
             if wanted.lock.legal_hold != here.lock.legal_hold {
-                let object = object(&["s3:PutObjectLegalHold"]);
                 let put = service.put_legal_hold(access, object, wanted.lock.legal_hold);
                 put.await?;
             }

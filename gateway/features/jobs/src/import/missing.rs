@@ -7,7 +7,7 @@ use cairn_s3::client::StoredVersion;
 use cairn_s3::conditions::DeleteConditions;
 use cairn_s3::{Code, ObjectKey, S3Error, VersionId};
 use cairn_service::BucketAccess;
-use cairn_service::access::Request;
+use cairn_service::access::{BucketRequest, ListParameters};
 use cairn_service::listings::ListObjects;
 use cairn_service::objects::DeleteObject;
 use cairn_wire::metadata::Versioning;
@@ -167,7 +167,10 @@ impl Transfer<'_> {
         key: &ObjectKey,
         version: &Held,
     ) -> Result<bool, S3Error> {
-        let committed = self.service.committed(access, key, version.id).await?;
+        let committed = self
+            .service
+            .committed(&access.for_store(), key, version.id)
+            .await?;
         Ok(committed.is_some_and(|time| time != version.modified))
     }
 
@@ -178,15 +181,9 @@ impl Transfer<'_> {
             return Ok(false);
         }
         // A policy can forbid this without forbidding the import.
-        let request = Request {
-            origin: self.origin,
-            actions: &["s3:DeleteObjectVersion"],
-            bucket: self.to,
-            key: Some(key),
-            expected_owner: None,
-        };
+        let request = BucketRequest::new(self.origin, self.to);
         let removed = async {
-            let access = self.service.authorize_write(&request).await?;
+            let access = self.service.open_for_write(&request).await?;
             let id = id.to_string();
             let delete = DeleteObject {
                 key,
@@ -269,6 +266,7 @@ impl Transfer<'_> {
 
     /// Returns the versions that the key has here, from the oldest to the newest.
     async fn held(&self, access: &BucketAccess, key: &ObjectKey) -> Result<Vec<Held>, S3Error> {
+        let access = &access.for_store();
         let mut held = Vec::new();
         let mut after: Option<String> = None;
         loop {
@@ -278,6 +276,7 @@ impl Transfer<'_> {
                 after: if after.is_some() { key.as_str() } else { "" },
                 limit: LIST_KEYS_MAX,
                 as_of: None,
+                sent: ListParameters::All,
             };
             let service = self.service;
             let page = service.list_object_versions(access, list, after.as_deref());

@@ -14,7 +14,7 @@ use cairn_s3::upload::Upload;
 use cairn_s3::{
     BucketName, Code, ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId,
 };
-use cairn_service::access::Request;
+use cairn_service::access::{self, BucketRequest};
 use cairn_service::objects::PutObject;
 use cairn_service::old_store::Fetched;
 use cairn_service::{BucketAccess, Service};
@@ -26,8 +26,6 @@ use super::later::Job;
 use super::missing::{Missing, Writing};
 use super::{Import, encryption, may_pass, plan, versions_of};
 
-/// What a transfer does to an object.
-const ACTIONS: [&str; 3] = ["s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"];
 /// A read waits for the transfer of objects up to this length.
 const AWAITED_LEN_MAX: u64 = 64 * MIB;
 
@@ -136,12 +134,15 @@ fn busy() -> S3Error {
 }
 
 /// Returns whether a transfer has failed because the key was changed here since, so that the versions have to be
-/// compared again, or because the bucket is gone.
+/// compared again, or because the bucket is gone. A policy of this store that denies the write counts too, so that what
+/// the policy protects is not replaced by a delete marker.
 fn is_about_key(error: &S3Error) -> bool {
-    matches!(
-        error.code(),
-        Code::PreconditionFailed | Code::NoSuchKey | Code::NoSuchUpload | Code::NoSuchBucket
-    )
+    let is_denied_here = error.code() == Code::AccessDenied && !is_fault(error);
+    is_denied_here
+        || matches!(
+            error.code(),
+            Code::PreconditionFailed | Code::NoSuchKey | Code::NoSuchUpload | Code::NoSuchBucket
+        )
 }
 
 /// Returns whether a transfer has failed because of this store, which an operator can repair. The versions that follow
@@ -262,8 +263,8 @@ impl Transfer<'_> {
             return Ok(());
         };
         for version in &missing.imported {
-            let service = self.service;
-            let committed = service.committed(&missing.access, &missing.key, version.id);
+            let (service, access) = (self.service, missing.access.for_store());
+            let committed = service.committed(&access, &missing.key, version.id);
             if committed.await?.is_some_and(|time| time > submitted) {
                 moved.objects += 1;
                 moved.bytes += version.length;
@@ -338,16 +339,14 @@ impl Transfer<'_> {
         Err(busy())
     }
 
-    /// Returns the permission to write an object.
+    /// Returns the bucket, unless the submitter cannot create this key at all.
     pub(super) async fn access(&self, key: &ObjectKey) -> Result<BucketAccess, S3Error> {
-        let request = Request {
-            origin: self.origin,
-            actions: &ACTIONS,
-            bucket: self.to,
-            key: Some(key),
-            expected_owner: None,
-        };
-        self.service.authorize_write(&request).await
+        let request = BucketRequest::new(self.origin, self.to);
+        let access = self.service.open_for_write(&request).await?;
+        self.service
+            .write_demands(&access, access::Writing::new(key))
+            .await?;
+        Ok(access)
     }
 
     async fn versions(&self, missing: &Missing<'_>, moved: &mut Moved) -> Result<(), S3Error> {

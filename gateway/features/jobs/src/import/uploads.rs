@@ -4,7 +4,7 @@ use cairn_identity::Origin;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error};
 use cairn_service::Service;
-use cairn_service::access::Request;
+use cairn_service::access::{BucketRequest, ListParameters};
 use cairn_service::uploads::{ListUploads, UploadMarker};
 
 /// Aborts the uploads of imports for keys with a prefix. Those of applications stay.
@@ -17,14 +17,9 @@ pub(super) async fn abort(
     bucket: &BucketName,
     prefix: &str,
 ) -> Result<(), S3Error> {
-    let request = Request {
-        origin,
-        actions: &["s3:ListBucketMultipartUploads"],
-        bucket,
-        key: None,
-        expected_owner: None,
-    };
-    let access = service.authorize(&request).await?;
+    let access = service
+        .open_bucket(&BucketRequest::new(origin, bucket))
+        .await?;
     let mut last: Option<UploadMarker> = None;
     loop {
         let after = last.as_ref();
@@ -34,16 +29,11 @@ pub(super) async fn abort(
             after_key: after.map_or("", |last| last.key.as_str()),
             after_upload: after.map(|last| last.upload_id.as_str()),
             limit: LIST_KEYS_MAX,
+            sent: ListParameters::All,
         };
         let page = service.list_multipart_uploads(&access, list).await?;
         for upload in page.uploads.into_iter().filter(|one| one.is_imported) {
             let key = ObjectKey::parse(upload.key)?;
-            let request = Request {
-                actions: &["s3:AbortMultipartUpload"],
-                key: Some(&key),
-                ..request
-            };
-            let access = service.authorize_write(&request).await?;
             let aborted = service.abort_multipart_upload(&access, &key, &upload.upload_id);
             match aborted.await {
                 Err(error) if error.code() != Code::NoSuchUpload => return Err(error),

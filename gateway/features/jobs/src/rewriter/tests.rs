@@ -115,6 +115,7 @@ impl Store {
             },
             key: &source.key,
             any_length: false,
+            directives: Default::default(),
             headers: None,
             redirect: None,
             tags: None,

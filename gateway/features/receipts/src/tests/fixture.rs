@@ -45,7 +45,7 @@ impl TestStore {
         gateway.create_versioned_bucket(LOGS).await;
         Self {
             receipts: new_receipts(&gateway),
-            photos: Subject::Bucket(gateway.access(PHOTOS).await),
+            photos: Subject::Bucket(gateway.access(PHOTOS).await.into_access()),
             _time: gateway.let_time_run(),
             gateway,
         }
@@ -63,7 +63,7 @@ impl TestStore {
         to: &str,
         keep_days: u64,
     ) -> Result<Report, ReceiptError> {
-        let subject = Subject::Bucket(self.gateway.access(bucket).await);
+        let subject = Subject::Bucket(self.gateway.access(bucket).await.into_access());
         let target = self.gateway.access(to).await;
         let enable = Enable {
             to: to.to_owned(),

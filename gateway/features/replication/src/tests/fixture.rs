@@ -8,8 +8,9 @@ use cairn_identity::{Origin, User};
 use cairn_objects::settings::{BucketEncryption, Setting};
 use cairn_objects::{ObjectKey, S3Error};
 use cairn_policy::Unknown;
+use cairn_service::Service;
+use cairn_service::access::BucketPermit;
 use cairn_service::testing::TestGateway;
-use cairn_service::{BucketAccess, Service};
 use cairn_telemetry::Registry;
 use cairn_wire::metadata::TrimChanges;
 use cairn_wire::metadata::entry::Command;
@@ -83,7 +84,7 @@ impl Fixture {
         }
     }
 
-    pub(super) async fn access(&self, bucket: &str, replica_of: Option<&str>) -> BucketAccess {
+    pub(super) async fn access(&self, bucket: &str, replica_of: Option<&str>) -> BucketPermit {
         let origin = self.origin(replica_of).await;
         self.gateway.access_as(&origin, bucket).await
     }

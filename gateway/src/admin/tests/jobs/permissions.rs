@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{ENABLED, counts, keys, show, steer, until, with_objects, work};
+use super::{ENABLED, counts, done, keys, put, show, steer, until, with_objects, work};
 use crate::fakes::{Got, Signer, Site};
 
 async fn iam(site: &Site, operation: &str, parameters: &Value) -> Value {
@@ -169,4 +169,174 @@ async fn a_fork_warns_that_it_lacks_the_policy() {
             .unwrap()
             .contains("does not have the bucket policy of bucket")
     );
+}
+
+async fn text(site: &Site, key: &str) -> String {
+    site.call(Method::GET, &format!("/bucket/{key}"), "")
+        .await
+        .text()
+}
+
+fn transfer(kind: &str, to: &Value) -> Value {
+    let objects = json!({"bucket": "bucket", "prefix": "in/"});
+    json!({"kind": kind, "specification": {"objects": objects, "to": to}})
+}
+
+#[tokio::test]
+async fn a_job_creates_write_once_objects_and_replaces_none() {
+    for job in [
+        transfer("copy", &json!({"bucket": "bucket", "prefix": "ledger/"})),
+        transfer("move", &json!({"prefix": "ledger/"})),
+    ] {
+        let site = with_objects(&["in/1", "in/2", "in/3", "ledger/2"]).await;
+        deny_writes(&site, "ledger/", &unless_conditional()).await;
+        let working = work(&site);
+        assert_eq!(counts(&done(&site, &job).await), [2, 8, 0, 1], "{job}");
+        for (key, expected) in [
+            ("ledger/1", "in/1"),
+            ("ledger/2", "ledger/2"),
+            ("ledger/3", "in/3"),
+            ("in/2", "in/2"),
+        ] {
+            assert_eq!(text(&site, key).await, expected, "{job}");
+        }
+        working.abort();
+    }
+}
+
+fn restoration() -> Value {
+    json!({"kind": "restore", "specification": {"objects": {"bucket": "bucket"}, "snapshot": "monday"}})
+}
+
+#[tokio::test]
+async fn a_restore_replaces_no_write_once_object() {
+    let site = with_objects(&["changed", "deleted"]).await;
+    snapshot(&site).await;
+    put(&site, "changed", "new").await;
+    site.call(Method::DELETE, "/bucket/deleted", "").await;
+    deny_writes(&site, "", &unless_conditional()).await;
+    let working = work(&site);
+    assert_eq!(counts(&done(&site, &restoration()).await), [1, 0, 0, 1]);
+    assert_eq!(
+        [text(&site, "changed").await, text(&site, "deleted").await],
+        ["new", "deleted"]
+    );
+    working.abort();
+}
+
+#[tokio::test]
+async fn jobs_see_the_encryption_and_the_tags_that_they_write() {
+    let tagged = json!({"Null": {"s3:RequestObjectTag/project": "true"}});
+    let encrypted = json!({"Null": {"s3:x-amz-server-side-encryption": "true"}});
+    for (condition, header) in [
+        (tagged, ("x-amz-tagging", "project=a")),
+        (encrypted, ("x-amz-server-side-encryption", "AES256")),
+    ] {
+        let site = with_objects(&["in/plain"]).await;
+        let written = site
+            .call_with(Method::PUT, "/bucket/in/fit", &[header], "fit")
+            .await;
+        assert_eq!(written.status, 200, "{}", written.text());
+        snapshot(&site).await;
+        deny_writes(&site, "", &condition).await;
+        let working = work(&site);
+        let copy = transfer("copy", &json!({"bucket": "bucket", "prefix": "out/"}));
+        assert_eq!(
+            counts(&done(&site, &copy).await),
+            [1, 3, 0, 1],
+            "{condition}"
+        );
+        assert_eq!(text(&site, "out/fit").await, "fit");
+        site.call(Method::DELETE, "/bucket/in/fit", "").await;
+        assert_eq!(
+            counts(&done(&site, &restoration()).await),
+            [2, 0, 0, 0],
+            "{condition}"
+        );
+        assert_eq!(keys(&site, "bucket").await, ["in/fit", "in/plain"]);
+        working.abort();
+    }
+}
+
+#[tokio::test]
+async fn a_restore_publishes_nothing_against_the_block() {
+    let site = Site::new(1, 0);
+    let ownership = [("x-amz-object-ownership", "ObjectWriter")];
+    assert_eq!(
+        site.call_with(Method::PUT, "/bucket", &ownership, "")
+            .await
+            .status,
+        200
+    );
+    let public = [("x-amz-acl", "public-read")];
+    assert_eq!(
+        site.call_with(Method::PUT, "/bucket/a", &public, "a")
+            .await
+            .status,
+        200
+    );
+    snapshot(&site).await;
+    site.call(Method::DELETE, "/bucket/a", "").await;
+    let block = "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>";
+    assert_eq!(
+        site.call(Method::PUT, "/bucket?publicAccessBlock", block)
+            .await
+            .status,
+        200
+    );
+    let working = work(&site);
+    assert_eq!(counts(&done(&site, &restoration()).await), [0, 0, 0, 1]);
+    assert!(keys(&site, "bucket").await.is_empty());
+    working.abort();
+}
+
+#[tokio::test]
+async fn a_job_works_in_a_home_folder_and_tells_nothing_about_others() {
+    let site = with_objects(&["home/app/a", "home/bob/a"]).await;
+    let own = json!({"StringLike": {"s3:prefix": "home/${aws:username}/*"}});
+    let statements = json!([
+        {"Effect": "Allow", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::bucket", "Condition": own},
+        {"Effect": "Allow", "Action": "s3:*", "Resource": "arn:aws:s3:::bucket/home/${aws:username}/*"},
+        {"Effect": "Allow", "Action": "s3:CreateJob", "Resource": "*"},
+    ]);
+    let key = app(&site, &statements).await;
+    let working = work(&site);
+    for prefix in ["", "home/", "home/bob/"] {
+        assert_eq!(
+            submit_as(&site, &key, &deletion("job", prefix))
+                .await
+                .status,
+            403,
+            "{prefix}"
+        );
+    }
+    assert_eq!(
+        submit_as(&site, &key, &deletion("job", "home/app/"))
+            .await
+            .status,
+        201
+    );
+    assert_eq!(counts(&until(&site, "job", "done").await), [1, 10, 0, 0]);
+    assert_eq!(keys(&site, "bucket").await, ["home/bob/a"]);
+    // The failures of a list do not show which of its names exist.
+    for (kind, mut specification) in [
+        ("delete", json!({})),
+        ("tag", json!({"replace": true})),
+        ("verify", json!({})),
+        (
+            "copy",
+            json!({"to": {"bucket": "bucket", "prefix": "home/app/"}}),
+        ),
+    ] {
+        specification["objects"] =
+            json!({"bucket": "bucket", "list": {"text": "home/bob/a\nhome/bob/b\n"}});
+        let job =
+            json!({"kind": kind, "name": format!("{kind}-list"), "specification": specification});
+        assert_eq!(submit_as(&site, &key, &job).await.status, 201, "{kind}");
+        until(&site, &format!("{kind}-list"), "done").await;
+        let target = format!("/v1/jobs/{kind}-list/failures");
+        let failures = site.call(Method::GET, &target, "").await.text();
+        assert_eq!(failures.matches(",AccessDenied,").count(), 2, "{failures}");
+    }
+    working.abort();
 }

@@ -9,13 +9,13 @@ use cairn_s3::client::StoredVersion;
 use cairn_s3::head::FromHead as _;
 use cairn_s3::object_headers::ObjectHeaders;
 use cairn_s3::{Code, ObjectKey, ObjectTags, S3Error, Timestamp};
-use cairn_service::access::Request;
+use cairn_service::access::BucketRequest;
 use cairn_service::objects::{FoundFor, ReadObject, Version};
 use futures_util::StreamExt as _;
 use http::HeaderMap;
 
+use super::Comparison;
 use super::matching::Own;
-use super::{ACTIONS, Comparison};
 use crate::import::plan;
 
 /// The storage class of objects without one.
@@ -36,16 +36,10 @@ impl Comparison<'_> {
         if plan::replaced(there, answer.headers()).is_some() {
             return Ok(Some(since(there)));
         }
-        let request = Request {
-            origin: self.work.origin,
-            actions: &ACTIONS,
-            bucket: self.to,
-            key: Some(key),
-            expected_owner: None,
-        };
+        let request = BucketRequest::new(self.work.origin, self.to);
         let found = self
             .service
-            .find_object(&request, Version::Id(here.id), FoundFor::Bytes);
+            .find_object(&request, key, Version::Id(here.id), FoundFor::Bytes);
         let (access, found) = found.await?;
         let read = self
             .service

@@ -2,6 +2,7 @@
 
 use cairn_model::limits::{IMPORTED_VERSIONS_MAX, LIST_KEYS_MAX};
 use cairn_s3::{Code, S3Error};
+use cairn_service::access::ListParameters;
 use cairn_service::listings::ListObjects;
 
 use super::matching::Own;
@@ -20,6 +21,7 @@ impl Comparison<'_> {
                 after: &after,
                 limit: LIST_KEYS_MAX,
                 as_of: None,
+                sent: ListParameters::All,
             };
             let page = self
                 .service

@@ -184,7 +184,6 @@ impl Writer<'_> {
             let object = ObjectRequest {
                 key: &key(&name),
                 version_id: None,
-                actions: &["s3:DeleteObjectAnnotation"],
             };
             let annotation = AnnotationName::parse(&annotation).unwrap();
             let service = &gateway.service;
@@ -204,7 +203,6 @@ impl Writer<'_> {
         let object = ObjectRequest {
             key: &key(&name),
             version_id: None,
-            actions: &["s3:PutObjectTagging"],
         };
         let tagged = gateway.service.put_object_tags(&access, object, &tags);
         tagged.await.unwrap();
