@@ -164,6 +164,19 @@ def test_only_an_interruption_leaves_leases(command, proxy, iam, bucket, url, st
         assert stored("a") == content + end and leased() == before
 
 
+@pytest.mark.parametrize("size, options", [(10, []), (MIB, []), (9 * MIB, ["--sse=AES256"])])
+def test_a_write_once_object_is_created_and_not_replaced(command, s3, bucket, url, stored, tmp_path, size, options):
+    condition = {"Null": {"s3:if-none-match": "true"}, "Bool": {"s3:ObjectCreationOperation": "true"}}
+    denial = {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/*"}
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": denial | {"Condition": condition}}))
+    write(tmp_path, {"a": (content := noise(bucket, size))})
+    done = command("cp", "a", url, *options)
+    assert options or "travels whole" not in done.stderr
+    write(tmp_path, {"a": content + b"more"})
+    assert "AccessDenied" in command("cp", "a", url, *options, code=1).stderr
+    assert stored("a") == content
+
+
 def test_a_file_beyond_the_quota_does_not_travel(command, proxy, bucket, url, tmp_path):
     cairn("admin", "bucket", "quota", bucket, "--bytes", "2MB")
     for size, options in [(3, []), (9, []), (9, ["--sse=AES256"])]:

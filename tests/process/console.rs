@@ -3,6 +3,7 @@
 mod buckets;
 mod compression;
 mod persons;
+mod policies;
 mod renames;
 mod search;
 mod sites;

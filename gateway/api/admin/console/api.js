@@ -132,10 +132,24 @@ export const checksum = (text) => {
 export const store = (bucket, query, document, key = '', headers = {}) =>
   s3('PUT', bucket, key, { query, body: document, headers: { ...checksum(document), ...headers } })
 
-// Returns which of some actions the user may carry out.
+// Returns which of some actions the user may carry out. A write counts if it is allowed with `writeHeaders`.
 export const allowed = async (actions, place = {}) => {
   const answer = await json('POST', '/v1/permissions', { actions, ...place })
-  return new Set(answer.allowed)
+  return new Set([...answer.allowed, ...(answer.upload_headers ? ['s3:PutObject'] : [])])
+}
+
+// Returns the headers that policies demand of a write: an encryption, or `If-None-Match` for write-once objects.
+export const writeHeaders = async (bucket, key) =>
+  (await json('POST', '/v1/permissions', { actions: ['s3:PutObject'], bucket, key })).upload_headers ?? {}
+
+// Awaits a write with these headers, and explains why it could not replace an object.
+export const written = async (headers, answer) => {
+  try {
+    return await answer
+  } catch (error) {
+    if (error.code !== 'PreconditionFailed' || !headers['if-none-match']) throw error
+    throw new ServerError(error.status, error.code, 'The object exists, and a policy does not allow replacing it.')
+  }
 }
 
 // Returns whether the user has an operator action, such as `ReadCluster`.

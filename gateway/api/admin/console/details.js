@@ -1,6 +1,6 @@
 // The details of an object: what it is, a preview, its versions, tags, and links to it.
 
-import { link, s3, store, xml } from './api.js'
+import { link, s3, store, writeHeaders, written, xml } from './api.js'
 import { button, check, copy, empty, field, h, select, show, sure, tabs, tell } from './dom.js'
 import { deleteKeys } from './deletions.js'
 import { bytes, exactTime, time } from './format.js'
@@ -115,7 +115,9 @@ const metadata = ({ bucket, key, version }, headers, { may, changed }) => {
   const save = async () => {
     // See above for `no-store`.
     const kept = REPEATED.filter((name) => headers.get(name) && headers.get(name) !== 'no-store').map((name) => [name, headers.get(name)])
-    await s3('PUT', bucket, key, { headers: {
+    const demanded = await writeHeaders(bucket, key)
+    await written(demanded, s3('PUT', bucket, key, { headers: {
+      ...demanded,
       ...Object.fromEntries(kept),
       ...Object.fromEntries(readPairs(lines).map(([name, value]) => [OWN + name, value])),
       'content-type': type.value.trim() || 'application/octet-stream',
@@ -124,7 +126,7 @@ const metadata = ({ bucket, key, version }, headers, { may, changed }) => {
       'x-amz-copy-source-if-match': headers.get('etag'),
       'x-amz-metadata-directive': 'REPLACE',
       'x-amz-storage-class': headers.get('x-amz-storage-class') ?? 'STANDARD',
-    } })
+    } }))
     tell('Metadata saved')
     await changed()
   }

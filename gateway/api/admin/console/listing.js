@@ -20,7 +20,8 @@ const describe = (object) => ({
 // Reads a page of names. `delimiter` is '/' for one folder, and empty for everything below it. `versions` asks for all
 // versions, and `asOf` for the objects at an earlier time. `next` is what the page before has returned as `next`.
 export const readPage = async ({ bucket, prefix, delimiter = '', versions, asOf, next }, signal) => {
-  const query = { delimiter, 'encoding-type': 'url', prefix, ...next, ...(versions ? { versions: true } : { 'list-type': '2' }) }
+  // Policies for home folders allow the top of a bucket by an empty prefix, which is not the same as none.
+  const query = { delimiter, 'encoding-type': 'url', prefix: prefix || true, ...next, ...(versions ? { versions: true } : { 'list-type': '2' }) }
   const page = await xml('GET', bucket, '', { query, signal, headers: past(asOf) })
   const names = versions ? ['Version', 'DeleteMarker'] : ['Contents']
   const following = versions

@@ -341,7 +341,7 @@ class Browser {
       if (this.asOf) await this.travel()
     }
     if (!isOpen) return close()
-    const chooser = await timeChooser(this.bucket, { at: this.asOf, changed: (time) => this.travel(time).catch(fail), close })
+    const chooser = await timeChooser(this.bucket, { folder: this.folder, at: this.asOf, changed: (time) => this.travel(time).catch(fail), close })
     if (!chooser) return undefined
     show(this.time, chooser).hidden = false
     toggle.setAttribute('aria-pressed', 'true')

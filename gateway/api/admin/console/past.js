@@ -1,6 +1,6 @@
 // Chooses a time in the past of a bucket, and brings back what it had then.
 
-import { json, s3, xml } from './api.js'
+import { json, s3, writeHeaders, written, xml } from './api.js'
 import { button, h, sure, tell } from './dom.js'
 import { exactTime, plural } from './format.js'
 import { past } from './listing.js'
@@ -21,7 +21,8 @@ export const source = (bucket, key, version) =>
 // Makes a version the current one again. The copy shares its data.
 export const restoreVersion = async (bucket, key, { version, size }) => {
   if (size > COPY_MAX) throw new Error('To restore a version larger than 5 GiB, use a job: cairn admin job submit restore')
-  await s3('PUT', bucket, key, { headers: { 'x-amz-copy-source': source(bucket, key, version) } })
+  const headers = { ...await writeHeaders(bucket, key), 'x-amz-copy-source': source(bucket, key, version) }
+  await written(headers, s3('PUT', bucket, key, { headers }))
 }
 
 // Returns the version that an object had at a time.
@@ -29,9 +30,9 @@ export const versionAt = async (bucket, key, asOf) =>
   (await s3('HEAD', bucket, key, { headers: past(asOf) })).headers.get('x-amz-version-id')
 
 // Returns the first time that a bucket remembers, or undefined if it has no past.
-const beginning = async (bucket) => {
+const beginning = async (bucket, folder) => {
   try {
-    await xml('GET', bucket, '', { query: { 'list-type': '2', 'max-keys': '1' }, headers: past('1970-01-02T00:00:00Z') })
+    await xml('GET', bucket, '', { query: { 'list-type': '2', 'max-keys': '1', delimiter: '/', prefix: folder || true }, headers: past('1970-01-02T00:00:00Z') })
   } catch (error) {
     const earliest = new Date(error.details?.Earliest ?? NaN)
     if (!error.details?.Earliest) throw error
@@ -44,8 +45,8 @@ const beginning = async (bucket) => {
 const local = (time) => new Date(time - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
 
 // Creates the controls. `at` is the time that is shown first, and `changed` gets each chosen one, or undefined for the present.
-export const timeChooser = async (bucket, { at, changed, close }) => {
-  const first = await beginning(bucket)
+export const timeChooser = async (bucket, { folder, at, changed, close }) => {
+  const first = await beginning(bucket, folder)
   if (!first) {
     tell('This bucket has no history yet: versioning is off or was only just enabled.')
     return undefined

@@ -1,7 +1,7 @@
 // Uploads files, large ones in parts. A lost connection is waited for. An upload that was interrupted in another way
 // continues when the same file is chosen again, also after the page was closed.
 
-import { errorOf, path, renew, s3, ServerError, unless, xml } from './api.js'
+import { errorOf, path, renew, s3, ServerError, unless, writeHeaders, written, xml } from './api.js'
 import { button, h, icon, show, sure } from './dom.js'
 import { bytes, duration, plural } from './format.js'
 import { all, text, write } from './xml.js'
@@ -40,14 +40,14 @@ const PASSING = [0, 408, 429, 500, 502, 503, 504]
 const partLength = (size) => Math.max(SINGLE, Math.ceil(size / PARTS_MAX / MIB) * MIB)
 
 // Sends bytes and reports the progress, which `fetch` cannot do.
-const send = (url, body, type, { signal, progress }) =>
+const send = (url, body, headers, { signal, progress }) =>
   new Promise((resolve, reject) => {
     signal.throwIfAborted()
     const request = new XMLHttpRequest()
     const stop = () => request.abort()
     request.open('PUT', url)
     request.setRequestHeader('x-cairn-console', '1')
-    if (type) request.setRequestHeader('content-type', type)
+    for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value)
     request.upload.onprogress = (event) => progress(event.loaded)
     request.onload = () => {
       renew()
@@ -126,8 +126,10 @@ class Upload {
     this.obstacle = undefined
     this.enter('running')
     try {
-      if (this.file.size <= SINGLE) await this.sendPart(0, path(this.bucket, this.key), this.file, this.file.type)
-      else await this.sendParts()
+      const demanded = await this.persist(() => writeHeaders(this.bucket, this.key))
+      const headers = { ...demanded, ...(this.file.type && { 'content-type': this.file.type }) }
+      const isSingle = this.file.size <= SINGLE
+      await written(headers, isSingle ? this.sendPart(0, path(this.bucket, this.key), this.file, headers) : this.sendParts(headers))
       this.enter('done')
     } catch (error) {
       if (this.state === 'cancelled') return
@@ -155,7 +157,7 @@ class Upload {
     }
   }
 
-  sendPart(part, url, body, type) {
+  sendPart(part, url, body, headers = {}) {
     const progress = (loaded) => {
       queue.measure(loaded - (this.sent.get(part) ?? 0))
       this.sent.set(part, loaded)
@@ -163,7 +165,7 @@ class Upload {
     }
     return this.persist(async () => {
       try {
-        const etag = await send(url, body, type, { signal: this.control.signal, progress })
+        const etag = await send(url, body, headers, { signal: this.control.signal, progress })
         progress(body.size)
         return etag
       } catch (error) {
@@ -173,10 +175,11 @@ class Upload {
     })
   }
 
-  async sendParts() {
+  // The condition belongs to the completion, and the other headers to the beginning.
+  async sendParts({ 'if-none-match': condition, ...described }) {
     const length = partLength(this.file.size)
     const count = Math.ceil(this.file.size / length)
-    const etags = await this.begin()
+    const etags = await this.begin(described)
     const missing = Array.from({ length: count }, (_, index) => index + 1).filter((part) => !etags.has(part))
     const work = async () => {
       for (let part = missing.shift(); part; part = missing.shift()) {
@@ -189,21 +192,21 @@ class Upload {
     const parts = [...etags].sort(([one], [other]) => one - other).map(([part, etag]) => ({ PartNumber: part, ETag: etag }))
     const body = write('CompleteMultipartUpload', { Part: parts })
     const query = { uploadId: this.id }
+    const headers = condition ? { 'if-none-match': condition } : {}
     // A checksum in this request would be that of the whole object.
-    const answer = await this.persist(() => xml('POST', this.bucket, this.key, { query, body }))
+    const answer = await this.persist(() => xml('POST', this.bucket, this.key, { query, body, headers }))
     // A long completion answers before it is known whether it succeeds.
     if (answer.localName === 'Error') throw new Error(text(answer, 'Message'))
     this.forget()
   }
 
   // Begins an upload or continues an earlier one. Returns the ETags of the parts that the server has.
-  async begin() {
+  async begin(headers) {
     this.id ??= remembered()[this.name]
     const etags = this.id && await this.persist(() => this.stored())
     this.before = this.loaded
     if (etags) return etags
     this.sent.clear()
-    const headers = this.file.type ? { 'content-type': this.file.type } : {}
     const begun = await this.persist(() => xml('POST', this.bucket, this.key, { query: { uploads: true }, headers }))
     this.id = text(begun, 'UploadId')
     remember({ ...remembered(), [this.name]: this.id })

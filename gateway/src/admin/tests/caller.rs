@@ -75,3 +75,55 @@ async fn unclear_questions_are_refused() {
         assert_eq!(got.status, status, "{question}");
     }
 }
+
+#[tokio::test]
+async fn a_caller_learns_the_headers_that_an_upload_needs() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let required = |resource: &str, key: &str| {
+        json!({
+            "Effect": "Deny", "Principal": "*", "Action": "s3:PutObject",
+            "Resource": format!("arn:aws:s3:::bucket/{resource}"), "Condition": {"Null": {key: "true"}},
+        })
+    };
+    let policy = json!({"Statement": [
+        required("*secret*", "s3:x-amz-server-side-encryption"),
+        required("*once*", "s3:if-none-match"),
+        required("tagged", "s3:RequestObjectTag/a"),
+    ]});
+    let set = site
+        .call(Method::PUT, "/bucket?policy", policy.to_string())
+        .await;
+    assert_eq!(set.status, 204, "{}", set.text());
+    // A request in S3 must name the encryption although the bucket has it as its default.
+    let default = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+        <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
+    assert_eq!(
+        site.call(Method::PUT, "/bucket?encryption", default)
+            .await
+            .status,
+        200
+    );
+    let encryption = "x-amz-server-side-encryption";
+    for (key, expected) in [
+        ("plain", json!({"allowed": ["s3:PutObject"]})),
+        ("tagged", json!({"allowed": []})),
+        (
+            "once",
+            json!({"allowed": [], "upload_headers": {"if-none-match": "*"}}),
+        ),
+        (
+            "secret",
+            json!({"allowed": [], "upload_headers": {encryption: "AES256"}}),
+        ),
+        (
+            "secret-once",
+            json!({"allowed": [], "upload_headers": {encryption: "AES256", "if-none-match": "*"}}),
+        ),
+    ] {
+        let question = json!({"bucket": "bucket", "key": key, "actions": ["s3:PutObject"]});
+        let got = site
+            .call(Method::POST, "/v1/permissions", question.to_string())
+            .await;
+        assert_eq!(json_of(&got), expected, "{key}");
+    }
+}

@@ -1,5 +1,6 @@
 //! `/v1/caller` and `/v1/permissions`: the identity of the caller, and what it may do.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -7,8 +8,9 @@ use axum::extract::State;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_policy::Resource;
 use cairn_requests::{json, trail};
+use cairn_s3::encryption::RequestedEncryption;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error};
-use cairn_service::access::BucketRequest;
+use cairn_service::access::{BucketRequest, Entry, Writing};
 use cairn_service::{BucketAccess, Service};
 use http::{Request, Response, StatusCode};
 use serde::Deserialize;
@@ -55,7 +57,11 @@ impl Question {
             }
         };
         let key = self.key.clone().map(ObjectKey::parse).transpose()?;
-        let request = BucketRequest::new(origin, &name);
+        // The client goes on with S3 requests, in which the defaults of the bucket do not count as named.
+        let request = BucketRequest {
+            entry: Entry::S3,
+            ..BucketRequest::new(origin, &name)
+        };
         let access = Box::new(service.open_bucket(&request).await?);
         Ok(Place::Bucket(access, key))
     }
@@ -89,6 +95,39 @@ impl Place {
                 _ => Err(refused),
             },
         }
+    }
+
+    /// Returns the headers with which a denied upload would be allowed. There are none if no header helps.
+    async fn upload_headers(
+        &self,
+        service: &Service,
+    ) -> Result<BTreeMap<&'static str, String>, S3Error> {
+        const ENCRYPTION: &str = "x-amz-server-side-encryption";
+        let mut headers = BTreeMap::new();
+        let Self::Bucket(access, Some(key)) = self else {
+            return Ok(headers);
+        };
+        let demands = match service.write_demands(access, Writing::new(key)).await {
+            Err(refused) if refused.status() < 500 => return Ok(headers),
+            demands => demands?,
+        };
+        match demands.encryption {
+            Some(RequestedEncryption::S3) => {
+                headers.insert(ENCRYPTION, "AES256".to_owned());
+            }
+            Some(RequestedEncryption::Kms(kms)) => {
+                headers.insert(ENCRYPTION, "aws:kms".to_owned());
+                headers.extend(
+                    kms.key
+                        .map(|id| ("x-amz-server-side-encryption-aws-kms-key-id", id)),
+                );
+            }
+            Some(RequestedEncryption::Customer(_)) | None => {}
+        }
+        if demands.only_creates {
+            headers.insert("if-none-match", "*".to_owned());
+        }
+        Ok(headers)
     }
 }
 
@@ -142,11 +181,18 @@ pub(crate) async fn permissions(
     }
     let service = &gateway.service;
     let place = question.place(service, &origin).await?;
-    let mut allowed = Vec::new();
+    let (mut allowed, mut headers) = (Vec::new(), BTreeMap::new());
     for action in &question.actions {
         if place.allows(service, &origin, action).await? {
             allowed.push(action);
+        } else if action == "s3:PutObject" {
+            headers = place.upload_headers(service).await?;
         }
     }
-    Ok(json::answer(StatusCode::OK, &json!({ "allowed": allowed })))
+    let answer = if headers.is_empty() {
+        json!({ "allowed": allowed })
+    } else {
+        json!({ "allowed": allowed, "upload_headers": headers })
+    };
+    Ok(json::answer(StatusCode::OK, &answer))
 }
