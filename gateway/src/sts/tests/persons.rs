@@ -442,6 +442,40 @@ async fn an_administrator_of_users_cannot_take_over_a_key_or_a_provider() {
     assert_eq!(deleted.status, 200, "{}", deleted.text());
     let created = ask(&office.site, "iam", &admin, "CreateAccessKey", &[record]).await;
     assert!(created.status.is_client_error(), "{}", created.text());
+    let tomorrow = cairn_s3::Timestamp::from_millis(admin.now_ms + 86_400_000).to_iso8601();
+    let limited = [record, ("Expiration", tomorrow.as_str())];
+    let created = ask(&office.site, "iam", &admin, "CreateAccessKey", &limited).await;
+    assert_eq!(created.status, 403, "{}", created.text());
+}
+
+#[tokio::test]
+async fn a_claim_can_make_a_person_an_administrator() {
+    let office = Office::open().await;
+    let reads = statement("Allow", "cairn.admin:Read*", "*");
+    office.add_policy("s3-ops", &[reads]).await;
+    let denies = statement("Deny", "*", "*");
+    office.add_policy("s3-away", &[denies]).await;
+    office
+        .add_policy("s3-all", &[statement("Allow", "*", "*")])
+        .await;
+    let status = async |signer: &Signer| {
+        let got = office.call(signer, Method::GET, "/v1/cluster", &Value::Null);
+        got.await.status
+    };
+    let session = office.sign_in("one", &["s3-ops"]).await;
+    assert_eq!(status(&session).await, 200);
+    assert_eq!(status(&office.key(&session, &json!({})).await).await, 200);
+    assert_eq!(
+        status(&office.sign_in("two", &["s3-ops", "s3-away"]).await).await,
+        403
+    );
+    let wide = office.sign_in("three", &["s3-all"]).await;
+    assert_eq!(status(&wide).await, 403);
+    for (policy, expected) in [("s3-ops", 403), ("s3-away", 403), ("s3-red", 200)] {
+        let deleted = json!({ "PolicyArn": format!("{POLICIES}/{policy}") });
+        let got = office.call(&wide, Method::POST, "/v1/iam/DeletePolicy", &deleted);
+        assert_eq!(got.await.status, expected, "{policy}");
+    }
 }
 
 #[tokio::test]

@@ -201,15 +201,18 @@ impl Change<'_> {
     ) -> Option<(&'static str, String)> {
         let mut own = caller.limited().into_iter().flat_map(|one| &one.policies);
         let is_administrator = own.any(|policy| policy.first_operator_action().is_some());
-        let is_exempt = |id: &str| is_administrator && self.is_own_key(id, &caller.unique_id());
+        let caller = caller.unique_id();
+        let is_exempt = |id: &str| is_administrator && self.is_own_key(id, &caller);
+        // A personal key gets whatever the source of its person grants later, without a change that is compared here.
+        let users = UserDocument::all(self.after.directory);
+        let mut holders = self.new_secrets().filter_map(|id| users.get(id));
+        let personal =
+            holders.find(|user| user.person.is_some() && user.owner_id() != Some(caller.as_str()));
+        if let Some(key) = personal {
+            return Some(("personal key", key.name.clone()));
+        }
         // A secret key can be replaced without a change of its user's record.
-        let keys = self.after.directory.key_changes.iter();
-        let keys = keys.filter_map(|change| match change {
-            KeyChange::Create { user, .. } => Some((UserDocument::KIND, user.as_str())),
-            KeyChange::SetStatus { .. }
-            | KeyChange::Remove { .. }
-            | KeyChange::RequireAccountKey { .. } => None,
-        });
+        let keys = self.new_secrets().map(|id| (UserDocument::KIND, id));
         let records = records.iter().map(|one| (one.kind, one.name.as_str()));
         records
             .chain(keys)
@@ -219,6 +222,17 @@ impl Change<'_> {
                 let found = found.or_else(|| self.after.find(kind, id));
                 found.or_else(|| self.before.find_loose(kind, id))
             })
+    }
+
+    /// Returns the IDs of the users that get a secret key.
+    fn new_secrets(&self) -> impl Iterator<Item = &str> {
+        let keys = self.after.directory.key_changes.iter();
+        keys.filter_map(|change| match change {
+            KeyChange::Create { user, .. } => Some(user.as_str()),
+            KeyChange::SetStatus { .. }
+            | KeyChange::Remove { .. }
+            | KeyChange::RequireAccountKey { .. } => None,
+        })
     }
 
     /// Returns whether a change of a user concerns only the keys of the caller, which have no more rights than the caller.
