@@ -99,6 +99,7 @@ operations! {
     GET "info-access-key" access_keys::show;
     GET "list-service-accounts" access_keys::list;
     GET "list-access-keys-bulk" access_keys::list_bulk;
+    GET "idp/openid/list-access-keys-bulk" access_keys::list_openid;
     PUT "set-bucket-quota" quotas::set;
     GET "get-bucket-quota" quotas::show;
 }

@@ -23,7 +23,7 @@ use super::users;
 
 pub(super) use change::{remove, update};
 pub(super) use create::create;
-pub(super) use show::{info, list, list_bulk, show};
+pub(super) use show::{info, list, list_bulk, list_openid, show};
 
 /// The tag with the name of an access key.
 const NAME: &str = "minio:name";

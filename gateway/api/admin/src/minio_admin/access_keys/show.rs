@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_identity::iam::Directory;
+use cairn_identity::person::{Person, Source};
 use cairn_policy::minio;
 use cairn_s3::Timestamp;
 use serde_json::{Map, Value, json};
@@ -158,4 +159,50 @@ pub(in crate::minio_admin) async fn list_bulk(ask: &Ask<'_>) -> Result<Reply, Ad
         }
     }
     Ok(Reply::Sealed(Value::Object(listed)))
+}
+
+/// `GET idp/openid/list-access-keys-bulk?users=SUBJECT&all=true&listType=TYPE`. Each provider counts as a configuration.
+pub(in crate::minio_admin) async fn list_openid(ask: &Ask<'_>) -> Result<Reply, AdminError> {
+    let query = ask.head.query();
+    let with_keys = matches!(query.get("listType"), None | Some("all" | "svcacc-only"));
+    let is_wanted = |person: &Person| match query.get("all") {
+        Some("true") => true,
+        _ if query.has("users") => query
+            .all("users")
+            .any(|name| name == person.subject || name == person.id()),
+        _ => ask
+            .origin
+            .user
+            .person()
+            .is_some_and(|own| own.is_same(person)),
+    };
+    let keys = Visible::read(ask, LIST).await?.keys(ask);
+    let mut providers: BTreeMap<&str, BTreeMap<&str, (&Person, Vec<Value>)>> = BTreeMap::new();
+    for key in &keys {
+        if let Some(person) = key.user.person.as_ref().filter(|person| is_wanted(person))
+            && let Source::Provider(issuer) = person.source()
+        {
+            let persons = providers.entry(issuer).or_default();
+            let (_, own) = persons
+                .entry(&person.subject)
+                .or_insert((person, Vec::new()));
+            if with_keys {
+                own.push(describe(ask, key));
+            }
+        }
+    }
+    let user = |(person, own): (&Person, Vec<Value>)| {
+        json!({
+            "minioAccessKey": person.id(),
+            "ID": person.subject,
+            "readableName": person.name,
+            "serviceAccounts": own,
+            "stsKeys": [],
+        })
+    };
+    let listed = providers.into_iter().map(|(issuer, persons)| {
+        let users: Vec<Value> = persons.into_values().map(user).collect();
+        json!({ "configName": issuer, "users": users })
+    });
+    Ok(Reply::Sealed(listed.collect()))
 }
