@@ -20,9 +20,10 @@ pub fn own_policies(user: &User) -> Policies<'_> {
     Policies {
         identity: limited.map_or(user.policies.as_slice(), |limited| &limited.policies),
         session: session.and_then(|session| session.policies.as_deref()),
-        lacks_claims: limited.is_some_and(|limited| {
-            matches!(limited.kind, LimitedKind::RoleSession { claims: None, .. })
-        }),
+        lacks_claims: match limited.map(|limited| &limited.kind) {
+            Some(LimitedKind::RoleSession { claims: None, .. }) => cairn_policy::UnknownClaims::All,
+            _ => cairn_policy::UnknownClaims::None,
+        },
         delegation: limited.and_then(|limited| limited.delegation.as_deref()),
         ..Policies::default()
     }

@@ -9,6 +9,8 @@
 //! A session token has room for only a few claims. A Deny that tests another claim would have no effect, so such a policy
 //! is refused.
 
+use std::borrow::Cow;
+
 use crate::fault::quoted;
 use crate::keys::Key;
 use crate::statements::Statements;
@@ -20,7 +22,8 @@ pub const JWT: &str = "jwt";
 /// Stands for the directory in a key, as in MinIO.
 pub const LDAP: &str = "ldap";
 /// What is known about a person of the directory.
-const OF_DIRECTORY: [&str; 3] = ["user", "username", GROUPS];
+const OF_DIRECTORY: [&str; 3] = ["user", USERNAME, GROUPS];
+const USERNAME: &str = "username";
 const GROUPS: &str = "groups";
 
 /// Parses a key that begins with `jwt:` or `ldap:`. Returns `None` for any other key.
@@ -39,6 +42,40 @@ pub(crate) fn parse(name: &str) -> Option<Result<Key, String>> {
 /// Returns whether a claim can have several values.
 pub(crate) fn is_list(source: &str, claim: &str) -> bool {
     source == LDAP && claim == GROUPS
+}
+
+/// Returns the value of a condition in the letter case of its key. Distinguished names are normalised to lower case, and a
+/// Deny must not miss because a policy spells a name as the directory does.
+pub(crate) fn comparable<'t>(key: &Key, text: &'t str) -> Cow<'t, str> {
+    let is_dn =
+        matches!(key, Key::Claim(source, claim) if **source == *LDAP && **claim != *USERNAME);
+    if is_dn && !text.contains("${") {
+        text.to_lowercase().into()
+    } else {
+        text.into()
+    }
+}
+
+/// The claims that a caller has but its session does not tell. A statement that denies something depending on them applies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum UnknownClaims {
+    /// The session tells all.
+    #[default]
+    None,
+    /// The session does not say who has signed in at the identity provider. Older releases issue such sessions.
+    All,
+    /// The session has no room for all groups of a person of the directory.
+    Groups,
+}
+
+impl UnknownClaims {
+    pub(crate) fn include(self, key: &Key) -> bool {
+        match (self, key) {
+            (Self::All, Key::Claim(..)) => true,
+            (Self::Groups, Key::Claim(source, claim)) => is_list(source, claim),
+            _ => false,
+        }
+    }
 }
 
 fn never_has_a_value(known: &[&str]) -> String {

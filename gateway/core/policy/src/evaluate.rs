@@ -20,6 +20,7 @@ use crate::acl::{Acl, Listed, permission};
 use crate::actions::ACTION_MAX;
 use crate::bytes::Joined;
 use crate::caller::{Caller, Identity, Member};
+use crate::claims::UnknownClaims;
 use crate::delegation::{Alias, Delegation};
 use crate::document::Policy;
 use crate::principals::Reach;
@@ -45,9 +46,8 @@ pub struct Policies<'a> {
     /// Whether a caller needs the permission of its own account to assume a role of another one, even if the role names
     /// the caller. Accounts from Ceph, which does not ask for it, are exempt.
     pub needs_consent: bool,
-    /// Whether the caller has signed in at an identity provider, but its session does not say as whom. Older releases issue
-    /// such sessions. A statement that denies something to some subjects then applies.
-    pub lacks_claims: bool,
+    /// The claims about the caller that its session lacks.
+    pub lacks_claims: UnknownClaims,
     /// What a service account or a session without a role adds.
     pub delegation: Option<&'a Delegation>,
 }
@@ -119,7 +119,7 @@ pub(crate) fn check<'p>(
         ..request.case(action.as_bytes())
     };
     let policy = refuse(policies, request, &case)?;
-    if policies.lacks_claims {
+    if policies.lacks_claims != UnknownClaims::None {
         refuse_by_claims(policies, &case)?;
     }
     let is_trust = policies.resource.is_some_and(|policy| policy.is_trust);
@@ -200,7 +200,10 @@ fn refuse_by_claims<'p>(policies: &Policies<'p>, case: &Case<'_>) -> Result<(), 
         .chain(of(session, PolicyType::Session))
         .chain(resource.map(|policy| (policy, PolicyType::Resource)));
     for (policy, kind) in all {
-        if let Some(statement) = policy.statements.denial_by_claims(case) {
+        if let Some(statement) = policy
+            .statements
+            .denial_by_claims(case, policies.lacks_claims)
+        {
             return Err(Reason::ExplicitDeny {
                 policy: kind,
                 sid: statement.sid.as_deref(),

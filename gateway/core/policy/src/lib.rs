@@ -64,7 +64,7 @@ pub use acl::{
 };
 pub use actions::operator::OperatorAction;
 pub use caller::{Caller, Identity, Member};
-pub use claims::{JWT, KEPT_CLAIMS, LDAP};
+pub use claims::{JWT, KEPT_CLAIMS, LDAP, UnknownClaims};
 pub use conditions::AddressRange;
 pub use delegation::{CopiedUser, Delegation, PrincipalNames, ServiceAccount};
 pub use document::Policy;

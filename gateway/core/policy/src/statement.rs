@@ -1,6 +1,7 @@
 //! The statements of a policy.
 
 use crate::caller::Caller;
+use crate::claims::UnknownClaims;
 use crate::conditions::{Condition, any};
 use crate::delegation::Alias;
 use crate::effect::Effect;
@@ -61,8 +62,8 @@ impl Statement {
     }
 
     /// Whether the statement could apply to a request with an action that it names, depending on claims of the caller.
-    pub(crate) fn depends_on_claims(&self, case: &Case<'_>) -> bool {
-        let is_claim = |key: &Key| matches!(key, Key::Claim(..));
+    pub(crate) fn depends_on_claims(&self, case: &Case<'_>, unknown: UnknownClaims) -> bool {
+        let is_claim = |key: &Key| unknown.include(key);
         let may_be_met =
             |one: &Condition| one.keys().any(is_claim) || one.is_met(case.context, self.effect);
         self.keys().any(is_claim)

@@ -4,6 +4,7 @@
 //! group, and does not touch the statements of the others.
 
 use crate::actions::{ActionPattern, operator};
+use crate::claims::UnknownClaims;
 use crate::effect::Effect;
 use crate::principals::Reach;
 use crate::statement::{Case, Choice, Statement};
@@ -104,10 +105,14 @@ impl Statements {
     }
 
     /// A statement that could deny a request, depending on claims of the caller.
-    pub(crate) fn denial_by_claims(&self, case: &Case<'_>) -> Option<&Statement> {
+    pub(crate) fn denial_by_claims(
+        &self,
+        case: &Case<'_>,
+        unknown: UnknownClaims,
+    ) -> Option<&Statement> {
         let groups = self.denying.iter().filter(|group| group.is_about(case));
         let mut statements = groups.flat_map(|group| &group.statements);
-        statements.find(|statement| statement.depends_on_claims(case))
+        statements.find(|statement| statement.depends_on_claims(case, unknown))
     }
 
     /// All statements that apply to a request.

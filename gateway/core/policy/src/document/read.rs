@@ -208,7 +208,8 @@ impl Reader<'_> {
                 })?;
                 let mut values = Values::new(operator.test);
                 for value in listed.items()? {
-                    let added = values.add(operator.test, value.value()?, self.variables);
+                    let text = crate::claims::comparable(&parsed, value.value()?);
+                    let added = values.add(operator.test, &text, self.variables);
                     added.map_err(|end| value.fault(end))?;
                     if let Some(respelled) = parsed.respell(value.value()?) {
                         let added = values.add(operator.test, &respelled, self.variables);

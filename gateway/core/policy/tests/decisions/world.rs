@@ -165,7 +165,7 @@ impl World {
                 ..PublicAccessBlock::default()
             },
             needs_consent: false,
-            lacks_claims: false,
+            lacks_claims: cairn_policy::UnknownClaims::None,
             delegation: None,
         };
         let names = Names::new(&self.who);
