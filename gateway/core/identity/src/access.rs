@@ -5,7 +5,7 @@ mod operator;
 mod trust;
 
 use cairn_objects::{Code, S3Error, Timestamp};
-use cairn_policy::{Decision, Policies, Reason, Request, Resource, evaluate};
+use cairn_policy::{Decision, Policies, Reason, Request, Resource, UnknownClaims, evaluate};
 
 use crate::{Identities, LimitedKind, Origin, User};
 
@@ -21,8 +21,9 @@ pub fn own_policies(user: &User) -> Policies<'_> {
         identity: limited.map_or(user.policies.as_slice(), |limited| &limited.policies),
         session: session.and_then(|session| session.policies.as_deref()),
         lacks_claims: match limited.map(|limited| &limited.kind) {
-            Some(LimitedKind::RoleSession { claims: None, .. }) => cairn_policy::UnknownClaims::All,
-            _ => cairn_policy::UnknownClaims::None,
+            Some(LimitedKind::RoleSession { claims: None, .. }) => UnknownClaims::All,
+            _ if user.person().is_some_and(crate::ldap::lacks_groups) => UnknownClaims::Groups,
+            _ => UnknownClaims::None,
         },
         delegation: limited.and_then(|limited| limited.delegation.as_deref()),
         ..Policies::default()

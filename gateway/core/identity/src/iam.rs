@@ -21,6 +21,7 @@ pub mod builtin;
 mod conditions;
 mod creator;
 mod directory;
+mod dn_mappings;
 pub mod documents;
 mod error;
 mod expiries;
@@ -41,6 +42,7 @@ mod store;
 mod users;
 
 pub use directory::{Directory, Kept, Page, PageRequest};
+pub use dn_mappings::DnMapping;
 pub use error::{IamCode, IamError};
 pub use expiries::Expiries;
 pub(crate) use identity::DENY_ALL;

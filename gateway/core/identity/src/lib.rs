@@ -7,6 +7,7 @@
 //!        ├── iam              users, groups, roles and policies of an account
 //!        ├── person           people of an identity provider or a directory
 //!        ├── sts              temporary credentials, and sessions of the web console
+//!        ├── ldap             sign-in with the password of a directory, and the check of its users
 //!        ├── bearer_token     tokens for chunks, changes, jobs and the catalog
 //!        ├── trail            what the audit log records of a request
 //!        └── rates            rate limits of accounts and access keys
@@ -23,6 +24,7 @@ pub mod cache;
 mod caller;
 mod display_names;
 pub mod iam;
+pub mod ldap;
 pub mod person;
 pub mod rates;
 pub mod sts;
@@ -30,7 +32,7 @@ pub mod trail;
 pub mod tuning;
 pub mod users;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use cairn_data::documents::DocumentStore;
 use cairn_data::error;
@@ -91,6 +93,8 @@ pub struct Identities {
     site_keys: KnownSiteKeys,
     /// The rate limits of accounts and access keys.
     limits: KnownLimits,
+    /// The LDAP directory, if this gateway has one.
+    ldap: OnceLock<ldap::Ldap>,
 }
 
 impl Identities {
@@ -121,6 +125,7 @@ impl Identities {
             master_key: KnownKey::default(),
             site_keys: KnownSiteKeys::default(),
             limits: KnownLimits::default(),
+            ldap: OnceLock::new(),
         }
     }
 

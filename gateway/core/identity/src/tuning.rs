@@ -19,3 +19,20 @@ pub(crate) const KEY_USES_EVERY: Duration = Duration::from_secs(60);
 
 /// The time between two readings of the number of gateways, while rate limits are in use.
 pub(crate) const GATEWAYS_EVERY: Duration = Duration::from_secs(1);
+
+/// The maximum time for opening a connection to the LDAP directory, with TLS and the bind of the lookup account.
+pub(crate) const LDAP_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum time for the searches about one user. Active Directory can need seconds for nested groups.
+pub(crate) const LDAP_SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
+/// The maximum number of connections to the directory. So many passwords can be tried before the first failure counts.
+pub(crate) const LDAP_CONNECTIONS: usize = 8;
+/// The maximum number of entries of which a gateway remembers that it has found them.
+pub(crate) const LDAP_SEEN_ENTRIES: usize = 32_768;
+/// The maximum number of users whose sessions a gateway checks. The sessions of further users last until they expire.
+pub(crate) const LDAP_SESSION_OWNERS: usize = 10_000;
+/// The time from the start of a gateway to its first check of the owners of personal keys.
+pub(crate) const LDAP_FIRST_CHECK: Duration = Duration::from_secs(5);
+/// The pause between two checks. It leaves half of the promised ten minutes for the check itself.
+pub(crate) const LDAP_CHECK_EVERY: Duration = Duration::from_secs(300);
+/// The pause after a check that has failed.
+pub(crate) const LDAP_CHECK_AGAIN: Duration = Duration::from_secs(120);

@@ -31,6 +31,7 @@ use cairn_wire::metadata::{AccountRecord, GetSites};
 
 use super::builtin;
 use super::directory::{Directory, Kept, KeyChange};
+use super::dn_mappings::DnMapping;
 use super::documents::{
     GroupDocument, Holder, ManagedPolicy, PolicySet, ProviderDocument, ROOT_ID, Record,
     RoleDocument, UserDocument,
@@ -79,6 +80,7 @@ impl<'d> Protected<'d> {
         }
         protected.add_users();
         protected.add_roles();
+        protected.add_dn_mappings();
         protected
     }
 
@@ -157,6 +159,34 @@ impl<'d> Protected<'d> {
                 if trusted.iter().any(is_named) {
                     self.add(provider);
                 }
+            }
+        }
+    }
+
+    /// Only the directory knows the groups of an administrator, so every mapping that can limit one is protected too.
+    fn add_dn_mappings(&mut self) {
+        let directory = self.directory;
+        let granting = self.granting_holders::<DnMapping>();
+        if granting.is_empty() {
+            return;
+        }
+        for mapping in &granting {
+            self.add_with_policies(*mapping);
+        }
+        let mut limiting = BTreeMap::new();
+        for mapping in DnMapping::all(directory).values().map(Arc::as_ref) {
+            let is_limiting = directory.attached(&mapping.policies).iter().any(|policy| {
+                let known = limiting.entry(policy.reference());
+                *known.or_insert_with(|| limits(policy.document()))
+            });
+            if is_limiting {
+                self.add(mapping);
+            }
+        }
+        for key in UserDocument::all(directory).values().map(Arc::as_ref) {
+            let mut ids = key.person.iter().flat_map(|person| &person.groups);
+            if ids.any(|id| granting.iter().any(|mapping| mapping.id == *id)) {
+                self.add(key);
             }
         }
     }

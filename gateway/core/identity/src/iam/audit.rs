@@ -10,6 +10,7 @@ use cairn_wire::metadata::AccountRecord;
 use serde_json::Value;
 
 use super::directory::{Directory, Kept, KeyChange};
+use super::dn_mappings::DnMapping;
 use super::documents::{
     GroupDocument, ManagedPolicy, ProviderDocument, Record, RoleDocument, UserDocument,
 };
@@ -184,8 +185,7 @@ fn kind_of(record: &AccountRecord, document: &Value) -> &'static str {
     match record.kind {
         UserDocument::KIND if document.get("parent").is_some() => "service-account",
         UserDocument::KIND => UserDocument::ARN,
-        // The policies of a user or group of the directory are stored like those of a group.
-        GroupDocument::KIND if record.name.starts_with("LDAP") => "ldap-mapping",
+        DnMapping::KIND if DnMapping::has_id(&record.name) => "ldap-mapping",
         GroupDocument::KIND => GroupDocument::ARN,
         RoleDocument::KIND => RoleDocument::ARN,
         ManagedPolicy::KIND => ManagedPolicy::ARN,

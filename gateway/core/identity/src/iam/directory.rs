@@ -7,6 +7,7 @@ use cairn_policy::Account;
 use cairn_wire::metadata::AccountRecord;
 
 use super::creator::Creator;
+use super::dn_mappings::DnMapping;
 use super::documents::{
     GroupDocument, ManagedPolicy, ProviderDocument, Record, RoleDocument, UserDocument,
 };
@@ -46,6 +47,7 @@ pub struct Directory {
     roles: Records<RoleDocument>,
     policies: Records<ManagedPolicy>,
     providers: Records<ProviderDocument>,
+    dn_mappings: Records<DnMapping>,
     /// The changes of access keys since the directory was read.
     pub(crate) key_changes: Vec<KeyChange>,
     /// Who makes these changes.
@@ -82,6 +84,7 @@ kept! {
     RoleDocument roles;
     ManagedPolicy policies;
     ProviderDocument providers;
+    DnMapping dn_mappings;
 }
 
 /// A page of a list.
@@ -132,6 +135,7 @@ impl Directory {
         }
         match record.kind {
             UserDocument::KIND => add::<UserDocument>(self, record),
+            DnMapping::KIND if DnMapping::has_id(&record.name) => add::<DnMapping>(self, record),
             GroupDocument::KIND => add::<GroupDocument>(self, record),
             RoleDocument::KIND => add::<RoleDocument>(self, record),
             ManagedPolicy::KIND => add::<ManagedPolicy>(self, record),
@@ -151,6 +155,7 @@ impl Directory {
         changed::<RoleDocument>(old, self, &mut changes)?;
         changed::<ManagedPolicy>(old, self, &mut changes)?;
         changed::<ProviderDocument>(old, self, &mut changes)?;
+        changed::<DnMapping>(old, self, &mut changes)?;
         Ok(changes)
     }
 

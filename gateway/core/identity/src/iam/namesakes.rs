@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cairn_sites::parts::RENAMED;
 
 use super::directory::{Directory, Kept};
+use super::dn_mappings::DnMapping;
 use super::documents::{GroupDocument, Holder, ManagedPolicy, RoleDocument, UserDocument};
 
 /// The characters of the old name and of the ID in a new name. The longest name of a user has 64.
@@ -52,6 +53,7 @@ impl Directory {
         self.attach_keepers::<UserDocument>(&keepers)
             || self.attach_keepers::<GroupDocument>(&keepers)
             || self.attach_keepers::<RoleDocument>(&keepers)
+            || self.attach_keepers::<DnMapping>(&keepers)
     }
 
     fn attach_keepers<T: Kept + Holder>(&mut self, keepers: &Keepers) -> bool {

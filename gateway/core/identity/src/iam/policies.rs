@@ -6,6 +6,7 @@ use cairn_policy::{Fault, Place, Policy, minio};
 
 use super::builtin::{self, BuiltIn};
 use super::directory::{Directory, Kept};
+use super::dn_mappings::DnMapping;
 use super::documents::{
     GroupDocument, Holder, ManagedPolicy, PolicySet, RoleDocument, UserDocument,
 };
@@ -44,7 +45,7 @@ impl Managed {
     }
 
     /// Returns how other records refer to the policy.
-    fn reference(&self) -> String {
+    pub(crate) fn reference(&self) -> String {
         match self {
             Self::Own(policy) => policy.id.clone(),
             Self::BuiltIn(policy) => policy.arn(),
@@ -240,5 +241,6 @@ impl Directory {
         self.holders::<UserDocument>(policy).len()
             + self.holders::<GroupDocument>(policy).len()
             + self.holders::<RoleDocument>(policy).len()
+            + self.holders::<DnMapping>(policy).len()
     }
 }

@@ -66,7 +66,10 @@ impl Identities {
                 let is_same = provider.claim_rule()?.id == person.rule;
                 is_same.then(|| person.policies.clone())
             }
-            Source::Directory => Some(person.policies.clone()),
+            Source::Directory => {
+                let mapped = all.mapped_policies(person).attached;
+                Some([person.policies.clone(), mapped].concat())
+            }
         }
     }
 
@@ -80,8 +83,12 @@ impl Identities {
     ) -> Option<Vec<(String, String)>> {
         let references = self.present_policies(all, person)?;
         let policies = references.iter().map(|one| all.policy_of_person(one));
-        let policies: Vec<_> = policies.collect::<Option<_>>()?;
-        (!policies.is_empty()).then_some(policies)
+        let mut policies: Vec<_> = policies.collect::<Option<_>>()?;
+        if policies.is_empty() {
+            return None;
+        }
+        policies.extend(all.mapped_policies(person).inline);
+        Some(policies)
     }
 
     /// Returns the identity of a person, or `None` if the person has no access.

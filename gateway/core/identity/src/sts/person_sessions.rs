@@ -95,6 +95,7 @@ impl Identities {
         person: &Person,
         parameters: &SessionParameters,
     ) -> Result<Option<User>, S3Error> {
+        let person = &self.latest_of_session(person);
         let known = self.account(ROOT).await?;
         let limited = known.and_then(|known| self.identity_of_person(&known.directory, person));
         let owners = self.owners().await?;
