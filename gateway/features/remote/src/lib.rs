@@ -2,7 +2,7 @@
 //! of traces, witnesses and the S3 ports of other sites.
 //!
 //! ```text
-//!   s3, notifications, vault, identity_providers, trace_collector, witnesses, site_tunnels
+//!   s3, notifications, vault, identity_providers, ldap, trace_collector, witnesses, site_tunnels
 //!        │
 //!        ├── outbound   which addresses may be reached, the proxy, and the HTTP client
 //!        └── trust      which certificates are accepted
@@ -13,6 +13,7 @@
 
 pub mod body;
 pub mod identity_providers;
+pub mod ldap;
 pub mod notifications;
 mod outbound;
 pub mod s3;
