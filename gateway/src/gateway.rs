@@ -21,6 +21,7 @@ use cairn_receipts::{Receipts, ReceiptsJob};
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
 use cairn_remote::identity_providers::fetch::Network;
+use cairn_remote::ldap::LdapClient;
 use cairn_remote::witnesses::WitnessNetwork;
 use cairn_replication::Replicator;
 use cairn_requests::Authenticator;
@@ -108,6 +109,7 @@ fn exchange(settings: &Settings, service: &Arc<Service>) -> Exchange {
             settings.encrypts.then_some("set"),
         )
         .with_option("--vault-url", settings.vault.is_some().then_some("set"))
+        .with_option("--ldap-url", settings.ldap.is_some().then_some("set"))
         .with_option("--website-domain", has_websites.then_some("set"))
         .with_option("--notify", targets.map(|target| target.name()))
 }
@@ -138,6 +140,10 @@ fn admin_state(
         service.identities.configure_provider(provider.clone());
     }
     let issuers = Issuers::new(Box::new(Network(Arc::clone(clock))), Arc::clone(clock));
+    if let Some(ldap) = &settings.ldap {
+        let client = Arc::new(LdapClient::new(ldap.clone(), Arc::clone(clock)));
+        service.identities.connect_ldap(client, ldap.clients);
+    }
     AdminState {
         node: OnceLock::new(),
         name: settings.name.clone(),
@@ -321,6 +327,7 @@ impl Gateway {
             self.inner.service.path.follow_unresponsive_disks(),
             self.inner.service.identities.keep_uses(tasks),
             self.inner.service.identities.keep_limits(tasks),
+            self.inner.service.identities.keep_ldap_owners(tasks),
             self.keep_jobs(),
             self.keep_contacts(),
             self.keep_audit_log(),

@@ -60,6 +60,7 @@ pub use cairn_admin::minio_admin::DISABLED_TAG;
 pub use cairn_admin::{BaseUrl, ConsoleSettings, ProviderSettings, typed};
 pub use cairn_data::memory::RequestMemory;
 pub use cairn_identity::iam::IamError;
+pub use cairn_identity::iam::PERSONAL_KEY_DAYS_MAX;
 pub use cairn_identity::person::ClaimMapping;
 pub use cairn_policy::AddressRange;
 pub use cairn_remote::notifications::NotificationTarget;

@@ -53,6 +53,8 @@ pub(crate) struct Call {
     pub(crate) gateway: Arc<AppState>,
     /// The caller. Only the operations of STS that exchange a token accept anonymous callers.
     pub(crate) origin: Origin,
+    /// How the client has connected.
+    pub(crate) client: Client,
     /// The parameters of the operation.
     pub(crate) parameters: Parameters,
     /// What the console knows about the token in its own request.
@@ -220,6 +222,7 @@ async fn read(
             user,
             conditions: HttpConditions::new(&gateway.service, head, client, None),
         },
+        client,
         parameters,
         confirmed: parts.extensions.get().copied(),
     })

@@ -7,6 +7,7 @@ use cairn_identity::iam::documents::ProviderDocument;
 use cairn_model::limits;
 use cairn_policy::AddressRange;
 use cairn_remote::VaultSettings;
+use cairn_remote::ldap::LdapSettings;
 use cairn_remote::notifications::NotificationTarget;
 use cairn_s3::digest::EtagKind;
 
@@ -38,6 +39,8 @@ pub struct Settings {
     pub vault: Option<VaultSettings>,
     /// An identity provider that maps claims to policies without a record in the store.
     pub identity_provider: Option<ProviderDocument>,
+    /// The LDAP directory whose users can sign in.
+    pub ldap: Option<LdapSettings>,
     /// The addresses of proxies whose headers name the client of a request. Headers of others have no effect.
     pub trusted_proxies: Vec<AddressRange>,
     /// The targets to which buckets can send notifications.
@@ -101,6 +104,7 @@ impl Default for Settings {
             customer_keys_over_http: false,
             vault: None,
             identity_provider: None,
+            ldap: None,
             trusted_proxies: Vec::new(),
             notification_targets: Vec::new(),
             notify_private_addresses: false,

@@ -7,6 +7,7 @@
 
 use cairn_iam::{Parameters, QueryError};
 use cairn_identity::Identity;
+use cairn_identity::ldap::LdapSignIn;
 use cairn_identity::sts::{
     AssumeRole, AssumeRoleWithWebIdentity, AssumedRole, Credentials, PersonSession,
     SessionParameters, StsCode, StsError, Tag, is_same_key,
@@ -19,8 +20,9 @@ use zeroize::Zeroizing;
 use crate::query_api::{Call, Output};
 
 /// The operations.
-const OPERATIONS: [&str; 5] = [
+const OPERATIONS: [&str; 6] = [
     "AssumeRole",
+    "AssumeRoleWithLDAPIdentity",
     "AssumeRoleWithWebIdentity",
     "GetCallerIdentity",
     "GetFederationToken",
@@ -52,6 +54,10 @@ pub(crate) async fn answer(call: &Call) -> (&'static str, Result<Output, QueryEr
         "AssumeRoleWithWebIdentity" => (
             "AssumeRoleWithWebIdentity",
             Box::pin(assume_role_with_web_identity(call)).await,
+        ),
+        "AssumeRoleWithLDAPIdentity" => (
+            "AssumeRoleWithLDAPIdentity",
+            Box::pin(assume_role_with_ldap_identity(call)).await,
         ),
         _ if is_anonymous => {
             let message = "Request is missing Authentication Token";
@@ -205,6 +211,25 @@ async fn sign_in_with_web_identity(
         ),
     ]);
     Ok(output.into())
+}
+
+async fn assume_role_with_ldap_identity(call: &Call) -> Result<Output, QueryError> {
+    let parameters = &call.parameters;
+    let asked = LdapSignIn {
+        name: parameters.get("LDAPUsername").unwrap_or_default(),
+        password: parameters.get("LDAPPassword").unwrap_or_default(),
+        address: call.client.address,
+        is_secure: call.client.is_secure,
+        seconds: parameters.parsed("DurationSeconds")?,
+        parameters: SessionParameters {
+            policy: parameters.get("Policy").unwrap_or_default().to_owned(),
+            policy_arns: policy_arns(parameters),
+            ..SessionParameters::default()
+        },
+    };
+    let identities = &call.gateway.service.identities;
+    let session = identities.sign_in_with_ldap(asked).await?;
+    Ok(person_session(call, &session).await.into())
 }
 
 /// Describes the session of a person to the client, and names it in the audit log.

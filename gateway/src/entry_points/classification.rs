@@ -74,7 +74,9 @@ const WITHOUT_OBJECTS: &str = "
     mc set-group-status, mc add-canned-policy, mc info-canned-policy, mc list-canned-policies, mc remove-canned-policy,
     mc set-user-or-group-policy, mc idp/builtin/policy/attach, mc idp/builtin/policy/detach, mc idp/builtin/policy-entities,
     mc add-service-account, mc update-service-account, mc delete-service-account, mc info-service-account, mc info-access-key,
-    mc idp/openid/list-access-keys-bulk, mc list-service-accounts, mc list-access-keys-bulk";
+    mc idp/openid/list-access-keys-bulk, mc list-service-accounts, mc list-access-keys-bulk,
+    mc idp/ldap/policy/attach, mc idp/ldap/policy/detach, mc idp/ldap/policy-entities, mc idp/ldap/add-service-account,
+    mc idp/ldap/list-access-keys, mc idp/ldap/list-access-keys-bulk";
 
 fn names(lists: &[&'static str]) -> Vec<&'static str> {
     lists

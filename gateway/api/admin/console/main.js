@@ -144,9 +144,9 @@ const permissions = async ({ account_number: account, temporary, person }) => {
 }
 
 // Shows the form. `problem` says why the user has to sign in, and `done` what has happened before.
-const signIn = ({ problem, done } = {}) => {
-  const key = h('input', { name: 'access_key', autocomplete: 'username', required: true, spellcheck: 'false', autocapitalize: 'off' })
-  const secret = h('input', { name: 'secret_key', type: 'password', autocomplete: 'current-password', required: true })
+const signIn = ({ problem, done, withPassword = session.ldap } = {}) => {
+  const key = h('input', { name: withPassword ? 'user_name' : 'access_key', autocomplete: 'username', required: true, spellcheck: 'false', autocapitalize: 'off' })
+  const secret = h('input', { name: withPassword ? 'password' : 'secret_key', type: 'password', autocomplete: 'current-password', required: true })
   const token = h('input', { name: 'session_token', spellcheck: 'false', autocomplete: 'off' })
   const more = h('div', { hidden: true }, field('Session token', token, 'Needed only for temporary credentials.'))
   const trouble = h('div', { class: problem ? 'note warn' : 'note bad', role: 'alert', hidden: !problem }, problem)
@@ -156,7 +156,7 @@ const signIn = ({ problem, done } = {}) => {
     enter.disabled = true
     try {
       const keys = { access_key: key.value, secret_key: secret.value, session_token: token.value }
-      session = await json('POST', '/session', keys)
+      session = await json('POST', '/session', withPassword ? { user_name: key.value, password: secret.value } : keys)
       await enterWith(session)
     } catch (error) {
       const isWrong = ['InvalidAccessKeyId', 'SignatureDoesNotMatch'].includes(error.code)
@@ -171,12 +171,14 @@ const signIn = ({ problem, done } = {}) => {
   const remember = () => location.hash && sessionStorage.setItem(PLACE, location.hash)
   const provider = session.provider && [h('div', { class: 'or' }, 'or'),
     h('a', { class: 'button', href: '/provider/begin', onclick: remember }, 'Sign in with your organisation')]
+  const otherForm = session.ldap &&
+    button(withPassword ? 'Use an access key' : 'Use a user name and password', () => signIn({ withPassword: !withPassword }), { kind: 'link' })
   const form = h('form', { class: 'card', onsubmit: submit },
     h('h1', { class: 'brand' }, h('img', { src: '/icon.svg', alt: '' }), 'Cairn'),
     done && h('div', { class: 'note', role: 'status' }, done), trouble,
-    field('Access key', key), field('Secret key', secret), more,
-    button('Temporary credentials', ({ target }) => { more.hidden = false; target.hidden = true; token.focus() }, { kind: 'link' }),
-    enter, provider)
+    field(withPassword ? 'User name' : 'Access key', key), field(withPassword ? 'Password' : 'Secret key', secret), more,
+    !withPassword && button('Temporary credentials', ({ target }) => { more.hidden = false; target.hidden = true; token.focus() }, { kind: 'link' }),
+    enter, otherForm, provider)
   document.title = 'Sign in – Cairn'
   show(document.body, h('main', { class: 'welcome' }, form))
   key.focus()

@@ -20,6 +20,7 @@ mod archive;
 mod forward;
 mod links;
 mod pages;
+mod password;
 mod provider;
 mod settings;
 mod sign_in;

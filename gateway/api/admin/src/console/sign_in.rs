@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::visit::{Cookie, Visit};
-use super::{Console, forward, links, provider};
+use super::{Console, forward, links, password, provider};
 use crate::OwnGateway;
 
 /// The name by which filters in `CAIRN_LOG` select the lines of this module.
@@ -76,12 +76,9 @@ pub(super) async fn begin(
     request: Request<Body>,
 ) -> Result<Response<Body>, JsonError> {
     let document = forward::read(gateway, request.into_body()).await?;
-    let keys: Keys = json::read(&document, "an access key").map_err(JsonError::invalid)?;
-    let credentials = Credentials {
-        access_key: keys.access_key.trim().to_owned(),
-        secret: SecretKey::new(keys.secret_key.trim()),
-        session_token: Some(keys.session_token.trim().to_owned()).filter(|token| !token.is_empty()),
-        region: gateway.state.service.region.clone(),
+    let credentials = match json::read::<password::Login>(&document, "a password") {
+        Ok(login) => password::credentials(gateway, visit, &login).await?,
+        Err(_) => typed_keys(gateway, &document)?,
     };
     let asked = forward::get(gateway, &credentials, visit.client, CALLER).await?;
     if asked.status() != StatusCode::OK {
@@ -92,6 +89,16 @@ pub(super) async fn begin(
     let mut response = json::answer(StatusCode::OK, &session);
     open(gateway, visit, &credentials, None, &mut response).await?;
     Ok(response)
+}
+
+fn typed_keys(gateway: &OwnGateway, document: &[u8]) -> Result<Credentials, JsonError> {
+    let keys: Keys = json::read(document, "an access key").map_err(JsonError::invalid)?;
+    Ok(Credentials {
+        access_key: keys.access_key.trim().to_owned(),
+        secret: SecretKey::new(keys.secret_key.trim()),
+        session_token: Some(keys.session_token.trim().to_owned()).filter(|token| !token.is_empty()),
+        region: gateway.state.service.region.clone(),
+    })
 }
 
 /// `DELETE /session`
@@ -202,6 +209,7 @@ async fn caller(response: Response<Body>) -> Result<Option<Value>, JsonError> {
 fn describe(console: &Console, gateway: &OwnGateway, visit: &Visit, caller: &Value) -> Value {
     json!({
         "caller": caller,
+        "ldap": gateway.state.service.identities.ldap().is_some(),
         "provider": console.settings.provider.is_some(),
         "region": gateway.state.service.region,
         "s3_url": links::s3_url(&console.settings, visit).to_string(),

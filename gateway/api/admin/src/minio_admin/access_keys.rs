@@ -5,6 +5,7 @@
 
 mod change;
 mod create;
+pub(super) mod ldap;
 mod show;
 
 use std::sync::Arc;

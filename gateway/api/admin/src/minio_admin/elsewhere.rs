@@ -3,7 +3,7 @@
 use super::error::{AdminError, short};
 
 /// The beginnings of operations, with what does the same. The first one that fits counts.
-const INSTEAD: [(&[&str], &str); 24] = [
+const INSTEAD: [(&[&str], &str); 25] = [
     (
         &["heal", "background-heal"],
         "damaged and missing data is repaired by itself. cairn admin cluster shows the disks, and cairn admin job submit \
@@ -70,7 +70,11 @@ const INSTEAD: [(&[&str], &str); 24] = [
         "objects stay in the cluster. cairn admin storage-class gives storage classes a coding of their own",
     ),
     (
-        &["idp/ldap", "idp/openid", "idp-config"],
+        &["idp/ldap", "idp-config/ldap"],
+        "--ldap-url and the other LDAP options of cairn server configure the directory",
+    ),
+    (
+        &["idp/openid", "idp-config"],
         "identity providers are managed with aws iam create-open-id-connect-provider",
     ),
     (

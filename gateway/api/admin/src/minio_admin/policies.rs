@@ -29,12 +29,12 @@ const VERSIONS_MAX: usize = 5;
 /// The document that attaches or detaches policies.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct Association {
-    policies: Vec<String>,
+pub(super) struct Association {
+    pub(super) policies: Vec<String>,
     #[serde(default)]
-    user: String,
+    pub(super) user: String,
     #[serde(default)]
-    group: String,
+    pub(super) group: String,
 }
 
 /// Converts a policy of MinIO.
@@ -66,7 +66,7 @@ pub(super) fn converted(policy: &Value) -> Result<Value, AdminError> {
 }
 
 /// Finds a policy of the account or a built-in one.
-fn find(all: &Directory, name: &str) -> Result<Managed, AdminError> {
+pub(super) fn find(all: &Directory, name: &str) -> Result<Managed, AdminError> {
     let own = all
         .named::<ManagedPolicy>()
         .find(|policy| policy.name == name);
@@ -196,7 +196,7 @@ pub(super) async fn remove(ask: &Ask<'_>) -> Result<Reply, AdminError> {
 }
 
 /// Creates those of the policies that every MinIO has and the account lacks. Returns the account afterwards.
-async fn with_canned(
+pub(super) async fn with_canned(
     ask: &Ask<'_>,
     mut all: Directory,
     names: &[String],
@@ -370,7 +370,7 @@ fn pick([no, yes]: [&'static str; 2], is_yes: bool) -> &'static str {
 }
 
 /// Returns the policies that are not attached or detached yet.
-fn changes(
+pub(super) fn changes(
     all: &Directory,
     known: &PolicySet,
     policies: &[Managed],

@@ -2,6 +2,7 @@
 
 use cairn_identity::iam::documents::{ROOT_ID, Record as _, UserDocument};
 use cairn_identity::iam::{Directory, IamCode, IamError, NewServiceAccount, Stamp, Target, Who};
+use cairn_identity::person::Person;
 use cairn_policy::minio;
 use cairn_requests::trail;
 use cairn_s3::Timestamp;
@@ -26,9 +27,9 @@ const SHARED_MAX: usize = UserDocument::COUNT_MAX - 500;
 /// The document that creates an access key.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
-struct NewKey {
+pub(super) struct NewKey {
     policy: Option<Value>,
-    target_user: String,
+    pub(super) target_user: String,
     #[serde(deserialize_with = "text_or_null")]
     access_key: String,
     #[serde(deserialize_with = "text_or_null")]
@@ -139,14 +140,29 @@ fn check_room(all: &Directory, owner_id: &str) -> Result<(), IamError> {
 /// `PUT add-service-account`
 pub(in crate::minio_admin) async fn create(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     let visible = Visible::read(ask, "iam:CreateAccessKey").await?;
+    let asked = read(ask).await?;
+    let owner = visible.owner(ask, &asked.target_user)?;
+    let person = visible.person(ask, &asked.target_user);
+    store(ask, asked, owner, person).await
+}
+
+pub(super) async fn read(ask: &Ask<'_>) -> Result<NewKey, AdminError> {
     let mut asked: NewKey = ask.open("an access key").await?;
     match ask.check_chosen_key() {
         Err(refused) if !asked.has_generated_key() => return Err(refused),
         Err(_) => asked.access_key.clear(),
         Ok(()) => {}
     }
-    let owner = visible.owner(ask, &asked.target_user)?;
-    let person = visible.person(ask, &asked.target_user);
+    Ok(asked)
+}
+
+/// Creates an access key. `person` is the owner, if that is no user.
+pub(super) async fn store(
+    ask: &Ask<'_>,
+    asked: NewKey,
+    owner: Owner,
+    person: Option<Person>,
+) -> Result<Reply, AdminError> {
     let (is_own, is_inactive) = (owner.is_caller(ask), is_disabled(&asked.status)?);
     let stamp = ask.service.identities.stamp();
     let new = asked.into_account(owner, &stamp)?;

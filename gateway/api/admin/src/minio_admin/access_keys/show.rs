@@ -14,7 +14,7 @@ use crate::minio_admin::error::AdminError;
 use crate::minio_admin::users::all_of;
 
 /// The action whose denial keeps a user from seeing its own keys.
-const LIST: &str = "iam:ListAccessKeys";
+pub(super) const LIST: &str = "iam:ListAccessKeys";
 
 /// Returns the own policy of a service account. An older release has stored it as a denial of everything else.
 fn own_policy(key: &Key) -> Option<&str> {
@@ -23,7 +23,7 @@ fn own_policy(key: &Key) -> Option<&str> {
     own.filter(|_| key.user.is_service_account())
 }
 
-fn describe(ask: &Ask<'_>, key: &Key) -> Value {
+pub(super) fn describe(ask: &Ask<'_>, key: &Key) -> Value {
     // Without a time, mc crashes.
     let expires = key.user.expiry_of(&key.id);
     let mut shown = json!({
