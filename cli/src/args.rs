@@ -15,6 +15,7 @@ mod find;
 mod import;
 mod import_all;
 mod jobs;
+pub(crate) mod ldap;
 mod machine;
 mod new_store;
 mod parse;
@@ -299,6 +300,8 @@ pub(crate) struct ServeArgs {
     pub(crate) notify_private_addresses: bool,
     #[command(flatten)]
     pub(crate) console: ConsoleArgs,
+    #[command(flatten)]
+    pub(crate) ldap: ldap::LdapArgs,
     /// Allow imports from stores at loopback and private addresses
     #[arg(
         long,

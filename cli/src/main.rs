@@ -59,8 +59,9 @@ fn main() -> ExitCode {
     open_files::raise();
     let outcome = match args.command {
         Command::Server(arguments) => directories::check(&arguments.dirs).and_then(|()| {
+            let ldap = arguments.serve.ldap.clone();
             let mut settings = arguments.settings();
-            minio::add_identity(&mut settings.serve)?;
+            minio::add_identity(&mut settings.serve, ldap)?;
             block_on(server::run(settings))
         }),
         Command::StorageNode(arguments) => directories::check(&arguments.dirs)
@@ -68,8 +69,9 @@ fn main() -> ExitCode {
             .and_then(|settings| block_on(storage_node::run(settings))),
         Command::Gateway(arguments) => directories::check(std::slice::from_ref(&arguments.dir))
             .and_then(|()| {
+                let ldap = arguments.serve.ldap.clone();
                 let mut settings = arguments.settings();
-                minio::add_identity(&mut settings.serve)?;
+                minio::add_identity(&mut settings.serve, ldap)?;
                 block_on(gateway::run(settings))
             }),
         Command::Token(arguments) => block_on(token::run(arguments)),

@@ -2,6 +2,7 @@
 //!
 //! In the image, `minio` and `mc` are links to this program, because scripts and health checks call them.
 
+mod ldap;
 mod openid;
 
 use std::ffi::OsString;
@@ -11,6 +12,7 @@ use cairn_model::typed;
 use cairn_node::settings::ServeSettings;
 use cairn_node::{buckets, text};
 
+use crate::args::ldap::LdapArgs;
 use crate::args::{Args, Command};
 use crate::{Fatal, directories};
 
@@ -19,7 +21,7 @@ const SWITCH: &str = "CAIRN_MINIO_VARIABLES";
 /// Lets MinIO's variables for identity providers count. They admit people, so the image does not set this switch.
 const IDENTITY_SWITCH: &str = "CAIRN_MINIO_IDENTITY";
 /// The variables that this switch enables.
-const IDENTITY_VARIABLES: &[&[&str]] = &[&openid::VARIABLES];
+const IDENTITY_VARIABLES: &[&[&str]] = &[&openid::VARIABLES, &ldap::VARIABLES];
 /// Variables of MinIO, and the options of a server for which they stand.
 const OPTIONS: [(&str, &str); 4] = [
     ("MINIO_ADDRESS", "listen"),
@@ -135,11 +137,13 @@ fn reads_identity() -> Result<bool, Fatal> {
     typed::switch(&value).map_err(|why| Fatal::new(IDENTITY_SWITCH, why))
 }
 
-/// Adds the identity providers in the variables of MinIO to the settings of a server or a gateway.
-pub(crate) fn add_identity(serve: &mut ServeSettings) -> Result<(), Fatal> {
+/// Adds the LDAP directory, and the identity providers in the variables of MinIO, to the settings of a server or a gateway.
+pub(crate) fn add_identity(serve: &mut ServeSettings, mut ldap: LdapArgs) -> Result<(), Fatal> {
     if reads_identity()? {
         openid::apply(serve, &text::setting)?;
+        ldap::fill(&mut ldap, &text::setting)?;
     }
+    serve.gateway.ldap = ldap.settings()?;
     Ok(())
 }
 

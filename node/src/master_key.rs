@@ -85,7 +85,7 @@ fn way_out(dirs: &[PathBuf]) -> String {
 }
 
 /// Warns if other users of the machine may read a file with a secret.
-pub(crate) fn warn_if_shared(file: &Path, content: &str) {
+pub fn warn_if_shared(file: &Path, content: &str) {
     let mode = file
         .metadata()
         .map_or(0, |found| found.permissions().mode());

@@ -6,6 +6,7 @@
 //! | `users.json` | the secret key and the status of each user. The access key is the name |
 //! | `groups.json` | the members of groups |
 //! | `user_mappings.json`, `group_mappings.json` | the policies of users and groups, separated by commas |
+//! | `stsuser_mappings.json` | the policies of LDAP users. Those of LDAP groups are in `group_mappings.json` |
 //! | `svcaccts.json` | access keys that belong to users. They can end at a point in time |
 //!
 //! A second run leaves alone what exists, but takes over the policy and the end of service accounts, and that keys were
@@ -13,6 +14,7 @@
 
 mod ends;
 mod export;
+mod ldap;
 mod names;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -460,6 +462,7 @@ pub(super) fn run(client: &Client, args: &ImportIamArgs) -> Result<(), Fatal> {
     for (access_key, account) in &export.service_accounts {
         import.service_account(access_key, account)?;
     }
+    import.ldap()?;
     match import.failures {
         0 => Ok(()),
         failures => Err(Fatal::new(

@@ -59,6 +59,10 @@ const GROUPS: [Group; 6] = [
                 "Credentials of notification targets, as an alternative to `--notify-credentials-file`.",
             ),
             (
+                "CAIRN_LDAP_BIND_PASSWORD",
+                "The password of the LDAP lookup account, as an alternative to `--ldap-bind-password-file`.",
+            ),
+            (
                 "CAIRN_VAULT_CREDENTIALS",
                 "Vault credentials, as an alternative to `--vault-credentials-file`.",
             ),
@@ -196,6 +200,30 @@ const GROUPS: [Group; 6] = [
             (
                 "MINIO_IDENTITY_OPENID_REDIRECT_URI MINIO_BROWSER_REDIRECT_URL",
                 "The default of `--console-url`, if the console uses this provider.",
+            ),
+            (
+                "MINIO_IDENTITY_LDAP_SERVER_ADDR MINIO_IDENTITY_LDAP_SERVER_STARTTLS MINIO_IDENTITY_LDAP_SERVER_INSECURE",
+                "Set `--ldap-url` and `--ldap-plaintext directory`. If `--ldap-url` is set, MinIO's LDAP variables are ignored.",
+            ),
+            (
+                "MINIO_IDENTITY_LDAP_ENABLE",
+                "If `off`, ignore the directory.",
+            ),
+            (
+                "MINIO_IDENTITY_LDAP_TLS_SKIP_VERIFY",
+                "If `on`, the server refuses to start. Use `--ldap-cacert`.",
+            ),
+            (
+                "MINIO_IDENTITY_LDAP_LOOKUP_BIND_DN MINIO_IDENTITY_LDAP_LOOKUP_BIND_PASSWORD",
+                "Set `--ldap-bind-dn` and its password.",
+            ),
+            (
+                "MINIO_IDENTITY_LDAP_USER_DN_SEARCH_BASE_DN MINIO_IDENTITY_LDAP_USER_DN_SEARCH_FILTER",
+                "Set `--ldap-user-base` and `--ldap-user-filter`.",
+            ),
+            (
+                "MINIO_IDENTITY_LDAP_GROUP_SEARCH_BASE_DN MINIO_IDENTITY_LDAP_GROUP_SEARCH_FILTER",
+                "Set `--ldap-group-base` and `--ldap-group-filter`.",
             ),
         ],
     },

@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use cairn_node::text;
+use cairn_remote::ldap::Dn;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::Fatal;
 
+/// The claim that only users of LDAP have.
+const LDAP_USER: &str = "ldapUser";
 /// Claims that only users of LDAP and OpenID have.
-const CLAIMS_OF_OTHERS: [&str; 3] = ["iss", "ldapUser", "sub"];
+const CLAIMS_OF_OTHERS: [&str; 3] = ["iss", LDAP_USER, "sub"];
 /// The directory in the archive.
 const FOLDER: &str = "iam-assets";
 
@@ -99,6 +102,12 @@ pub(super) struct Export {
     pub(super) user_policies: BTreeMap<String, Mapping>,
     pub(super) group_policies: BTreeMap<String, Mapping>,
     pub(super) service_accounts: BTreeMap<String, ServiceAccount>,
+    /// The policies of LDAP users by DN.
+    pub(super) ldap_users: BTreeMap<String, Mapping>,
+    /// The policies of LDAP groups by DN.
+    pub(super) ldap_groups: BTreeMap<String, Mapping>,
+    /// The service accounts of LDAP users.
+    pub(super) ldap_keys: BTreeMap<String, ServiceAccount>,
 }
 
 /// Reads a file. One that does not exist is empty.
@@ -153,14 +162,39 @@ impl Export {
                 "it has no users.json: unpack the archive of mc and name its directory iam-assets";
             return Err(Fatal::new(dir.display(), why));
         }
-        Ok(Self {
+        let mut export = Self {
             policies: read(dir, "policies.json")?,
             users: read(dir, "users.json")?,
             groups: read(dir, "groups.json")?,
             user_policies: read(dir, "user_mappings.json")?,
             group_policies: read(dir, "group_mappings.json")?,
             service_accounts: read(dir, "svcaccts.json")?,
-        })
+            ldap_users: read(dir, "stsuser_mappings.json")?,
+            ..Self::default()
+        };
+        export.separate_ldap();
+        Ok(export)
+    }
+
+    /// Moves the records of the directory out of the lists that they share with other records.
+    fn separate_ldap(&mut self) {
+        let is_dn = |name: &str| Dn::parse(name).is_some();
+        // The sessions of OpenID users have mappings too.
+        self.ldap_users.retain(|name, _| is_dn(name));
+        let of_users =
+            |name: &String, _: &mut Mapping| is_dn(name) && !self.users.contains_key(name);
+        self.ldap_users
+            .extend(self.user_policies.extract_if(.., of_users));
+        let of_groups =
+            |name: &String, _: &mut Mapping| is_dn(name) && !self.groups.contains_key(name);
+        self.ldap_groups
+            .extend(self.group_policies.extract_if(.., of_groups));
+        let has_claim = |_: &String, account: &mut ServiceAccount| {
+            let claims = account.claims.as_ref();
+            claims.is_some_and(|claims| claims.contains_key(LDAP_USER))
+        };
+        self.ldap_keys
+            .extend(self.service_accounts.extract_if(.., has_claim));
     }
 }
 
