@@ -1,6 +1,7 @@
 //! A complete gateway that uses the fakes of `cairn_fakes`, for unit tests.
 
 pub(crate) mod client;
+pub(crate) mod ldap;
 pub(crate) mod listener;
 pub(crate) mod old_bucket;
 pub(crate) mod provider;

@@ -32,6 +32,7 @@ mod jobs;
 mod joins;
 mod journal_damage;
 mod kill_nine;
+mod ldap;
 mod lock;
 mod lost_files;
 mod lost_metadata;

@@ -72,6 +72,7 @@ pub mod server;
 pub mod simulated;
 pub mod sites;
 pub mod skip;
+pub mod slapd;
 pub mod small_disk;
 pub mod steady_load;
 pub mod tools;

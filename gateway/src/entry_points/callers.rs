@@ -1,6 +1,9 @@
 //! The kinds of callers. Each kind gets the grants of a rule in the way that is usual for it.
 
+use std::sync::Arc;
+
 use axum::body::Body;
+use cairn_identity::ldap::ClientTransport;
 use cairn_requests::Client;
 use http::{Method, Request};
 use serde_json::{Value, json};
@@ -8,6 +11,7 @@ use serde_json::{Value, json};
 use super::chunks::GRPC_AGENT;
 use super::rules::Rule;
 use super::store::{Store, policy, value};
+use crate::fakes::ldap::{FakeLdap, group_dn, user_entry};
 use crate::fakes::{Got, Provider, Signer};
 
 /// The user, whose name is also that of its home folder.
@@ -46,6 +50,8 @@ callers! {
     SessionWithoutRole "session without a role";
     ProviderPerson "person of an OpenID provider";
     ProviderKey "personal key from an OpenID provider";
+    LdapPerson "person of the LDAP directory";
+    LdapKey "personal key from the LDAP directory";
     Administrator "read-only administrator";
 }
 
@@ -127,6 +133,8 @@ pub(super) async fn create(store: &Store, caller: Caller) -> Credentials {
         }
         Caller::ProviderPerson => provider_person(store, &own).await,
         Caller::ProviderKey => personal_key(store, &provider_person(store, &own).await).await,
+        Caller::LdapPerson => ldap_person(store, &own).await,
+        Caller::LdapKey => personal_key(store, &ldap_person(store, &own).await).await,
         Caller::Administrator => {
             let user = user(store, &own).await;
             let built_in = (
@@ -278,6 +286,38 @@ async fn provider_person(store: &Store, own: &str) -> Signer {
         store,
         &store
             .call("sts", None, "AssumeRoleWithWebIdentity", &parameters)
+            .await,
+    )
+}
+
+/// A group of the directory has the policy, which names the folder by the login name.
+async fn ldap_person(store: &Store, own: &str) -> Signer {
+    let (ldap, name) = (FakeLdap::default(), USER.1);
+    ldap.edit(|entries| {
+        entries.users.push(user_entry(name));
+        entries
+            .groups
+            .insert(group_dn("team"), [name.to_owned()].into());
+    });
+    let identities = &store.site.gateway.inner.service.identities;
+    identities.connect_ldap(Arc::new(ldap), ClientTransport::Any);
+    let own = own.replace("open/", "${ldap:username}/");
+    let new = [("PolicyName", "rule"), ("PolicyDocument", &own)];
+    store.iam("CreatePolicy", &new).await;
+    let asked = json!({ "policies": ["rule"], "group": group_dn("team").as_str() }).to_string();
+    let root = store.site.signer("root");
+    let random = [7; cairn_keys::DOCUMENT_RANDOM_LEN];
+    let sealed = cairn_keys::seal_document(root.secret_key.as_bytes(), &random, asked.as_bytes());
+    let target = "/minio/admin/v3/idp/ldap/policy/attach";
+    let attaching = store
+        .site
+        .call_as("root", Method::POST, target, &[], sealed.unwrap());
+    assert_eq!(attaching.await.status, 200);
+    let login = [("LDAPUsername", name), ("LDAPPassword", "open-secret")];
+    signer(
+        store,
+        &store
+            .call("sts", None, "AssumeRoleWithLDAPIdentity", &login)
             .await,
     )
 }

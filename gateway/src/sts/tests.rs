@@ -2,6 +2,7 @@
 
 mod expiry;
 mod identities;
+mod ldap;
 mod own_sessions;
 mod persons;
 mod roles;

@@ -129,7 +129,7 @@ pub(super) fn rust_sdks(bench: &Bench<'_>) -> PathBuf {
 pub(super) fn problems(bench: &Bench<'_>) -> Vec<String> {
     let results = std::thread::scope(|scope| {
         let others = [
-            scope.spawn(|| from_apt(bench)),
+            scope.spawn(|| from_apt(bench).and_then(|()| slapd(bench))),
             scope.spawn(|| from_pip(bench)),
             scope.spawn(|| from_npm(bench)),
             scope.spawn(|| from_conda(bench, "minio", MINIO)),
@@ -394,6 +394,38 @@ pub(super) fn from_apt(bench: &Bench<'_>) -> Result<(), String> {
     done(&apt(&["update", "-qq"], &[]), "apt-get update")?;
     let arguments = ["install", "-y", "-qq", "--no-install-recommends"];
     done(&apt(&arguments, &absent), "apt-get install")
+}
+
+/// Unpacks Debian's LDAP server and the libraries that it lacks below the target folder. An installation would start it as
+/// a service.
+fn slapd(bench: &Bench<'_>) -> Result<(), String> {
+    let folder = bench.clients().join("slapd");
+    if is_filled(&folder, "slapd") {
+        return Ok(());
+    }
+    let apt = on_path("apt-get").ok_or("slapd is downloaded with apt-get")?;
+    let (root, archives) = (bench.repository.root(), folder.join("archives"));
+    let told = |why: std::io::Error| format!("slapd: {why}");
+    std::fs::create_dir_all(archives.join("partial")).map_err(told)?;
+    let mut download = Command::new(&apt);
+    download.args(["install", "-y", "-qq", "--no-install-recommends"]);
+    download.args(["--download-only", "--reinstall", "-oDebug::NoLocking=1"]);
+    download.arg(format!("-oDir::Cache::archives={}", archives.display()));
+    download.arg("slapd");
+    if !run_quiet(&mut download, root).success {
+        let updated = run_quiet(Command::new(&apt).args(["update", "-qq"]), root);
+        done(&updated, "apt-get update")?;
+        done(&run_quiet(&mut download, root), "the download of slapd")?;
+    }
+    for file in std::fs::read_dir(&archives).map_err(told)? {
+        let file = file.map_err(told)?.path();
+        if file.extension().is_some_and(|extension| extension == "deb") {
+            let mut unpack = Command::new("dpkg-deb");
+            unpack.arg("--extract").arg(file).arg(&folder);
+            done(&run_quiet(&mut unpack, root), "dpkg-deb --extract")?;
+        }
+    }
+    filled(&folder, "slapd")
 }
 
 /// The packages whose file does not exist.
