@@ -13,6 +13,7 @@ mod writer;
 use std::process::Command;
 use std::time::Duration;
 
+use cairn_model::limits::SITE_BATCH_LEN;
 use cairn_model::planted::{Bug, plant};
 use cairn_world::lock;
 
@@ -26,6 +27,7 @@ const PLANT: &str = "CAIRN_PLANTED_IN_ROUNDS";
 
 const HISTORIES: &str = "tests::order::a_survivor_has_each_bucket_as_it_once_was";
 const BUSY_KEY: &str = "tests::order::a_busy_key_arrives_as_often_as_the_line_can_carry_it";
+const LONG_BACKLOG: &str = "tests::order::a_backlog_of_several_batches_is_merged_as_a_whole";
 
 fn number_in(variable: &str) -> Option<u64> {
     Some(std::env::var(variable).ok()?.parse().expect("a number"))
@@ -139,6 +141,29 @@ async fn a_busy_key_arrives_as_often_as_the_line_can_carry_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_backlog_of_several_batches_is_merged_as_a_whole() {
+    plant_requested_bug();
+    let mut world = World::new(0, 2);
+    world.join().await.unwrap();
+    world.writer(0, PLAIN).put("0/first".to_owned(), 10).await;
+    world.catch_up().await.unwrap();
+    lock(&world.lines).cut.insert((1, 0));
+    // These objects travel in their rows, and fill more than one batch.
+    let mut writer = world.writer(0, PLAIN);
+    writer.put("0/around".to_owned(), 10).await;
+    for number in 0..SITE_BATCH_LEN / 3_000 {
+        writer.put(format!("0/small-{number}"), 4_000).await;
+    }
+    writer.put("0/around".to_owned(), 20).await;
+    // The second batch is slow, which leaves time to merge the first one.
+    lock(&world.lines).per_kib = Duration::from_millis(40);
+    lock(&world.lines).cut.clear();
+    world.pass(Duration::from_secs(80)).await.unwrap();
+    world.catch_up().await.unwrap();
+    world.check_survivors().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_backlog_of_one_bucket_does_not_hold_up_another() {
     let mut world = World::new(0, 2);
     world.join().await.unwrap();
@@ -162,7 +187,7 @@ fn every_planted_bug_of_rounds_is_found() {
     let bugs = [
         (Bug::ExchangeOrderIgnored, HISTORIES),
         (Bug::ExchangeDeletionPassesCopy, HISTORIES),
-        (Bug::ExchangeSealsEarly, HISTORIES),
+        (Bug::ExchangeSealsEarly, LONG_BACKLOG),
         (Bug::ExchangeRelaysHalfRound, HISTORIES),
         (Bug::ExchangeWaitsForDeleted, HISTORIES),
         (Bug::ExchangePositionFirst, HISTORIES),
