@@ -49,6 +49,8 @@ pub struct Limited {
     pub delegation: Option<Arc<Delegation>>,
     /// When the access keys of a user expire.
     pub expiries: Expiries,
+    /// The access keys of the user whose rate limits a service account shares.
+    pub owner_keys: Vec<String>,
 }
 
 impl Limited {

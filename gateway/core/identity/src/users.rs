@@ -124,7 +124,7 @@ impl Identities {
             Some(row) => {
                 let identity = self.identity_of(&row).await?;
                 let policies = self.root_policies(&row).await?;
-                let limits = self.limits_of(&row).await?;
+                let limits = self.limits_of(&row, &identity).await?;
                 let expires = self.expiry_of(&row, &identity).await?;
                 let user = User::from(self.open(row).await?);
                 Some(Arc::new(User {

@@ -29,6 +29,30 @@ async fn granted(site: &Site, name: &str, count: usize) -> usize {
 }
 
 #[tokio::test]
+async fn a_service_account_shares_the_limit_of_its_user() {
+    let site = Site::new(1, 0);
+    let with_key = |name: &str| json!({ "UserName": "anna", "AccessKeyId": format!("{name}key"), "SecretAccessKey": format!("{name}secret") });
+    let reader = "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess";
+    for (operation, parameters) in [
+        ("CreateUser", json!({ "UserName": "anna" })),
+        (
+            "AttachUserPolicy",
+            json!({ "UserName": "anna", "PolicyArn": reader }),
+        ),
+        ("CreateAccessKey", with_key("anna")),
+        ("CreateServiceAccount", with_key("app")),
+    ] {
+        let target = format!("/v1/accounts/alice/{operation}");
+        let got = site.call_as("root", Method::POST, &target, &[], parameters.to_string());
+        assert_eq!(got.await.status, 200, "{operation}");
+    }
+    let document = r#"{"access_key":"annakey","requests_per_second":10}"#;
+    assert_eq!(limit(&site, "alice", document).await.status, 200);
+    assert_eq!(granted(&site, "app", 10).await, 6);
+    assert_eq!(granted(&site, "anna", 10).await, 0);
+}
+
+#[tokio::test]
 async fn requests_beyond_the_limit_are_refused() {
     let site = Site::new(1, 0);
     let set = limit(&site, "alice", r#"{"requests_per_second":10}"#).await;

@@ -281,6 +281,8 @@ impl Directory {
                 let all_of_s3 = parse(&minio::all().to_string(), Place::Identity, DENY_ALL)?;
                 identity = identity.limited_to(vec![all_of_s3]);
             }
+        } else if !account.is_copy() {
+            identity.owner_keys = owner.keys.iter().map(|key| key.id.clone()).collect();
         }
         self.service_account(account, identity).map(Some)
     }

@@ -17,7 +17,7 @@ use cairn_world::{TaskBoard, lock};
 
 use super::limiter::Limiter;
 use super::{RateLimit, RateLimits};
-use crate::{Identities, tuning};
+use crate::{Identities, Identity, tuning};
 
 /// The number of this kind of account record. It never changes. The name of a record is the access
 /// key that it limits, or empty for the whole account.
@@ -69,21 +69,24 @@ impl KnownLimits {
 
     /// Returns the limits for an access key, or `None` if those of its account have not been read at
     /// this revision.
-    fn get(&self, row: &wire::User) -> Option<RateLimits> {
+    fn get(&self, row: &wire::User, owner_keys: &[String]) -> Option<RateLimits> {
         let accounts = self.accounts();
         let known = accounts.get(&row.id)?;
-        (known.revision == row.revision).then(|| self.of_key(known, &row.access_key))
+        (known.revision == row.revision).then(|| self.of_key(known, &row.access_key, owner_keys))
     }
 
-    fn of_key(&self, known: &Known, access_key: &str) -> RateLimits {
-        let names = ["", access_key].into_iter();
+    /// A service account without a limit of its own shares those of its owner's keys. Otherwise every user could escape a limit.
+    fn of_key(&self, known: &Known, access_key: &str, owner_keys: &[String]) -> RateLimits {
+        let has_own = known.limiters.contains_key(access_key);
+        let shared = owner_keys.iter().map(String::as_str).filter(|_| !has_own);
+        let names = ["", access_key].into_iter().chain(shared);
         let limiters = names.filter_map(|name| known.limiters.get(name).cloned());
         RateLimits::new(limiters.collect(), &self.gateways)
     }
 
     /// Stores the limits of an account, and returns those for an access key. A limit that has not
     /// changed keeps what has been used of it.
-    fn put(&self, row: &wire::User, stored: Stored) -> RateLimits {
+    fn put(&self, row: &wire::User, owner_keys: &[String], stored: Stored) -> RateLimits {
         let mut accounts = self.accounts();
         let mut before = accounts.remove(&row.id).map(|known| known.limiters);
         let limiters = stored.limits.into_iter().map(|(name, limit)| {
@@ -95,7 +98,7 @@ impl KnownLimits {
             revision: stored.revision,
             limiters: limiters.collect(),
         };
-        let of_key = self.of_key(&known, &row.access_key);
+        let of_key = self.of_key(&known, &row.access_key, owner_keys);
         if accounts.len() >= tuning::CACHED_ROWS {
             accounts.clear();
         }
@@ -109,13 +112,21 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
-    pub(crate) async fn limits_of(&self, row: &wire::User) -> Result<RateLimits, S3Error> {
+    pub(crate) async fn limits_of(
+        &self,
+        row: &wire::User,
+        identity: &Identity,
+    ) -> Result<RateLimits, S3Error> {
         if row.revision.is_empty() {
             return Ok(RateLimits::default());
         }
-        match self.limits.get(row) {
+        let owner_keys = match identity {
+            Identity::Limited(limited) => limited.owner_keys.as_slice(),
+            Identity::Root | Identity::Anonymous => &[],
+        };
+        match self.limits.get(row, owner_keys) {
             Some(limits) => Ok(limits),
-            None => Box::pin(self.read_limits_of(row)).await,
+            None => Box::pin(self.read_limits_of(row, owner_keys)).await,
         }
     }
 
@@ -135,17 +146,21 @@ impl Identities {
             access_key: role_id.to_owned(),
             ..wire::User::default()
         };
-        self.read_limits_of(&row).await
+        self.read_limits_of(&row, &[]).await
     }
 
-    async fn read_limits_of(&self, row: &wire::User) -> Result<RateLimits, S3Error> {
+    async fn read_limits_of(
+        &self,
+        row: &wire::User,
+        owner_keys: &[String],
+    ) -> Result<RateLimits, S3Error> {
         let stored = self.read_limits(&row.id).await?.unwrap_or_default();
         let is_counted = self.limits.gateways.number.load(Ordering::Relaxed) > 0;
         if !stored.limits.is_empty() && !is_counted {
             // `keep_limits` tries again, and reports a failure.
             self.count_gateways().await.ok();
         }
-        Ok(self.limits.put(row, stored))
+        Ok(self.limits.put(row, owner_keys, stored))
     }
 
     /// Reads the limits of an account. Returns `None` if there is no such account.
