@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use cairn_identity::{
     Circumstances, Denied, Identity as Who, Origin, User, own_policies, owner_of, require,
 };
+use cairn_model::planted::{Bug, planted};
 use cairn_objects::storage_class::STANDARD;
 use cairn_objects::{BucketName, Code, S3Error, Timestamp};
 use cairn_policy::{
@@ -192,7 +193,10 @@ impl Facts<'_> {
                 return self.check_either([plain, older], intent);
             }
             let needed = selection.needed(plain);
-            if needed != plain && selection.keeps_plain_deny() {
+            if needed != plain
+                && selection.keeps_plain_deny()
+                && !planted(Bug::AccessPastIgnoresDeny)
+            {
                 self.check_not_denied(plain, intent)?;
             }
             self.check(needed, intent, Public::Counts)?;

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
+use cairn_model::planted::{Bug, planted};
 use cairn_objects::digest::{Algorithm, MultipartChecksum};
 use cairn_objects::{ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
@@ -11,7 +12,7 @@ use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::object::Place;
 
 use super::id;
-use crate::access::{Intent, Purpose, Stage, Writing};
+use crate::access::{Form, Intent, Purpose, Stage, Writing};
 use crate::objects::to_bytes;
 use crate::{BucketAccess, Service, attributes, storage_classes};
 
@@ -118,6 +119,10 @@ impl Service {
         let found = self.upload(access, asked.key, upload_id).await;
         let completed;
         let writing = match &found {
+            Ok(Some(_)) if planted(Bug::AccessPartForgetsEncryption) => Writing {
+                form: Form::Stored,
+                ..asked
+            },
             Ok(Some(upload)) => asked.continuing(&upload.row),
             // A client that has missed the response repeats the completion.
             Ok(None) if asked.stage == Stage::Completion => {
