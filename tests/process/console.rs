@@ -1,5 +1,6 @@
 //! The web console: a user signs in with a browser and works on a bucket.
 
+mod administrators;
 mod buckets;
 mod compression;
 mod persons;
