@@ -1,5 +1,6 @@
 //! The IAM actions that an intent needs.
 
+use cairn_model::planted::{Bug, planted};
 use cairn_policy::{CannedAcl, Grantee, RequestedAcl, RequestedGrantee};
 use cairn_wire::metadata::Versioning;
 
@@ -54,7 +55,7 @@ impl Selection {
     pub(super) fn keeps_plain_deny(self) -> bool {
         match self {
             Self::Current | Self::Id => false,
-            Self::Upload | Self::Past => true,
+            Self::Upload | Self::Past => !planted(Bug::AccessPastIgnoresDeny),
         }
     }
 }

@@ -5,6 +5,7 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_model::planted::{Bug, planted};
+use cairn_model::planted::{Bug, planted};
 use cairn_objects::digest::{Algorithm, MultipartChecksum};
 use cairn_objects::{ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
@@ -12,7 +13,7 @@ use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::object::Place;
 
 use super::id;
-use crate::access::{Form, Intent, Purpose, Stage, Writing};
+use crate::access::{Encrypted, Form, Intent, Purpose, Stage, Writing};
 use crate::objects::to_bytes;
 use crate::{BucketAccess, Service, attributes, storage_classes};
 
@@ -122,6 +123,10 @@ impl Service {
             Ok(Some(_)) if planted(Bug::AccessPartForgetsEncryption) => Writing {
                 form: Form::Stored,
                 ..asked
+            },
+            Ok(Some(upload)) if planted(Bug::AccessPartForgetsEncryption) => Writing {
+                encryption: Encrypted::None,
+                ..asked.continuing(&upload.row)
             },
             Ok(Some(upload)) => asked.continuing(&upload.row),
             // A client that has missed the response repeats the completion.
