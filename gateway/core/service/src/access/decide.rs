@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use cairn_identity::{
     Circumstances, Denied, Identity as Who, Origin, User, own_policies, owner_of, require,
 };
-use cairn_model::planted::{Bug, planted};
 use cairn_objects::storage_class::STANDARD;
 use cairn_objects::{BucketName, Code, S3Error, Timestamp};
 use cairn_policy::{
@@ -193,10 +192,7 @@ impl Facts<'_> {
                 return self.check_either([plain, older], intent);
             }
             let needed = selection.needed(plain);
-            if needed != plain
-                && selection.keeps_plain_deny()
-                && !planted(Bug::AccessPastIgnoresDeny)
-            {
+            if needed != plain && selection.keeps_plain_deny() {
                 self.check_not_denied(plain, intent)?;
             }
             self.check(needed, intent, Public::Counts)?;

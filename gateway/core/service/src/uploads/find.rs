@@ -5,7 +5,6 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_model::planted::{Bug, planted};
-use cairn_model::planted::{Bug, planted};
 use cairn_objects::digest::{Algorithm, MultipartChecksum};
 use cairn_objects::{ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
@@ -13,7 +12,7 @@ use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::object::Place;
 
 use super::id;
-use crate::access::{Encrypted, Form, Intent, Purpose, Stage, Writing};
+use crate::access::{Encrypted, Intent, Purpose, Stage, Writing};
 use crate::objects::to_bytes;
 use crate::{BucketAccess, Service, attributes, storage_classes};
 
@@ -120,10 +119,6 @@ impl Service {
         let found = self.upload(access, asked.key, upload_id).await;
         let completed;
         let writing = match &found {
-            Ok(Some(_)) if planted(Bug::AccessPartForgetsEncryption) => Writing {
-                form: Form::Stored,
-                ..asked
-            },
             Ok(Some(upload)) if planted(Bug::AccessPartForgetsEncryption) => Writing {
                 encryption: Encrypted::None,
                 ..asked.continuing(&upload.row)
