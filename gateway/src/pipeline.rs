@@ -199,9 +199,6 @@ fn check_in_own_account(
         let named = (acl.as_ref(), ownership);
         return service.check_new_bucket(origin, bucket, BucketAction::CreateBucket, named);
     }
-    if op == Op::ListBuckets {
-        return service.identities.check_bucket_list(origin).map(drop);
-    }
     let check = |action: &&str| {
         service
             .identities
