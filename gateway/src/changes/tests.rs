@@ -213,7 +213,12 @@ async fn a_reader_sees_digests_and_locks_only_of_objects_that_it_may_read() {
     for key in ["open/a", "secret/a"] {
         put(&site, key).await;
     }
+    let tags = [("x-amz-tagging", "class=secret")];
+    let written = site.call_with(Method::PUT, "/bucket/tagged", &tags, "content");
+    assert_eq!(written.await.status, 200);
     let policy = r#"{"Statement":[
+        {"Effect":"Deny","Principal":{"AWS":"000000000003"},"Action":"s3:GetObject",
+         "Resource":"arn:aws:s3:::bucket/*","Condition":{"StringEquals":{"s3:ExistingObjectTag/class":"secret"}}},
         {"Effect":"Allow","Principal":{"AWS":"000000000003"},"Action":"*",
          "Resource":["arn:aws:s3:::bucket","arn:aws:s3:::bucket/*"]},
         {"Effect":"Deny","Principal":{"AWS":"000000000003"},"Action":"s3:GetObject",
@@ -228,10 +233,11 @@ async fn a_reader_sees_digests_and_locks_only_of_objects_that_it_may_read() {
         let seen = puts.map(|line| (line["key"].to_string(), line["digest"].is_string()));
         seen.collect::<Vec<_>>()
     };
-    let (open, secret) = (r#""open/a""#.to_owned(), r#""secret/a""#.to_owned());
-    let all = [(open.clone(), true), (secret.clone(), true)];
-    assert_eq!(digests("alice").await, all);
-    assert_eq!(digests("bob").await, [(open, true), (secret, false)]);
+    let keys = ["open/a", "secret/a", "tagged"].map(|key| format!("{key:?}"));
+    for (name, seen) in [("alice", [true; 3]), ("bob", [true, false, false])] {
+        let expected: Vec<_> = keys.iter().cloned().zip(seen).collect();
+        assert_eq!(digests(name).await, expected, "{name}");
+    }
 }
 
 #[tokio::test]

@@ -304,3 +304,15 @@ fn tags_can_decide() {
     );
     assert!(!world.with("aws:PrincipalTag/team", &["blue"]).is_allowed());
 }
+
+#[test]
+fn only_a_deny_of_all_of_s3_covers_the_actions_of_cairn_on_a_bucket() {
+    let changes = World::new(ANN, "cairn:ReadChanges").key(None);
+    assert!(!changes.clone().identity(own("Allow", "s3:*")).is_allowed());
+    let allowed = changes.identity(own("Allow", "cairn:*"));
+    for (denied, is_allowed) in [("s3:Get*", true), ("s3:*", false)] {
+        let deny = json!({"Effect": "Deny", "Principal": "*", "Action": denied, "Resource": "arn:aws:s3:::photos"});
+        let world = allowed.clone().bucket(policy(deny));
+        assert_eq!(world.is_allowed(), is_allowed, "{denied}");
+    }
+}

@@ -249,6 +249,10 @@ fn applies(world: &World, policy: &Value, statement: &Value) -> bool {
     };
     let is_action = match statement.get("NotAction") {
         Some(_) => !has_action("NotAction"),
+        None if is_deny && world.action.starts_with("cairn:") => {
+            let mut patterns = texts(&statement["Action"]).into_iter();
+            has_action("Action") || patterns.any(|pattern| pattern.eq_ignore_ascii_case("s3:*"))
+        }
         None => has_action("Action"),
     };
     let resource = match world.key {

@@ -328,3 +328,6 @@ fn etags(condition: &EtagMatch, index: usize) -> Value<'static> {
         (EtagMatch::Any | EtagMatch::OneOf(_), _) => None,
     }
 }
+
+#[cfg(test)]
+mod tests;
