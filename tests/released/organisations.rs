@@ -1,4 +1,4 @@
-//! Service accounts, keys that expire and named administrators: the data of feature level 23.
+//! Service accounts, keys that expire, named administrators, a claim mapping and a counted upload: the data of feature level 23.
 //!
 //! `level-23/organisations.tar.gz` has the directory that [`service_accounts_of_a_release_gain_nothing_by_the_upgrade`] leaves,
 //! so it also has the service accounts of release 0.2.0. With an absolute path in `CAIRN_ARCHIVE`, the test packs it into this
@@ -26,6 +26,8 @@ const COPIES: [(&str, &str); 5] = [
     ("ending", "copied"),
     ("ofroot", "copied denied granted home/anna later named"),
 ];
+/// Nothing contacts this provider.
+const ISSUER: &str = "https://id.example.com";
 const FAR: &str = "2200-01-01T00:00:00.000Z";
 
 fn statement(effect: &str, objects: &[&str]) -> Value {
@@ -187,9 +189,22 @@ fn write_new_records(root: &Client) {
         "AttachUserPolicy",
         &json!({ "UserName": "auditor", "PolicyArn": policy }),
     );
+    let mapping =
+        json!({ "issuer": ISSUER, "claim": "groups", "prefix": "s3-", "client_ids": ["app"] });
+    let put = Call::new("PUT", "v1/claim-mappings");
+    send(root, &put.body(mapping.to_string()), 200);
+    send(
+        root,
+        &Call::new("POST", "files/open").query("uploads", ""),
+        200,
+    );
 }
 
 fn must_be_there(root: &Client) {
+    let mappings = "v1/claim-mappings";
+    SitePair::wait_for(root, mappings, "/mappings/0/issuer", &json!(ISSUER));
+    SitePair::wait_for(root, mappings, "/mappings/0/prefix", &json!("s3-"));
+    SitePair::wait_for(root, "v1/buckets/files/usage", "/open_uploads", &json!(1));
     let of_anna = "copied granted home/anna later iam";
     for (key, expected) in COPIES.into_iter().chain([
         ("anna", of_anna),
