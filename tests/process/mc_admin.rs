@@ -186,6 +186,29 @@ fn access_keys_of_a_user_follow_it() {
     server.stop();
 }
 
+/// Adds an alias for an access key.
+fn alias(mc: &Mc<'_>, server: &Server<'_>, name: &str, key: &str) {
+    let endpoint = &server.endpoint;
+    mc.run(&format!(
+        "alias set {name} {endpoint} {key} {key}-secret --api S3v4"
+    ));
+}
+
+/// Creates an object, and the users anna, who may read and write, and bert. Each user has an alias.
+fn add_users(mc: &Mc<'_>, server: &Server<'_>) {
+    let denial = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["admin:CreateServiceAccount"]}]}"#;
+    for (name, text) in [("readers.json", READERS), ("denial.json", denial)] {
+        std::fs::write(mc.site.home().join(name), text).expect("a file");
+    }
+    make_bucket(&server.client, "photos");
+    must_put(&server.client, "photos/a", b"a");
+    for name in ["anna", "bert"] {
+        mc.run(&format!("admin user add new {name} {name}-secret"));
+        alias(mc, server, name, name);
+    }
+    mc.run("admin policy attach new readwrite --user anna");
+}
+
 #[test]
 fn users_manage_their_own_service_accounts() {
     let site = Site::new(1);
@@ -193,23 +216,7 @@ fn users_manage_their_own_service_accounts() {
     let Some(mc) = Mc::new(&site, &server) else {
         return;
     };
-    let denial = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["admin:CreateServiceAccount"]}]}"#;
-    for (name, text) in [("readers.json", READERS), ("denial.json", denial)] {
-        std::fs::write(site.home().join(name), text).expect("a file");
-    }
-    make_bucket(&server.client, "photos");
-    must_put(&server.client, "photos/a", b"a");
-    let alias = |name: &str, key: &str| {
-        mc.run(&format!(
-            "alias set {name} {} {key} {key}-secret --api S3v4",
-            server.endpoint
-        ))
-    };
-    for name in ["anna", "bert"] {
-        mc.run(&format!("admin user add new {name} {name}-secret"));
-        alias(name, name);
-    }
-    mc.run("admin policy attach new readwrite --user anna");
+    add_users(&mc, &server);
     let expire = [
         "key",
         "expire",
@@ -228,7 +235,7 @@ fn users_manage_their_own_service_accounts() {
         "admin accesskey edit anna {key} --secret-key {key}-secret"
     ));
     assert_eq!(may(&server, key), [200, 200]);
-    alias("app", key);
+    alias(&mc, &server, "app", key);
     assert!(
         mc.fail("admin accesskey create app")
             .contains("not authorized")
@@ -242,6 +249,17 @@ fn users_manage_their_own_service_accounts() {
     let later = format!("admin accesskey edit anna {key} --expiry-duration 2000h");
     assert!(mc.fail(&later).contains("Your access key expires"));
     assert!(mc.run("admin accesskey list anna").contains(key));
+
+    let chosen = |alias: &str, key: &str| {
+        mc.run(&format!(
+            "admin accesskey create {alias} anna --access-key {key} --secret-key {key}-secret"
+        ));
+        assert_eq!(may(&server, key), [200, 200]);
+    };
+    chosen("anna", "chosen");
+    mc.run("admin accesskey remove anna chosen");
+    chosen("new", "given");
+    mc.fail("admin accesskey edit anna given --secret-key another-secret");
 
     assert!(!mc.run("admin accesskey list bert").contains(key));
     mc.fail("admin user svcacct add bert anna");

@@ -114,6 +114,9 @@ pub struct UserDocument {
     /// The owner, if this is a service account.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<ParentUser>,
+    /// Whether the owner has created this service account itself. Only then can it replace the secret key.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_owner: bool,
     /// The owner of a personal key, as of the latest sign-in.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub person: Option<Person>,

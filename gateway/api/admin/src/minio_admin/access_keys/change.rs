@@ -131,7 +131,9 @@ pub(in crate::minio_admin) async fn update(ask: &Ask<'_>) -> Result<Reply, Admin
     let key = visible.key(ask)?;
     let stamp = ask.service.identities.stamp();
     let plan = Plan::new(asked, stamp.now_ms)?;
-    if plan.secret_key.is_some() && !key.is_own(ask) {
+    // Bucket policies can allow a service account more than its owner, who has not seen the secret of an administrator's key.
+    let has_known_secret = key.user.is_from_owner || key.user.person.is_some();
+    if plan.secret_key.is_some() && !(key.is_own(ask) && has_known_secret) {
         ask.check_chosen_key()?;
     }
     if !key.user.is_service_account() && (!plan.tags.is_empty() || plan.policy.is_some()) {

@@ -3,6 +3,7 @@
 use cairn_identity::iam::documents::{ROOT_ID, Record as _, UserDocument};
 use cairn_identity::iam::{Directory, IamCode, IamError, NewServiceAccount, Stamp, Target, Who};
 use cairn_identity::person::Person;
+use cairn_identity::users::ROOT;
 use cairn_policy::minio;
 use cairn_requests::trail;
 use cairn_s3::Timestamp;
@@ -140,14 +141,22 @@ fn check_room(all: &Directory, owner_id: &str) -> Result<(), IamError> {
 /// `PUT add-service-account`
 pub(in crate::minio_admin) async fn create(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     let visible = Visible::read(ask, "iam:CreateAccessKey").await?;
-    let asked = read(ask).await?;
+    let mut asked: NewKey = ask.open("an access key").await?;
     let owner = visible.owner(ask, &asked.target_user)?;
     let person = visible.person(ask, &asked.target_user);
+    // All accounts share the access keys, so a tenant could take one that somebody else needs.
+    let may_choose = owner.is_caller(ask) && person.is_none() && ask.origin.user.id == ROOT;
+    if !may_choose || asked.has_generated_key() {
+        asked = with_permitted_key(ask, asked)?;
+    }
     store(ask, asked, owner, person).await
 }
 
 pub(super) async fn read(ask: &Ask<'_>) -> Result<NewKey, AdminError> {
-    let mut asked: NewKey = ask.open("an access key").await?;
+    with_permitted_key(ask, ask.open("an access key").await?)
+}
+
+fn with_permitted_key(ask: &Ask<'_>, mut asked: NewKey) -> Result<NewKey, AdminError> {
     match ask.check_chosen_key() {
         Err(refused) if !asked.has_generated_key() => return Err(refused),
         Err(_) => asked.access_key.clear(),
@@ -172,11 +181,17 @@ pub(super) async fn store(
         needs(&new)
     };
     let access_key = new.access_key.as_str();
+    // Policies can grant something to a name, so a user that chooses its access key does not choose the name.
+    let name = match ask.check_chosen_key() {
+        Ok(()) => access_key.to_owned(),
+        Err(_) => stamp.access_key(),
+    };
     let create = |all: &mut Directory| {
         if is_own {
             check_room(all, &new.owner_id)?;
         }
-        let account = all.create_service_account(&new, &stamp)?;
+        let account = all.create_service_account_as(&name, &new, &stamp)?;
+        account.is_from_owner = is_own;
         Ok(account.expiry_of(access_key))
     };
     let expires = match &person {
@@ -193,7 +208,7 @@ pub(super) async fn store(
     trail::issued(access_key);
     if is_inactive {
         // Only a stored key has a status.
-        let who = Who::Named(access_key.to_owned());
+        let who = Who::Named(name.clone());
         ask.change(&needs, |all| all.set_key_status(&who, access_key, true))
             .await?;
     }
