@@ -395,6 +395,18 @@ async fn no_key_has_more_than_its_person_and_its_session() {
         &office.exchange(&token, &own.to_string()).await,
     );
     assert_eq!(office.writes(&limited, paths).await, [true, false, false]);
+    let address = office.provider.url.trim_start_matches("http://");
+    let mut granted = statement("Allow", "s3:*", "arn:aws:s3:::home/shared/*");
+    granted["Principal"] =
+        json!({ "AWS": format!("arn:aws:sts::000000000001:federated-user/oidc/{address}/id-one") });
+    let root = office.site.signer("root");
+    let stored = office
+        .call(&root, Method::PUT, "/home?policy", &document(&[granted]))
+        .await;
+    assert_eq!(stored.status, 204, "{}", stored.text());
+    for (caller, is_allowed) in [(&session, true), (&limited, false), (&key, false)] {
+        assert_eq!(office.writes(caller, ["home/shared"]).await, [is_allowed]);
+    }
     let mut plain = office.key(&session, &json!({})).await;
     plain.now_ms = office.site.signer("root").now_ms;
     let of_key = signer_of(

@@ -104,6 +104,11 @@ impl Identities {
             return Ok(None);
         };
         let policies = self.session_policies(ROOT, parameters).await?;
+        if let Some(policies) = &policies {
+            // Unlike the ARN of a role's session, that of a person names all its sessions. So a bucket policy that names it must
+            // not lift the session policy.
+            limited = limited.limited_to(policies.clone());
+        }
         limited.session.get_or_insert_default().policies = policies;
         Ok(Some(User {
             limits: self.limits_of_role(ROOT, &limited.id).await?,
