@@ -22,13 +22,14 @@ use crate::trail::{self, Change, Target, shortened};
 /// The maximum number of entries in each list of a target.
 const LIST_LEN_MAX: usize = 50;
 /// What a record can gain and lose: where its JSON has the names, and their kind.
-const MEMBERS: [(&str, &str); 9] = [
+const MEMBERS: [(&str, &str); 10] = [
     ("/policies/attached", "policy"),
     ("/policies/inline", "inline-policy"),
     ("/groups", "group"),
     ("/keys", "access-key"),
     ("/parent/id", "parent"),
     ("/person/subject", "person"),
+    ("/person/policies", "policy"),
     ("/versions", "version"),
     ("/default_version", "default-version"),
     ("/client_ids", "client-id"),

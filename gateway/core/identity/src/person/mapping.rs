@@ -10,11 +10,11 @@ use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
 use cairn_objects::S3Error;
 
 use super::digest;
-use crate::Identities;
 use crate::caller::Origin;
 use crate::iam::documents::{ClaimRule, ProviderDocument};
 use crate::iam::{Account, Directory, IamError, Request, Target};
 use crate::users::ROOT;
+use crate::{Identities, trail};
 
 /// The maximum length of the name of a claim, and of a prefix.
 const NAME_LEN_MAX: usize = 128;
@@ -174,6 +174,8 @@ impl Identities {
         origin: &Origin,
         mapping: &ClaimMapping,
     ) -> Result<(), IamError> {
+        trail::target("claim", &mapping.claim);
+        trail::target("policy-prefix", &mapping.prefix);
         self.require_persons().await?;
         let (created_ms, request) = (self.clock.wall(), change_of_provider());
         let changed = self.administer(origin, Account::Named(ROOT), &request, |all| {

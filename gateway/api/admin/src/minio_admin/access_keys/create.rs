@@ -8,6 +8,7 @@ use cairn_policy::minio;
 use cairn_requests::trail;
 use cairn_s3::Timestamp;
 use cairn_s3::sigv4::SecretKey;
+use http::StatusCode;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
@@ -140,7 +141,14 @@ fn check_room(all: &Directory, owner_id: &str) -> Result<(), IamError> {
 
 /// `PUT add-service-account`
 pub(in crate::minio_admin) async fn create(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    let visible = Visible::read(ask, "iam:CreateAccessKey").await?;
+    let caller = &ask.origin.user;
+    let visible = Visible::read(ask, "iam:CreateAccessKey").await.map_err(|mut refused| {
+        // Its person could, so the missing permission of an administrator would mislead.
+        if refused.status == StatusCode::FORBIDDEN && caller.person().is_some() && caller.key_owner().is_none() {
+            refused.message = "Access keys need a sign-in without a session policy. A personal key cannot create them.".into();
+        }
+        refused
+    })?;
     let mut asked: NewKey = ask.open("an access key").await?;
     let owner = visible.owner(ask, &asked.target_user)?;
     let person = visible.person(ask, &asked.target_user);
