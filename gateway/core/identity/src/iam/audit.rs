@@ -122,7 +122,7 @@ impl Difference<'_> {
 
     fn key(&self, change: &KeyChange) -> Option<Target> {
         let (access_key, change, field) = match change {
-            KeyChange::Create { access_key, .. } if self.had_key(access_key) => {
+            KeyChange::Create { access_key, .. } if has_key(self.old, access_key) => {
                 (access_key, Change::Changed, Some("secret_key".to_owned()))
             }
             KeyChange::Create { access_key, .. } => (access_key, Change::Created, None),
@@ -133,6 +133,8 @@ impl Difference<'_> {
                 let field = format!("is_inactive={is_inactive}");
                 (access_key, Change::Changed, Some(field))
             }
+            // A key gets another secret by being removed and created again.
+            KeyChange::Remove { access_key } if has_key(self.new, access_key) => return None,
             KeyChange::Remove { access_key } => (access_key, Change::Deleted, None),
             KeyChange::RequireAccountKey { access_key } => (access_key, Change::Changed, None),
         };
@@ -141,12 +143,6 @@ impl Difference<'_> {
             fields: field.into_iter().collect(),
             ..Target::new("access-key", access_key)
         })
-    }
-
-    fn had_key(&self, access_key: &str) -> bool {
-        let users = UserDocument::all(self.old).values();
-        let mut keys = users.flat_map(|user| &user.keys);
-        keys.any(|key| key.id == access_key)
     }
 
     /// Returns what a record has, such as `group:admins`.
@@ -180,6 +176,12 @@ impl Difference<'_> {
             .or_else(|| T::all(self.old).get(id))?;
         (!record.name().is_empty()).then(|| record.name())
     }
+}
+
+fn has_key(directory: &Directory, access_key: &str) -> bool {
+    let users = UserDocument::all(directory).values();
+    let mut keys = users.flat_map(|user| &user.keys);
+    keys.any(|key| key.id == access_key)
 }
 
 fn kind_of(record: &AccountRecord, document: &Value) -> &'static str {
@@ -319,6 +321,27 @@ mod tests {
             "added": ["access-key:KEY2", "group:admins", "inline-policy:more", "name:anne"],
             "removed": ["name:anna", "policy:readers"],
             "fields": ["keys.KEY1.is_inactive=true", "policies.inline.own", "tags"],
+        }]);
+        assert_eq!(described(&old, &new), expected);
+    }
+
+    #[test]
+    fn a_new_secret_is_one_change_of_its_key() {
+        let anna = json!({"id": "U1", "name": "anna", "keys": [{"id": "KEY"}]});
+        let old = directory(&[(1, anna)]);
+        let (mut new, access_key) = (old.clone(), "KEY".to_owned());
+        new.key_changes = vec![
+            KeyChange::Remove {
+                access_key: access_key.clone(),
+            },
+            KeyChange::Create {
+                access_key,
+                secret_key: cairn_objects::SecretKey::new("the-secret"),
+                user: "U1".to_owned(),
+            },
+        ];
+        let expected = json!([{
+            "kind": "access-key", "name": "KEY", "account": "root", "change": "changed", "fields": ["secret_key"],
         }]);
         assert_eq!(described(&old, &new), expected);
     }
