@@ -13,6 +13,7 @@ use serde_json::json;
 
 use super::stage::{Stage, fields};
 use super::*;
+use crate::fakes::keyspace::cluster::CountersKey;
 use crate::fakes::{Fault, Signer};
 
 const COMMIT: (Method, &str) = (Method::POST, "/v1/buckets/bucket/commit");
@@ -99,6 +100,33 @@ async fn commits_and_renames_name_each_object() {
         events[0]["objects"],
         json!([{ "bucket": "bucket", "key": "hr/d" }])
     );
+}
+
+#[tokio::test]
+async fn a_restore_has_lines_for_what_it_changes_and_a_dry_run_has_none() {
+    let stage = Stage::with_objects(&[]).await;
+    let enabled = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+    stage.must(Method::PUT, "/bucket?versioning", enabled).await;
+    for key in ["/bucket/kept", "/bucket/lost"] {
+        stage.must(Method::PUT, key, "x").await;
+    }
+    let counters = stage.site.metadata.row(&CountersKey).unwrap();
+    let to = Timestamp::from_millis(counters.time_ms).to_iso8601();
+    stage.must(Method::DELETE, "/bucket/lost", "").await;
+    stage.must(Method::PUT, "/bucket/new", "x").await;
+    stage.accesses().await;
+    let changed = ["API.DELETE.OBJECT new 204", "API.PUT.OBJECT lost 200"];
+    for (dry_run, expected) in [(true, &[][..]), (false, &changed[..])] {
+        let asked = json!({ "to": to, "dry_run": dry_run }).to_string();
+        let restore = (Method::POST, "/v1/buckets/bucket/restore");
+        let got = stage
+            .send(&stage.site.signer("root"), restore, &[], &asked)
+            .await;
+        assert_eq!(got.status, 200, "{}", got.text());
+        let mut lines = stage.accesses().await;
+        lines.retain(|line| !line.contains(".GET."));
+        assert_eq!(lines, expected, "{}", got.text());
+    }
 }
 
 /// The bucket has no access logs here.

@@ -12,6 +12,15 @@ use super::*;
 use crate::fakes::{Log, Signer};
 use crate::settings::Settings;
 
+/// The secrets that the test chooses itself.
+const TYPED: [&str; 6] = [
+    "alicesecret",
+    "rootsecret",
+    "carols-secret",
+    "typed-secret",
+    "ldap-secret",
+    "web-secret",
+];
 const SIGN_INS: [&str; 2] = [
     "Action=AssumeRoleWithLDAPIdentity&Version=2011-06-15&LDAPUsername=typed-secret&LDAPPassword=ldap-secret",
     "Action=AssumeRoleWithWebIdentity&RoleArn=x&RoleSessionName=web&WebIdentityToken=web-secret",
@@ -90,6 +99,23 @@ async fn bearer_token(stage: &Stage) -> String {
     token.to_owned()
 }
 
+/// Sends a secret key in a document, and a password and a token to STS.
+async fn send_typed(stage: &Stage) {
+    let carol = r#"{"id":"carol","access_key":"carolkey","secret_key":"carols-secret"}"#;
+    stage
+        .site
+        .call_as("root", Method::POST, "/v1/users", &[], carol)
+        .await;
+    for form in SIGN_INS {
+        // An endpoint with a bucket leads to S3.
+        for path in ["/", "/bucket", "/bucket/a"] {
+            unsigned(stage, Request::post(format!("{path}?{form}")), "").await;
+        }
+        let kind = "application/x-www-form-urlencoded";
+        unsigned(stage, Request::post("/").header("content-type", kind), form).await;
+    }
+}
+
 #[tokio::test]
 async fn no_log_and_no_trace_contains_a_secret() {
     let log = Log::down_to(tracing::Level::TRACE);
@@ -123,24 +149,7 @@ async fn no_log_and_no_trace_contains_a_secret() {
             stage.send(signer, (Method::GET, target), &[], "").await;
         }
     }
-    let carol = r#"{"id":"carol","access_key":"carolkey","secret_key":"carols-secret"}"#;
-    stage
-        .site
-        .call_as("root", Method::POST, "/v1/users", &[], carol)
-        .await;
-    for form in SIGN_INS {
-        // An endpoint with a bucket leads to S3.
-        for path in ["/", "/bucket", "/bucket/a"] {
-            unsigned(&stage, Request::post(format!("{path}?{form}")), "").await;
-        }
-        let kind = "application/x-www-form-urlencoded";
-        unsigned(
-            &stage,
-            Request::post("/").header("content-type", kind),
-            form,
-        )
-        .await;
-    }
+    send_typed(&stage).await;
     let secrets = [
         presigned(&stage, &session).await,
         customer_key(&stage).await,
@@ -149,14 +158,6 @@ async fn no_log_and_no_trace_contains_a_secret() {
         anna.secret_key,
         session.secret_key,
         session.session_token,
-    ];
-    let typed = [
-        "alicesecret",
-        "rootsecret",
-        "carols-secret",
-        "typed-secret",
-        "ldap-secret",
-        "web-secret",
     ];
     for (name, text, proof) in [
         ("audit log", stage.audit_text().await, "CreateAccessKey"),
@@ -173,7 +174,7 @@ async fn no_log_and_no_trace_contains_a_secret() {
         ),
     ] {
         assert!(text.contains(proof), "the {name} lacks {proof}: {text}");
-        for secret in secrets.iter().map(String::as_str).chain(typed) {
+        for secret in secrets.iter().map(String::as_str).chain(TYPED) {
             let line = text.lines().find(|line| line.contains(secret));
             assert_eq!(line, None, "the {name} contains {secret}");
         }

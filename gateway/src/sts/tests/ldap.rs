@@ -290,3 +290,33 @@ async fn a_mapping_gives_no_operator_actions_without_the_right_to_grant_them() {
         assert_eq!(status, expected, "{asked}: {said}");
     }
 }
+
+#[tokio::test]
+async fn the_audit_log_names_the_entry_of_a_sign_in_and_nothing_that_was_typed() {
+    use crate::audit::tests::{Lines, parse, written};
+    let log = crate::fakes::Log::down_to(tracing::Level::TRACE);
+    let _guard = tracing::subscriber::set_default(log.clone());
+    let (site, _ldap) = with_team().await;
+    let file = Lines::default();
+    site.gateway.audit_to(file.clone());
+    for (name, password) in [
+        ("anna", "anna-secret"),
+        ("bert", "a-guess"),
+        ("bert-secret", "x"),
+    ] {
+        sign_in_from(&site, local(), name, password).await;
+    }
+    let text = written(&site, &file).await;
+    let told = |line: &Value| serde_json::json!([line["event"], line["provider"], line["subject"]]);
+    let expected = serde_json::json!([
+        ["change", "ldap", "uid=anna,ou=people,dc=org"],
+        ["refusal", "ldap", "uid=bert,ou=people,dc=org"],
+        ["refusal", null, null],
+    ]);
+    assert_eq!(parse(&text).iter().map(told).collect::<Value>(), expected);
+    let all = text + &log.lines().concat();
+    assert!(
+        !all.contains("-secret") && !all.contains("a-guess"),
+        "{all}"
+    );
+}
