@@ -39,6 +39,7 @@ use zeroize::Zeroizing;
 pub use console_session::{ConsoleSession, Renewal};
 pub use error::{StsCode, StsError};
 pub use jwt::KeySet;
+pub(crate) use own_sessions::converted;
 pub(crate) use owners::KnownOwners;
 pub use parameters::{SessionParameters, Tag, is_same_key};
 pub use person_sessions::{PERSON_DURATION_MAX, PersonSession};

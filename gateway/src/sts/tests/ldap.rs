@@ -22,7 +22,11 @@ fn local() -> Client {
 
 async fn sign_in_from(site: &Site, client: Client, name: &str, password: &str) -> Got {
     let login = [("LDAPUsername", name), ("LDAPPassword", password)];
-    let target = format!("/?{}", form("AssumeRoleWithLDAPIdentity", &login));
+    post(site, client, &login).await
+}
+
+async fn post(site: &Site, client: Client, login: Parameters<'_>) -> Got {
+    let target = format!("/?{}", form("AssumeRoleWithLDAPIdentity", login));
     let request = Request::post(target).header("host", "s3.test");
     let request = request.extension(client).body(Bytes::new()).unwrap();
     site.send(request, Bytes::new()).await
@@ -114,6 +118,21 @@ async fn a_session_has_the_present_policies_of_its_user_and_groups() {
     ldap.edit(|entries| entries.condition = Condition::RefusesConnections);
     assert!(writes(&site, &anna, "a").await);
     associate(&site, "detach", "readwrite", "group", TEAM).await;
+    assert!(!writes(&site, &anna, "a").await);
+}
+
+#[tokio::test]
+async fn a_session_policy_limits_a_session_and_is_read_as_in_minio() {
+    let (site, _ldap) = with_team().await;
+    let statement = json!({ "Effect": "Allow", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::photos/*" });
+    let policy = json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string();
+    let login = [
+        ("LDAPUsername", "anna"),
+        ("LDAPPassword", "anna-secret"),
+        ("Policy", &policy),
+    ];
+    let anna = signer_of(&site, &post(&site, local(), &login).await);
+    assert_eq!(s3(&site, &anna, Method::GET, "/photos").await.status, 200);
     assert!(!writes(&site, &anna, "a").await);
 }
 

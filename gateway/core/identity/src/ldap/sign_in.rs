@@ -11,7 +11,7 @@ use super::attempts::Suspect;
 use super::server::{LdapConnection, LdapFailure};
 use super::{Ldap, Member, NO_DIRECTORY, is_login_name, only};
 use crate::person::DIRECTORY;
-use crate::sts::{PersonSession, SessionParameters, StsCode, StsError};
+use crate::sts::{PersonSession, SessionParameters, StsCode, StsError, converted};
 use crate::{Identities, trail, tuning};
 
 /// The maximum length of a password in bytes.
@@ -42,7 +42,7 @@ pub struct LdapSignIn<'a> {
     pub is_secure: bool,
     /// The duration of the session.
     pub seconds: Option<u64>,
-    /// The session policies.
+    /// The session policies. Only clients of MinIO send them, so they are read with its rules.
     pub parameters: SessionParameters,
 }
 
@@ -137,6 +137,10 @@ impl Identities {
             return Err(StsError::Refused(code, NO_DIRECTORY.to_owned()));
         };
         ldap.check_request(&asked)?;
+        let parameters = SessionParameters {
+            policy: converted(&asked.parameters.policy)?,
+            ..asked.parameters.clone()
+        };
         self.require_persons().await?;
         let member = match ldap.verify(&asked).await {
             Ok(Verdict::Confirmed(member)) => member,
@@ -156,7 +160,7 @@ impl Identities {
             }
         };
         let person = member.person(&self.root_directory().await?);
-        self.begin_person_session(person, asked.seconds, asked.parameters)
+        self.begin_person_session(person, asked.seconds, parameters)
             .await
     }
 }

@@ -131,7 +131,7 @@ fn read(text: &str) -> Result<Arc<Policy>, S3Error> {
 }
 
 /// Converts a policy with the rules of MinIO. An empty text stays empty.
-fn converted(text: &str) -> Result<String, StsError> {
+pub(crate) fn converted(text: &str) -> Result<String, StsError> {
     if text.is_empty() {
         return Ok(String::new());
     }
