@@ -87,6 +87,12 @@ async fn details(ask: &Ask<'_>) -> Result<Value, AdminError> {
     if let Some(members) = shown.as_object_mut() {
         let policy = policy(ask, &visible.all, &key).to_string();
         members.insert("policy".to_owned(), json!(policy));
+        let provider = match key.user.person.as_ref().map(Person::source) {
+            Some(Source::Directory) => "ldap",
+            Some(Source::Provider(_)) => "openid",
+            None => "builtin",
+        };
+        members.insert("userProvider".to_owned(), json!(provider));
     }
     Ok(shown)
 }
@@ -101,7 +107,6 @@ pub(in crate::minio_admin) async fn show(ask: &Ask<'_>) -> Result<Reply, AdminEr
     let mut shown = details(ask).await?;
     if let Some(members) = shown.as_object_mut() {
         members.insert("userType".to_owned(), json!("Service Account"));
-        members.insert("userProvider".to_owned(), json!("builtin"));
     }
     Ok(Reply::Sealed(shown))
 }
