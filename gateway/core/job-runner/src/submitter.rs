@@ -153,8 +153,10 @@ impl Submitter {
     }
 
     fn origin(&self, user: User) -> Origin {
+        // The logs name the key that has submitted the job.
+        let access_key = self.access_key.clone().unwrap_or_default();
         Origin {
-            user: Arc::new(user),
+            user: Arc::new(User { access_key, ..user }),
             conditions: Arc::new(self.circumstances.clone()),
         }
     }
