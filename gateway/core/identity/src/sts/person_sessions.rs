@@ -117,3 +117,36 @@ impl Identities {
         }))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::session::RoleSession;
+    use super::*;
+
+    /// The subjects of a token as release 0.2.0 reads them. It refuses a token that has none.
+    #[derive(Clone, PartialEq, prost::Message)]
+    struct OldToken {
+        #[prost(bytes = "vec", optional, tag = "5")]
+        same: Option<Vec<u8>>,
+        #[prost(bytes = "vec", optional, tag = "6")]
+        federated: Option<Vec<u8>>,
+        #[prost(bytes = "vec", optional, tag = "7")]
+        role: Option<Vec<u8>>,
+    }
+
+    #[test]
+    fn an_older_release_finds_no_subject_where_it_would_ignore_claims() {
+        for (subject, is_found) in [
+            (Subject::Role(RoleSession::default()), true),
+            (Subject::RoleWithClaims(RoleSession::default()), false),
+            (Subject::Person(Person::default()), false),
+        ] {
+            let token = SessionToken {
+                subject: Some(subject),
+                ..SessionToken::default()
+            };
+            let old = OldToken::decode(token.encode_to_vec().as_slice()).unwrap();
+            assert_eq!(old != OldToken::default(), is_found, "{token:?}");
+        }
+    }
+}
