@@ -59,7 +59,7 @@ pub enum Usage {
 pub enum Outcome {
     /// It was allowed. A change is only made by a command.
     Allowed,
-    /// A policy or a lock has refused it.
+    /// A policy, a lock or a quota has refused it.
     Refused(S3Error),
     /// A command has made the change.
     Done,
@@ -309,6 +309,15 @@ impl Observer for Collector {
                 return;
             }
             let mut changes = held.changes(command, outcome);
+            if outcome.is_err()
+                && let Some((bucket, effects)) = effects::of(command, outcome)
+            {
+                // These changes have their result, so a failed request need not show their decisions too.
+                for effect in effects {
+                    let key = String::from_utf8_lossy(effect.key).into_owned();
+                    held.allowed.remove(&(bucket, key, effect.usage));
+                }
+            }
             if held.is_full() {
                 held.omitted += changes.len() as u64;
             } else {

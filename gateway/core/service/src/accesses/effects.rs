@@ -19,17 +19,35 @@ pub(super) struct Effect<'a> {
     pub(super) outcome: Outcome,
 }
 
-/// Returns the bucket and the effects of a command that changes objects. Returns `None` for other commands, and for those
-/// that have certainly failed.
+/// Returns the bucket and the effects of a command that changes objects, or that a quota has kept from it. Returns `None`
+/// for other commands, and for those that have certainly failed for another reason.
 pub(super) fn of<'a>(
     command: &'a Command,
     outcome: &Result<wire::Reply, CommitError>,
 ) -> Option<(u64, Vec<Effect<'a>>)> {
-    let reply = match outcome {
-        Ok(reply) => Some(reply),
-        Err(CommitError::Unknown) => None,
-        Err(_) => return None,
-    };
+    match outcome {
+        Ok(reply) => replied(command, Some(reply)),
+        Err(CommitError::Unknown) => replied(command, None),
+        Err(CommitError::Refused {
+            refusal: Refusal::QuotaExceeded,
+            detail,
+        }) => {
+            let (bucket, mut effects) = replied(command, None)?;
+            for effect in &mut effects {
+                effect.outcome =
+                    Outcome::Refused(error::of_refusal(Refusal::QuotaExceeded, detail));
+            }
+            Some((bucket, effects))
+        }
+        Err(_) => None,
+    }
+}
+
+/// Without a reply, the outcomes are unknown.
+fn replied<'a>(
+    command: &'a Command,
+    reply: Option<&wire::Reply>,
+) -> Option<(u64, Vec<Effect<'a>>)> {
     let written = |key: &'a [u8]| {
         let version = reply.and_then(|reply| version(reply.versioned, &reply.version));
         vec![effect(key, Usage::Write, version, reply)]
