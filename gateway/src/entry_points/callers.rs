@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use std::collections::BTreeMap;
+
 use axum::body::Body;
 use cairn_identity::ldap::ClientTransport;
 use cairn_requests::Client;
@@ -180,12 +182,19 @@ async fn user(store: &Store, policy: &str) -> Signer {
 
 async fn service_account(store: &Store, of_user: &str, more: &[(&str, &str)]) -> Signer {
     user(store, of_user).await;
-    signer(
-        store,
+    let asked: BTreeMap<_, _> = more.iter().copied().chain([USER]).collect();
+    let path = "/v1/accounts/root/CreateServiceAccount";
+    let created = value(
         &store
-            .iam("CreateServiceAccount", &[&[USER], more].concat())
+            .own(Method::POST, path, &[], &json!(asked).to_string())
             .await,
-    )
+    );
+    let field = |name: &str| created["AccessKey"][name].as_str().unwrap().to_owned();
+    Signer {
+        access_key: field("AccessKeyId"),
+        secret_key: field("SecretAccessKey"),
+        ..store.site.signer("root")
+    }
 }
 
 /// Returns the ARN of the new role.

@@ -1,5 +1,6 @@
 //! One cell of the table: a client with its address, its folder and the ways in which it sends requests.
 
+use std::cell::OnceCell;
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
 use std::time::{Duration, UNIX_EPOCH};
@@ -59,6 +60,8 @@ pub(super) struct Cell<'a> {
     pub(super) actor: Actor,
     pub(super) via: Via,
     pub(super) staged: Staged,
+    /// The name of the job that the cell has submitted. Its log lines have this name instead of an address.
+    pub(super) job: OnceCell<String>,
 }
 
 impl Cell<'_> {

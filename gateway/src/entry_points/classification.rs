@@ -2,6 +2,7 @@
 //!
 //! The names come from the product. A new operation, route, method or kind of job fails the test until it is classified.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -246,6 +247,7 @@ async fn an_address_rule_covers_everything_else_of_a_bucket() {
         is_denied: true,
         actor: Actor::Caller,
         via: Via::SignedHeader,
+        job: OnceCell::new(),
         staged: Staged::default(),
     };
     let mut faults = Vec::new();

@@ -1,5 +1,6 @@
 //! Fills one row of the table, and compares each cell with its plain requests.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -94,7 +95,8 @@ fn plan(rule: &Rule, entries: &[Entry]) -> Vec<Task> {
             .map(|plain| Task::plain(rule, is_denied, *plain))
             .collect();
         for (index, entry) in entries.iter().enumerate() {
-            if rule.verbs.contains(&entry.does.verb()) {
+            let is_named = rule.only.is_empty() || rule.only.contains(&entry.name);
+            if is_named && rule.verbs.contains(&entry.does.verb()) {
                 let plain = Task::plain(rule, is_denied, entry.does);
                 let task = Task {
                     example: entry.limit(plain.example),
@@ -124,6 +126,7 @@ async fn stage<'a>(store: &'a Store, tasks: &[Task], entries: &[Entry]) -> Vec<C
         is_denied: task.is_denied,
         actor: task.actor,
         via: Via::SignedHeader,
+        job: OnceCell::new(),
         staged: Staged {
             folder: format!("{}/{number}/", task.example.folder),
             ..Staged::default()
@@ -285,7 +288,7 @@ fn judge(plain: &Observation, got: &Observation) -> Vec<(Aspect, String)> {
         found.push(outcome);
         return found;
     }
-    // Submitting a job is a change of its own.
+    // An entry point can have more lines, such as that about the submission of a job.
     let is_refusal = |line: &String| line.contains("refusal");
     let has_false_refusal = got.outcome.is_ok() && got.audit.iter().any(is_refusal);
     if has_false_refusal || !plain.audit.is_subset(&got.audit) {

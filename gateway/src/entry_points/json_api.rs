@@ -289,7 +289,9 @@ async fn run(cell: &Cell<'_>, submit: impl Future<Output = Result<String, Stop>>
     if cell.is_denied {
         store.withdraw().await;
     }
-    let target = format!("/v1/jobs/{}", name?);
+    let name = name?;
+    let target = format!("/v1/jobs/{name}");
+    cell.job.set(name).unwrap();
     let ended = async {
         loop {
             for _ in 0..20 {

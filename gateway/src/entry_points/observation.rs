@@ -115,6 +115,7 @@ impl Logs {
 
     pub(super) async fn observe(&self, cell: &Cell<'_>, outcome: Outcome) -> Observation {
         let address = cell.address().to_string();
+        let job = cell.job.get();
         let object = |key: &str| {
             let name = key.strip_prefix(&cell.staged.folder)?;
             Some(name.split('/').next()?.to_owned())
@@ -131,11 +132,13 @@ impl Logs {
                 format!("{name}: {event}")
             });
         }
-        let audit = self
-            .audit
+        let audit = self.audit.iter().filter(|line| {
+            line["client"] == address.as_str() || job.is_some_and(|job| line["job"] == *job)
+        });
+        let accesses = self
+            .accesses
             .iter()
-            .filter(|line| line["client"] == address.as_str());
-        let accesses = self.accesses.iter().filter(|line| line[3] == address);
+            .filter(|line| line[3] == address || job == Some(&line[5]));
         Observation {
             outcome,
             effect,

@@ -87,6 +87,8 @@ pub(super) struct Rule {
     pub(super) denied: Example,
     /// The entry points that are tried.
     pub(super) verbs: &'static [Verb],
+    /// If this is not empty, only the entry points with these names are tried.
+    pub(super) only: &'static [&'static str],
     /// The plain requests that must tell the two examples apart.
     pub(super) refuses: &'static [Plain],
 }
@@ -123,6 +125,7 @@ fn rule(name: &'static str, verbs: &'static [Verb], refuses: &'static [Plain]) -
             ..USUAL
         },
         verbs,
+        only: &[],
         refuses,
     }
 }
@@ -198,10 +201,8 @@ fn on_actions() -> Vec<Rule> {
         },
         Rule {
             caller: Caller::Anonymous,
-            grants: vec![allow(
-                json!(["s3:GetObject", "s3:GetObjectVersion"]),
-                json!(OPEN),
-            )],
+            only: &["GET of the past", "GET in a snapshot"],
+            grants: vec![allow(json!("s3:GetObject*"), json!(OPEN))],
             ..rule(
                 "public objects without a listing",
                 &[Verb::Read],
