@@ -18,7 +18,13 @@ async fn iam(site: &Site, operation: &str, parameters: &Value) -> Value {
 
 /// Gives the user `app` another access key.
 async fn new_key(site: &Site) -> Signer {
-    let created = iam(site, "CreateAccessKey", &json!({"UserName": "app"})).await;
+    signer(
+        site,
+        &iam(site, "CreateAccessKey", &json!({"UserName": "app"})).await,
+    )
+}
+
+fn signer(site: &Site, created: &Value) -> Signer {
     let text = |name: &str| created["AccessKey"][name].as_str().unwrap().to_owned();
     Signer {
         access_key: text("AccessKeyId"),
@@ -115,6 +121,37 @@ async fn the_job_of_a_deleted_key_goes_on_only_when_it_is_resumed() {
     assert_eq!(keys(&site, "bucket").await, ["a"]);
     assert_eq!(steer(&site, "job", "resume").await, 200);
     assert_eq!(counts(&until(&site, "job", "done").await), [1, 1, 0, 0]);
+    working.abort();
+}
+
+#[tokio::test]
+async fn the_job_of_a_service_account_has_its_limits_and_stops_with_its_user() {
+    let site = with_objects(&["a", "b"]).await;
+    let parent = app(&site, &everything()).await;
+    let own = json!({"Version": "2012-10-17", "Statement": [
+        {"Effect": "Allow", "Action": "s3:*", "Resource": "*"},
+        {"Effect": "Deny", "Action": "s3:DeleteObject", "Resource": "arn:aws:s3:::bucket/b"},
+    ]});
+    let asked = json!({"UserName": "app", "PolicyDocument": own.to_string()}).to_string();
+    let target = "/v1/accounts/alice/CreateServiceAccount";
+    let created = site.call_as("root", Method::POST, target, &[], asked).await;
+    assert_eq!(created.status, 200, "{}", created.text());
+    let key = signer(&site, &serde_json::from_str(&created.text()).unwrap());
+    assert_eq!(
+        submit_as(&site, &key, &deletion("job", "")).await.status,
+        201
+    );
+    set_status(&site, &parent, "Inactive").await;
+    let working = work(&site);
+    assert!(
+        problem_of_paused(&site, "job")
+            .await
+            .contains(&key.access_key)
+    );
+    set_status(&site, &parent, "Active").await;
+    assert_eq!(steer(&site, "job", "resume").await, 200);
+    assert_eq!(counts(&until(&site, "job", "done").await), [1, 1, 0, 1]);
+    assert_eq!(keys(&site, "bucket").await, ["b"]);
     working.abort();
 }
 
