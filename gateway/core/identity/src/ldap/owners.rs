@@ -96,6 +96,19 @@ fn lost_groups(all: &Directory, owner: &Person, member: &Member) -> Vec<Dn> {
         .collect()
 }
 
+fn describe_doubt(kind: EntryKind, dn: &Dn) -> String {
+    let (options, remedy) = match kind {
+        EntryKind::User => (
+            "--ldap-user-base, --ldap-user-filter",
+            "delete the user's keys",
+        ),
+        EntryKind::Group => ("--ldap-group-base", "detach the group's policies"),
+    };
+    format!(
+        "the searches find neither {dn} nor entries beside it. Check {options} and --ldap-bind-dn. If the entry is gone, {remedy}"
+    )
+}
+
 impl Ldap {
     /// Returns whether the directory shows entries where this entry would be.
     async fn could_find(
@@ -155,6 +168,36 @@ impl Ldap {
             None => finding.doubts.push((EntryKind::User, dn.clone())),
         }
         Ok(finding)
+    }
+
+    /// Fails if a sign-in would take a group from the keys of a user without evidence.
+    pub(super) async fn confirm_lost_groups(
+        &self,
+        all: &Directory,
+        member: &Member,
+    ) -> Result<(), LdapFailure> {
+        let mut lost = BTreeSet::new();
+        for key in all.personal_keys() {
+            let is_own =
+                key.person.source == DIRECTORY && key.person.subject == member.user.dn.as_str();
+            if is_own && key.end_ms > member.confirmed_ms {
+                lost.extend(lost_groups(all, &key.person, member));
+            }
+        }
+        if lost.is_empty() {
+            return Ok(());
+        }
+        let (_slot, mut connection) = self.open().await?;
+        for group in lost {
+            let asking = self.could_find(connection.as_mut(), EntryKind::Group, &group);
+            if !self.within(tuning::LDAP_SEARCH_TIMEOUT, asking).await? {
+                return Err(LdapFailure {
+                    summary: "does not show the groups of this user",
+                    detail: describe_doubt(EntryKind::Group, &group),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether an entry that was the last one of its branch is gone.
@@ -248,16 +291,9 @@ impl Identities {
             }
             return Ok(());
         }
-        let (options, remedy) = match kind {
-            EntryKind::User => (
-                "--ldap-user-base, --ldap-user-filter",
-                "delete the user's keys",
-            ),
-            EntryKind::Group => ("--ldap-group-base", "detach the group's policies"),
-        };
+        let first = describe_doubt(kind, &dn);
         Err(format!(
-            "the LDAP directory shows neither {dn} nor entries beside it ({count} such entries). Check {options} and \
-             --ldap-bind-dn. If the entry is gone, {remedy}"
+            "entries in doubt in the LDAP directory: {count}; {first}"
         ))
     }
 

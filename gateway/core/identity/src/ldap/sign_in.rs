@@ -58,6 +58,15 @@ fn denied(message: impl Into<String>) -> StsError {
     S3Error::because(Code::AccessDenied, message.into()).into()
 }
 
+fn unusable(failure: LdapFailure) -> StsError {
+    tracing::warn!(%failure, "an LDAP user could not sign in");
+    let message = format!(
+        "The LDAP directory {}. Existing sessions and access keys still work. The server's log has the cause.",
+        failure.summary
+    );
+    StsError::Refused(StsCode::IdpCommunicationError, message)
+}
+
 impl Ldap {
     fn check_request(&self, asked: &LdapSignIn<'_>) -> Result<(), StsError> {
         let is_local = |address: IpAddr| address.to_canonical().is_loopback();
@@ -142,24 +151,19 @@ impl Identities {
             ..asked.parameters.clone()
         };
         self.require_persons().await?;
-        let member = match ldap.verify(&asked).await {
-            Ok(Verdict::Confirmed(member)) => member,
-            Ok(Verdict::Incorrect) => return Err(denied(INCORRECT)),
-            Ok(Verdict::Wait(wait)) => {
+        let member = match ldap.verify(&asked).await.map_err(unusable)? {
+            Verdict::Confirmed(member) => member,
+            Verdict::Incorrect => return Err(denied(INCORRECT)),
+            Verdict::Wait(wait) => {
                 let seconds = wait.as_secs() + 1;
                 let message = format!("Too many failed sign-ins. Try again in {seconds} seconds.");
                 return Err(denied(message));
             }
-            Err(failure) => {
-                tracing::warn!(%failure, "an LDAP user could not sign in");
-                let message = format!(
-                    "The LDAP directory {}. Existing sessions and access keys still work. The server's log has the cause.",
-                    failure.summary
-                );
-                return Err(StsError::Refused(StsCode::IdpCommunicationError, message));
-            }
         };
-        let person = member.person(&self.root_directory().await?);
+        let all = self.root_directory().await?;
+        let confirmed = ldap.confirm_lost_groups(&all, &member).await;
+        confirmed.map_err(unusable)?;
+        let person = member.person(&all);
         self.begin_person_session(person, asked.seconds, parameters)
             .await
     }

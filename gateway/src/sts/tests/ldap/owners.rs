@@ -90,6 +90,7 @@ async fn a_directory_that_cannot_be_believed_removes_nobody() {
         let restarted = site.another_gateway();
         ldap.serve(&restarted);
         ldap.edit(|entries| entries.condition = condition);
+        assert_ne!(sign_in(&restarted, "anna").await.status, 200);
         let failure = check(&restarted).await.unwrap_err();
         assert!(failure.contains(hint), "{failure}");
         assert!(writes(&site, &anna, "a").await, "{condition:?}");
