@@ -167,6 +167,7 @@ fn reading_in_bulk() -> Vec<Entry> {
         entry!("tags in a search", GetTags, [], json_api::search_tags()).after(&[List]),
         entry!("digest in the change log", Get, [], json_api::read_digest()),
         entry!("verify job", Get, ["job verify"], json_api::job(Job::Verify, Submission::Signed)).after(&[List]),
+        entry!("list of a job", Get, [], json_api::read_as_list()),
         entry!("fork", GetVersion, ["POST /v1/buckets/{bucket}/snapshots/{name}/fork"], json_api::fork()).after(&[ListAllVersions, Get]),
     ]
 }
@@ -204,6 +205,7 @@ fn writing() -> Vec<Entry> {
         entry!("gRPC upload", Put, ["Chunks/PlanUpload", "Chunks/UploadChunk", "Chunks/ConfirmUpload"], chunks::upload()).without(ONLY_CONDITION),
         entry!("put in a commit", Put, ["POST /v1/buckets/{bucket}/commit"], json_api::commit(Commit::Put)).without(&[Attribute::Encryption, Attribute::Acl]).for_all_callers(),
         entry!("completion in a commit", Put, [], json_api::commit(Commit::Complete)).of_open_upload(),
+        entry!("report of a job", Put, [], json_api::write_report()).without(&[Attribute::Tags, Attribute::Encryption, Attribute::Acl, Attribute::Condition]),
         entry!("console upload", Put, [], through(Console, Put)),
     ]
 }

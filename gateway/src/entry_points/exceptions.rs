@@ -131,12 +131,23 @@ pub(super) const OF_RULES: &[Exception] = &[
             "delete job for versions",
             "gRPC delete job",
             "tag job",
+            "list of a job",
+            "report of a job",
         ],
         rows: &["deactivated access key"],
         aspects: &[AuditLog],
         manual: [
             "The console, jobs",
             "When an access key stops working, its console sessions end and its jobs pause. The audit log has the change of the key, but no refusal.",
+        ],
+    },
+    Exception {
+        entries: &["gRPC download", "gRPC upload"],
+        rows: &["policy removed from the user of a service account"],
+        aspects: &[AccessLog],
+        manual: [
+            "gRPC uploads and downloads",
+            "They need `cairn:UseChunks`. A caller without that permission is refused before any bucket, so only the audit log has a line.",
         ],
     },
 ];

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::cell::{Cell, Outcome, Stop, Via, shows};
 use super::chunks;
 use super::store::{CONTENT, EARLY, LATE, METADATA, value};
+use crate::fakes::Got;
 use crate::serve::Takeover;
 
 /// This many changes include those of the objects that are read.
@@ -279,8 +280,51 @@ pub(super) async fn fork(cell: &Cell<'_>) -> Outcome {
     shows(&copy, CONTENT).or(outcome.and(Err(Stop::Hidden)))
 }
 
-/// Submits a job and waits for its end. What a rule withdraws is withdrawn between the two.
+/// Verifies the objects in a list, of which none exists. Returns the job.
+async fn verify_listed(cell: &Cell<'_>, list: Value, report: Value) -> Result<Value, Stop> {
+    let name = format!("job-{}", cell.number);
+    let specification = json!({ "objects": { "bucket": "bucket", "list": list } });
+    let job =
+        json!({ "kind": "verify", "name": name, "specification": specification, "report": report });
+    let submit = async {
+        cell.send(Method::POST, "/v1/jobs", &[], &job.to_string())
+            .await?;
+        Ok(name.clone())
+    };
+    finish(cell, submit).await
+}
+
+/// The failures of a job show the content of the object that it uses as its list.
+pub(super) async fn read_as_list(cell: &Cell<'_>) -> Outcome {
+    let list = json!({ "object": { "bucket": "bucket", "key": cell.prefix() + "parts" } });
+    verify_listed(cell, list, Value::Null).await?;
+    shows(&failures(cell).await, &CONTENT.replace(' ', "%20"))
+}
+
+pub(super) async fn write_report(cell: &Cell<'_>) -> Outcome {
+    let report = json!({ "bucket": "bucket", "prefix": cell.target_prefix() });
+    let job = verify_listed(cell, json!({ "text": "open/missing" }), report).await?;
+    job["reports"].get(0).map(drop).ok_or(Stop::Hidden)
+}
+
+async fn failures(cell: &Cell<'_>) -> Got {
+    let target = format!("/v1/jobs/{}/failures", cell.job.get().unwrap());
+    cell.store.own(Method::GET, &target, &[], "").await
+}
+
+/// Runs a job that must succeed for each object.
 async fn run(cell: &Cell<'_>, submit: impl Future<Output = Result<String, Stop>>) -> Outcome {
+    if finish(cell, submit).await?["failures"] == 0 {
+        return Ok(());
+    }
+    Err(of_failure(&failures(cell).await.text()))
+}
+
+/// Submits a job, and returns it at its end. What a rule withdraws is withdrawn between the two.
+async fn finish(
+    cell: &Cell<'_>,
+    submit: impl Future<Output = Result<String, Stop>>,
+) -> Result<Value, Stop> {
     let store = cell.store;
     if cell.is_denied {
         store.grant().await;
@@ -321,15 +365,7 @@ async fn run(cell: &Cell<'_>, submit: impl Future<Output = Result<String, Stop>>
     if let Some(problem) = job["problem"].as_str() {
         return Err(of_failure(problem));
     }
-    if job["failures"] == 0 {
-        return Ok(());
-    }
-    Err(of_failure(
-        &store
-            .own(Method::GET, &format!("{target}/failures"), &[], "")
-            .await
-            .text(),
-    ))
+    Ok(job)
 }
 
 fn of_failure(text: &str) -> Stop {

@@ -132,9 +132,16 @@ impl Logs {
                 format!("{name}: {event}")
             });
         }
+        // A job that succeeds for the object of the cell may rightly be refused others, as a fork is.
+        let is_about_cell =
+            |line: &Value| outcome.is_err() || line["key"].as_str().and_then(object).is_some();
         let audit = self.audit.iter().filter(|line| {
-            line["client"] == address.as_str() || job.is_some_and(|job| line["job"] == *job)
+            line["client"] == address.as_str()
+                || job.is_some_and(|job| line["job"] == *job && is_about_cell(line))
         });
+        let audit = audit
+            .map(|line| format!("{} of {}", line["event"], line["identity"]))
+            .collect();
         let accesses = self
             .accesses
             .iter()
@@ -142,9 +149,7 @@ impl Logs {
         Observation {
             outcome,
             effect,
-            audit: audit
-                .map(|line| format!("{} of {}", line["event"], line["identity"]))
-                .collect(),
+            audit,
             accesses: accesses
                 .map(|line| Access {
                     requester: line[4].clone(),
@@ -160,7 +165,8 @@ impl Logs {
 async fn describe(cell: &Cell<'_>, change: &Value) -> String {
     let path = format!("/bucket/{}", change["key"].as_str().unwrap());
     let got = cell.store.own(Method::GET, &path, &[], "").await;
-    let mut attributes = vec![if got.body == CONTENT {
+    let is_report = path.ends_with(".csv");
+    let mut attributes = vec![if got.body == CONTENT || is_report {
         "created"
     } else {
         "wrong content"
