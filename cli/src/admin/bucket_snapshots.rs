@@ -66,7 +66,7 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
             prefix,
             json,
         } => {
-            warn_if_incomplete(client, &snapshot)?;
+            warn_if_incomplete(client, &snapshot);
             diff(client, &snapshot, other.as_deref(), &prefix, json)
         }
         BucketSnapshotCommand::Restore {
@@ -74,7 +74,7 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
             prefix,
             no_wait,
         } => {
-            warn_if_incomplete(client, &snapshot)?;
+            warn_if_incomplete(client, &snapshot);
             let objects = json!({ "bucket": snapshot.bucket, "prefix": prefix });
             let specification = json!({ "objects": objects, "snapshot": snapshot.name });
             let job = json!({ "kind": "restore", "specification": specification });
@@ -85,7 +85,7 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
             to,
             no_wait,
         } => {
-            warn_if_incomplete(client, &snapshot)?;
+            warn_if_incomplete(client, &snapshot);
             let path = format!("{}/fork", path(&snapshot));
             let job: Job = client.submit("POST", &path, &json!({ "to": to }))?;
             if let Some(warning) = &job.warning {
@@ -158,8 +158,11 @@ fn diff(
     Ok(())
 }
 
-fn warn_if_incomplete(client: &Client, snapshot: &BucketSnapshotArgs) -> Result<(), Fatal> {
-    let listing: Listing = client.fetch(&path_of_all(&snapshot.bucket))?;
+fn warn_if_incomplete(client: &Client, snapshot: &BucketSnapshotArgs) {
+    // A user that is limited to a prefix may not list the snapshots. The command's own request reports other failures.
+    let Ok(listing) = client.fetch::<Listing>(&path_of_all(&snapshot.bucket)) else {
+        return;
+    };
     if listing
         .snapshots
         .iter()
@@ -169,7 +172,6 @@ fn warn_if_incomplete(client: &Client, snapshot: &BucketSnapshotArgs) -> Result<
             "the snapshot is incomplete: another site has deleted some of its versions",
         );
     }
-    Ok(())
 }
 
 fn follow(client: &Client, job: &str, no_wait: bool) -> Result<(), Fatal> {
