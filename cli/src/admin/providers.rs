@@ -1,5 +1,7 @@
 //! `cairn admin provider`.
 
+use std::collections::BTreeSet;
+
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::json;
@@ -10,6 +12,7 @@ use crate::{Fatal, console};
 
 const MAPPINGS: &str = "/v1/claim-mappings";
 const KEYS: &str = "/v1/personal-keys";
+const REVOCATIONS: &str = "/v1/revocations";
 
 #[derive(Debug, Deserialize)]
 struct Mappings {
@@ -96,20 +99,25 @@ fn revoke(client: &Client, access_key: &str) -> Result<(), Fatal> {
 fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
     let mut own = keys(client)?;
     own.retain(|key| key.person.subject == subject);
-    let Some(first) = own.first() else {
-        let why = "no personal key has this subject. `cairn admin provider keys` lists them";
-        return Err(Fatal::new(subject, why));
-    };
-    if own
-        .iter()
-        .any(|key| key.person.source != first.person.source)
-    {
+    let sources: BTreeSet<&str> = own.iter().map(|key| key.person.source.as_str()).collect();
+    if sources.len() > 1 {
         let why =
             "people of several providers have this subject. Revoke their access keys one by one";
         return Err(Fatal::new(subject, why));
     }
+    // Ending the sessions needs more rights than deleting the keys, so the keys are deleted in any case.
+    let revocation = json!({ "subject": subject }).to_string();
+    let ended = client.call("POST", REVOCATIONS, revocation.into_bytes());
     own.iter()
-        .try_for_each(|key| revoke(client, &key.access_key))
+        .try_for_each(|key| revoke(client, &key.access_key))?;
+    ended.map_err(|why| Fatal::new("the sessions stay open, and can create new keys", why))?;
+    console::line(format_args!("{}\tsessions ended", printable(subject)));
+    if own.is_empty() {
+        console::notice(
+            "No personal key has this subject. Check the spelling with `cairn admin provider keys` or the audit log.",
+        );
+    }
+    Ok(())
 }
 
 fn print_mappings(found: &Mappings) {

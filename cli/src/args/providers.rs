@@ -30,13 +30,13 @@ pub(crate) enum ProviderCommand {
     },
     /// List the personal access keys of all people
     Keys,
-    /// Delete a personal access key, or all keys of a person
+    /// Delete a personal access key, or end all sessions and keys of a person
     #[command(group = ArgGroup::new("which").required(true))]
     Revoke {
         /// Access key to delete
         #[arg(value_name = "ACCESS_KEY", group = "which")]
         access_key: Option<String>,
-        /// Delete all keys of the person with this subject, as shown by `cairn admin provider keys`
+        /// End the sessions and delete the keys of the person with this subject, as shown by `cairn admin provider keys`
         #[arg(long, value_name = "SUBJECT", group = "which")]
         subject: Option<String>,
     },

@@ -35,6 +35,7 @@ mod namesakes;
 mod personal_keys;
 mod policies;
 mod request;
+mod revocations;
 mod roles;
 mod service_accounts;
 mod simulation;

@@ -155,7 +155,7 @@ impl Person {
 }
 
 /// Returns 160 bits of a digest of some texts.
-fn digest(texts: &[&str]) -> String {
+pub(crate) fn digest(texts: &[&str]) -> String {
     let joined: Vec<u8> = texts.iter().flat_map(Sha256::of).collect();
     letters(Sha256::of(&joined).iter())
 }

@@ -332,8 +332,35 @@ async fn a_deleted_policy_or_a_changed_mapping_ends_sessions_and_suspends_keys()
     assert_eq!(both(&session).await, [[true]; 2]);
     let issuer = utf8_percent_encode(&office.provider.url, NON_ALPHANUMERIC);
     let target = format!("/v1/claim-mappings?issuer={issuer}");
+    office.map("s3-r").await;
+    assert_eq!(both(&session).await, [[true]; 2], "nothing has changed");
     office.as_root(Method::DELETE, &target, &Value::Null).await;
     assert_eq!(both(&session).await, [[false]; 2]);
+    office.map("s3-r").await;
+    assert_eq!(both(&session).await, [[false]; 2], "nothing is revived");
+    let session = office.sign_in("one", &groups).await;
+    assert_eq!(both(&session).await, [[true]; 2]);
+}
+
+#[tokio::test]
+async fn a_revocation_ends_the_sessions_keys_and_tokens_of_one_person() {
+    let office = Office::open().await;
+    let token = office.token("id-one", "one", &json!(["s3-red"]));
+    let session = signer_of(&office.site, &office.exchange(&token, "").await);
+    let key = office.key(&session, &json!({})).await;
+    let other = office.sign_in("two", &["s3-red"]).await;
+    let (path, subject) = ("/v1/revocations", json!({ "subject": "id-one" }));
+    let refused = office.call(&other, Method::POST, path, &subject).await;
+    assert_eq!(refused.status, 403);
+    office.as_root(Method::POST, path, &subject).await;
+    assert_eq!(office.writes(&session, ["red"]).await, [false]);
+    assert_eq!(office.writes(&key, ["red"]).await, [false]);
+    assert_ne!(office.ask_for_key(&session, &json!({})).await.status, 200);
+    assert_eq!(office.exchange(&token, "").await.status, 403);
+    assert_eq!(office.writes(&other, ["red"]).await, [true]);
+    let again = office.sign_in("one", &["s3-red"]).await;
+    assert_eq!(office.writes(&again, ["red"]).await, [true]);
+    assert_eq!(office.writes(&session, ["red"]).await, [false]);
 }
 
 #[tokio::test]

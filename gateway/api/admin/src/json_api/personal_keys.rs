@@ -13,7 +13,7 @@ use http::{Request, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{DOCUMENT_LEN_MAX, admit_if};
+use super::{DOCUMENT_LEN_MAX, admit_caller, admit_if};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
@@ -25,6 +25,13 @@ struct NewKey {
     description: String,
     policy: Option<Value>,
     days: Option<u64>,
+}
+
+/// The document that revokes a person.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Revocation {
+    subject: String,
 }
 
 /// Describes a person.
@@ -133,4 +140,17 @@ pub(crate) async fn remove(
         StatusCode::OK,
         &json!({ "access_key": access_key }),
     ))
+}
+
+/// `POST /v1/revocations`
+pub(crate) async fn revoke(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let (document, origin) = admit_caller(&gateway, request).await?;
+    let Revocation { subject } =
+        json::read(&document, "a revocation").map_err(ApiError::invalid)?;
+    let revoked = gateway.service.identities.revoke_subject(&origin, &subject);
+    revoked.await.map_err(QueryError::from)?;
+    Ok(json::answer(StatusCode::OK, &json!({ "subject": subject })))
 }

@@ -99,6 +99,7 @@ routes! {
     get "/v1/personal-keys" [PoliciesOr(ReadAccounts)] personal_keys::list;
     post "/v1/personal-keys" [Policies] personal_keys::create;
     delete "/v1/personal-keys/{access_key}" [PoliciesOr(ControlAccounts)] personal_keys::remove;
+    post "/v1/revocations" [Operator(ControlAdministrators)] personal_keys::revoke;
     get "/v1/keys" [Operator(ReadKmsKeys)] keys::list;
     post "/v1/keys" [Operator(ManageKmsKeys)] keys::create;
     get "/v1/keys/{*id}" [Operator(ReadKmsKeys)] keys::show;

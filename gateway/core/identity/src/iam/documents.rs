@@ -120,6 +120,9 @@ pub struct UserDocument {
     /// The owner of a personal key, as of the latest sign-in.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub person: Option<Person>,
+    /// The persons whose earlier sign-ins no longer count. Only the root user of the account `root` has any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub revoked_subjects: Vec<String>,
 }
 
 /// The owner of a service account.
@@ -251,6 +254,9 @@ pub struct ProviderDocument {
     /// The rule that gives persons their policies. Sites that set different rules at the same time end up with all of them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub claim_rules: Vec<ClaimRule>,
+    /// When the rule was set, in milliseconds since 1970. Setting an earlier rule again does not revive its sessions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mapped_ms: Option<u64>,
 }
 
 /// How a token of a provider names policies.

@@ -94,6 +94,14 @@ impl ProviderDocument {
             _ => None,
         }
     }
+
+    /// Returns what a person remembers of the rule that admits the person.
+    pub(crate) fn admission(&self, rule: &ClaimRule) -> String {
+        match self.mapped_ms {
+            Some(mapped_ms) => format!("{}:{mapped_ms}", rule.id),
+            None => rule.id.clone(),
+        }
+    }
 }
 
 impl ClaimRule {
@@ -177,13 +185,17 @@ impl Identities {
         trail::target("claim", &mapping.claim);
         trail::target("policy-prefix", &mapping.prefix);
         self.require_persons().await?;
-        let (created_ms, request) = (self.clock.wall(), change_of_provider());
+        let (now_ms, request) = (self.clock.wall(), change_of_provider());
         let changed = self.administer(origin, Account::Named(ROOT), &request, |all| {
             let known = provider_of(all, &mapping.issuer).cloned();
-            let provider = mapping.provider(known.as_deref())?;
+            let mut provider = mapping.provider(known.as_deref())?;
+            if known.as_ref().and_then(|known| known.claim_rule()) != provider.claim_rule() {
+                let after_last = provider.mapped_ms.map_or(0, |last| last.saturating_add(1));
+                provider.mapped_ms = Some(now_ms.max(after_last));
+            }
             if known.is_none() {
                 return all.add(ProviderDocument {
-                    created_ms,
+                    created_ms: now_ms,
                     ..provider
                 });
             }

@@ -58,12 +58,16 @@ impl Identities {
         Ok(known.directory.clone())
     }
 
-    /// Returns the policies of a person, or `None` if the settings that admitted the person no longer apply.
+    /// Returns the policies of a person, or `None` if the person was revoked, or the settings that admitted the person
+    /// no longer apply.
     fn present_policies(&self, all: &Directory, person: &Person) -> Option<Vec<String>> {
+        if all.is_revoked(&person.subject, person.confirmed_ms) {
+            return None;
+        }
         match person.source() {
             Source::Provider(issuer) => {
                 let provider = self.mapped_provider(all, issuer)?;
-                let is_same = provider.claim_rule()?.id == person.rule;
+                let is_same = provider.admission(provider.claim_rule()?) == person.rule;
                 is_same.then(|| person.policies.clone())
             }
             Source::Directory => {

@@ -59,6 +59,11 @@ impl Identities {
                 IamError::Other(error) => error.into(),
             })?;
         let all = self.root_directory().await?;
+        if all.is_revoked(&person.subject, person.confirmed_ms) {
+            return Err(StsError::denied(
+                "An administrator has revoked this sign-in. Sign in at the provider again.",
+            ));
+        }
         if self.policies_of_person(&all, &person).is_none() {
             return Err(StsError::denied(
                 "Your identity was confirmed, but none of your groups has a policy in this store.",
@@ -94,9 +99,13 @@ impl Identities {
         &self,
         person: &Person,
         parameters: &SessionParameters,
+        issued_ms: u64,
     ) -> Result<Option<User>, S3Error> {
-        let person = &self.latest_of_session(person);
+        // The clock of the provider can be ahead, and a later check of the directory is no new sign-in.
+        let since_ms = issued_ms.min(person.confirmed_ms);
         let known = self.account(ROOT).await?;
+        let known = known.filter(|known| !known.directory.is_revoked(&person.subject, since_ms));
+        let person = &self.latest_of_session(person);
         let limited = known.and_then(|known| self.identity_of_person(&known.directory, person));
         let owners = self.owners().await?;
         let owner = owners.values().find(|owner| owner.id == ROOT);

@@ -263,7 +263,7 @@ fn person_of(
         policies: rule.policies(all, claims.texts(&rule.claim)),
         groups: Vec::new(),
         claims: claims.kept()?,
-        rule: rule.id.clone(),
+        rule: provider.admission(rule),
         confirmed_ms: claims.issued_ms().unwrap_or(received_ms),
     })
 }

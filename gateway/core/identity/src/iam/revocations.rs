@@ -1,0 +1,141 @@
+//! Revokes what an identity provider or the directory has said about a person until now.
+//!
+//! Sessions are not stored, and an open session can create a new personal key. So the record of the root user lists the
+//! revoked subjects with a time. Sites merge the list item by item, and therefore keep the revocations of all sites.
+
+use cairn_boxed::boxed;
+
+use super::directory::{Directory, Kept as _};
+use super::documents::{ROOT_ID, UserDocument};
+use super::error::{IamCode, IamError};
+use super::personal_keys::PERSONAL_KEY_DAYS_MAX;
+use super::request::{Account, Request, Target};
+use crate::caller::Origin;
+use crate::ldap::Dn;
+use crate::person::digest;
+use crate::users::ROOT;
+use crate::{Identities, trail};
+
+const DAY_MS: u64 = 86_400_000;
+/// A revocation outlasts every key that a session can have created at a site that was cut off.
+const KEPT_MS: u64 = (PERSONAL_KEY_DAYS_MAX + 1) * DAY_MS;
+/// The maximum number of revocations. The lists of several sites must fit into one record.
+const COUNT_MAX: usize = 500;
+/// The maximum length of a subject in bytes.
+const SUBJECT_LEN_MAX: usize = 1_024;
+
+/// Returns the digest of the subject and the time in an item of the list.
+fn parse(item: &str) -> Option<(&str, u64)> {
+    let (subject, time) = item.split_once(':')?;
+    Some((subject, time.parse().ok()?))
+}
+
+/// Returns the digest of a subject. All spellings of a distinguished name have the same digest.
+fn digest_of(subject: &str) -> String {
+    match Dn::parse(subject) {
+        Some(dn) => digest(&[dn.as_str()]),
+        None => digest(&[subject]),
+    }
+}
+
+impl Directory {
+    /// Returns whether a subject was revoked at this time or later.
+    pub(crate) fn is_revoked(&self, subject: &str, since_ms: u64) -> bool {
+        let root = UserDocument::all(self).get(ROOT_ID);
+        let items = root.iter().flat_map(|root| &root.revoked_subjects);
+        let mut later = items
+            .filter_map(|item| parse(item))
+            .filter(|(_, revoked_ms)| *revoked_ms >= since_ms)
+            .peekable();
+        later.peek().is_some() && {
+            let own = digest_of(subject);
+            later.any(|(revoked, _)| revoked == own)
+        }
+    }
+
+    fn revoke_subject(&mut self, subject: &str, now_ms: u64) -> Result<(), IamError> {
+        self.needs_level = true;
+        let own = digest_of(subject);
+        let items = &mut self.edit_root().revoked_subjects;
+        let age = |item: &str| parse(item).map_or(0, |(_, time)| now_ms.saturating_sub(time));
+        items.retain(|item| age(item) < KEPT_MS);
+        if items.len() >= COUNT_MAX {
+            // No session lasts for a day, and the keys were deleted with the revocation.
+            items.retain(|item| age(item) < DAY_MS);
+        }
+        if items.len() >= COUNT_MAX {
+            let message = format!(
+                "At most {COUNT_MAX} people can be revoked in a day. `cairn admin provider unmap` ends the sessions of all people of a provider."
+            );
+            return Err(IamError::new(IamCode::LimitExceeded, message));
+        }
+        let item = format!("{own}:{now_ms}");
+        if !items.contains(&item) {
+            items.push(item);
+        }
+        Ok(())
+    }
+}
+
+impl Identities {
+    /// Ends the sessions of the persons with this subject, and suspends their keys. A later sign-in is not affected.
+    ///
+    /// # Errors
+    /// `AccessDenied`, `ValidationError`, `LimitExceeded`, `NotImplemented` below the feature level, and `ServiceUnavailable`.
+    #[boxed]
+    pub async fn revoke_subject(&self, origin: &Origin, subject: &str) -> Result<(), IamError> {
+        if !(1..=SUBJECT_LEN_MAX).contains(&subject.len()) {
+            let message = format!("A subject has 1 to {SUBJECT_LEN_MAX} bytes.");
+            return Err(IamError::invalid(message));
+        }
+        trail::target("person", subject);
+        let now_ms = self.clock.wall();
+        let request = Request::plain("iam:DeleteAccessKey", Target::Account);
+        let revoked = self.administer(origin, Account::Named(ROOT), &request, |all| {
+            all.revoke_subject(subject, now_ms)
+        });
+        revoked.await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_sites::parts::{self, USER};
+
+    use super::*;
+
+    #[test]
+    fn a_revocation_covers_earlier_sign_ins_in_every_spelling() {
+        let mut all = Directory::default();
+        all.revoke_subject("UID=Anna, dc=example", 100).unwrap();
+        assert!(all.is_revoked("uid=anna,dc=example", 100));
+        assert!(!all.is_revoked("uid=anna,dc=example", 101));
+        assert!(!all.is_revoked("uid=bert,dc=example", 0));
+    }
+
+    #[test]
+    fn a_full_list_forgets_only_revocations_without_open_sessions() {
+        let mut all = Directory::default();
+        for number in 0..COUNT_MAX {
+            all.revoke_subject(&number.to_string(), 0).unwrap();
+        }
+        all.revoke_subject("more", DAY_MS - 1).unwrap_err();
+        assert!(all.is_revoked("0", 0));
+        all.revoke_subject("more", DAY_MS).unwrap();
+        assert!(all.is_revoked("more", 0));
+    }
+
+    #[test]
+    fn revocations_at_two_sites_are_different_parts() {
+        let mut merged = parts::PartValues::new();
+        for subject in ["anna", "bert"] {
+            let mut all = Directory::default();
+            all.revoke_subject(subject, 100).unwrap();
+            let document = serde_json::to_vec(all.edit_root()).unwrap();
+            merged.extend(parts::split(USER, &document));
+        }
+        let mut all = Directory::default();
+        *all.edit_root() = serde_json::from_slice(&parts::join(&merged)).unwrap();
+        assert!(all.is_revoked("anna", 0) && all.is_revoked("bert", 0));
+    }
+}
