@@ -48,6 +48,39 @@ async fn a_change_of_iam_names_the_records_and_what_they_have_gained() {
 }
 
 #[tokio::test]
+async fn enabling_a_user_activates_only_the_keys_that_disabling_has_deactivated() {
+    let stage = Stage::with_objects(&[]).await;
+    let kept = stage.anna().await.access_key;
+    let anna = json!({ "UserName": "anna" });
+    let leaked = &stage.iam("CreateAccessKey", anna).await["AccessKey"]["AccessKeyId"];
+    let deactivate = json!({ "UserName": "anna", "AccessKeyId": leaked, "Status": "Inactive" });
+    let activate = json!({ "UserName": "anna", "AccessKeyId": leaked, "Status": "Active" });
+    for steps in [
+        ["deactivate", "disabled", "enabled"],
+        ["disabled", "deactivate", "enabled"],
+    ] {
+        stage.iam("UpdateAccessKey", activate.clone()).await;
+        for step in steps.into_iter().chain(["enabled"]) {
+            if step == "deactivate" {
+                stage.iam("UpdateAccessKey", deactivate.clone()).await;
+                continue;
+            }
+            let path = format!("/minio/admin/v3/set-user-status?accessKey=anna&status={step}");
+            let alice = stage.site.signer("alice");
+            let got = stage.send(&alice, (Method::PUT, &path), &MC, "").await;
+            assert_eq!(got.status, 200, "{}", got.text());
+        }
+        let listed = stage
+            .iam("ListAccessKeys", json!({ "UserName": "anna" }))
+            .await;
+        let keys = listed["AccessKeyMetadata"].as_array().unwrap().iter();
+        let active = keys.filter(|key| key["Status"] == "Active");
+        let active: Vec<_> = active.map(|key| key["AccessKeyId"].clone()).collect();
+        assert_eq!(active, [json!(kept)], "{steps:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_refused_change_names_what_it_has_asked_for() {
     let stage = Stage::with_objects(&[]).await;
     let anna = stage.anna().await;

@@ -166,7 +166,7 @@ pub(super) async fn add(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     });
     changed.await?;
     if is_inactive {
-        set_all(ask, &[name.to_owned()], name, true).await?;
+        set_all(ask, &[name.to_owned()], name, StatusChange::Disable).await?;
     }
     Ok(Reply::Done(StatusCode::OK))
 }
@@ -182,34 +182,49 @@ pub(super) fn is_disabled(status: &str) -> Result<bool, AdminError> {
     }
 }
 
+/// What happens to the access keys of a user and of its service accounts.
+#[derive(Clone, Copy)]
+enum StatusChange {
+    Disable,
+    /// Activates the keys that were deactivated with the user. A key that was deactivated by itself may have leaked.
+    Enable,
+    /// Enables a user whose keys have no mark, because IAM or an older release has deactivated them.
+    EnableUnmarked,
+}
+
 /// Activates or deactivates the access keys of users, for which the permission on `owner` is needed.
 async fn set_all(
     ask: &Ask<'_>,
     names: &[String],
     owner: &str,
-    is_inactive: bool,
+    change: StatusChange,
 ) -> Result<(), AdminError> {
     for names in names.chunks(PER_CHANGE) {
         let need = [Need::user("iam:UpdateAccessKey", owner)];
         let changed = ask.change(&need, |all| {
             names
                 .iter()
-                .try_for_each(|name| set_status(all, name, is_inactive))
+                .try_for_each(|name| set_status(all, name, change))
         });
         changed.await?;
     }
     Ok(())
 }
 
-/// Activates or deactivates the access keys of a user. An access key that was disabled by itself stays so.
-fn set_status(all: &mut Directory, name: &str, is_inactive: bool) -> Result<(), IamError> {
+fn set_status(all: &mut Directory, name: &str, change: StatusChange) -> Result<(), IamError> {
     let user = all.find::<UserDocument>(name)?.clone();
-    if !is_inactive && access_keys::is_off(&user) {
-        return Ok(());
-    }
     let who = Who::Named(name.to_owned());
-    let mut keys = user.keys.iter();
-    keys.try_for_each(|key| all.set_key_status(&who, &key.id, is_inactive))
+    let activates_all = match change {
+        StatusChange::Disable => return all.disable_keys(&who),
+        StatusChange::Enable => false,
+        StatusChange::EnableUnmarked => {
+            !user.is_service_account() || user.is_copy() && !access_keys::is_off(&user)
+        }
+    };
+    user.keys
+        .iter()
+        .filter(|key| activates_all || key.follows_user)
+        .try_for_each(|key| all.set_key_status(&who, &key.id, false))
 }
 
 /// `PUT set-user-status?accessKey=NAME&status=STATUS`
@@ -221,7 +236,14 @@ pub(super) async fn change_status(ask: &Ask<'_>) -> Result<Reply, AdminError> {
         let message = format!("The user {} has no access key.", user.name);
         return Err(AdminError::invalid(message));
     }
-    set_all(ask, &with_keys(&all, &user), &user.name, is_inactive).await?;
+    let change = if is_inactive {
+        StatusChange::Disable
+    } else if user.is_disabled() && !user.keys.iter().any(|key| key.follows_user) {
+        StatusChange::EnableUnmarked
+    } else {
+        StatusChange::Enable
+    };
+    set_all(ask, &with_keys(&all, &user), &user.name, change).await?;
     Ok(Reply::Done(StatusCode::OK))
 }
 

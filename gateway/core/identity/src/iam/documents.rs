@@ -89,6 +89,9 @@ pub struct KeyDocument {
     pub created_ms: u64,
     /// Whether requests cannot be signed with it.
     pub is_inactive: bool,
+    /// Whether it is inactive only because its user was disabled. Enabling the user then activates it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows_user: bool,
 }
 
 /// A user. The record with the ID [`ROOT_ID`] belongs to the root user of the account.

@@ -80,6 +80,7 @@ impl Directory {
             id: access_key,
             created_ms: now_ms,
             is_inactive: false,
+            follows_user: false,
         };
         user.keys.push(key.clone());
         let user = user.id.clone();
@@ -127,12 +128,29 @@ impl Directory {
         let mut keys = self.edit_user(who)?.keys.iter_mut();
         let key = keys.find(|key| key.id == access_key);
         let key = key.ok_or_else(|| no_key(access_key))?;
+        key.follows_user = false;
         if key.is_inactive != is_inactive {
             key.is_inactive = is_inactive;
             self.key_changes.push(KeyChange::SetStatus {
                 access_key: access_key.to_owned(),
                 is_inactive,
             });
+        }
+        Ok(())
+    }
+
+    /// Deactivates the active access keys of a user or a service account, and marks them as [`KeyDocument::follows_user`].
+    ///
+    /// # Errors
+    /// `NoSuchEntity`.
+    pub fn disable_keys(&mut self, who: &Who) -> Result<(), IamError> {
+        let before = self.user(who)?;
+        for key in before.keys.iter().filter(|key| !key.is_inactive) {
+            self.set_key_status(who, &key.id, true)?;
+            let keys = self.edit_user(who)?.keys.iter_mut();
+            for changed in keys.filter(|changed| changed.id == key.id) {
+                changed.follows_user = true;
+            }
         }
         Ok(())
     }
@@ -187,10 +205,12 @@ impl Directory {
 /// Describes an access key. Its row does not say when it was created, so the record is asked first.
 fn described(user: &UserDocument, row: &ListedAccessKey) -> KeyDocument {
     let listed = user.keys.iter().find(|key| key.id == row.access_key);
+    let is_inactive = row.status() == KeyStatus::Inactive;
     KeyDocument {
         id: row.access_key.clone(),
         created_ms: listed.map_or(row.changed_ms, |key| key.created_ms),
-        is_inactive: row.status() == KeyStatus::Inactive,
+        is_inactive,
+        follows_user: is_inactive && listed.is_some_and(|key| key.follows_user),
     }
 }
 

@@ -143,7 +143,7 @@ mod tests {
         user.keys.push(KeyDocument {
             id: user.name.clone(),
             created_ms: user.created_ms,
-            is_inactive: false,
+            ..KeyDocument::default()
         });
         user
     }
