@@ -26,6 +26,9 @@ pub(crate) enum EntryPoint {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
     Succeeded,
+    /// It has failed because one of its accesses was refused.
+    Refused,
+    /// It has failed for another reason.
     Failed,
     /// The client has disconnected before the response.
     Interrupted,
@@ -54,16 +57,18 @@ impl EntryPoint {
 
 /// Returns whether an access is worth a line.
 fn has_line(access: &Access, ending: Ending) -> bool {
+    let has_failed = matches!(ending, Ending::Refused | Ending::Failed);
     match (&access.outcome, access.usage) {
         (Outcome::Done | Outcome::Unknown, _) => true,
         // A request that succeeds has only left out the buckets that its caller may not see.
-        (Outcome::Refused(_), Usage::Bucket) => ending == Ending::Failed,
+        (Outcome::Refused(_), Usage::Bucket) => has_failed,
         (Outcome::Refused(_), _) => true,
-        (Outcome::Allowed, Usage::Read | Usage::List) => ending != Ending::Interrupted,
-        // A change that was made has the line of its command.
-        (Outcome::Allowed, Usage::Write | Usage::Delete | Usage::Change) => {
-            ending == Ending::Failed
+        // With the status of a refused request, the line would say that this read was denied.
+        (Outcome::Allowed, Usage::Read | Usage::List) => {
+            matches!(ending, Ending::Succeeded | Ending::Failed)
         }
+        // A change that was made has the line of its command.
+        (Outcome::Allowed, Usage::Write | Usage::Delete | Usage::Change) => has_failed,
         (Outcome::Allowed, Usage::Bucket) => false,
     }
 }

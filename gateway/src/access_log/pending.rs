@@ -10,7 +10,7 @@ use cairn_model::planted::{Bug, planted};
 use cairn_requests::Client;
 use cairn_requests::json::ErrorCode;
 use cairn_s3::Code;
-use cairn_service::accesses::{self, Accesses};
+use cairn_service::accesses::{self, Access, Accesses, Outcome};
 use http::header::{HeaderValue, REFERER, USER_AGENT};
 use http::{Request, Response, StatusCode};
 
@@ -81,6 +81,11 @@ impl<'a> Pending<'a> {
         if self.entry == EntryPoint::Cas && planted(Bug::AccessChunksNotLogged) {
             return Vec::new();
         }
+        let is_refused = |access: &Access| matches!(access.outcome, Outcome::Refused(_));
+        let ending = match ending {
+            Ending::Failed if accesses.all.iter().any(is_refused) => Ending::Refused,
+            other => other,
+        };
         let all = accesses.all.iter();
         all.filter_map(|access| lines_of::line(self.entry, access, ending))
             .collect()

@@ -190,6 +190,19 @@ async fn a_job_has_lines_for_what_it_has_changed_and_was_refused() {
 }
 
 #[tokio::test]
+async fn a_refused_job_has_no_line_for_the_objects_that_it_may_read() {
+    let stage = Stage::with_objects(&["in/a"]).await;
+    let anna = stage.anna().await;
+    let job = json!({ "kind": "copy", "specification": {
+        "objects": { "bucket": "bucket", "prefix": "in/" }, "to": { "bucket": "bucket", "prefix": "hr/" },
+    }});
+    let submit = (Method::POST, "/v1/jobs");
+    let got = stage.send(&anna, submit, &[], &job.to_string()).await;
+    assert_eq!(got.status, 403, "{}", got.text());
+    assert_eq!(stage.accesses().await, ["API.PUT.OBJECT hr/a 403"]);
+}
+
+#[tokio::test]
 async fn a_line_names_who_is_behind_a_session_or_a_service_account() {
     let stage = Stage::with_objects(&["a"]).await;
     let anna = stage.anna().await;

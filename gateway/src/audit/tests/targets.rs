@@ -81,6 +81,20 @@ async fn enabling_a_user_activates_only_the_keys_that_disabling_has_deactivated(
 }
 
 #[tokio::test]
+async fn a_change_of_an_expiry_names_the_key_and_the_time() {
+    let stage = Stage::with_objects(&[]).await;
+    let key = stage.anna().await.access_key;
+    for expires in ["2999-01-01T00:00:00.000Z", "never"] {
+        let change = json!({ "UserName": "anna", "AccessKeyId": key, "Expiration": expires });
+        stage.iam("UpdateAccessKey", change).await;
+        let expected = json!({
+            "kind": "access-key", "name": key, "account": "alice", "change": "changed", "fields": [format!("expires={expires}")],
+        });
+        assert_eq!(stage.audit().await[0]["targets"][1], expected);
+    }
+}
+
+#[tokio::test]
 async fn a_refused_change_names_what_it_has_asked_for() {
     let stage = Stage::with_objects(&[]).await;
     let anna = stage.anna().await;

@@ -1,11 +1,12 @@
 //! Describes changes of records for the audit log.
 //!
 //! The old and the new record are compared as JSON, so that no operation and no new field can be forgotten. Only the
-//! names in [`MEMBERS`] and boolean values are shown. Of all other fields, such as policy documents and tags, the log
+//! names in [`MEMBERS`], expiries and boolean values are shown. Of all other fields, such as policy documents and tags, the log
 //! only says that they have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_objects::Timestamp;
 use cairn_wire::metadata::AccountRecord;
 use serde_json::Value;
 
@@ -70,6 +71,7 @@ impl Difference<'_> {
             .iter()
             .map(|record| ((record.kind, record.name.as_str()), record))
             .collect();
+        let expiries = records.iter().flat_map(|record| self.expiries(record));
         let records = records.iter().map(|record| {
             let before = old.get(&(record.kind, record.name.as_str()));
             let before = before.and_then(|before| parse(before));
@@ -84,7 +86,37 @@ impl Difference<'_> {
             account: Some(self.account.to_owned()),
             ..target
         };
-        records.chain(keys).map(of_account).collect()
+        let all = records.chain(keys).chain(expiries);
+        all.map(of_account).collect()
+    }
+
+    /// Describes the access keys of a user whose expiry has changed. The record has it only as an inline policy.
+    fn expiries(&self, record: &AccountRecord) -> Vec<Target> {
+        let [old, new] = [self.old, self.new].map(|all| UserDocument::all(all).get(&record.name));
+        let Some(new) = new.filter(|_| record.kind == UserDocument::KIND) else {
+            return Vec::new();
+        };
+        let of_account = self
+            .new
+            .key_changes
+            .iter()
+            .filter_map(|change| match change {
+                KeyChange::RequireAccountKey { access_key } => Some(access_key),
+                KeyChange::Create { .. }
+                | KeyChange::SetStatus { .. }
+                | KeyChange::Remove { .. } => None,
+            });
+        let keys = new.keys.iter().map(|key| &key.id).chain(of_account);
+        let changed = keys.filter_map(|key| {
+            let expires = new.expiry_of(key);
+            let shown = expires.map_or_else(|| "never".to_owned(), Timestamp::to_iso8601);
+            (old.and_then(|old| old.expiry_of(key)) != expires).then(|| Target {
+                change: Some(Change::Changed),
+                fields: vec![format!("expires={shown}")],
+                ..Target::new("access-key", key)
+            })
+        });
+        changed.collect()
     }
 
     fn record(&self, record: &AccountRecord, old: Option<&Value>, new: Option<&Value>) -> Target {
@@ -136,7 +168,8 @@ impl Difference<'_> {
             // A key gets another secret by being removed and created again.
             KeyChange::Remove { access_key } if has_key(self.new, access_key) => return None,
             KeyChange::Remove { access_key } => (access_key, Change::Deleted, None),
-            KeyChange::RequireAccountKey { access_key } => (access_key, Change::Changed, None),
+            // Only a change of its expiry asks for the key of the account.
+            KeyChange::RequireAccountKey { .. } => return None,
         };
         Some(Target {
             change: Some(change),
