@@ -111,7 +111,12 @@ pub(super) fn add_user(client: &Client, id: &str, name: &str) -> Result<(), Fata
     let account = Account { client, id };
     let user = json!({ "UserName": name });
     account.call("CreateUser", &user)?;
-    let created = account.call("CreateAccessKey", &user)?;
+    let created = account.call("CreateAccessKey", &user).map_err(|why| {
+        let what = format!(
+            "the user {name} was created without an access key; `cairn admin key add --user {name} --account {id}` adds one"
+        );
+        Fatal::new(what, why)
+    })?;
     show_key(name, &created);
     Ok(())
 }
@@ -168,6 +173,17 @@ pub(super) fn remove_user(client: &Client, id: &str, name: &str) -> Result<(), F
         }
     }
     account.call("DeleteUser", &user)?;
+    // The user is gone, so a failure of this listing is no failure of the command.
+    let below = json!({ "PathPrefix": cairn_policy::minio::keys_path(Some(name)) });
+    for left in account
+        .list("ListUsers", &below, "Users")
+        .unwrap_or_default()
+    {
+        let left = super::printable(text_of(&left, "UserName"));
+        console::notice(format_args!(
+            "The service account {left} no longer works. `cairn admin user remove {left} --account {id}` removes it."
+        ));
+    }
     done("removed", name)
 }
 

@@ -9,7 +9,7 @@ use crate::store::NO_HEADERS;
 use crate::{HeaderList, ObjectName, RemoteStore, Result, TransferError, escaped};
 
 pub(crate) const IS_ENCRYPTED: &str = "it travels whole, because it is encrypted";
-pub(crate) const IS_DENIED: &str = "it travels whole, because the store denies the use of chunks. They need a bucket of your own account, and in older stores the permission cairn:UseChunks";
+pub(crate) const IS_DENIED: &str = "it travels whole, because the store denies its chunks. Either a policy restricts the transfer, or the bucket belongs to another account. Older stores need the permission cairn:UseChunks";
 const IS_UNLISTED: &str = "it travels whole, because the store does not list its chunks";
 
 /// A bucket of the account.

@@ -137,8 +137,9 @@ impl ProviderKeys for Issuers {
         // The reason is in the log only. It would tell accounts which ports of the network are open.
         let failed = || {
             let message = format!(
-                "The keys of the identity provider {} cannot be read. It must serve them over HTTPS, without \
-                 redirects and with a certificate that is trusted or has a registered thumbprint.",
+                "The keys of the identity provider {} cannot be read. The server's log has the cause. The provider must be \
+                 reachable and serve them over HTTPS, without redirects and with a certificate that is trusted or has a \
+                 registered thumbprint.",
                 url(provider)
             );
             StsError::Refused(StsCode::IdpCommunicationError, message)

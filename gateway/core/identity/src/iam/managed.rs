@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cairn_policy::{Place, Policy};
 
 use super::directory::Directory;
+use super::dn_mappings::DnMapping;
 use super::documents::{ManagedPolicy, PolicyVersion, Record as _, Tag};
 use super::error::{IamCode, IamError};
 use super::names::{add_tags, check_name, check_path};
@@ -93,7 +94,13 @@ impl Directory {
                 "This policy has more than one version. Delete its other versions first.",
             );
         }
-        if self.attachments(&Managed::Own(Arc::new(policy.clone()))) > 0 {
+        let managed = Managed::Own(Arc::new(policy.clone()));
+        if !self.holders::<DnMapping>(&managed).is_empty() {
+            return conflict(
+                "Cannot delete a policy attached to LDAP users or groups. `mc idp ldap policy entities` lists them.",
+            );
+        }
+        if self.attachments(&managed) > 0 {
             return conflict("Cannot delete a policy attached to entities.");
         }
         self.remove::<ManagedPolicy>(&policy.id);

@@ -301,7 +301,10 @@ impl Identities {
         // A mapping may have been added since the check began.
         let known = self.account(ROOT).await;
         let known = known.map_err(|error| error.to_string())?;
-        let Some(person) = known.and_then(|known| finding.person(&known.directory)) else {
+        let Some(all) = known.as_ref().map(|known| &known.directory) else {
+            return Ok(());
+        };
+        let Some(person) = finding.person(all) else {
             return Ok(());
         };
         lock(&ldap.sessions).update(&person);
@@ -314,8 +317,18 @@ impl Identities {
             })?;
         }
         let user = person.subject.as_str();
+        let members = finding.member.iter();
+        for group in members.flat_map(|member| lost_groups(all, &finding.owner.person, member)) {
+            if finding.doubts.iter().all(|(_, kept)| *kept != group) {
+                tracing::warn!(
+                    user,
+                    group = group.as_str(),
+                    "the keys and sessions of an LDAP user have lost the policies of a group. If the user is still a member, check --ldap-group-filter"
+                );
+            }
+        }
         match (is_suspended(&finding.owner.person), is_suspended(&person)) {
-            (false, true) => tracing::info!(
+            (false, true) => tracing::warn!(
                 user,
                 "suspended the keys and sessions of a user that the LDAP directory has removed or disabled"
             ),
