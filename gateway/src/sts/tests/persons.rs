@@ -343,6 +343,16 @@ async fn a_deleted_policy_or_a_changed_mapping_ends_sessions_and_suspends_keys()
 }
 
 #[tokio::test]
+async fn a_comma_in_the_name_of_a_group_names_no_further_group() {
+    let office = Office::open().await;
+    let session = office.sign_in("one", &["s3-red", "x,s3-blue"]).await;
+    assert_eq!(
+        office.writes(&session, ["red", "blue"]).await,
+        [true, false]
+    );
+}
+
+#[tokio::test]
 async fn a_revocation_ends_the_sessions_keys_and_tokens_of_one_person() {
     let office = Office::open().await;
     let token = office.token("id-one", "one", &json!(["s3-red"]));

@@ -113,7 +113,7 @@ async fn entry(
 /// `POST idp/ldap/policy/attach`
 pub(super) async fn attach(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     let views = &ask.service.path.views;
-    let (what, refused) = ("Policies for LDAP users", "none can be attached.");
+    let (what, refused) = ("Policies for LDAP users", "attaching them");
     let checked = views.require_level(LEVEL_OF_ORGANISATIONS, what, refused);
     checked.await?;
     associate(ask, Change::Attach).await

@@ -375,8 +375,8 @@ impl Identities {
         let changes = std::mem::take(&mut changed.key_changes);
         changed.creator = Creator::default();
         if std::mem::take(&mut changed.needs_level) {
-            let what = "Service accounts and access keys that expire";
-            let refused = "they cannot be created or changed";
+            let what = "Service accounts, expiries and revocations";
+            let refused = "this change";
             let level = self
                 .views
                 .require_level(LEVEL_OF_ORGANISATIONS, what, refused);

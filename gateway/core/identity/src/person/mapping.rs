@@ -105,7 +105,7 @@ impl ProviderDocument {
 }
 
 impl ClaimRule {
-    /// Returns the policies for the values of the claim. Each value is a name, or several with commas in between. Returns no
+    /// Returns the policies for the values of the claim. Returns no
     /// policies if one is missing that everybody shall have, because it may deny something.
     pub(crate) fn policies<'v>(
         &self,
@@ -113,8 +113,7 @@ impl ClaimRule {
         values: impl Iterator<Item = &'v str>,
     ) -> Vec<String> {
         let mut policies: Vec<String> = if self.policies.is_empty() {
-            let names = values.flat_map(|value| value.split(',')).map(str::trim);
-            let names = names.filter(|name| name.starts_with(&self.prefix));
+            let names = values.filter(|name| name.starts_with(&self.prefix));
             names.filter_map(|name| all.policy_named(name)).collect()
         } else {
             let found = self.policies.iter().map(|name| all.policy_named(name));
@@ -231,7 +230,7 @@ impl Identities {
 
     /// Fails while a gateway of the cluster may not know persons.
     pub(crate) async fn require_persons(&self) -> Result<(), S3Error> {
-        let (what, refused) = ("Sign-ins without a role", "use a role or an access key.");
+        let (what, refused) = ("Sign-ins without a role", "this request");
         let level = LEVEL_OF_ORGANISATIONS;
         self.views.require_level(level, what, refused).await
     }
@@ -291,7 +290,7 @@ mod tests {
     #[test]
     fn only_exact_names_with_the_prefix_give_policies() {
         let values = [
-            "staff, s3-red",
+            "staff,s3-blue",
             "S3-BLUE",
             "*",
             "s3-*",

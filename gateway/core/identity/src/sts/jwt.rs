@@ -212,10 +212,20 @@ impl Claims {
     }
 
     /// Returns the texts of a claim that is a text or a list.
-    pub(super) fn texts(&self, name: &str) -> impl Iterator<Item = &str> {
+    fn texts(&self, name: &str) -> impl Iterator<Item = &str> {
         let value = self.all.get(name);
         let list = value.and_then(Value::as_array).into_iter().flatten();
         value.into_iter().chain(list).filter_map(Value::as_str)
+    }
+
+    /// Returns the names in a claim that is a list, or a text with commas.
+    pub(super) fn names(&self, name: &str) -> impl Iterator<Item = &str> {
+        let value = self.all.get(name);
+        let joined = value.and_then(Value::as_str).into_iter();
+        // An item of a list is one name. Otherwise a group `x,admins` would count as the group `admins`.
+        let list = value.and_then(Value::as_array).into_iter().flatten();
+        let split = joined.flat_map(|names| names.split(',')).map(str::trim);
+        split.chain(list.filter_map(Value::as_str))
     }
 
     /// Returns the claims that a session keeps.

@@ -60,7 +60,7 @@ impl Identities {
         self.check_policies(&origin.user.id, &parameters).await?;
         let seconds = seconds.unwrap_or(DURATION_DEFAULT).min(DURATION.1);
         let seconds = user_duration(origin, Some(seconds))?;
-        let (what, refused) = ("Sessions without a role", "RoleArn must name a role");
+        let (what, refused) = ("Sessions without a role", "AssumeRole without RoleArn");
         let level = self
             .views
             .require_level(LEVEL_OF_ORGANISATIONS, what, refused);

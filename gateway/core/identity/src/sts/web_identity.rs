@@ -260,7 +260,7 @@ fn person_of(
         source: provider.issuer(),
         subject: claims.text("sub").unwrap_or_default().to_owned(),
         name: name.unwrap_or_default().to_owned(),
-        policies: rule.policies(all, claims.texts(&rule.claim)),
+        policies: rule.policies(all, claims.names(&rule.claim)),
         groups: Vec::new(),
         claims: claims.kept()?,
         rule: provider.admission(rule),
