@@ -4,6 +4,9 @@
 use std::path::Path;
 
 use cairn_node::text;
+use cairn_objects::Timestamp;
+use cairn_world::Clock as _;
+use cairn_world::real::RealClock;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value, json};
 
@@ -187,6 +190,21 @@ pub(super) fn remove_user(client: &Client, id: &str, name: &str) -> Result<(), F
     done("removed", name)
 }
 
+/// Lists access keys. IAM has no status for a key that has expired.
+fn list_keys(account: &Account<'_>, owner: &Value) -> Result<(), Fatal> {
+    let keys = account.list("ListAccessKeys", owner, "AccessKeyMetadata")?;
+    let now = Timestamp::from_millis(RealClock::new().wall());
+    let fields = ["AccessKeyId", "Status", "CreateDate", "Expiration"];
+    console::columns(&fields);
+    for key in keys {
+        let [id, status, created, expires] = fields.map(|field| text_of(&key, field));
+        let has_expired = Timestamp::from_rfc3339(expires).is_some_and(|end| end <= now);
+        let status = if has_expired { "Expired" } else { status };
+        console::line([id, status, created, expires].join("\t"));
+    }
+    Ok(())
+}
+
 fn show_key(user: &str, created: &Value) {
     let key = created.get("AccessKey").unwrap_or(&Value::Null);
     console::line(format_args!(
@@ -234,11 +252,7 @@ pub(super) fn key(client: &Client, command: &KeyCommand) -> Result<(), Fatal> {
         }
         KeyCommand::List(args) => match &args.account {
             None => kms_keys::list(client),
-            Some(id) => {
-                let fields = ["AccessKeyId", "Status", "CreateDate", "Expiration"];
-                let owner = owner(args.user.as_deref());
-                Account { client, id }.show("ListAccessKeys", &owner, "AccessKeyMetadata", &fields)
-            }
+            Some(id) => list_keys(&Account { client, id }, &owner(args.user.as_deref())),
         },
         KeyCommand::Deactivate(args) => change(
             args,

@@ -25,7 +25,7 @@ use serde_json::Value;
 use super::info::{JobInfo, JobStatus};
 use super::kind::{Kind, Prepared, Submission};
 use super::progress::{self, Destination, Order, Progress};
-use super::submitter::Submitter;
+use super::submitter::{KeyRule, Standing, Submitter};
 use super::{Jobs, pages, report, rows, submitter, system};
 
 const LOG_TARGET: &str = "cairn_jobs::manage";
@@ -398,6 +398,15 @@ impl Jobs {
         let (job, order) = self.visible_job(origin, STEER, name).await?;
         if order.submitter.is_none() && steer == Steer::Cancel {
             let reason = "a permanent job cannot be cancelled: pause it instead";
+            return Err(JobError::NotNow(reason));
+        }
+        if steer == Steer::Resume
+            && let Some(submitter) = &order.submitter
+            && let Ok(Standing::Locked(_)) =
+                submitter.standing(&self.service, name, KeyRule::Any).await
+        {
+            let reason =
+                "the job would pause again, because its submitter has no access key that works";
             return Err(JobError::NotNow(reason));
         }
         self.put_job_state(&job.name, steer).await?;

@@ -83,12 +83,7 @@ async fn a_job_pauses_while_its_user_has_no_active_key() {
         problem.contains("`cairn admin job resume job`"),
         "{problem}"
     );
-    assert_eq!(steer(&site, "job", "resume").await, 200);
-    let problem = problem_of_paused(&site, "job").await;
-    assert!(
-        problem.contains("has no access key that works"),
-        "{problem}"
-    );
+    assert_eq!(steer(&site, "job", "resume").await, 409);
     set_status(&site, &key, "Active").await;
     assert_eq!(show(&site, "job").await["status"], "paused");
     assert_eq!(keys(&site, "bucket").await, ["a"]);
