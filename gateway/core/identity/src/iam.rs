@@ -40,6 +40,8 @@ mod roles;
 mod service_accounts;
 mod simulation;
 mod store;
+#[cfg(test)]
+mod stored_records;
 mod users;
 
 pub use directory::{Directory, Kept, Page, PageRequest};
