@@ -1,7 +1,7 @@
 //! The records of an account as IAM describes them.
 
 use cairn_identity::iam::documents::{
-    GroupDocument, ManagedPolicy, PolicyVersion, RoleDocument, Tag, UserDocument,
+    GroupDocument, ManagedPolicy, PolicyVersion, ROOT_ID, RoleDocument, Tag, UserDocument,
 };
 use cairn_identity::iam::{Directory, Managed, Page, PageRequest};
 use cairn_objects::Timestamp;
@@ -27,13 +27,24 @@ pub(super) fn tags(tags: &[Tag]) -> Value {
 
 /// Describes a user in a list. Lists have no tags.
 pub(super) fn user(all: &Directory, user: &UserDocument) -> Value {
-    json!({
+    let mut shown = json!({
         "Path": user.path,
         "UserName": user.name,
         "UserId": user.id,
         "Arn": all.arn(user),
         "CreateDate": date(user.created_ms),
-    })
+    });
+    // The path does not identify the owner, who can have been renamed, or replaced by a namesake.
+    if user.is_service_account() {
+        let owner = all.owner_of(user);
+        let id = owner.as_ref().map(|owner| owner.id.as_str());
+        let id = match id.or(user.owner_id()).unwrap_or_default() {
+            ROOT_ID => all.account.to_string(),
+            id => id.to_owned(),
+        };
+        set(&mut shown, "OwnerId", json!(id));
+    }
+    shown
 }
 
 pub(super) fn group(all: &Directory, group: &GroupDocument) -> Value {
