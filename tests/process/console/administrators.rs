@@ -3,8 +3,9 @@
 use cairn_tests::server::{Site, free_port};
 use cairn_tests::tools::must_run;
 use cairn_tests::webdriver::Browser;
+use serde_json::json;
 
-use super::{check_accessible, fill, sign_in};
+use super::{check_accessible, fill, keep_picture, sign_in};
 
 #[test]
 #[ignore = "long: starts a browser; admin::tests::administrators covers the rules"]
@@ -46,6 +47,14 @@ fn a_read_only_administrator_sees_the_cluster_and_no_objects() {
         browser.find(shown);
         check_accessible(&browser);
     }
+    browser.click("//nav//a[normalize-space()='Users']");
+    browser.press("viewer");
+    browser.find("//aside[contains(., 'CairnReadOnlyAdministrator')]");
+    let script = "return [...document.querySelectorAll('[role=tabpanel] :is(button, select)')].map((one) => one.title || one.textContent)";
+    assert_eq!(browser.run(script, &json!([])), json!(["viewer", "Close"]));
+    keep_picture(&browser, "read-only-users.png");
+    browser.click("//nav//a[normalize-space()='Access keys']");
+    browser.find("//main[.//li[contains(., 'Active')]][not(.//button)]");
     browser.open(&format!("{console}#/settings?bucket=photos&part=quota"));
     browser.find("//main[contains(., 'The bucket has')][contains(., 'but not change it')]");
     server.stop();

@@ -110,6 +110,16 @@ impl Issuer {
     }
 }
 
+fn add_policy(site: &Site, server: &Server<'_>, group: &str, policy: &str) {
+    let file = site.home().join("policy.json");
+    std::fs::write(&file, policy).expect("the folder is writable");
+    must_run(
+        server
+            .admin(&["policy", "add", "--account=root", group])
+            .arg(file),
+    );
+}
+
 /// Gives a group the bucket of its name, and each of its people a home folder.
 fn add_group(site: &Site, server: &Server<'_>, group: &str) {
     make_bucket(&server.client, group);
@@ -121,13 +131,29 @@ fn add_group(site: &Site, server: &Server<'_>, group: &str) {
     let policy = json!({ "Version": "2012-10-17", "Statement": [
         { "Effect": "Allow", "Action": "s3:*", "Resource": resources.map(|one| format!("arn:aws:s3:::{one}")) },
     ] });
-    let file = site.home().join("policy.json");
-    std::fs::write(&file, policy.to_string()).expect("the folder is writable");
-    must_run(
-        server
-            .admin(&["policy", "add", "--account=root", group])
-            .arg(file),
-    );
+    add_policy(site, server, group, &policy.to_string());
+}
+
+/// Gives the guests only the manual's policy for home folders.
+fn check_home_folder(browser: &Browser, site: &Site, server: &Server<'_>, console: &str) {
+    let page = include_str!("../../../docs/features/single-sign-on.md");
+    let mut examples = page
+        .split("```")
+        .filter_map(|part| part.strip_prefix("json"));
+    let policy = examples.find(|example| example.contains(":::home/"));
+    add_policy(site, server, "guests", policy.expect("the page has it"));
+    enter_as(browser, console, "guests");
+    browser.find("//main[contains(., 'No bucket is listed for you.')]");
+    make_bucket(&server.client, "home");
+    browser.open(console);
+    browser.click("//main//a[normalize-space()='home']");
+    let link = "//main//a[normalize-space()='Open guests-user/']";
+    browser.find(link);
+    keep_picture(browser, "home-folder.png");
+    browser.click(link);
+    browser.find("//main[contains(., 'This folder is empty.')]");
+    browser.press("Sign out");
+    browser.find("//*[@role='status'][contains(., 'You have signed out.')]");
 }
 
 fn enter_as(browser: &Browser, console: &str, group: &str) {
@@ -164,12 +190,12 @@ fn people_of_different_groups_see_different_buckets_and_own_keys() {
         "MINIO_IDENTITY_OPENID_CLAIM_NAME=groups",
     ]);
     let server = site.start();
-    make_bucket(&server.client, "home");
     add_group(&site, &server, "sales");
     add_group(&site, &server, "research");
     browser.resize(1_120, 700);
     enter_as(&browser, &console, "guests");
     browser.find("//*[@role='alert'][contains(., 'none of your groups has a policy')]");
+    check_home_folder(&browser, &site, &server, &console);
     for (own, other) in [("sales", "research"), ("research", "sales")] {
         enter_as(&browser, &console, own);
         browser.find(&format!("//p[@class='who'][contains(., '{own}-user')]"));
@@ -200,6 +226,10 @@ fn people_of_different_groups_see_different_buckets_and_own_keys() {
         browser.find("//*[@role='status'][contains(., 'You have signed out.')]");
     }
     sign_in(&browser, &console, ACCESS_KEY, SECRET_KEY);
+    browser.click("//nav//a[normalize-space()='Users']");
+    browser.click("//li[contains(., 'Personal key of sales-user')]//button");
+    browser.find("//aside[contains(., 'Delete the personal key')][not(.//select)]");
+    keep_picture(&browser, "personal-key-record.png");
     browser.click("//nav//a[normalize-space()='Access keys']");
     browser.find("//tr[contains(., 'research-user')]");
     keep_picture(&browser, "all-personal-keys.png");

@@ -4,7 +4,7 @@ use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Site, free_port};
 use cairn_tests::webdriver::Browser;
 use serde_json::{Value, json};
 
-use super::{check_accessible, fill, sign_in};
+use super::{check_accessible, fill, keep_picture, sign_in};
 
 /// Returns the access key and the secret key that a dialog shows.
 pub(super) fn shown_keys(browser: &Browser) -> [String; 2] {
@@ -14,6 +14,47 @@ pub(super) fn shown_keys(browser: &Browser) -> [String; 2] {
     let shown = browser.run(script, &json!([]));
     let key = |at: usize| shown.get(at).and_then(Value::as_str).unwrap_or_default();
     [key(0).to_owned(), key(1).to_owned()]
+}
+
+/// Carries out an operation of IAM on the account `root`, with the session of the page.
+fn run_iam(browser: &Browser, operation: &str, parameters: &Value) {
+    let script = "return import('/api.js').then(({json}) => json('POST', `/v1/accounts/root/${arguments[0]}`, arguments[1]))";
+    browser.run(script, &json!([operation, parameters]));
+}
+
+/// Gives anna a service account, and renames her so that its path names nobody.
+fn check_service_account(browser: &Browser) {
+    let account = json!({ "UserName": "anna", "ServiceAccountName": "app" });
+    run_iam(browser, "CreateServiceAccount", &account);
+    let renamed = json!({ "UserName": "anna", "NewUserName": "anne" });
+    run_iam(browser, "UpdateUser", &renamed);
+    browser.click("//*[@role='tab'][normalize-space()='Users']");
+    browser.find("//li[contains(., 'app')][contains(., 'Service account of anne')]");
+    browser.press("anne");
+    let link = "//aside//section[h3='Service accounts']//button[normalize-space()='app']";
+    browser.find(link);
+    keep_picture(browser, "user.png");
+    browser.click(link);
+    browser.find("//aside[@aria-label='app'][contains(., 'Service account of anne')]");
+    let script = "return [...document.querySelectorAll('aside :is(button, select)')].map((one) => one.title || one.textContent)";
+    assert_eq!(
+        browser.run(script, &json!([])),
+        json!(["Close", "Deactivate", "Delete the service account"])
+    );
+    check_accessible(browser);
+    keep_picture(browser, "service-account.png");
+    browser.press("Delete the service account");
+    browser.click("//dialog//button[normalize-space()='Delete']");
+    browser.find("//main[contains(., 'anne')][not(contains(., 'Service account'))]");
+}
+
+/// Lets anne create users, but not their keys.
+fn allow_new_users(browser: &Browser) {
+    let actions = ["iam:List*", "iam:CreateUser", "iam:PutUserPolicy"];
+    let policy = json!({ "Statement": { "Effect": "Allow", "Action": actions, "Resource": "*" } });
+    let put =
+        json!({ "UserName": "anne", "PolicyName": "users", "PolicyDocument": policy.to_string() });
+    run_iam(browser, "PutUserPolicy", &put);
 }
 
 #[test]
@@ -40,6 +81,8 @@ fn one_form_creates_a_user_who_reads_a_bucket_and_manages_own_keys() {
     let [access_key, secret] = shown_keys(&browser);
     browser.press("Close");
     browser.find("//aside[@aria-label='anna'][contains(., 'Bucket permissions')]");
+    check_service_account(&browser);
+    allow_new_users(&browser);
     browser.press("Sign out");
     browser.find("//*[@role='status'][contains(., 'You have signed out.')]");
 
@@ -53,6 +96,17 @@ fn one_form_creates_a_user_who_reads_a_bucket_and_manages_own_keys() {
     let [another, _] = shown_keys(&browser);
     browser.press("Close");
     browser.find(&format!("//li[contains(., '{another}')]"));
+    browser.find("//main[contains(., 'Service accounts are not listed here.')]");
     check_accessible(&browser);
+    keep_picture(&browser, "own-keys.png");
+
+    browser.click("//nav//a[normalize-space()='Users']");
+    browser.press("Create a user");
+    browser.write("Name", "ben");
+    browser.click("//dialog//button[normalize-space()='Create']");
+    browser.find("//*[@role='alert'][contains(., 'ben was created, but its access key was not')]");
+    keep_picture(&browser, "user-without-key.png");
+    browser.press("Cancel");
+    browser.find("//aside[@aria-label='ben'][contains(., 'There are no access keys.')]");
     server.stop();
 }

@@ -106,8 +106,9 @@ export const open = async ({ main, session, signal }) => {
   const other = () => {
     const name = search.value.trim()
     const hint = mayList ? 'No listed bucket matches this name.' : 'You do not have permission to list buckets.'
-    return name ? [hint, h('a', { class: 'button', href: address('objects', name) }, `Open bucket ${name}`)]
-      : [mayList ? 'There are no buckets yet.' : 'You do not have permission to list buckets. Type the name of a bucket that you can access.']
+    if (name) return [hint, h('a', { class: 'button', href: address('objects', name) }, `Open bucket ${name}`)]
+    if (session.allowed.allBuckets) return ['There are no buckets yet.']
+    return [`${mayList ? 'No bucket is listed for you.' : hint} Type the name of a bucket that you can access.`]
   }
   const draw = () => {
     const shown = matching()

@@ -48,7 +48,8 @@ export const open = async ({ main, session, signal, parameters }) => {
   const since = select([['now', 'From now on'], ['', 'Entire change log']], 'now', { 'aria-label': 'Starting point' })
   const body = h('tbody')
   const state = h('p', { class: 'quiet', role: 'status' })
-  const nothing = empty(names.length ? 'New changes appear here.' : 'There are no buckets yet.')
+  const noBuckets = session.allowed.buckets && session.allowed.allBuckets ? 'There are no buckets yet.' : 'No bucket is listed for you.'
+  const nothing = empty(names.length ? 'New changes appear here.' : noBuckets)
   const list = h('div', { class: 'card scroll' }, h('table', { 'aria-label': 'Changes' },
     h('thead', {}, h('tr', {}, ['Time', 'Event', 'Object', 'Size', 'By'].map((title) => h('th', { scope: 'col', class: title === 'Size' && 'number' }, title)))), body), nothing)
   let reading = new AbortController()

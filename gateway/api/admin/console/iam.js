@@ -1,12 +1,16 @@
 // Operations of IAM, and new access keys.
 
-import { json } from './api.js'
+import { json, operates } from './api.js'
 import { ask, command, field, h } from './dom.js'
 
 // Carries out operations of IAM, on the account of the user or, for the operator, on any.
 export class Account {
-  constructor(id, own) {
-    this.path = id === own ? '/v1/iam' : `/v1/accounts/${encodeURIComponent(id)}`
+  constructor(id, session) {
+    this.isOwn = id === session.caller.account
+    this.path = this.isOwn ? '/v1/iam' : `/v1/accounts/${encodeURIComponent(id)}`
+    // The pages offer no changes that are known to be refused.
+    this.mayChange = this.isOwn ? session.allowed.userChanges : operates(session, 'ControlAccounts')
+    this.mayCreateKeys = !session.caller.temporary
   }
 
   run(operation, parameters = {}) {

@@ -1,5 +1,6 @@
 // Access keys: those of the signed-in user, who manages them here, and those of any user on the page of the user.
 
+import { allowed, operates } from './api.js'
 import { button, h, refresh, show, sure } from './dom.js'
 import { time } from './format.js'
 import { Account, showKey } from './iam.js'
@@ -18,8 +19,11 @@ const lastUse = async (account, AccessKeyId) => {
   }
 }
 
-// Creates the list of access keys. Without an owner, they are those of the signed-in user.
-export const accessKeys = async (account, owner, redraw) => {
+const hasExpired = ({ Expiration }) => Date.parse(Expiration) <= Date.now()
+
+// Creates the list of access keys. Without an owner, they are those of the signed-in user. The key of a service account or a
+// person `isFixed`: it is created and deleted with its record. `status` replaces "Active" if more is known about it.
+export const accessKeys = async (account, owner, redraw, { isFixed, status = 'Active' } = {}) => {
   const found = await account.list('ListAccessKeys', 'AccessKeyMetadata', owner)
   const uses = await Promise.all(found.map(({ AccessKeyId }) => lastUse(account, AccessKeyId)))
   const create = async () => {
@@ -36,34 +40,42 @@ export const accessKeys = async (account, owner, redraw) => {
   })
   const row = (key, index) => h('li', {},
     h('div', {}, h('code', {}, key.AccessKeyId),
-      h('div', { class: 'quiet small' }, [key.Status === 'Active' ? 'Active' : 'Inactive', `created ${time(key.CreateDate)}`,
+      h('div', { class: 'quiet small' }, [hasExpired(key) ? 'Expired' : key.Status === 'Active' ? status : 'Inactive', `created ${time(key.CreateDate)}`,
         key.Expiration && `valid until ${time(key.Expiration)}`, uses[index]].filter(Boolean).join(', '))),
-    h('div', { class: 'actions' }, button(key.Status === 'Active' ? 'Deactivate' : 'Activate', () => change(key), { kind: 'plain' }),
-      button('Delete', () => remove(key), { kind: 'plain danger' })))
+    account.mayChange && h('div', { class: 'actions' }, button(key.Status === 'Active' ? 'Deactivate' : 'Activate', () => change(key), { kind: 'plain' }),
+      !isFixed && button('Delete', () => remove(key), { kind: 'plain danger' })))
   const isFull = found.length >= KEYS_MAX
-  return [found.length > 0 && h('ul', { class: 'card sentences tall' }, found.map(row)),
-    h('div', { class: 'actions' }, button('Create an access key', create, { disabled: isFull }),
-      isFull && h('span', { class: 'quiet small' }, `A user can have at most ${KEYS_MAX} keys.`))]
+  const obstacle = isFull ? `A user can have at most ${KEYS_MAX} keys.` : !account.mayCreateKeys && 'To create keys, sign in with a permanent access key.'
+  return [found.length ? h('ul', { class: 'card sentences tall' }, found.map(row)) : h('p', { class: 'quiet' }, 'There are no access keys.'),
+    account.mayChange && !isFixed && h('div', { class: 'actions' }, button('Create an access key', create, { disabled: Boolean(obstacle) }),
+      obstacle && h('span', { class: 'quiet small' }, obstacle))]
 }
 
 export const open = async ({ main, session }) => {
   if (session.caller.person) return openPersonal({ main, session })
-  const account = new Account(session.caller.account, session.caller.account)
+  const { arn } = session.caller
+  const account = new Account(session.caller.account, session)
+  const changes = ['iam:CreateAccessKey', 'iam:UpdateAccessKey', 'iam:DeleteAccessKey']
+  account.mayChange ||= !operates(session, 'ReadAccounts') || (await allowed(changes, { resource: arn })).size > 0
   const place = h('div', { class: 'stack narrow', tabindex: '-1' })
   const draw = async () => {
     try {
       refresh(place, await accessKeys(account, {}, draw))
     } catch (error) {
       if (error.code !== 'AccessDenied') throw error
-      show(place, h('p', { class: 'note' }, 'You do not have permission to manage your own access keys. An administrator can grant it on the Users page, under "Bucket permissions".'))
+      show(place, h('p', { class: 'note' }, 'You do not have permission to list the access keys of your user. An administrator can grant it on the Users page, under "Bucket permissions".'))
     }
   }
   const others = h('div', { class: 'stack' })
-  const drawOthers = async () => refresh(others, await everybodysKeys(drawOthers))
-  const isRoot = session.caller.arn.endsWith(':root')
+  const drawOthers = async () => refresh(others, await everybodysKeys(session, drawOthers))
+  const isRoot = arn.endsWith(':root')
+  const isServiceAccount = arn.includes(':user/access-keys/')
+  const serviceAccounts = isServiceAccount ? 'You are signed in with a service account. To manage keys, sign in with an access key of its user.'
+    : ['Service accounts are not listed here. You can create, list and remove yours with ', h('code', {}, 'mc admin accesskey'), ', unless a policy denies that.']
   show(main, h('div', {}, h('h1', {}, 'Access keys'),
     h('p', { class: 'quiet' }, 'Access keys let applications use the store on your behalf. To rotate a key, create a new key, update your applications, then delete the old key.'),
-    isRoot && h('p', { class: 'quiet' }, 'The primary key of the root user cannot be deleted and is not listed here.')), place, others)
-  await draw()
+    isRoot && h('p', { class: 'quiet' }, 'The primary key of the root user cannot be deleted and is not listed here.'),
+    h('p', { class: 'quiet' }, serviceAccounts)), place, others)
+  if (!isServiceAccount) await draw()
   if (session.allowed.users && session.caller.account === 'root') await drawOthers()
 }

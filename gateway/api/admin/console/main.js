@@ -130,9 +130,12 @@ const permissions = async ({ account_number: account, temporary, person }) => {
   return {
     ...own,
     users: own.users || operates(session, 'ReadAccounts'),
+    // IAM policies can allow changes of single users, so only an administrator without such policies is known to be a reader.
+    userChanges: own.users || operates(session, 'ControlAccounts'),
     jobs: own.jobs || operates(session, 'ReadJobs'),
     // A person gets the list of the buckets that it can use.
     buckets: all.has('s3:ListAllMyBuckets') || Boolean(person),
+    allBuckets: all.has('s3:ListAllMyBuckets') || operates(session, 'ReadUsage'),
     newBuckets: all.has('s3:CreateBucket'),
     changes: all.has('cairn:ReadChanges') || operates(session, 'ReadChanges'),
     bucketChanges: all.has('cairn:ReadChanges'),

@@ -26,9 +26,20 @@ const SETTINGS = [
 ]
 const ON_BUCKET = [...SETTINGS, 's3:GetBucketObjectLockConfiguration', 's3:ListBucketVersions', 'cairn:ReadChanges']
 
+// Returns the folder with the name of the user, if the user can read objects there.
+const homeFolder = async (bucket, { arn, person }) => {
+  const names = person ? [person.name, person.subject] : [arn.split('/').pop()]
+  for (const name of names) {
+    // A name that is no valid key has no folder.
+    const may = await allowed(['s3:GetObject'], { bucket, key: `${name}/*` }).catch(() => new Set())
+    if (may.size) return `${name}/`
+  }
+  return undefined
+}
+
 class Browser {
-  constructor({ main, session, signal, parameters }, may) {
-    Object.assign(this, { main, session, signal, may })
+  constructor({ main, session, signal, parameters }, may, home) {
+    Object.assign(this, { main, session, signal, may, home })
     this.bucket = parameters.get('bucket')
     const prefix = parameters.get('prefix') ?? ''
     this.folder = prefix.slice(0, prefix.lastIndexOf('/') + 1)
@@ -157,6 +168,9 @@ class Browser {
     this.nothing.hidden = !isEmpty && !problem
     if (problem?.code === 'AccessDenied' && this.isDeep) {
       show(this.nothing, empty('You do not have permission to list all subfolders of this folder.'))
+    } else if (problem?.code === 'AccessDenied' && this.home) {
+      const home = h('a', { class: 'button', href: address(this.bucket, this.home) }, `Open ${this.home}`)
+      show(this.nothing, empty('You do not have permission to list the whole bucket, but you have access to a folder in it.', home))
     } else if (problem?.code === 'AccessDenied') {
       show(this.nothing, empty('You do not have permission to list this folder. If your access is limited to a prefix, type that prefix.'))
     } else if (problem) {
@@ -393,7 +407,8 @@ export const open = async (page) => {
   const key = `${page.parameters.get('prefix') ?? ''}*`
   const answers = [allowed(ON_OBJECTS, { bucket, key }), allowed(ON_BUCKET, { bucket })]
   const may = new Set((await Promise.all(answers)).flatMap((answer) => [...answer]))
-  const browser = new Browser(page, may)
+  const home = key === '*' && !may.has('s3:GetObject') && await homeFolder(bucket, page.session.caller)
+  const browser = new Browser(page, may, home)
   show(page.main, browser.head(), browser.place)
   const reading = browser.travel(browser.asOf)
   if (browser.asOf) await browser.togglePast(browser.past)

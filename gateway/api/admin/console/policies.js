@@ -31,8 +31,8 @@ const NAMES = { User: 'UserName', Group: 'GroupName' }
 
 const pretty = (document) => JSON.stringify(JSON.parse(document), null, 2)
 
-// The policies of a user or a group.
-export const policies = async (account, kind, name, redraw) => {
+// The policies of a user or a group. A service account or a personal key gets no new ones here, because they would grant nothing.
+export const policies = async (account, kind, name, redraw, { isKey } = {}) => {
   const owner = { [NAMES[kind]]: name }
   const [attached, own, managed] = await Promise.all([
     account.list(`ListAttached${kind}Policies`, 'AttachedPolicies', owner),
@@ -43,13 +43,14 @@ export const policies = async (account, kind, name, redraw) => {
     const found = PolicyName && await account.run(`Get${kind}Policy`, { ...owner, PolicyName })
     const document = found ? pretty(found.PolicyDocument) : EXAMPLE
     const id = PolicyName ?? `policy-${random(6).toLowerCase().replace(/[-_]/g, '0')}`
-    await editPolicy(`${id} of ${name}`, document, (PolicyDocument) => account.run(`Put${kind}Policy`, { ...owner, PolicyName: id, PolicyDocument }))
+    const save = (PolicyDocument) => account.run(`Put${kind}Policy`, { ...owner, PolicyName: id, PolicyDocument })
+    await editPolicy(`${id} of ${name}`, document, account.mayChange && save)
     await redraw()
   }
   const editRights = async () => {
     const found = own.includes(RIGHTS) && JSON.parse((await account.run(`Get${kind}Policy`, { ...owner, PolicyName: RIGHTS })).PolicyDocument)
     const rights = found ? rightsOf(found) : { buckets: [], names: false, keys: false }
-    if (!rights) return edit(RIGHTS)
+    if (!rights || isKey || !account.mayChange) return edit(RIGHTS)
     const form = rightsForm(rights, account.buckets)
     const save = async () => {
       await saveRights(account, kind, name, form.read(), own)
@@ -64,15 +65,17 @@ export const policies = async (account, kind, name, redraw) => {
     await redraw()
   })
   const line = (title, open, remove) => h('li', {}, open ? button(title, open, { kind: 'link' }) : h('div', {}, title),
-    button('Remove', async () => { await remove(); await redraw() }, { kind: 'plain danger' }))
+    account.mayChange && button('Remove', async () => { await remove(); await redraw() }, { kind: 'plain danger' }))
   const lines = [
     ...attached.map(({ PolicyName, PolicyArn }) => line(PolicyName, undefined, () => account.run(`Detach${kind}Policy`, { ...owner, PolicyArn }))),
     ...own.map((PolicyName) => line(PolicyName === RIGHTS ? 'Bucket permissions' : PolicyName, () => (PolicyName === RIGHTS ? editRights() : edit(PolicyName)), () => account.run(`Delete${kind}Policy`, { ...owner, PolicyName }))),
   ]
+  if (isKey && !lines.length) return undefined
   return h('section', { class: 'stack tight' }, h('h3', {}, 'Policies'),
+    isKey && h('p', { class: 'quiet' }, 'These policies can only restrict the permissions of the owner.'),
     lines.length ? h('ul', { class: 'card sentences' }, lines)
       : h('p', { class: 'quiet' }, kind === 'User' ? 'No policies are attached directly to this user. Group policies still apply.' : 'This group has no policies, so it grants no permissions.'),
-    h('div', { class: 'actions' }, !own.includes(RIGHTS) && button('Bucket permissions', editRights), chosen, button('Write a policy', () => edit())))
+    account.mayChange && !isKey && h('div', { class: 'actions' }, !own.includes(RIGHTS) && button('Bucket permissions', editRights), chosen, button('Write a policy', () => edit())))
 }
 
 // Stores the rights of a user or a group, or removes them if nothing is left.
@@ -113,7 +116,7 @@ export const policiesOf = (account) => {
         if (versions.length >= VERSIONS_MAX - 1) await drop(policy, versions.at(-1))
         await account.run('CreatePolicyVersion', { PolicyArn: Arn, PolicyDocument, SetAsDefault: 'true' })
       }
-      await editPolicy(PolicyName, pretty(PolicyVersion.Document), isOwn(policy) && save)
+      await editPolicy(PolicyName, pretty(PolicyVersion.Document), account.mayChange && isOwn(policy) && save)
       await draw()
     }
     const remove = (policy) => sure(`Delete ${policy.PolicyName}?`, 'A policy can be deleted only if it is not attached to any user, group or role.', 'Delete', async () => {
@@ -129,9 +132,9 @@ export const policiesOf = (account) => {
     const row = (policy) => h('li', {},
       h('div', {}, button(policy.PolicyName, () => inspect(policy), { kind: 'link' }),
         h('div', { class: 'quiet small' }, [policy.Description, `attached ${plural(policy.AttachmentCount, 'time')}`].filter(Boolean).join(' · '))),
-      isOwn(policy) && button('Delete', () => remove(policy), { kind: 'plain danger' }))
+      account.mayChange && isOwn(policy) && button('Delete', () => remove(policy), { kind: 'plain danger' }))
     const sorted = [...found.filter(isOwn), ...found.filter((policy) => !isOwn(policy))]
-    show(place, h('div', {}, button('Create a policy', create, { kind: 'main' })), h('ul', { class: 'card sentences' }, sorted.map(row)))
+    show(place, account.mayChange && h('div', {}, button('Create a policy', create, { kind: 'main' })), h('ul', { class: 'card sentences' }, sorted.map(row)))
     return place
   }
   return draw

@@ -51,10 +51,11 @@ export const rightsForm = (rights, known) => {
   rights.buckets.forEach(add)
   if (!rights.buckets.length) add()
   const names = check('List all buckets in the account', { checked: rights.names })
-  const keys = check('Manage their own access keys', { checked: rights.keys })
+  const keys = check('Rotate their own access keys', { checked: rights.keys })
   const isChecked = (box) => box.querySelector('input').checked
   const element = h('fieldset', { class: 'stack tight' }, h('legend', {}, 'Bucket permissions'), options, list,
-    h('div', {}, button('Add a bucket', () => add().focus(), { kind: 'link' })), names, keys)
+    h('div', {}, button('Add a bucket', () => add().focus(), { kind: 'link' })), names, keys,
+    h('p', { class: 'quiet small' }, 'With or without this permission, users can create service accounts, unless a policy denies iam:CreateAccessKey.'))
   const read = () => {
     const rows = [...list.children].map((row) => [row.querySelector('input').value.trim(), row.querySelector('select').value])
     return { buckets: rows.filter(([name]) => name), names: isChecked(names), keys: isChecked(keys) }

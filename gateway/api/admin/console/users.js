@@ -6,22 +6,51 @@ import { ask, button, check, fail, field, h, icon, refresh, select, show, sure, 
 import { time } from './format.js'
 import { Account, askName, nameInput, random, showKey } from './iam.js'
 import { accessKeys } from './keys.js'
+import { personalKeys, STATUSES } from './personal_keys.js'
 import { dropPolicies, policies, policiesOf, saveRights } from './policies.js'
-import { rightsForm, USUAL } from './rights.js'
+import { NAME as RIGHTS, policyOf, rightsForm, USUAL } from './rights.js'
 
-const keys = async (account, UserName, redraw) =>
-  h('section', { class: 'stack tight' }, h('h3', {}, 'Access keys'), await accessKeys(account, { UserName }, redraw))
+// Returns the users, followed by the service accounts and personal keys, which IAM lists as users with an owner.
+const listUsers = async (account) => {
+  const all = await account.list('ListUsers', 'Users')
+  const isPersonal = ({ OwnerId }) => OwnerId?.startsWith('AIDP')
+  const personal = new Map((account.isOwn && all.some(isPersonal) ? await personalKeys() : []).map((key) => [key.access_key, key]))
+  const names = new Map(all.map(({ UserId, UserName }) => [UserId, UserName]))
+  const describe = (user) => {
+    const { OwnerId, UserName } = user
+    if (OwnerId === undefined) return {}
+    if (isPersonal(user)) {
+      const { person, status } = personal.get(UserName) ?? {}
+      const role = `Personal key of ${person ? `${person.name} (${person.subject})` : 'a person'}`
+      return { noun: 'personal key', role, status: status === 'suspended' ? STATUSES.suspended : undefined, about: 'It acts for that person, with the policies of the latest sign-in.' }
+    }
+    const noun = 'service account'
+    // The ID of a root user is the number of its account.
+    if (/^\d+$/.test(OwnerId)) return { noun, role: 'Service account of the root user', about: 'It acts for that user, but can use neither IAM nor operator actions.' }
+    if (!names.has(OwnerId)) return { noun, role: 'Service account of a deleted user', status: 'Unusable', about: 'It no longer works.' }
+    return { noun, role: `Service account of ${names.get(OwnerId)}`, about: 'It acts for that user, and stops while all keys of that user are inactive.' }
+  }
+  const described = all.map((user) => ({ ...user, name: user.UserName, ...describe(user) }))
+  return [...described.filter(({ role }) => !role), ...described.filter(({ role }) => role)]
+}
 
-const groups = async (account, UserName, redraw) => {
+const keys = async (account, UserName, redraw, options) =>
+  h('section', { class: 'stack tight' }, h('h3', {}, 'Access keys'), await accessKeys(account, { UserName }, redraw, options))
+
+const serviceAccounts = (owned, openOne) => owned.length > 0 && h('section', { class: 'stack tight' }, h('h3', {}, 'Service accounts'),
+  h('ul', { class: 'card sentences' }, owned.map(({ name }) => h('li', {}, button(name, () => openOne(name), { kind: 'link' })))))
+
+const groups = async (account, UserName, redraw, { isKey } = {}) => {
   const [own, all] = await Promise.all([account.list('ListGroupsForUser', 'Groups', { UserName }), account.list('ListGroups', 'Groups')])
-  if (!all.length) return undefined
-  const boxes = all.map(({ GroupName }) => {
+  const shown = isKey ? own : all
+  if (!shown.length) return undefined
+  const boxes = shown.map(({ GroupName }) => {
     const isIn = own.some((group) => group.GroupName === GroupName)
     const change = async () => {
       await account.run(isIn ? 'RemoveUserFromGroup' : 'AddUserToGroup', { UserName, GroupName }).catch((error) => tell(error.message, 'bad'))
       await redraw()
     }
-    return check(GroupName, { checked: isIn, onchange: change })
+    return check(GroupName, { checked: isIn, disabled: !account.mayChange, onchange: change })
   })
   return h('fieldset', { class: 'stack tight' }, h('legend', {}, 'Groups'), h('div', { class: 'choices' }, boxes))
 }
@@ -29,15 +58,17 @@ const groups = async (account, UserName, redraw) => {
 // Lists longer than this have a filter.
 const SHORT = 10
 
-// A list of users or groups, with the details of the chosen one beside it.
-const register = ({ noun, names, describe, create, remove, parts }) => {
+// A list of users or groups, with the details of the chosen one beside it. An entry of another kind has its own `noun`, and a `role`.
+const register = (account, { noun, names, create, remove, parts }) => {
   const place = h('div', { class: 'browser plain-height' })
   const list = h('ul', { class: 'card sentences' })
   let found = []
   const openOne = async (name) => {
     const body = h('div', { class: 'stack', tabindex: '-1' })
-    const redraw = async () => refresh(body, await parts(name, redraw), h('div', {}, button(`Delete the ${noun}`, drop, { kind: 'danger' })))
-    const drop = () => sure(`Delete ${name}?`, `The ${noun} loses its permissions immediately.`, 'Delete', async () => {
+    const one = found.find((known) => known.name === name) ?? { name }
+    const redraw = async () => refresh(body, await parts(one, redraw, { found, openOne }),
+      account.mayChange && h('div', {}, button(`Delete the ${one.noun ?? noun}`, drop, { kind: 'danger' })))
+    const drop = () => sure(`Delete ${name}?`, `The ${one.noun ?? noun} loses its permissions immediately.`, 'Delete', async () => {
       await remove(name)
       await draw()
     })
@@ -56,10 +87,11 @@ const register = ({ noun, names, describe, create, remove, parts }) => {
     await redraw()
   }
   const row = (one) => h('li', {}, h('div', {},
-    button(one.name, () => openOne(one.name), { kind: 'link', 'data-name': one.name }), h('div', { class: 'quiet small' }, describe(one))))
+    button(one.name, () => openOne(one.name), { kind: 'link', 'data-name': one.name }),
+    h('div', { class: 'quiet small' }, one.role ? `${one.role}, created ` : 'Created ', time(one.CreateDate))))
   const filter = h('input', { type: 'search', placeholder: 'Filter', 'aria-label': `Filter ${noun}s` })
   const fillList = () => {
-    const shown = found.filter(({ name }) => name.toLowerCase().includes(filter.value.trim().toLowerCase()))
+    const shown = found.filter(({ name, role = '' }) => `${name} ${role}`.toLowerCase().includes(filter.value.trim().toLowerCase()))
     show(list, shown.map(row), !shown.length && h('li', { class: 'quiet' }, found.length ? `No ${noun} has this name.` : `There are no ${noun}s.`))
   }
   filter.addEventListener('input', fillList)
@@ -67,7 +99,7 @@ const register = ({ noun, names, describe, create, remove, parts }) => {
     found = await names()
     place.classList.remove('open')
     fillList()
-    show(place, h('div', { class: 'stack beside' }, h('div', { class: 'actions' }, button(`Create a ${noun}`, async () => {
+    show(place, h('div', { class: 'stack beside' }, h('div', { class: 'actions' }, account.mayChange && button(`Create a ${noun}`, async () => {
       const name = await create()
       if (!name) return
       await draw()
@@ -82,27 +114,35 @@ const register = ({ noun, names, describe, create, remove, parts }) => {
 const createUser = async (account) => {
   const name = nameInput()
   const key = check('Create an access key for signing in', { checked: true })
+  const noKey = h('p', { class: 'quiet small' }, 'The user gets no access key. To create keys, sign in with a permanent access key.')
   const form = rightsForm(USUAL, account.buckets)
   let isCreated = false
+  let stored = []
+  const lacks = (what) => (error) => {
+    throw new Error(`The user ${name.value} was created, but ${what}. ${error.message}`)
+  }
   const submit = async () => {
     const UserName = name.value
     // A second attempt after a refused right continues with the same user.
     if (!isCreated) await account.run('CreateUser', { UserName })
     isCreated = true
     name.readOnly = true
-    await saveRights(account, 'User', UserName, form.read())
-    const made = key.querySelector('input').checked && await account.run('CreateAccessKey', { UserName })
+    const rights = form.read()
+    await saveRights(account, 'User', UserName, rights, stored).catch(lacks('these permissions were not saved'))
+    stored = policyOf(rights) ? [RIGHTS] : []
+    const isWanted = account.mayCreateKeys && key.querySelector('input').checked
+    const made = isWanted && await account.run('CreateAccessKey', { UserName }).catch(lacks('its access key was not'))
     return { UserName, key: made && made.AccessKey }
   }
-  const made = await ask({ title: 'Create a user', content: [field('Name', name, 'Letters, digits and +=,.@_-'), form.element, key], confirm: 'Create', submit })
+  const content = [field('Name', name, 'Letters, digits and +=,.@_-'), form.element, account.mayCreateKeys ? key : noKey]
+  const made = await ask({ title: 'Create a user', content, confirm: 'Create', submit })
   if (made?.key) await showKey(made.key)
   return made?.UserName ?? (isCreated ? name.value : undefined)
 }
 
-const usersOf = (account) => register({
+const usersOf = (account) => register(account, {
   noun: 'user',
-  names: async () => (await account.list('ListUsers', 'Users')).map((user) => ({ ...user, name: user.UserName })),
-  describe: (user) => `Created ${time(user.CreateDate)}`,
+  names: () => listUsers(account),
   create: () => createUser(account),
   // As on AWS, a user has to be empty before it is deleted.
   remove: async (UserName) => {
@@ -112,14 +152,24 @@ const usersOf = (account) => register({
     await dropPolicies(account, 'User', UserName)
     await account.run('DeleteUser', owner)
   },
-  parts: (name, redraw) => Promise.all([keys(account, name, redraw), groups(account, name, redraw), policies(account, 'User', name, redraw)]),
+  parts: ({ name, UserId, role, about, status }, redraw, { found, openOne }) => {
+    const isKey = Boolean(role)
+    return Promise.all([
+      isKey && h('p', {}, `${role}. ${about}`),
+      keys(account, name, redraw, { isFixed: isKey, status }),
+      serviceAccounts(found.filter(({ OwnerId }) => OwnerId && OwnerId === UserId), openOne),
+      groups(account, name, redraw, { isKey }),
+      policies(account, 'User', name, redraw, { isKey }),
+    ])
+  },
 })
 
 // The users in a group.
 const members = async (account, GroupName, redraw) => {
-  const [own, all] = await Promise.all([account.list('GetGroup', 'Users', { GroupName }), account.list('ListUsers', 'Users')])
+  const [own, all] = await Promise.all([account.list('GetGroup', 'Users', { GroupName }), listUsers(account)])
   const names = own.map(({ UserName }) => UserName)
-  const others = all.map(({ UserName }) => UserName).filter((name) => !names.includes(name))
+  const others = all.filter(({ name, role }) => !role && !names.includes(name)).map(({ name }) => name)
+  const roles = new Map(all.map(({ name, role }) => [name, role]))
   const change = (operation) => async (UserName) => {
     await account.run(operation, { GroupName, UserName })
     await redraw()
@@ -127,23 +177,23 @@ const members = async (account, GroupName, redraw) => {
   const [add, remove] = [change('AddUserToGroup'), change('RemoveUserFromGroup')]
   const chosen = select([['', 'Add a user…'], ...others.map((name) => [name, name])], '', { 'aria-label': 'Add a user', disabled: !others.length })
   chosen.addEventListener('change', () => add(chosen.value).catch(fail))
+  const row = (name) => h('li', {}, h('div', {}, name, h('div', { class: 'quiet small' }, roles.get(name))),
+    account.mayChange && button('Remove', () => remove(name), { kind: 'plain danger' }))
   return h('section', { class: 'stack tight' }, h('h3', {}, 'Members'),
-    names.length ? h('ul', { class: 'card sentences' }, names.map((name) => h('li', {}, h('div', {}, name), button('Remove', () => remove(name), { kind: 'plain danger' }))))
-      : h('p', { class: 'quiet' }, 'The group has no members.'),
-    h('div', { class: 'actions' }, chosen))
+    names.length ? h('ul', { class: 'card sentences' }, names.map(row)) : h('p', { class: 'quiet' }, 'The group has no members.'),
+    account.mayChange && h('div', { class: 'actions' }, chosen))
 }
 
-const groupsOf = (account) => register({
+const groupsOf = (account) => register(account, {
   noun: 'group',
   names: async () => (await account.list('ListGroups', 'Groups')).map((group) => ({ ...group, name: group.GroupName })),
-  describe: (group) => `Created ${time(group.CreateDate)}`,
   create: () => askName('Create a group', 'The policies of a group apply to all of its users.', (GroupName) => account.run('CreateGroup', { GroupName })),
   remove: async (GroupName) => {
     for (const { UserName } of await account.list('GetGroup', 'Users', { GroupName })) await account.run('RemoveUserFromGroup', { UserName, GroupName })
     await dropPolicies(account, 'Group', GroupName)
     await account.run('DeleteGroup', { GroupName })
   },
-  parts: (name, redraw) => Promise.all([members(account, name, redraw), policies(account, 'Group', name, redraw)]),
+  parts: ({ name }, redraw) => Promise.all([members(account, name, redraw), policies(account, 'Group', name, redraw)]),
 })
 
 // Creates an account with its root user.
@@ -166,7 +216,7 @@ export const open = async ({ main, session }) => {
   const place = h('div', { class: 'stack' })
   const known = await buckets(session)
   const draw = (id) => {
-    const account = new Account(id, caller.account)
+    const account = new Account(id, session)
     // An administrator sees the buckets of all accounts.
     account.buckets = known.filter((bucket) => !bucket.account || bucket.account === id).map(({ name }) => name)
     const parts = tabs('Categories', [['users', 'Users', usersOf(account)], ['groups', 'Groups', groupsOf(account)], ['policies', 'Policies', policiesOf(account)]])
@@ -183,6 +233,7 @@ export const open = async ({ main, session }) => {
     chosen.value = made.id
     draw(made.id)
   }
-  show(main, h('div', { class: 'head' }, h('h1', {}, 'Users'), accounts && h('div', { class: 'actions' }, chosen, operates(session, 'ControlAccounts') && button('Create an account', add))), place)
+  const mayAdd = operates(session, 'ControlAccounts') && !caller.temporary
+  show(main, h('div', { class: 'head' }, h('h1', {}, 'Users'), accounts && h('div', { class: 'actions' }, chosen, mayAdd && button('Create an account', add))), place)
   draw(caller.account)
 }
