@@ -8,6 +8,7 @@
 
 mod interim;
 mod policy_versions;
+mod revoked_subjects;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -148,13 +149,8 @@ impl PartedRow {
     ) -> MergedRow {
         let mut rows = RowPair::of(self, received);
         let floor = self.history.floor.max(received.history.floor);
-        let is_comparable = self.history.reaches(floor) && received.history.reaches(floor);
-        let newer_site = if received.stamp > self.stamp {
-            vectors.sender
-        } else {
-            vectors.own
-        };
-        let is_replaced = !is_comparable && newer_site.covers(rows.older.stamp);
+        let is_comparable = self.is_comparable(received);
+        let is_replaced = !is_comparable && self.is_older_known(received, vectors);
         if is_replaced || planted(Bug::SiteRecordMergedWhole) {
             return MergedRow {
                 row: rows.newer,
@@ -172,6 +168,21 @@ impl PartedRow {
             merged.row.history.seen.include(merged.row.stamp);
         }
         merged
+    }
+
+    /// Returns whether two rows have a common history.
+    fn is_comparable(&self, other: &Self) -> bool {
+        let floor = self.history.floor.max(other.history.floor);
+        self.history.reaches(floor) && other.history.reaches(floor)
+    }
+
+    /// Returns whether the site of the newer row has had the older row.
+    fn is_older_known(&self, received: &Self, vectors: SiteVectors<'_>) -> bool {
+        if received.stamp > self.stamp {
+            vectors.sender.covers(self.stamp)
+        } else {
+            vectors.own.covers(received.stamp)
+        }
     }
 
     /// Merges two conflicting rows without their histories. An addition cannot be told from a removal then, so only what

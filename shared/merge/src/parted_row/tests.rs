@@ -144,3 +144,25 @@ fn a_site_that_got_a_row_before_its_upgrade_merges_later_changes_by_parts() {
     );
     assert_eq!(merged(&east, &west), json!({"groups": ["a", "c", "d"]}));
 }
+
+#[test]
+fn only_a_site_that_knew_a_revocation_can_drop_it() {
+    let revoking = |at, subjects: &[&str]| {
+        PartedRow::whole(at, values(&json!({ "revoked_subjects": subjects })))
+    };
+    let east = revoking(stamp(EAST, 1), &["anna:1"]);
+    let west = revoking(stamp(WEST, 2), &["bert:2"]);
+    let at_east = |sender: Vector| {
+        let own = Vector::default();
+        let vectors = SiteVectors {
+            own: &own,
+            sender: &sender,
+        };
+        let mut row = east.merge(&west, vectors, || stamp(EAST, 3)).row;
+        row.keep_revoked_subjects(&east, &west, vectors, || stamp(EAST, 4));
+        row
+    };
+    let both = revoking(stamp(EAST, 4), &["anna:1", "bert:2"]);
+    assert_eq!(at_east(Vector::default()), both);
+    assert_eq!(at_east(Vector::from_iter([east.stamp])), west);
+}

@@ -1,6 +1,6 @@
 //! Stores the histories by which accounts, records and access keys are merged part by part (`cairn_sites::PartedRow`).
 
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
+use cairn_model::format_version::{LEVEL_OF_ORGANISATIONS, LEVEL_OF_ROUNDS};
 use cairn_model::limits;
 use cairn_sites::parts::{self, PartValues};
 use cairn_sites::{MergedRow, PartHistory, PartStamps, PartedRow, SiteVectors};
@@ -174,6 +174,9 @@ fn merge_parts(
         row.keep_interim(&before, &other, || timed(txn.next_version()));
         if u32::from(record.kind) == parts::POLICY {
             row.keep_versions(&before, &other, || timed(txn.next_version()));
+        }
+        if context.cluster()?.has_level(LEVEL_OF_ORGANISATIONS) {
+            row.keep_revoked_subjects(&before, &other, vectors, || timed(txn.next_version()));
         }
     }
     if row == before {
