@@ -30,6 +30,12 @@ pub fn receipt_logs_of(bucket: u64) -> String {
     format!("{RECEIPT_LOGS}{bucket:016x}")
 }
 
+/// Returns the name of the document with the state of the exchange with a peer.
+#[must_use]
+pub fn peer_document(member: u32) -> String {
+    format!("sites/line/{member:08x}")
+}
+
 /// A document as it was last read or written.
 #[derive(Clone, Debug)]
 pub struct StoredDocument<T> {

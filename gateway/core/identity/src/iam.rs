@@ -34,6 +34,7 @@ mod names;
 mod namesakes;
 mod personal_keys;
 mod policies;
+mod promotions;
 mod request;
 mod revocations;
 mod roles;

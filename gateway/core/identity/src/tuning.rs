@@ -12,6 +12,11 @@ pub(crate) const KNOWN_ACCOUNTS_LEN: usize = 64 << 20;
 /// The maximum number of attempts to read or change an account that others are changing.
 pub(crate) const ACCOUNT_TRIES: u32 = 16;
 
+/// How long a promotion waits for the other sites. Their state is stored every five seconds, and the command line waits for 30.
+pub(crate) const PROMOTION_TIMEOUT: Duration = Duration::from_secs(24);
+/// How often it reads their state meanwhile.
+pub(crate) const PROMOTION_LOOK: Duration = Duration::from_millis(250);
+
 /// How old the recorded use of an access key is when it is recorded again.
 pub(crate) const KEY_USE_AGE: Duration = Duration::from_secs(3_600);
 /// How often a gateway records the uses of access keys.

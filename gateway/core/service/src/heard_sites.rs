@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_boxed::boxed;
+use cairn_data::documents::peer_document;
 use cairn_data::error;
 use cairn_model::format_version::{LEVEL_OF_ROUNDS, LEVEL_OF_SITES};
 use cairn_model::limits;
@@ -18,12 +19,6 @@ const SILENT_MS: u64 = 30_000;
 
 /// The option that makes a gateway encrypt by default, as sites name it to each other.
 pub const ENCRYPT_OPTION: &str = "--encrypt";
-
-/// Returns the name of the document with the state of the exchange with a peer.
-#[must_use]
-pub fn peer_document(member: u32) -> String {
-    format!("sites/line/{member:08x}")
-}
 
 /// Returns the name of the document that tells how far a site is with the replication rules that sites share.
 #[must_use]

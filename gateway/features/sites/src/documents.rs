@@ -23,7 +23,7 @@ pub(crate) fn of_wish(member: u32) -> String {
 
 /// The name of the [state](crate::line::LineState) of the line to a peer.
 pub(crate) fn of_line(member: u32) -> String {
-    cairn_service::heard_sites::peer_document(member)
+    cairn_data::documents::peer_document(member)
 }
 
 /// The name of the last [order](crate::orders) for a peer.

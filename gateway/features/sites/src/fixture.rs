@@ -43,6 +43,8 @@ pub(crate) enum NetworkState {
     #[default]
     Up,
     Cut,
+    /// `east` gets the changes of `west`, but not the other way round.
+    EastUnreachable,
     /// Rows travel, but chunks are refused as if they were gone.
     WithoutChunks,
 }
@@ -100,12 +102,17 @@ impl SiteNetwork for FakeNetwork {
         let state = *lock(&self.state);
         match state {
             NetworkState::Cut => Err(Unreachable("the line is cut".to_owned())),
+            NetworkState::EastUnreachable if to.addresses[0].starts_with("east") => {
+                Err(Unreachable("the port is closed".to_owned()))
+            }
             NetworkState::WithoutChunks if matches!(call, Some(Call::Piece(_))) => {
                 let outcome = Some(Outcome::Refusal("no such chunk".to_owned()));
                 let refusal = cairn_wire::sites::Response { outcome };
                 Ok((response.kind, refusal.encode_to_vec().into()))
             }
-            NetworkState::Up | NetworkState::WithoutChunks => Ok((response.kind, response.payload)),
+            NetworkState::Up | NetworkState::EastUnreachable | NetworkState::WithoutChunks => {
+                Ok((response.kind, response.payload))
+            }
         }
     }
 

@@ -28,6 +28,9 @@ use crate::room::RoomGate;
 use crate::secrets::SiteKeys;
 use crate::{Exchange, batch, local_options, members, sender, tuning};
 
+/// A peer answers every second, and that is stored every five seconds.
+const CONTACT_VALID_MS: u64 = 12_000;
+
 /// What the lines to all peers share.
 pub(crate) struct SharedLines {
     pub(crate) exchange: Arc<Exchange>,
@@ -89,6 +92,9 @@ pub(crate) struct LineState {
     pub(crate) stuck: Option<String>,
     /// When a request for a batch has last failed, or 0.
     pub(crate) failed_ms: u64,
+    /// Whether the peer has said at the last contact that the changes of this site do not arrive. Promotions of administrators
+    /// read this, `received_ms` and `clock_offset_ms`.
+    pub(crate) is_unheard: bool,
     /// Whether the peer was not ready for clients at the last contact.
     pub(crate) is_unready: bool,
     /// Otherwise, since when it had been ready, by the clock of this site. 0 if its release does not tell that.
@@ -125,6 +131,11 @@ impl LineState {
             && (self.membership.is_empty() || self.membership.starts_with(&members::id(own)))
     }
 
+    /// Returns whether the last batch is older than on a working line, or a call has failed since.
+    pub(crate) fn is_silent(&self, now_ms: u64) -> bool {
+        self.failed_ms > self.contact_ms || now_ms > self.contact_ms + CONTACT_VALID_MS
+    }
+
     /// Notes what a batch tells about its sender. It was asked for at `sent_ms`, and has arrived at `now_ms`.
     fn note_contact(&mut self, batch: &Batch, sent_ms: u64, now_ms: u64) {
         let notes = batch.notes.as_ref();
@@ -137,6 +148,7 @@ impl LineState {
             .cast_signed();
         self.clock_offset_ms = least.max(most.min(0));
         self.contact_ms = now_ms;
+        self.is_unheard = notes.is_some_and(|notes| notes.is_receiver_unheard);
         let ready_for_ms = notes.and_then(|notes| notes.ready_for_ms);
         self.is_unready = ready_for_ms == Some(0);
         self.ready_since_ms = ready_for_ms.map_or(0, |span| sent_ms.saturating_sub(span));

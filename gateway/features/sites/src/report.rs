@@ -14,9 +14,6 @@ use crate::{
     documents, orders, restrictions, tuning,
 };
 
-/// A peer answers every second, and that is stored every five seconds.
-const CONTACT_VALID_MS: u64 = 12_000;
-
 /// The sites as one of them sees them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -201,7 +198,7 @@ fn peer_report(
     let backlog = members.backlog_of(peer.member);
     let lag_seconds = backlog.map(|backlog| lag_seconds(backlog, &line, now_ms));
     let repairing = orders::is_pending(order, &line);
-    let has_contact = line.contact_ms != 0;
+    let (has_contact, is_silent) = (line.contact_ms != 0, line.is_silent(now_ms));
     let problem = if line.stored_ms != 0 && line.stored_ms + tuning::STATE_VALID_MS < now_ms {
         Some("no gateway with --sites or --site-listen pulls from it".to_owned())
     } else {
@@ -213,7 +210,7 @@ fn peer_report(
         pending_bytes: backlog.map(|backlog| backlog.written),
         lag_seconds,
         last_contact: has_contact.then(|| Timestamp::from_millis(line.contact_ms).to_iso8601()),
-        is_silent: line.failed_ms > line.contact_ms || now_ms > line.contact_ms + CONTACT_VALID_MS,
+        is_silent,
         clock_offset_ms: has_contact.then_some(line.clock_offset_ms),
         received_bytes: line.received_bytes,
         waiting_versions: line.waiting_versions,

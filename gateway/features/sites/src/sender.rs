@@ -297,6 +297,7 @@ impl PeerServer {
             asked_ms,
             ready_for_ms: Some(ready_for_ms),
             unreadable_chunks: line.unreadable_here,
+            is_receiver_unheard: line.problem.is_some() || line.is_silent(service.clock.wall()),
             ..failover::notes(service, members, &keys).await?
         };
         batch::seal(

@@ -36,11 +36,12 @@ use super::documents::{
     GroupDocument, Holder, ManagedPolicy, PolicySet, ProviderDocument, ROOT_ID, Record,
     RoleDocument, UserDocument,
 };
+use super::promotions::Grants;
 use crate::users::ROOT;
 use crate::{Identities, Origin, User};
 
 /// Returns whether a stored policy may allow an operator action. A policy that cannot be read may do so in a newer release.
-fn grants(document: &str) -> bool {
+pub(super) fn grants(document: &str) -> bool {
     OperatorAction::may_be_in(document)
         && Policy::parse(document, Place::Identity)
             .map_or(true, |policy| policy.first_operator_action().is_some())
@@ -283,6 +284,13 @@ impl Change<'_> {
         let mut after = self.after.records.keys();
         after.any(|key| !self.before.records.contains_key(key))
     }
+
+    /// Describes the first record that the change [promotes](super::promotions).
+    fn first_promoted(&self) -> Option<String> {
+        let [before, after] =
+            [&self.before, &self.after].map(|one| Grants::of(one.directory, &one.granting));
+        after.first_promoted(&before, self.before.directory)
+    }
 }
 
 fn without_keys(user: &UserDocument) -> UserDocument {
@@ -295,6 +303,7 @@ fn without_keys(user: &UserDocument) -> UserDocument {
 
 impl Identities {
     /// Authorizes a change of the root account as far as it concerns administrators. `records` are the changed records.
+    /// Describes a record that the change promotes, if there is one.
     #[boxed]
     pub(super) async fn guard_administrators(
         &self,
@@ -302,7 +311,7 @@ impl Identities {
         before: &Directory,
         after: &Directory,
         records: &[AccountRecord],
-    ) -> Result<(), S3Error> {
+    ) -> Result<Option<String>, S3Error> {
         let change = Change {
             before: Protected::of(before),
             after: Protected::of(after),
@@ -316,8 +325,9 @@ impl Identities {
             );
             return Err(S3Error::because(Code::AccessDenied, message));
         }
+        let promoted = change.first_promoted();
         if !change.protects_more() {
-            return Ok(());
+            return Ok(promoted);
         }
         self.views
             .require_level(
@@ -327,7 +337,7 @@ impl Identities {
             )
             .await?;
         match self.site_without_guard().await? {
-            None => Ok(()),
+            None => Ok(promoted),
             Some(site) => {
                 let message = format!(
                     "Named administrators need feature level {LEVEL_OF_ORGANISATIONS} at all sites, and the site {site} has \

@@ -142,7 +142,7 @@ impl Identities {
         if managed.is_some() {
             asked.target = Target::User(Who::Root);
         }
-        let mut turn = None;
+        let (mut turn, mut has_awaited_sites) = (None, false);
         for _ in 0..tuning::ACCOUNT_TRIES {
             let mut known = self.account(id).await?;
             if known.as_ref().is_some_and(|known| known.has_namesakes) {
@@ -171,8 +171,13 @@ impl Identities {
                 return Ok(outcome);
             }
             if id == crate::users::ROOT {
-                self.guard_administrators(origin, &known.directory, &changed, &records)
-                    .await?;
+                let guard = self.guard_administrators(origin, &known.directory, &changed, &records);
+                if let Some(promoted) = guard.await?.filter(|_| !has_awaited_sites) {
+                    // Revocations must not wait behind this change. What arrives meanwhile changes the revision.
+                    turn = None;
+                    self.await_sites(&promoted).await?;
+                    has_awaited_sites = true;
+                }
             }
             if turn.is_none() {
                 turn = Some(self.records.turn.lock().await);

@@ -1,14 +1,21 @@
 //! Named administrators exist only among sites that protect their records.
 
+use std::time::Duration;
+
 use cairn_fakes::keyspace::site::ProgressKey;
-use cairn_identity::iam::documents::GroupDocument;
-use cairn_identity::iam::{Account, IamError, Request, Target};
+use cairn_identity::iam::documents::{GroupDocument, UserDocument};
+use cairn_identity::iam::{Account, Directory, IamError, Request, Target};
 use cairn_wire::sites::{Inspect, Join};
 
-use crate::fixture::{NetworkState, TestSite, TwoSites, pass};
+use crate::fixture::{NetworkState, TestSite, TwoSites, long_body, pass};
 use crate::{NewSite, membership, token};
 
-async fn add_administrators(site: &TestSite) -> Result<(), IamError> {
+const ADMINISTRATOR: &str = "arn:aws:iam::aws:policy/CairnAdministrator";
+
+async fn change(
+    site: &TestSite,
+    operation: impl Fn(&mut Directory) -> Result<(), IamError> + Send + Sync,
+) -> Result<(), IamError> {
     let request = Request {
         action: "iam:CreateGroup",
         tagging: None,
@@ -18,17 +25,22 @@ async fn add_administrators(site: &TestSite) -> Result<(), IamError> {
         new_path: None,
         new_name: None,
     };
+    let root = site.gateway.root().await;
+    let identities = &site.gateway.service.identities;
+    let changed = identities.administer(&root, Account::Own, &request, operation);
+    changed.await
+}
+
+async fn add_administrators(site: &TestSite) -> Result<(), IamError> {
     let group = GroupDocument {
         id: "AGPA1".to_owned(),
         name: "ops".to_owned(),
         path: "/".to_owned(),
         ..GroupDocument::default()
     };
-    let root = site.gateway.root().await;
-    let identities = &site.gateway.service.identities;
-    let added = identities.administer(&root, Account::Own, &request, |all| {
+    let added = change(site, |all| {
         all.create_group(&group)?;
-        all.attach::<GroupDocument>("ops", "arn:aws:iam::aws:policy/CairnAdministrator")
+        all.attach::<GroupDocument>("ops", ADMINISTRATOR)
     });
     added.await
 }
@@ -86,4 +98,84 @@ async fn an_older_release_cannot_join_sites_with_administrators() {
         "{refused:?}"
     );
     assert!(inspect(true).await.is_ok());
+}
+
+async fn promote(site: &TestSite) -> Result<(), IamError> {
+    change(site, |all| {
+        all.attach::<UserDocument>("anna", ADMINISTRATOR)
+    })
+    .await
+}
+
+async fn sites_with_anna() -> TwoSites {
+    let sites = TwoSites::joined().await;
+    let anna = UserDocument {
+        id: "AIDA1".to_owned(),
+        name: "anna".to_owned(),
+        path: "/".to_owned(),
+        ..UserDocument::default()
+    };
+    let added = change(&sites.east, |all| all.create_user(&anna, &[]));
+    added.await.unwrap();
+    pass(10).await;
+    sites
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_promotion_needs_both_directions_of_the_link_and_a_demotion_needs_none() {
+    for (state, seconds, reason) in [
+        (NetworkState::Cut, 0, "latest changes of the site west"),
+        (NetworkState::EastUnreachable, 15, "west does not receive"),
+    ] {
+        let sites = sites_with_anna().await;
+        sites.network.set(state);
+        pass(seconds).await;
+        let Err(IamError::Other(refused)) = promote(&sites.east).await else {
+            panic!("anna was promoted");
+        };
+        let message = refused.message();
+        assert!(message.contains(reason), "{message}");
+        assert!(message.contains("`cairn site remove west`"), "{message}");
+        let identities = &sites.east.gateway.service.identities;
+        assert!(!identities.has_administrators().await.unwrap());
+
+        sites.network.set(NetworkState::Up);
+        promote(&sites.east).await.unwrap();
+        sites.network.set(state);
+        let demoted = change(&sites.east, |all| {
+            all.detach::<UserDocument>("anna", ADMINISTRATOR)
+        });
+        demoted.await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_promotion_waits_for_queued_changes_of_users_but_not_for_objects() {
+    for has_queued_user in [false, true] {
+        let TwoSites {
+            east,
+            west,
+            network,
+        } = sites_with_anna().await;
+        let version = west.put("secret", "text").await;
+        pass(5).await;
+        network.set(NetworkState::WithoutChunks);
+        west.put("long", long_body()).await;
+        west.delete("secret", version).await;
+        if has_queued_user {
+            let policy = "arn:aws:iam::aws:policy/AmazonS3FullAccess";
+            let granted = change(&west, |all| all.attach::<UserDocument>("anna", policy));
+            granted.await.unwrap();
+        }
+        let outcome = promote(&east).await;
+        assert_eq!(outcome.is_err(), has_queued_user, "{outcome:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clock_that_is_behind_does_not_hold_up_a_promotion() {
+    let sites = sites_with_anna().await;
+    sites.east.gateway.clock.advance(Duration::from_secs(40));
+    pass(15).await;
+    promote(&sites.east).await.unwrap();
 }
