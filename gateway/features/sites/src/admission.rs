@@ -11,7 +11,7 @@ use cairn_wire::metadata::{
     GetDelta, ListStoreNames, ReturnSite, SharedMember, SiteHead, StoreNames,
 };
 use cairn_wire::sites::request::Call;
-use cairn_wire::sites::{Inspect, Inspected, Join, Probe, Welcome};
+use cairn_wire::sites::{Inspect, Inspected, Join, MappedProvider, Probe, Welcome};
 
 use crate::addresses::need_routes;
 use crate::members::{self, SiteMembers};
@@ -249,6 +249,14 @@ impl Exchange {
         Ok(page)
     }
 
+    /// Returns the providers that map claims at this gateway.
+    pub(crate) async fn mapped_providers(&self) -> Result<Vec<MappedProvider>, SiteError> {
+        let identities = &self.service.identities;
+        let all = identities.mapped_providers(&identities.root_directory().await?);
+        let all = all.iter();
+        Ok(all.map(|one| join_check::mapped_provider(one)).collect())
+    }
+
     /// Answers the questions of a caller that could join.
     pub(crate) async fn inspect(
         &self,
@@ -269,6 +277,7 @@ impl Exchange {
             foreign_numbers: foreign.unwrap_or_default().to_bytes().into(),
             head: Some(Box::new(members.head())),
             defaults: local_options::defaults(&view),
+            mapped_providers: self.mapped_providers().await?,
             ..Inspected::default()
         };
         if join.has_data {

@@ -4,13 +4,14 @@ mod access;
 mod collisions;
 mod former_member;
 mod numbers;
+mod persons;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cairn_identity::iam::documents::Record;
+use cairn_identity::iam::documents::{ProviderDocument, Record};
 use cairn_identity::users::ROOT;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
@@ -18,12 +19,13 @@ use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
     KeyState, SharedAccessKey, SharedAccount, SharedRecord, StoreBucket, StoreNames,
 };
-use cairn_wire::sites::LocalOption;
+use cairn_wire::sites::{LocalOption, MappedProvider};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::access::name_grantees;
 pub use self::numbers::NumberChange;
+pub(crate) use self::persons::mapped_provider;
 use crate::{Joining, SiteError, local_options};
 
 /// How a cluster joins.
@@ -77,6 +79,7 @@ impl JoinCheck {
         }));
         new_access.extend(access::find(&here, there));
         let mut collisions = collisions::find(&here, there);
+        collisions.extend(persons::collisions(&here, there));
         for difference in local_options::differences(&here.defaults, &there.defaults) {
             collisions.push(format!(
                 "the stores differ in {difference}; write one value into both bootstrap files"
@@ -93,6 +96,15 @@ impl JoinCheck {
         check.collisions.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
         check.new_access.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
         check
+    }
+
+    /// Checks a cluster without data. The variables of its gateway can still admit persons to the other store.
+    pub(crate) fn of_empty(here: &StoreContents, there: &StoreContents) -> Self {
+        let [here, there] = access::sides(here, there);
+        Self {
+            new_access: here.lone_providers(there),
+            ..Self::default()
+        }
     }
 
     /// Adds the refusal of what a request does not accept.
@@ -130,6 +142,8 @@ pub(crate) struct StoreContents {
     access_keys: BTreeMap<String, SharedAccessKey>,
     kms_keys: BTreeMap<String, KeyState>,
     records: Vec<SharedRecord>,
+    /// By their issuers.
+    mapped_providers: BTreeMap<String, MappedProvider>,
     count: usize,
     length: usize,
 }
@@ -141,9 +155,12 @@ struct OwnedRecord<'a, T> {
 }
 
 impl StoreContents {
-    pub(crate) fn with_defaults(defaults: Vec<LocalOption>) -> Self {
+    /// Begins with what the gateway of a store knows without the names.
+    pub(crate) fn new(defaults: Vec<LocalOption>, providers: Vec<MappedProvider>) -> Self {
+        let providers = providers.into_iter();
         Self {
             defaults,
+            mapped_providers: providers.map(|one| (one.issuer.clone(), one)).collect(),
             ..Self::default()
         }
     }
@@ -186,7 +203,17 @@ impl StoreContents {
                 _ => {}
             }
         }
-        Ok(Some(page.next).filter(|next| !next.is_empty()))
+        if !page.next.is_empty() {
+            return Ok(Some(page.next));
+        }
+        // A sponsor of an older release names no mappings, although it can have those of a third site.
+        let stored = self.of_root::<ProviderDocument>();
+        let mapped: Vec<_> = stored.filter(|one| one.maps_claims).collect();
+        for provider in mapped {
+            self.mapped_providers
+                .insert(provider.issuer(), mapped_provider(&provider));
+        }
+        Ok(None)
     }
 
     /// Notes the buckets that this store will not share.

@@ -110,7 +110,8 @@ impl Exchange {
         cairn_identity::trail::target("site", &joining.name);
         let mut candidacy = self.candidacy(&joining).await?;
         // An empty cluster can also join an older release, which answers no questions.
-        if candidacy.check.kind != JoinKind::Empty {
+        let admits_persons = self.service.identities.configured_provider().is_some();
+        if candidacy.check.kind != JoinKind::Empty || admits_persons {
             self.examine_sponsor(&mut candidacy).await?;
         }
         if let Some(why) = candidacy.check.clone().judged(&joining).refusal {
@@ -275,7 +276,16 @@ impl Exchange {
         if let Some(own) = &candidacy.call.returning {
             candidacy.check.has_forgotten = !vector(&own.vector).covers_all(&vector(&head.horizon));
         }
+        let view = self.service.path.views.get().await?;
+        let mut here = StoreContents::new(
+            local_options::defaults(&view),
+            self.mapped_providers().await?,
+        );
+        let mut there = StoreContents::new(first.defaults, first.mapped_providers);
         if !candidacy.call.has_data {
+            if candidacy.check.kind == JoinKind::Empty {
+                candidacy.check = JoinCheck::of_empty(&here, &there);
+            }
             return Ok(());
         }
         let sponsor_ms = vector(&head.vector).newest().unwrap_or_default().time_ms;
@@ -284,7 +294,6 @@ impl Exchange {
                 "the clock of the other site is ahead of this one; correct the wrong clock first";
             return Err(SiteError::Conflict(why.to_owned()));
         }
-        let mut there = StoreContents::with_defaults(first.defaults);
         let mut page = first.names.ok_or(UNEXPECTED)?;
         while let Some(after) = there.add(page)? {
             page = self
@@ -293,8 +302,6 @@ impl Exchange {
                 .names
                 .ok_or(UNEXPECTED)?;
         }
-        let view = self.service.path.views.get().await?;
-        let mut here = StoreContents::with_defaults(local_options::defaults(&view));
         let mut next = Some(Bytes::new());
         while let Some(after) = next {
             let query = ListStoreNames {

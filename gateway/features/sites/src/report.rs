@@ -41,7 +41,7 @@ pub struct Report {
     pub unreadable_chunks: Option<u64>,
     /// Buckets of other sites that clients cannot reach here, because a local bucket or one of another owner has their name.
     pub shadowed_buckets: Vec<ShadowedBucket>,
-    /// What merges at this site have made stricter in the last week, oldest first.
+    /// What merges at this site have made stricter in the last week, and claim mappings in conflict, oldest first.
     #[serde(default)]
     pub restrictions: Vec<MergeRestriction>,
     /// The limits for what this site receives.
@@ -302,6 +302,13 @@ impl Exchange {
                 owner: row.owner.clone(),
             })
             .collect();
+        let mut restricted =
+            restrictions::recent(&members.answer.restrictions, service.clock.wall());
+        // The sites must be shown also if a record cannot be read.
+        if let Ok(root) = service.identities.root_directory().await {
+            restricted.extend(restrictions::of_mappings(&root));
+            restricted.sort_by(|one, other| one.time.cmp(&other.time));
+        }
         Ok(Report {
             state: standing.state,
             unready: standing.unready.map(str::to_owned),
@@ -322,7 +329,7 @@ impl Exchange {
                 .iter()
                 .map(|one| one.name.clone())
                 .collect(),
-            restrictions: restrictions::recent(&members.answer.restrictions, service.clock.wall()),
+            restrictions: restricted,
             bandwidth,
         })
     }

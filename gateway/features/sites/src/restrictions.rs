@@ -1,5 +1,8 @@
 //! Tells operators what merges have made stricter, and what to do about it.
 
+use cairn_identity::iam::Directory;
+use cairn_identity::iam::documents::ProviderDocument;
+use cairn_identity::users::ROOT;
 use cairn_objects::Timestamp;
 use cairn_objects::settings::Kind;
 use cairn_sites::settings::SHARED_REPLICATION;
@@ -16,7 +19,7 @@ pub struct MergeRestriction {
     pub time: String,
     /// The account.
     pub account: String,
-    /// The bucket, user, group, role or policy. It is empty if the account itself is meant.
+    /// The bucket, user, group, role, policy or provider. It is empty if the account itself is meant.
     pub name: String,
     /// What has happened, and what an operator can do.
     pub message: String,
@@ -32,6 +35,25 @@ pub(crate) fn recent(rows: &[SiteRestriction], now_ms: u64) -> Vec<MergeRestrict
     };
     let is_recent = |row: &&SiteRestriction| now_ms.saturating_sub(row.time_ms) < REPORTED_MS;
     rows.iter().filter(is_recent).map(describe).collect()
+}
+
+/// Describes the providers of the root account that two sites have mapped differently. They are reported until that is repaired.
+pub(crate) fn of_mappings(root: &Directory) -> Vec<MergeRestriction> {
+    let mut found = Vec::new();
+    for provider in root.named::<ProviderDocument>() {
+        if provider.maps_claims && provider.claim_rule().is_none() {
+            let issuer = provider.issuer();
+            found.push(MergeRestriction {
+                time: Timestamp::from_millis(provider.mapped_ms.unwrap_or_default()).to_iso8601(),
+                account: ROOT.to_owned(),
+                message: format!(
+                    "Two sites have changed the claim mapping of {issuer} at the same time, so it admits nobody, and its personal keys are suspended. Set the mapping again with `cairn admin provider map`."
+                ),
+                name: issuer,
+            });
+        }
+    }
+    found
 }
 
 fn message(row: &SiteRestriction) -> String {

@@ -2,6 +2,7 @@
 
 mod administrators;
 mod order;
+mod persons;
 mod rounds;
 mod sessions;
 mod status;

@@ -45,15 +45,11 @@ fn render(provider: &ProviderDocument, is_stored: bool) -> Value {
 async fn answer(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
     let identities = &gateway.service.identities;
     let all = identities.root_directory().await?;
-    let stored = all
-        .named::<ProviderDocument>()
-        .filter(|one| one.maps_claims);
-    let mut mappings: Vec<Value> = stored.map(|provider| render(provider, true)).collect();
-    if let Some(configured) = identities.configured_provider() {
-        let applying = identities.mapped_provider(&all, &configured.issuer());
-        if applying.is_some_and(|applying| Arc::ptr_eq(&applying, configured)) {
-            mappings.push(render(configured, false));
-        }
+    let configured = identities.configured_provider();
+    let mut mappings = Vec::new();
+    for provider in identities.mapped_providers(&all) {
+        let is_stored = configured.is_none_or(|one| !Arc::ptr_eq(one, &provider));
+        mappings.push(render(&provider, is_stored));
     }
     Ok(json::answer(
         StatusCode::OK,

@@ -59,7 +59,8 @@ impl DnMapping {
     }
 
     /// Returns whether a record of a group with this ID is a mapping.
-    pub(super) fn has_id(id: &str) -> bool {
+    #[must_use]
+    pub fn has_id(id: &str) -> bool {
         id.starts_with(ID_PREFIX)
     }
 

@@ -171,6 +171,21 @@ impl Identities {
         stored.or(configured).cloned()
     }
 
+    /// Returns all providers that map claims to policies at this gateway. `all` has the records of the account `root`.
+    #[must_use]
+    pub fn mapped_providers(&self, all: &Directory) -> Vec<Arc<ProviderDocument>> {
+        let stored = all.named::<ProviderDocument>();
+        let mut mapped: Vec<_> = stored.filter(|one| one.maps_claims).cloned().collect();
+        if let Some(configured) = self.configured_provider()
+            && !mapped
+                .iter()
+                .any(|one| signs_for(one, &configured.issuer()))
+        {
+            mapped.push(Arc::clone(configured));
+        }
+        mapped
+    }
+
     /// Lets a provider map claims to policies. A provider that the account `root` lacks is registered.
     ///
     /// # Errors

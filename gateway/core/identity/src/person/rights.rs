@@ -14,7 +14,7 @@ use crate::iam::{DENY_ALL, Directory, Kept as _, Managed, builtin};
 use crate::users::ROOT;
 
 /// Precedes the name of a policy that every MinIO has, while the account has no policy of that name.
-const CANNED: &str = "minio:";
+pub const CANNED: &str = "minio:";
 
 impl Directory {
     /// Returns how a person refers to the policy with exactly this name. The built-in policies of AWS are left out, because

@@ -68,15 +68,12 @@ pub(crate) fn name_grantees(bucket: &mut StoreBucket, default_ownership: &str) {
 
 /// Describes each case, in both directions.
 pub(super) fn find(here: &StoreContents, there: &StoreContents) -> Vec<String> {
-    let here = Side {
-        store: here,
-        name: "this store",
-    };
-    let there = Side {
-        store: there,
-        name: "the other store",
-    };
+    let [here, there] = sides(here, there);
     [
+        here.lone_providers(there),
+        there.lone_providers(here),
+        here.orphans_of(there),
+        there.orphans_of(here),
         here.reach_into(there),
         there.reach_into(here),
         here.accounts_above(there),
@@ -88,13 +85,25 @@ pub(super) fn find(here: &StoreContents, there: &StoreContents) -> Vec<String> {
 }
 
 #[derive(Clone, Copy)]
-struct Side<'a> {
-    store: &'a StoreContents,
-    name: &'static str,
+pub(super) struct Side<'a> {
+    pub(super) store: &'a StoreContents,
+    pub(super) name: &'static str,
+}
+
+pub(super) fn sides<'a>(here: &'a StoreContents, there: &'a StoreContents) -> [Side<'a>; 2] {
+    [(here, "this store"), (there, "the other store")].map(|(store, name)| Side { store, name })
+}
+
+/// What the policies of one root account can use of the other store.
+pub(super) struct Reach<'a> {
+    /// The buckets of the other store that are open to the root account.
+    pub(super) buckets: Vec<&'a str>,
+    /// The reach of the managed policies that have any.
+    pub(super) managed: BTreeMap<String, String>,
 }
 
 /// Returns what a policy of an identity may allow beyond its own store.
-fn reach_of(text: &str, buckets: &[&str]) -> Option<String> {
+pub(super) fn reach_of(text: &str, buckets: &[&str]) -> Option<String> {
     let Ok(policy) = Policy::parse(text, Place::Identity) else {
         return Some("something that this release cannot tell".to_owned());
     };
@@ -168,9 +177,13 @@ impl Side<'_> {
                 )
             }));
         }
-        let mut found = self.holders::<UserDocument>(other, &buckets, &managed);
-        found.extend(self.holders::<GroupDocument>(other, &buckets, &managed));
-        found.extend(self.holders::<RoleDocument>(other, &buckets, &managed));
+        let reach = Reach { buckets, managed };
+        let acts_for_root = |user: &UserDocument| user.owner_id() == Some(ROOT_ID);
+        let mut found = self.holders::<UserDocument>(other, &reach, acts_for_root);
+        found.extend(self.holders::<GroupDocument>(other, &reach, |_| false));
+        found.extend(self.holders::<RoleDocument>(other, &reach, |_| false));
+        found.extend(self.claimed_policies(other, &reach));
+        found.extend(self.personal_keys(other, &reach));
         for key in self
             .store
             .access_keys
@@ -211,12 +224,33 @@ impl Side<'_> {
             .collect()
     }
 
-    /// `managed` has the reach of the managed policies that have any.
+    /// Returns the service accounts that would act for a user of the other store. The oldest ones know only the name of their
+    /// user, and have stopped working if this store has removed that user.
+    fn orphans_of(self, other: Self) -> Vec<String> {
+        let names = |side: Self| -> BTreeSet<String> {
+            let users = side.store.of_root::<UserDocument>();
+            users.map(|user| user.name).collect()
+        };
+        let (own, foreign) = (names(self), names(other));
+        let describe = |account: UserDocument| {
+            let owner = minio::parent_of(&account.path)?;
+            let is_adopted =
+                account.owner_id().is_none() && foreign.contains(owner) && !own.contains(owner);
+            is_adopted.then(|| {
+                format!(
+                    "the service account {} of {} may act for the user {owner} of {}",
+                    account.name, self.name, other.name
+                )
+            })
+        };
+        self.store.of_root().filter_map(describe).collect()
+    }
+
     fn holders<T: Holder>(
         self,
         other: Self,
-        buckets: &[&str],
-        managed: &BTreeMap<String, String>,
+        Reach { buckets, managed }: &Reach<'_>,
+        acts_for_root: fn(&T) -> bool,
     ) -> Vec<String> {
         let describe = |holder: T| {
             let policies = holder.policies();
@@ -226,7 +260,7 @@ impl Side<'_> {
                 .find_map(|id| managed.get(id).cloned());
             let reach = attached.or_else(|| {
                 // The own policy of a service account grants something only if the owner is the root user.
-                let is_of_root = minio::parent_of(holder.path()) == Some("");
+                let is_of_root = acts_for_root(&holder);
                 let inline = policies.inline.iter();
                 let mut inline =
                     inline.filter(|(name, _)| is_of_root || !PolicySet::is_reserved(name));

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_identity::iam::DnMapping;
 use cairn_identity::iam::documents::{
     GroupDocument, ManagedPolicy, ProviderDocument, ROOT_ID, Record, RoleDocument, UserDocument,
 };
@@ -31,7 +32,10 @@ pub(super) fn find(here: &StoreContents, there: &StoreContents) -> Vec<String> {
     found.extend(namesakes(here, there, |one: &UserDocument, _| {
         one.id == ROOT_ID
     }));
-    found.extend(namesakes(here, there, |_: &GroupDocument, _| false));
+    found.extend(namesakes(here, there, |one: &GroupDocument, _| {
+        DnMapping::has_id(&one.id)
+    }));
+    found.extend(dn_mappings(here, there));
     found.extend(namesakes(here, there, |_: &RoleDocument, _| false));
     found.extend(namesakes(here, there, |one: &ManagedPolicy, other| {
         one.current().map(|version| &version.document)
@@ -60,6 +64,31 @@ pub(super) fn find(here: &StoreContents, there: &StoreContents) -> Vec<String> {
         if states != [KeyState::Enabled; 2] && !states.contains(&KeyState::Deleted) {
             found.push(format!(
                 "both stores have the KMS key {id}, and will share its state; enable it at both"
+            ));
+        }
+    }
+    found
+}
+
+/// Returns the LDAP entries that have different policies at the two stores. Their merge would drop policies, also denials. The
+/// record of an entry cannot be deleted, so equal ones must be no obstacle.
+fn dn_mappings(here: &StoreContents, there: &StoreContents) -> Vec<String> {
+    let sorted = |store: &StoreContents| {
+        let mut all = BTreeMap::new();
+        for mut mapping in store.of_root::<DnMapping>() {
+            if DnMapping::has_id(&mapping.id) {
+                mapping.policies.attached.sort();
+                all.insert(mapping.name, mapping.policies);
+            }
+        }
+        all
+    };
+    let others = sorted(there);
+    let mut found = Vec::new();
+    for (name, own) in sorted(here) {
+        if others.get(&name).is_some_and(|other| *other != own) {
+            found.push(format!(
+                "both stores have or had policies for the LDAP {name}; detach them at both with `mc idp ldap policy detach`, and attach them again after the join"
             ));
         }
     }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use cairn_identity::iam::documents::UserDocument;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Vector, parts};
 use cairn_wire::metadata::shared_row::Row;
@@ -32,6 +33,12 @@ fn describe(row: &SharedRecord) -> String {
     let name = parts::name_of(&parts::split(record.kind, &record.document));
     let name = name.unwrap_or(record.name);
     format!("the user, group, role or policy {name} of {}", row.account)
+}
+
+/// Returns when the owner of a personal key has last signed in.
+fn signed_in_ms(row: &SharedRecord) -> Option<u64> {
+    let user: UserDocument = serde_json::from_slice(&row.record.as_ref()?.document).ok()?;
+    Some(user.person?.confirmed_ms)
 }
 
 /// Takes what both stores have in common out of the joining store, and notes how they differ.
@@ -84,8 +91,9 @@ impl JoinCheck {
                 .new_access
                 .extend(all.filter(|one| !listed.contains(one)));
         } else {
-            // The policies of the sites have always applied to the rest.
-            check.new_access.clear();
+            // The policies of the sites have always applied to the rest, but either store can have mapped a provider since.
+            let [own, other] = access::sides(&whole, there);
+            check.new_access = [own.lone_providers(other), other.lone_providers(own)].concat();
         }
         check.collisions.extend(found.collisions);
         check.new_access.splice(..0, found.new_access);
@@ -175,8 +183,15 @@ impl Separation<'_> {
             };
             if !accounts.contains(account) {
                 kept.push(own.clone());
-            } else if only_there.remove(&id).is_some() {
-                // The usual merge decides.
+            } else if let Some(other) = only_there.remove(&id) {
+                // The usual merge decides, which takes the person of a changed key from this store.
+                let times = signed_in_ms(own).zip(signed_in_ms(other));
+                if !self.has_had(&own.stamp) && times.is_some_and(|(own, other)| own < other) {
+                    self.found.new_access.push(format!(
+                        "{} is a personal key, and would get back the policies of an earlier sign-in; delete it here",
+                        describe(own)
+                    ));
+                }
             } else if self.has_had(&own.stamp) {
                 let record = AccountRecord {
                     kind,

@@ -271,3 +271,133 @@ fn a_former_member_has_names_in_common_and_loses_only_what_the_others_have_revok
     let (taken, former) = check(common().bucket("photos", "shop", None), &common());
     assert!(taken.collisions[0].contains("photos") && former.united_buckets == 0);
 }
+
+const ISSUER: &str = "https://id.example.com";
+
+impl StoreContents {
+    fn record(mut self, kind: u32, document: &Value) -> Self {
+        let record = AccountRecord {
+            kind,
+            name: document["id"].as_str().unwrap_or_default().to_owned(),
+            document: document.to_string().into(),
+        };
+        let row = Row::Record(SharedRecord {
+            account: ROOT.to_owned(),
+            record: Some(record),
+            ..SharedRecord::default()
+        });
+        let page = StoreNames {
+            rows: vec![cairn_wire::metadata::SharedRow { row: Some(row) }],
+            ..StoreNames::default()
+        };
+        assert!(self.add(page).is_ok());
+        self
+    }
+
+    fn provider(self, prefix: Option<&str>) -> Self {
+        let rules = Vec::from_iter(prefix.map(|prefix| json!({ "id": prefix, "prefix": prefix })));
+        let provider = json!({ "address": "id.example.com", "maps_claims": prefix.is_some(), "claim_rules": rules });
+        self.record(5, &provider)
+    }
+
+    fn broad_policy(self, name: &str) -> Self {
+        let document = &inline("s3:*", "*")["inline"]["own"];
+        let versions = json!([{ "number": 1, "document": document }]);
+        let policy =
+            json!({ "id": name, "name": name, "default_version": 1, "versions": versions });
+        self.record(4, &policy)
+    }
+}
+
+#[test]
+fn a_mapping_that_a_join_would_change_or_end_is_a_collision() {
+    for (here, there, collisions, cases) in [
+        (Some("a-"), Some("a-"), 0, 0),
+        (Some("a-"), Some("b-"), 1, 2),
+        (None, Some("a-"), 1, 1),
+        (Some("a-"), None, 0, 1),
+    ] {
+        let (here, there) = (store().provider(here), store().provider(there));
+        let check = JoinCheck::of_stores(here.clone(), &there);
+        let found = (check.collisions.len(), check.new_access.len());
+        assert_eq!(found, (collisions, cases), "{check:?}");
+        let (again, _) = JoinCheck::of_former_member(here, &there, &Bytes::new()).unwrap();
+        assert_eq!(again.new_access.len(), cases, "{again:?}");
+    }
+}
+
+#[test]
+fn a_common_mapping_opens_a_store_to_the_policies_that_claims_can_name_at_the_other() {
+    let mapped = || store().provider(Some("s3-"));
+    let here = mapped()
+        .broad_policy("s3-dev")
+        .broad_policy("s3-common")
+        .broad_policy("unnamed");
+    let there = mapped()
+        .broad_policy("s3-common")
+        .bucket("photos", ROOT, None);
+    let found = JoinCheck::of_stores(here, &there).new_access;
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found[0].contains(ISSUER) && found[0].contains("s3-dev"));
+}
+
+#[test]
+fn keys_that_act_for_somebody_else_are_found() {
+    let read = json!({ "attached": ["arn:aws:iam::aws:policy/IAMReadOnlyAccess"] });
+    let there = store()
+        .bucket("photos", ROOT, None)
+        .user("bob", &json!({}))
+        .record(
+            2,
+            &json!({ "id": "LDAP1", "name": "user:uid=anna", "policies": read }),
+        );
+    let limit = json!({ "inline": { "limit:policy": inline("s3:*", "*")["inline"]["own"] } });
+    for (mut key, cases) in [
+        (json!({ "person": { "policies": ["minio:readwrite"] } }), 1),
+        (
+            json!({ "person": { "policies": ["minio:diagnostics"] } }),
+            0,
+        ),
+        (json!({ "person": { "groups": ["LDAP1"] } }), 1),
+        (json!({ "person": { "groups": ["LDAP2"] } }), 0),
+        (json!({ "path": "/access-keys/bob/" }), 1),
+        (json!({ "path": "/access-keys/carl/" }), 0),
+        (
+            json!({ "parent": { "id": "owner:root" }, "policies": limit }),
+            1,
+        ),
+        (
+            json!({ "parent": { "id": "owner:other" }, "policies": limit }),
+            0,
+        ),
+    ] {
+        key["name"] = "key".into();
+        let found = JoinCheck::of_stores(store().record(1, &key), &there).new_access;
+        assert_eq!(found.len(), cases, "{key} {found:?}");
+    }
+}
+
+#[test]
+fn an_ldap_entry_collides_only_if_its_policies_differ() {
+    let with = |attached: &[&str]| {
+        let policies = json!({ "attached": attached });
+        let mapping = json!({ "id": "LDAP1", "name": "group:cn=dev", "policies": policies });
+        store().record(2, &mapping)
+    };
+    let collisions = |here, there| JoinCheck::of_stores(here, &there).collisions.len();
+    assert_eq!(collisions(with(&[]), with(&[])), 0);
+    assert_eq!(collisions(with(&["a", "b"]), with(&["b", "a"])), 0);
+    assert_eq!(collisions(with(&[]), with(&["a"])), 1);
+}
+
+#[test]
+fn a_former_member_does_not_bring_back_an_earlier_sign_in_unnoticed() {
+    let key = |time_ms: u64| {
+        let key = json!({ "id": "key", "name": "key", "person": { "confirmed_ms": time_ms } });
+        store().record(1, &key)
+    };
+    for (own_ms, cases) in [(1, 1), (2, 0), (3, 0)] {
+        let (check, _) = JoinCheck::of_former_member(key(own_ms), &key(2), &Bytes::new()).unwrap();
+        assert_eq!(check.new_access.len(), cases);
+    }
+}
