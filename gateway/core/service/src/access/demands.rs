@@ -66,4 +66,22 @@ impl Service {
         }
         Err(denied)
     }
+
+    /// Checks that a write would be allowed if it met the demands. The logs learn of a refusal.
+    ///
+    /// # Errors
+    /// As [`Service::write_demands`].
+    #[boxed]
+    pub async fn check_writable(
+        &self,
+        access: &BucketAccess,
+        writing: Writing<'_>,
+    ) -> Result<(), S3Error> {
+        match self.write_demands(access, writing).await {
+            Err(denied) if denied.code() == Code::AccessDenied => {
+                self.check(access, Intent::Write(writing)).await
+            }
+            other => other.map(drop),
+        }
+    }
 }

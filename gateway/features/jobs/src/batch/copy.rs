@@ -58,6 +58,13 @@ struct Target {
     prefix: String,
 }
 
+/// Whether a refusal of the target is final, and belongs in the logs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Attempt {
+    First,
+    Last,
+}
+
 impl Specification {
     /// Returns the key of the copy of an object.
     fn target_key(&self, key: &ObjectKey) -> Result<ObjectKey, S3Error> {
@@ -81,6 +88,7 @@ impl Specification {
         target: &BucketAccess,
         key: &ObjectKey,
         source: Option<(&ObjectKey, &wire::Object)>,
+        attempt: Attempt,
     ) -> Result<(), S3Error> {
         let row = source.and_then(|(_, row)| row.attributes.as_ref());
         let preserved = self.preserved(row)?;
@@ -91,7 +99,10 @@ impl Specification {
             tags: NewTags::Kept(row.map(|row| row.tags.as_slice()).unwrap_or_default()),
             ..Writing::new(key)
         };
-        service.write_demands(target, writing).await.map(drop)
+        match attempt {
+            Attempt::First => service.write_demands(target, writing).await.map(drop),
+            Attempt::Last => service.check_writable(target, writing).await,
+        }
     }
 
     fn preserved<'a>(
@@ -176,8 +187,14 @@ impl Specification {
                 && let Some(outcome) = self.kept(work, &target, old, &row).await?
             {
                 // The outcome tells something about the target.
-                self.check_creation(service, &target, &key, Some((&item.key, &row)))
-                    .await?;
+                self.check_creation(
+                    service,
+                    &target,
+                    &key,
+                    Some((&item.key, &row)),
+                    Attempt::Last,
+                )
+                .await?;
                 return Ok(outcome);
             }
             // Policies for write-once objects allow only a write that cannot replace anything.
@@ -402,15 +419,18 @@ impl Specified for Specification {
         let target = service
             .open_bucket(&BucketRequest::new(origin, &bucket))
             .await?;
-        let Err(denied) = self.check_creation(service, &target, &key, None).await else {
+        let tried = self.check_creation(service, &target, &key, None, Attempt::First);
+        if tried.await.is_ok() {
             return Ok(());
-        };
+        }
         // A policy can ask for what only a real object has, such as a tag.
         let Ok(Some((first, row))) = self.first(service, origin).await else {
-            return Err(denied);
+            return self
+                .check_creation(service, &target, &key, None, Attempt::Last)
+                .await;
         };
         let key = self.target_key(&first)?;
-        self.check_creation(service, &target, &key, Some((&first, &row)))
+        self.check_creation(service, &target, &key, Some((&first, &row)), Attempt::Last)
             .await
     }
 }

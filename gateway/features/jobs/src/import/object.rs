@@ -344,7 +344,7 @@ impl Transfer<'_> {
         let request = BucketRequest::new(self.origin, self.to);
         let access = self.service.open_for_write(&request).await?;
         self.service
-            .write_demands(&access, access::Writing::new(key))
+            .check_writable(&access, access::Writing::new(key))
             .await?;
         Ok(access)
     }
