@@ -17,6 +17,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The threads that may block, for each thread of the runtime and in all. Other work needs the rest of the pool.
 const BLOCKING_PER_WORKER: usize = 4;
 const BLOCKING_MAX: usize = 64;
+/// How often a lookup tries to stay on the runtime. Other lookups end within microseconds unless they wait for the disk.
+const RUNTIME_TRIES: usize = 8;
 
 /// What a read is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,12 +54,15 @@ impl Readers {
     ) -> Option<T> {
         // The main future of the process is no task.
         if kind == ReadKind::Lookup && tokio::task::try_id().is_some() {
-            if self.on_runtime.fetch_add(1, Ordering::Relaxed) < self.on_runtime_max {
-                let done = read();
+            for _ in 0..RUNTIME_TRIES {
+                if self.on_runtime.fetch_add(1, Ordering::Relaxed) < self.on_runtime_max {
+                    let done = read();
+                    self.on_runtime.fetch_sub(1, Ordering::Relaxed);
+                    return Some(done);
+                }
                 self.on_runtime.fetch_sub(1, Ordering::Relaxed);
-                return Some(done);
+                tokio::task::yield_now().await;
             }
-            self.on_runtime.fetch_sub(1, Ordering::Relaxed);
         }
         let permit = Arc::clone(&self.blocking).acquire_owned().await.ok()?;
         let read = move || {
