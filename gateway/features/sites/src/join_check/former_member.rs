@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use cairn_identity::iam::documents::UserDocument;
 use cairn_model::{RowVersion, limits};
-use cairn_sites::{Vector, parts};
+use cairn_sites::Vector;
+use cairn_sites::denials::{self, Reference};
+use cairn_sites::parts::{self, PartValues};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
     AccountRecord, FormerMembership, KeyState, SharedRecord, SharedRow, StoreBucket,
@@ -39,6 +41,33 @@ fn describe(row: &SharedRecord) -> String {
 fn signed_in_ms(row: &SharedRecord) -> Option<u64> {
     let user: UserDocument = serde_json::from_slice(&row.record.as_ref()?.document).ok()?;
     Some(user.person?.confirmed_ms)
+}
+
+fn parts_of(row: &SharedRecord) -> PartValues {
+    let record = row.record.as_ref();
+    record.map_or_else(PartValues::new, |one| parts::split(one.kind, &one.document))
+}
+
+/// Returns whether a record of `store` has a group or a managed policy with Deny statements that its other form lacks.
+fn has_lone_denials(store: &StoreContents, record: &SharedRecord, other: &SharedRecord) -> bool {
+    let find = |wanted: &Reference| {
+        let id = Some((record.account.as_str(), wanted.kind, wanted.id.as_str()));
+        store
+            .records
+            .iter()
+            .find(|row| id_of(row) == id)
+            .map(parts_of)
+    };
+    let common = denials::references(&parts_of(other));
+    let references = denials::references(&parts_of(record));
+    let lone = references.iter().filter(|one| !common.contains(one));
+    lone.filter_map(find).any(|named| {
+        let attached: Vec<_> = denials::references(&named)
+            .iter()
+            .filter_map(find)
+            .collect();
+        denials::remnant(&named, &attached).is_some()
+    })
 }
 
 /// Takes what both stores have in common out of the joining store, and notes how they differ.
@@ -189,6 +218,16 @@ impl Separation<'_> {
                 if !self.has_had(&own.stamp) && times.is_some_and(|(own, other)| own < other) {
                     self.found.new_access.push(format!(
                         "{} is a personal key, and would get back the policies of an earlier sign-in; delete it here",
+                        describe(own)
+                    ));
+                }
+                // The merge keeps only the groups and policies that both forms have.
+                if !self.has_had(&own.stamp)
+                    && (has_lone_denials(here, own, other)
+                        || has_lone_denials(self.there, other, own))
+                {
+                    self.found.new_access.push(format!(
+                        "{} has a group or policy with Deny statements at only one store, and may lose it; give it the same at both",
                         describe(own)
                     ));
                 }

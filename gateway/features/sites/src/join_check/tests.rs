@@ -401,3 +401,31 @@ fn a_former_member_does_not_bring_back_an_earlier_sign_in_unnoticed() {
         assert_eq!(check.new_access.len(), cases);
     }
 }
+
+#[test]
+fn a_former_member_does_not_drop_a_denial_unnoticed() {
+    let with = |groups: &[&str], attached: &[&str]| {
+        let policy = |id: &str, effect: &str| {
+            let statement = json!({ "Effect": effect, "Action": "s3:*", "Resource": "*" });
+            let document = json!({ "Statement": [statement] }).to_string();
+            json!({ "id": id, "default_version": 1, "versions": [{ "number": 1, "document": document }] })
+        };
+        let user = json!({ "id": "U", "groups": groups, "policies": { "attached": attached } });
+        store()
+            .record(4, &policy("ALLOW", "Allow"))
+            .record(4, &policy("DENY", "Deny"))
+            .record(
+                2,
+                &json!({ "id": "G", "policies": { "attached": ["DENY"] } }),
+            )
+            .record(1, &user)
+    };
+    for (here, there, cases) in [
+        (with(&[], &["DENY"]), with(&[], &[]), 1),
+        (with(&[], &[]), with(&["G"], &[]), 1),
+        (with(&["G"], &["ALLOW"]), with(&["G"], &[]), 0),
+    ] {
+        let (check, _) = JoinCheck::of_former_member(here, &there, &Bytes::new()).unwrap();
+        assert_eq!(check.new_access.len(), cases, "{check:?}");
+    }
+}
