@@ -50,6 +50,16 @@ struct Person {
     name: String,
 }
 
+impl Person {
+    /// The server stores a DN in lower case, and without blanks around its commas.
+    fn has_subject(&self, typed: &str) -> bool {
+        let components: Vec<&str> = typed.split(',').map(str::trim).collect();
+        self.subject == typed
+            || self.source == cairn_policy::LDAP
+                && self.subject == components.join(",").to_lowercase()
+    }
+}
+
 pub(super) fn run(client: &Client, command: ProviderCommand) -> Result<(), Fatal> {
     match command {
         ProviderCommand::List => print_mappings(&client.fetch(MAPPINGS)?),
@@ -97,8 +107,16 @@ fn revoke(client: &Client, access_key: &str) -> Result<(), Fatal> {
 }
 
 fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
-    let mut own = keys(client)?;
-    own.retain(|key| key.person.subject == subject);
+    let all = keys(client)?.into_iter();
+    let (own, others): (Vec<_>, Vec<_>) = all.partition(|key| key.person.has_subject(subject));
+    if own.is_empty()
+        && let Some(key) = others.iter().find(|key| key.person.name == subject)
+    {
+        let real = printable(&key.person.subject);
+        let why =
+            format!("this is the name of a person whose subject is {real}. Nothing was revoked");
+        return Err(Fatal::new(subject, why));
+    }
     let sources: BTreeSet<&str> = own.iter().map(|key| key.person.source.as_str()).collect();
     if sources.len() > 1 {
         let why =
@@ -111,11 +129,12 @@ fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
     own.iter()
         .try_for_each(|key| revoke(client, &key.access_key))?;
     ended.map_err(|why| Fatal::new("the sessions stay open, and can create new keys", why))?;
-    console::line(format_args!("{}\tsessions ended", printable(subject)));
     if own.is_empty() {
         console::notice(
-            "No personal key has this subject. Check the spelling with `cairn admin provider keys` or the audit log.",
+            "No personal key has this subject. Sessions have ended only if it is exactly a claim `sub` or a DN, not a login name. The audit log shows the subject of each sign-in.",
         );
+    } else {
+        console::line(format_args!("{}\tsessions ended", printable(subject)));
     }
     Ok(())
 }

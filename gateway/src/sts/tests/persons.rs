@@ -367,6 +367,9 @@ async fn a_revocation_ends_the_sessions_keys_and_tokens_of_one_person() {
     assert_eq!(office.writes(&key, ["red"]).await, [false]);
     assert_ne!(office.ask_for_key(&session, &json!({})).await.status, 200);
     assert_eq!(office.exchange(&token, "").await.status, 403);
+    let ahead = office.token("id-one", "one", &json!(["s3-red"]));
+    office.site.clock.advance(Duration::from_mins(1));
+    assert_eq!(office.exchange(&ahead, "").await.status, 403);
     assert_eq!(office.writes(&other, ["red"]).await, [true]);
     let again = office.sign_in("one", &["s3-red"]).await;
     assert_eq!(office.writes(&again, ["red"]).await, [true]);

@@ -19,6 +19,8 @@ use crate::{Identities, trail};
 const DAY_MS: u64 = 86_400_000;
 /// A revocation outlasts every key that a session can have created at a site that was cut off.
 const KEPT_MS: u64 = (PERSONAL_KEY_DAYS_MAX + 1) * DAY_MS;
+/// A token is accepted with a time of issue up to a minute ahead, so a revocation also covers that minute.
+const CLOCKS_DIFFER_MS: u64 = 60_000;
 /// The maximum number of revocations. The lists of several sites must fit into one record.
 const COUNT_MAX: usize = 500;
 /// The maximum length of a subject in bytes.
@@ -78,7 +80,7 @@ impl Directory {
 }
 
 impl Identities {
-    /// Ends the sessions of the persons with this subject, and suspends their keys. A later sign-in is not affected.
+    /// Ends the sessions of the persons with this subject, and suspends their keys. A sign-in works again after a minute.
     ///
     /// # Errors
     /// `AccessDenied`, `ValidationError`, `LimitExceeded`, `NotImplemented` below the feature level, and `ServiceUnavailable`.
@@ -89,10 +91,10 @@ impl Identities {
             return Err(IamError::invalid(message));
         }
         trail::target("person", subject);
-        let now_ms = self.clock.wall();
+        let until_ms = self.clock.wall() + CLOCKS_DIFFER_MS;
         let request = Request::plain("iam:DeleteAccessKey", Target::Account);
         let revoked = self.administer(origin, Account::Named(ROOT), &request, |all| {
-            all.revoke_subject(subject, now_ms)
+            all.revoke_subject(subject, until_ms)
         });
         revoked.await
     }

@@ -61,7 +61,7 @@ impl Identities {
         let all = self.root_directory().await?;
         if all.is_revoked(&person.subject, person.confirmed_ms) {
             return Err(StsError::denied(
-                "An administrator has revoked this sign-in. Sign in at the provider again.",
+                "An administrator has revoked this sign-in. Sign in again in a minute.",
             ));
         }
         if self.policies_of_person(&all, &person).is_none() {
@@ -99,10 +99,9 @@ impl Identities {
         &self,
         person: &Person,
         parameters: &SessionParameters,
-        issued_ms: u64,
     ) -> Result<Option<User>, S3Error> {
-        // The clock of the provider can be ahead, and a later check of the directory is no new sign-in.
-        let since_ms = issued_ms.min(person.confirmed_ms);
+        // A later check of the directory is no new sign-in, so the time in the token counts.
+        let since_ms = person.confirmed_ms;
         let known = self.account(ROOT).await?;
         let known = known.filter(|known| !known.directory.is_revoked(&person.subject, since_ms));
         let person = &self.latest_of_session(person);

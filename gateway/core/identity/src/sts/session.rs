@@ -256,10 +256,7 @@ impl Identities {
             Some(Subject::Role(role) | Subject::RoleWithClaims(role)) => {
                 self.role_session(role, &parameters).await?
             }
-            Some(Subject::Person(person)) => {
-                self.person_session(person, &parameters, token.issued_ms)
-                    .await?
-            }
+            Some(Subject::Person(person)) => self.person_session(person, &parameters).await?,
             Some(Subject::Own(own)) => self.own_session(own, &parameters, token.issued_ms).await?,
             None => None,
         };
