@@ -6,6 +6,7 @@ use cairn_s3::api::put_object::{PutObject, PutObjectOutput};
 use cairn_s3::api::{acl, lifecycle, object_lock};
 use cairn_s3::upload::Upload;
 use cairn_s3::{S3Error, encryption};
+use cairn_service::access::Intent;
 use cairn_service::objects;
 use http::Response;
 
@@ -14,8 +15,8 @@ use crate::call::Call;
 pub(super) async fn put(call: &Call, body: Incoming) -> Result<Response<Body>, S3Error> {
     let input = PutObject::from_head(&call.head)?;
     let payload = call.authenticated.payload();
-    object_lock::check_upload(input.headers.lock, &call.head, payload)?;
-    let upload = Upload::for_object(&call.head, payload)?;
+    let upload = object_lock::check_upload(input.headers.lock, &call.head, payload)
+        .and_then(|()| Upload::for_object(&call.head, payload));
     let object = objects::PutObject {
         key: call.key()?,
         headers: input.headers,
@@ -24,7 +25,12 @@ pub(super) async fn put(call: &Call, body: Incoming) -> Result<Response<Body>, S
         encryption: encryption::requested(&call.head)?,
         is_form: false,
     };
-    let body = call.object_body(body, upload);
+    if upload.is_err() {
+        // A caller that may not write learns that first, and the logs have its attempt.
+        let intent = Intent::Write(object.writing());
+        call.service().check(call.access()?, intent).await?;
+    }
+    let body = call.object_body(body, upload?);
     let written = call
         .service()
         .put_object(call.access()?, object, body)
