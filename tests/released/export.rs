@@ -83,8 +83,8 @@ fn exports(archive: &str) {
             });
             let other_name = line.and_then(|line| text(line, "file"));
             let file = folder.join(other_name.as_ref().unwrap_or(&name));
-            // Only its client has the key of such an object.
-            if got.status == 400 {
+            // Only its client has the key of such an object, and one archive has a lost object on purpose.
+            if got.status == 400 || got.status != 200 && got.text().contains("DataLost") {
                 assert!(line.is_some() && !file.exists(), "{archive}: {name}");
             } else if !(file.is_dir() && got.body.is_empty()) {
                 assert!(
