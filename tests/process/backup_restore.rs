@@ -253,7 +253,7 @@ fn a_cluster_is_restored_as_one_server_which_grows_again() {
     let mut second = saved.new_site(1);
     second.join(&site);
     let second = second.start();
-    server.wait_for_members(1, 5);
+    server.wait_for_members(2, 5);
     objects.write(&second.client, &[200_000]);
     objects.must_be_there(&second.client, HANG_LIMIT, "grown");
     assert!(must_run(&mut second.admin(&["cluster"])).contains("not released"));
