@@ -120,17 +120,35 @@ fn a_write_that_meets_a_damaged_row_waits_for_its_repair() {
 
 #[test]
 fn health_and_status_show_a_damaged_row_that_cannot_be_repaired() {
-    let site = rotten();
-    let server = site.start();
-    break_log(&site);
-    observe(&server.client, &path(ROTTEN)).expect_err("the damaged row must be unreadable");
-    site.wait_for_output("its repair has failed");
+    // During a slow start, background work finds and repairs the row before the log is broken.
+    eventually("the log breaks before the repair", HANG_LIMIT, || {
+        let site = rotten();
+        let server = site.start();
+        break_log(&site);
+        if let Ok(read) = observe(&server.client, &path(ROTTEN)) {
+            assert!(matches!(read, Observation::Present { bytes, .. } if bytes == content(ROTTEN)));
+            return Err("the row was repaired".to_owned());
+        }
+        site.wait_for_output("its repair has failed");
+        must_name_the_damage(&server);
+        Ok(())
+    });
+}
+
+fn must_name_the_damage(server: &Server<'_>) {
     // The server reuses the result of a health check for a moment.
     eventually("both name the damage", HANG_LIMIT, || {
-        let status = server.admin(&["cluster"]).output().unwrap().stdout;
-        let status = String::from_utf8(status).unwrap();
+        let status = server
+            .admin(&["cluster"])
+            .output()
+            .expect("the program starts");
+        let status = String::from_utf8_lossy(&status.stdout).into_owned();
         let call = Call::new("GET", "health").signing(Signing::None);
-        let health = server.client.send(&call).unwrap().text();
+        let health = server
+            .client
+            .send(&call)
+            .expect("the server responds")
+            .text();
         let is_named = status.contains("WARNING: some metadata cannot be read")
             && health.contains("some metadata cannot be read");
         is_named.then_some(()).ok_or(status + &health)
