@@ -380,18 +380,6 @@ impl Identities {
         self.change_keys_where(&is_behind, &update).await.map(drop)
     }
 
-    /// Deletes all keys of a person, and returns them. Nobody is authorized.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
-    #[boxed]
-    pub async fn revoke_personal_keys(&self, person: &Person) -> Result<Vec<String>, IamError> {
-        let id = person.id();
-        let is_own = |key: &UserDocument| key.owner_id() == Some(id.as_str());
-        let delete = |all: &mut Directory, key: &UserDocument| all.delete_personal_key(key);
-        self.change_keys_where(&is_own, &delete).await
-    }
-
     /// Makes room for new keys, because nobody deletes the keys of a person who has left.
     async fn delete_expired_personal_keys(&self) -> Result<(), IamError> {
         let now_ms = self.clock.wall();
