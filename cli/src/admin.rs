@@ -44,6 +44,7 @@ struct Clock {
 
 /// Runs one command.
 pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
+    args.format.select();
     let client = Client::new(&args.store)?;
     match args.command {
         AdminCommand::User(command) => users::run(&client, command),

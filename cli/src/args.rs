@@ -12,6 +12,7 @@ mod console;
 mod cp;
 mod export;
 mod find;
+mod format;
 mod import;
 mod import_all;
 mod jobs;
@@ -70,6 +71,7 @@ pub(crate) use cp::{
 };
 pub(crate) use export::ExportArgs;
 pub(crate) use find::{DuArgs, FindArgs, SearchArgs};
+pub(crate) use format::FormatArgs;
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
 use machine::{FastDirArgs, MachineArgs};

@@ -16,8 +16,8 @@ use cairn_node::endpoint::Endpoint;
 use cairn_node::text;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use ureq::config::ConfigBuilder;
 use ureq::http;
 use ureq::typestate::AgentScope;
@@ -113,9 +113,11 @@ impl Client {
         &self,
         method: &str,
         path: &str,
-        document: &serde_json::Value,
+        document: &impl Serialize,
     ) -> Result<T, Fatal> {
-        read(&self.call(method, path, document.to_string().into_bytes())?)
+        let body =
+            serde_json::to_vec(document).map_err(|error| Fatal::new("the request", error))?;
+        read(&self.call(method, path, body)?)
     }
 
     /// Sends a signed `GET` and returns the body of the answer, which may take as long as the server keeps sending.

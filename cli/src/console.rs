@@ -4,10 +4,12 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::borrow::Cow;
 use std::io::{IsTerminal as _, Write};
 use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use cairn_model::typed;
 use rustix::fs::{FileType, fstat};
+use serde::Serialize;
 
 use crate::log_lines::LogLines;
 use crate::output_queue::OutputQueue;
@@ -15,6 +17,9 @@ use crate::{Fatal, log_filter};
 
 /// The outputs of a process that serves requests. Other commands wait for their readers.
 static QUEUES: OnceLock<Queues> = OnceLock::new();
+
+/// Whether standard output is reserved for JSON.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
 
 struct Queues {
     output: Arc<OutputQueue>,
@@ -133,10 +138,47 @@ fn harmless(text: &str) -> Cow<'_, str> {
     Cow::Owned(text.replace("\r\n", "\n").chars().map(escaped).collect())
 }
 
-/// Prints a line to standard output. A closed pipe, as with `| head`, is not an error.
+/// Reserves standard output for JSON. Lines of text go to standard error from now on.
+pub(crate) fn select_json() {
+    IS_JSON.store(true, Ordering::Relaxed);
+}
+
+/// Returns whether `--json` was given.
+pub(crate) fn is_json() -> bool {
+    IS_JSON.load(Ordering::Relaxed)
+}
+
+/// Prints a result: as JSON if `--json` was given, and otherwise with `print_text`.
+pub(crate) fn report<T: Serialize + ?Sized>(result: &T, print_text: impl FnOnce(&T)) {
+    if is_json() {
+        json(result);
+    } else {
+        print_text(result);
+    }
+}
+
+/// Prints a JSON document with sorted keys, as one line of standard output.
+pub(crate) fn json(document: &(impl Serialize + ?Sized)) {
+    match serde_json::to_value(document) {
+        Ok(value) => write_line(&value.to_string()),
+        Err(why) => notice(format_args!(
+            "cairn: the result cannot be written as JSON: {why}"
+        )),
+    }
+}
+
+/// Prints a line of text to standard output, unless that is reserved for JSON.
 pub(crate) fn line(text: impl std::fmt::Display) {
-    let text = text.to_string();
-    let text = harmless(&text);
+    if is_json() {
+        notice(text);
+    } else {
+        write_line(&text.to_string());
+    }
+}
+
+/// A closed pipe, as with `| head`, is not an error.
+fn write_line(text: &str) {
+    let text = harmless(text);
     let Some(queues) = QUEUES.get() else {
         let _ = writeln!(std::io::stdout().lock(), "{text}");
         return;
@@ -149,7 +191,7 @@ pub(crate) fn line(text: impl std::fmt::Display) {
 
 /// Prints the names of the columns that follow, if a person reads them. Programs get the lines alone.
 pub(crate) fn columns(names: &[&str]) {
-    if std::io::stdout().is_terminal() {
+    if std::io::stdout().is_terminal() && !is_json() {
         line(names.join("\t").to_uppercase());
     }
 }

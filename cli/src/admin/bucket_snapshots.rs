@@ -52,6 +52,7 @@ struct Job {
 }
 
 pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
+    args.format.select();
     let client = &Client::new(&args.store)?;
     match args.command {
         BucketSnapshotCommand::Create(snapshot) => {

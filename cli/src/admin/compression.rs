@@ -1,51 +1,30 @@
 //! `cairn admin bucket compression`.
 
+use cairn_api::compression::{BucketCompression, CompressionSetting, Savings};
 use cairn_placement::amounts::size;
-use serde::Deserialize;
-use serde_json::json;
 
-use super::usage::{encoded, read};
+use super::usage::encoded;
 use super::{Client, printable};
 use crate::{Fatal, console};
-
-#[derive(Debug, Deserialize)]
-struct Savings {
-    object_bytes: u64,
-    saved_by_deduplication: u64,
-    saved_by_compression: u64,
-    buckets: Vec<Bucket>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Bucket {
-    #[serde(rename = "bucket")]
-    name: String,
-    enabled: bool,
-    scanning: bool,
-    problem: Option<String>,
-    bytes_before: u64,
-    bytes_after: u64,
-    unreadable_chunks: u64,
-}
 
 /// Shows the compression of a bucket, after turning it on or off if that is asked for.
 pub(super) fn of_bucket(client: &Client, bucket: &str, is_on: Option<bool>) -> Result<(), Fatal> {
     let path = format!("/v1/buckets/{}/compression", encoded(bucket));
-    let answer = match is_on {
-        Some(enabled) => client.call(
-            "PUT",
-            &path,
-            json!({ "enabled": enabled }).to_string().into(),
-        )?,
-        None => client.call("GET", &path, Vec::new())?,
+    let state: BucketCompression = match is_on {
+        Some(enabled) => client.submit("PUT", &path, &CompressionSetting { enabled })?,
+        None => client.fetch(&path)?,
     };
-    console::line(line(&read(&answer)?));
+    console::report(&state, |state| console::line(line(state)));
     Ok(())
 }
 
 /// Shows the savings of the store, and the buckets for which compression is on.
 pub(super) fn of_store(client: &Client) -> Result<(), Fatal> {
-    let savings: Savings = read(&client.call("GET", "/v1/savings", Vec::new())?)?;
+    console::report(&client.fetch("/v1/savings")?, print_savings);
+    Ok(())
+}
+
+fn print_savings(savings: &Savings) {
     console::line(format!(
         "All versions have {}. Deduplication saves at least {}, and compression saves {}.",
         size(savings.object_bytes),
@@ -55,11 +34,10 @@ pub(super) fn of_store(client: &Client) -> Result<(), Fatal> {
     for bucket in &savings.buckets {
         console::line(line(bucket));
     }
-    Ok(())
 }
 
-fn line(bucket: &Bucket) -> String {
-    let name = printable(&bucket.name);
+fn line(bucket: &BucketCompression) -> String {
+    let name = printable(&bucket.bucket);
     if !bucket.enabled {
         return format!("{name}\toff");
     }

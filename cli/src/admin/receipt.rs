@@ -20,6 +20,7 @@ const WAIT_AT_ONCE: u64 = 20;
 
 /// Prints a receipt or a salt.
 pub(crate) fn run(args: &AdminArgs<ReceiptCommand>) -> Result<(), Fatal> {
+    args.format.select();
     let get = match &args.command {
         ReceiptCommand::Get(get) => get,
         ReceiptCommand::Salt(asked) => return print_salt(&Client::new(&args.store)?, asked),

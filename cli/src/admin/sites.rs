@@ -22,6 +22,7 @@ fn of_bucket(bucket: &str, rest: &str) -> String {
 
 /// Runs one command.
 pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
+    args.format.select();
     let client = Client::new(&args.store)?;
     let of_site = |site: &str| format!("/v1/sites/{}", encoded(site));
     match args.command {

@@ -14,12 +14,14 @@ use super::receipts::{ReceiptsCommand, WitnessCommand};
 use super::repair::{LostArgs, MaintenanceArgs, RepairArgs};
 use super::replication::{ReplicationArgs, TargetCommand};
 use super::usage::{AccountQuotaArgs, BucketQuotaArgs};
-use super::{parse, setting};
+use super::{FormatArgs, parse, setting};
 
 #[derive(Debug, Parser)]
 pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
     #[command(flatten)]
     pub(crate) store: ConnectArgs,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
     #[command(subcommand)]
     pub(crate) command: C,
 }

@@ -1,6 +1,7 @@
 //! The JSON API below `/v1`. Requests are signed as for S3. Those for jobs, changes and searches can have a bearer token instead.
 //!
-//! `openapi.json` describes it. Most routes need an operator action, which `routes` names. Every caller can ask for its identity
+//! `cairn-api` has its messages, and `description` generates its OpenAPI document.
+//! Most routes need an operator action, which `routes` names. Every caller can ask for its identity
 //! and what it may do, manage its own account and its jobs as far as policies allow, and read the usage and the changes
 //! of its buckets.
 
@@ -47,15 +48,16 @@ use std::sync::Arc;
 use axum::body::Body;
 use bytes::Bytes;
 use cairn_identity::{OperatorAction, Origin, Scope, User};
-use cairn_requests::{Caller, trail};
+use cairn_requests::{Caller, json, trail};
 use cairn_s3::{Code, S3Error};
 use cairn_service::Service;
-use http::{Method, Request};
+use http::{Method, Request, Response, StatusCode};
+use serde::Serialize;
 
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-pub use self::description::OPENAPI;
+pub use self::description::openapi;
 pub use self::routes::{ApiRoute, ROUTES, RouteAccess, router};
 
 /// The maximum length of a document.
@@ -122,6 +124,12 @@ async fn admit_in_scope(
             "the document is too long: the limit is {longest} bytes"
         ))),
     }
+}
+
+/// Creates the response with a message. Its keys are sorted.
+fn reply(status: StatusCode, message: &impl Serialize) -> Result<Response<Body>, ApiError> {
+    let value = serde_json::to_value(message).map_err(|_| S3Error::new(Code::InternalError))?;
+    Ok(json::answer(status, &value))
 }
 
 /// Responds to unknown paths below `/v1`.

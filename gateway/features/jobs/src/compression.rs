@@ -26,9 +26,8 @@ use cairn_wire::metadata::ChangeEvent;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use self::buckets::{BucketCompression, CompressedBytes, CompressionControl};
 use self::buckets::{BucketState, PassCursor};
-pub use self::savings::SpaceSavings;
+pub use self::buckets::{CompressedBytes, CompressionControl};
 use self::versions::{DueVersion, VersionCompressor, VersionOffset};
 use super::{AfterRest, Kind, Step, Work};
 

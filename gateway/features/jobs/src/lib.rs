@@ -22,7 +22,7 @@ pub use cairn_job_runner::{
     AfterRest, Destination, Failure, JobError, JobInfo, JobStatus, Jobs, Kind, NewJob, Next,
     Prepared, Steer, Step, Submission, Tally, UnfinishedJob, Work, names_of_kind, unfinished,
 };
-pub use compression::{BucketCompression, CompressedBytes, CompressionControl, SpaceSavings};
+pub use compression::{CompressedBytes, CompressionControl};
 pub use import::{Compare, Import, ImportSettings, OtherStore, PassedOn};
 pub use notifications::Notifications;
 

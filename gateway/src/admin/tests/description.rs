@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_admin::json_api::{ApiRoute, OPENAPI, ROUTES};
+use cairn_admin::json_api::{ApiRoute, ROUTES, openapi};
 use cairn_rpc::quic::{NodeKey, PublicKey};
 use cairn_rpc::sites::{SiteAddress, SiteConnection, SiteNetwork, SiteServer, Unreachable};
 use cairn_wire::frame::FrameType;
@@ -16,7 +16,12 @@ use serde_json::Value;
 use crate::fakes::{Got, Site};
 
 fn document() -> Value {
-    serde_json::from_str(OPENAPI).unwrap()
+    serde_json::from_str(openapi()).unwrap()
+}
+
+/// The requests and responses on which existing programs rely. Responses may gain fields, but may not lose or change any.
+fn promised() -> Value {
+    serde_json::from_str(include_str!("promised_api.json")).unwrap()
 }
 
 /// The path of a route as the description writes it.
@@ -36,7 +41,7 @@ fn the_description_has_exactly_the_routes() {
     let routes = ROUTES.iter();
     let routes = routes.map(|route| format!("{} {}", route.method, path(route)));
     let routes: BTreeSet<String> = routes.collect();
-    assert_eq!(described, routes, "openapi.json describes every route");
+    assert_eq!(described, routes, "every route is described");
 }
 
 #[test]
@@ -141,6 +146,21 @@ fn check(value: &Value, schema: &Value, document: &Value, at: &str) {
         let schema = document.pointer(name.trim_start_matches('#'));
         return check(value, schema.expect(name), document, at);
     }
+    for part in schema["allOf"].as_array().into_iter().flatten() {
+        check(value, part, document, at);
+    }
+    // That is how an optional value with a schema of its own is described.
+    if let Some([first, second]) = schema["oneOf"].as_array().map(Vec::as_slice)
+        && (first["type"] == "null" || second["type"] == "null")
+        && !value.is_null()
+    {
+        let other = if first["type"] == "null" {
+            second
+        } else {
+            first
+        };
+        return check(value, other, document, at);
+    }
     let is_of = |kind: &Value| match kind.as_str().unwrap() {
         "null" => value.is_null(),
         "boolean" => value.is_boolean(),
@@ -180,6 +200,37 @@ fn check(value: &Value, schema: &Value, document: &Value, at: &str) {
 
 #[tokio::test]
 async fn every_route_answers_as_it_is_described() {
+    check_routes(document()).await;
+}
+
+#[tokio::test]
+async fn every_route_answers_as_it_was_promised() {
+    check_routes(promised()).await;
+}
+
+#[test]
+fn every_promised_operation_keeps_its_id_and_parameters() {
+    let (now, promised) = (document(), promised());
+    let names = |operation: &Value| -> BTreeSet<String> {
+        let parameters = operation["parameters"].as_array().into_iter().flatten();
+        parameters.map(|one| one["name"].to_string()).collect()
+    };
+    for (path, methods) in promised["paths"].as_object().unwrap() {
+        for (method, before) in methods.as_object().unwrap() {
+            let operation = &now["paths"][path][method];
+            assert_eq!(
+                operation["operationId"], before["operationId"],
+                "{method} {path}"
+            );
+            assert!(
+                names(operation).is_superset(&names(before)),
+                "{method} {path}"
+            );
+        }
+    }
+}
+
+async fn check_routes(document: Value) {
     let site = Site::new(2, 1);
     for bucket in ["/photos", "/logs"] {
         let created = site.call(Method::PUT, bucket, "").await;
@@ -197,10 +248,11 @@ async fn every_route_answers_as_it_is_described() {
     );
     // The example restores the bucket to a time at which it existed.
     site.clock.advance(Duration::from_secs(3_600));
-    let document = document();
     for route in ROUTES {
         let operation = &document["paths"][path(route)][route.method];
-        check_route(&site, route, &document, expected(operation)).await;
+        if !operation.is_null() {
+            check_route(&site, route, &document, expected(operation)).await;
+        }
     }
 }
 
@@ -212,6 +264,9 @@ async fn check_route(site: &Site, route: &ApiRoute, document: &Value, status: u1
     let at = format!("{} {}: {answer}", route.method, route.path);
     assert_eq!(got.status, status, "{at}");
     let mut response = &operation["responses"][got.status.as_str()];
+    if response.is_null() {
+        response = &operation["responses"]["default"];
+    }
     if let Some(name) = response["$ref"].as_str() {
         response = document.pointer(name.trim_start_matches('#')).unwrap();
     }
@@ -268,7 +323,12 @@ impl SiteNetwork for Silent {
 
 #[tokio::test]
 async fn the_routes_of_a_site_answer_as_they_are_described() {
-    let (site, document) = (Site::new(2, 1), document());
+    check_routes_of_a_site(document()).await;
+    check_routes_of_a_site(promised()).await;
+}
+
+async fn check_routes_of_a_site(document: Value) {
+    let site = Site::new(2, 1);
     site.gateway.connect_sites(Arc::new(Silent));
     for id in ["siteToken", "sites"].into_iter().chain(OF_SITES) {
         let route = ROUTES
@@ -284,5 +344,5 @@ async fn everybody_can_read_the_description() {
     let site = Site::new(1, 0);
     let request = http::Request::get("/v1/openapi.json").header("host", "s3.test");
     let got = site.send(request.body("".into()).unwrap(), "".into()).await;
-    assert_eq!((got.status.as_u16(), got.text().as_str()), (200, OPENAPI));
+    assert_eq!((got.status.as_u16(), got.text().as_str()), (200, openapi()));
 }

@@ -5,31 +5,33 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::compression::{BucketCompression, CompressionSetting, Savings};
 use cairn_jobs::CompressionControl;
 use cairn_requests::json;
 use cairn_s3::BucketName;
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::json;
+use utoipa::OpenApi;
 
-use super::admit;
+use super::{admit, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Setting {
-    enabled: bool,
-}
+#[derive(OpenApi)]
+#[openapi(paths(show, set, savings))]
+pub(super) struct Description;
 
 async fn describe(gateway: &AdminState, bucket: &BucketName) -> Result<Response<Body>, ApiError> {
     let state = CompressionControl(&gateway.jobs)
         .compression(bucket)
         .await?;
-    Ok(json::answer(StatusCode::OK, &json!(state)))
+    reply(StatusCode::OK, &state)
 }
 
-/// `GET /v1/buckets/{bucket}/compression`
+/// Shows the compression of a bucket
+#[utoipa::path(
+    get, path = "/v1/buckets/{bucket}/compression", operation_id = "getBucketCompression", tag = "usage",
+    responses((status = 200, body = BucketCompression))
+)]
 pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -39,14 +41,19 @@ pub(crate) async fn show(
     describe(&gateway, &BucketName::parse(&bucket)?).await
 }
 
-/// `PUT /v1/buckets/{bucket}/compression`
+/// Turns the compression of a bucket on or off
+#[utoipa::path(
+    put, path = "/v1/buckets/{bucket}/compression", operation_id = "setBucketCompression", tag = "usage",
+    request_body(content = CompressionSetting, example = json!({"enabled": true})),
+    responses((status = 200, body = BucketCompression))
+)]
 pub(crate) async fn set(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let Setting { enabled } =
+    let CompressionSetting { enabled } =
         json::read(&document, "a setting of compression").map_err(ApiError::invalid)?;
     let bucket = BucketName::parse(&bucket)?;
     CompressionControl(&gateway.jobs)
@@ -55,12 +62,16 @@ pub(crate) async fn set(
     describe(&gateway, &bucket).await
 }
 
-/// `GET /v1/savings`
+/// Shows what compression and deduplication save
+#[utoipa::path(
+    get, path = "/v1/savings", operation_id = "getSavings", tag = "usage",
+    responses((status = 200, body = Savings))
+)]
 pub(crate) async fn savings(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let savings = CompressionControl(&gateway.jobs).savings().await?;
-    Ok(json::answer(StatusCode::OK, &json!(savings)))
+    reply(StatusCode::OK, &savings)
 }

@@ -1,4 +1,4 @@
-//! The routes of the JSON API, and who may call them. `openapi.json` describes each of them, and a test compares the two.
+//! The routes of the JSON API, and who may call them. Each handler describes its route, and a test compares the two.
 
 use std::sync::Arc;
 

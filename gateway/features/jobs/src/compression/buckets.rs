@@ -1,5 +1,6 @@
 //! Which buckets are compressed. Each has a shared document, so that every site decides about its own disks.
 
+use cairn_api::compression::BucketCompression;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_data::error;
@@ -35,22 +36,6 @@ impl CompressedBytes {
     }
 }
 
-/// The compression of a bucket, as operators see it.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct BucketCompression {
-    /// The name of the bucket.
-    pub bucket: String,
-    /// Whether compression is on.
-    pub enabled: bool,
-    /// Whether the job has yet to look at objects that were there before.
-    pub scanning: bool,
-    /// Why the job does not get on.
-    pub problem: Option<String>,
-    /// What was done since compression was turned on.
-    #[serde(flatten)]
-    pub done: CompressedBytes,
-}
-
 /// The document of a bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct BucketState {
@@ -70,14 +55,16 @@ pub(super) struct PassCursor {
     pub(super) begun: VersionOffset,
 }
 
-impl BucketCompression {
-    pub(super) fn new(state: BucketState, problem: Option<String>) -> Self {
-        Self {
+impl BucketState {
+    pub(super) fn report(self, problem: Option<String>) -> BucketCompression {
+        BucketCompression {
             problem,
-            bucket: state.name,
+            bucket: self.name,
             enabled: true,
-            scanning: state.pass.is_some() || state.covers.is_empty(),
-            done: state.done,
+            scanning: self.pass.is_some() || self.covers.is_empty(),
+            bytes_before: self.done.bytes_before,
+            bytes_after: self.done.bytes_after,
+            unreadable_chunks: self.done.unreadable_chunks,
         }
     }
 }
@@ -162,7 +149,7 @@ impl CompressionControl<'_> {
             .read::<BucketState>(&name)
             .await?;
         Ok(match row {
-            Some(row) => BucketCompression::new(row.document, problem(self.0.service()).await?),
+            Some(row) => row.document.report(problem(self.0.service()).await?),
             None => BucketCompression {
                 bucket: bucket.as_str().to_owned(),
                 ..BucketCompression::default()

@@ -1,26 +1,13 @@
 //! What compression and deduplication save in the whole store. It follows from counters, so no object is read.
 
+use cairn_api::compression::Savings;
 use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_COMPRESSION;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_service::usage::{Holders, Usage};
-use serde::Serialize;
 
-use super::buckets::{self, BucketCompression, CompressionControl};
-
-/// The savings of a store. All lengths are without parity.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct SpaceSavings {
-    /// The length of all versions.
-    pub object_bytes: u64,
-    /// At least so much of it needs no chunks of its own.
-    pub saved_by_deduplication: u64,
-    /// By how much the chunks that exist now were shortened.
-    pub saved_by_compression: u64,
-    /// The buckets for which compression is on, by name.
-    pub buckets: Vec<BucketCompression>,
-}
+use super::buckets::{self, CompressionControl};
 
 /// Nothing counts the bytes that are in the metadata instead of in chunks. So each version is taken to have as many
 /// there as it can.
@@ -36,7 +23,7 @@ impl CompressionControl<'_> {
     /// # Errors
     /// `NotImplemented` below the feature level of compression, and `ServiceUnavailable`.
     #[boxed]
-    pub async fn savings(&self) -> Result<SpaceSavings, S3Error> {
+    pub async fn savings(&self) -> Result<Savings, S3Error> {
         let service = self.0.service();
         let views = &service.path.views;
         views
@@ -46,7 +33,7 @@ impl CompressionControl<'_> {
                 "reading them",
             )
             .await?;
-        let mut savings = SpaceSavings::default();
+        let mut savings = Savings::default();
         let mut in_chunks: u64 = 0;
         let mut next = Some(String::new());
         while let Some(after) = next {
@@ -71,9 +58,7 @@ impl CompressionControl<'_> {
         let problem = buckets::problem(service).await?;
         for row in buckets::list(service).await? {
             if buckets::exists(service, &row.document).await? {
-                savings
-                    .buckets
-                    .push(BucketCompression::new(row.document, problem.clone()));
+                savings.buckets.push(row.document.report(problem.clone()));
             }
         }
         savings

@@ -1,0 +1,10 @@
+//! The requests and responses of the JSON API below `/v1`, with one module for each subject.
+//!
+//! The server writes these types, the command line reads them, and the OpenAPI description is generated from them and from
+//! their comments. So the name of a type is the name of its schema, and must be unique in this crate.
+//!
+//! Programs depend on the names and types of the fields. A new field of a response needs `#[serde(default)]`, because
+//! the command line also talks to servers of earlier releases. Only requests refuse unknown fields.
+
+pub mod compression;
+pub mod error;
