@@ -18,6 +18,7 @@ mod import_all;
 mod jobs;
 pub(crate) mod ldap;
 mod machine;
+mod mv;
 mod new_store;
 mod parse;
 mod providers;
@@ -66,15 +67,14 @@ pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use bucket_snapshots::{BucketSnapshotArgs, BucketSnapshotCommand, ScheduleArgs};
 pub(crate) use codings::{CodingCommand, SetCodingArgs};
 pub(crate) use console::ConsoleArgs;
-pub(crate) use cp::{
-    AccessArgs, CpArgs, LsArgs, MvArgs, OutputArgs, Place, SyncArgs, TransferArgs,
-};
+pub(crate) use cp::{AccessArgs, CpArgs, LsArgs, OutputArgs, Place, SyncArgs, TransferArgs};
 pub(crate) use export::ExportArgs;
 pub(crate) use find::{DuArgs, FindArgs, SearchArgs};
 pub(crate) use format::FormatArgs;
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
 use machine::{FastDirArgs, MachineArgs};
+pub(crate) use mv::MvArgs;
 use new_store::NewStoreArgs;
 pub(crate) use providers::ProviderCommand;
 pub(crate) use receipts::{

@@ -1,4 +1,4 @@
-//! Arguments of `cairn cp`, `cairn sync`, `cairn mv` and `cairn ls`.
+//! Arguments of `cairn cp`, `cairn sync` and `cairn ls`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -45,27 +45,6 @@ pub(crate) struct SyncArgs {
     pub(crate) checksum: bool,
     #[command(flatten)]
     pub(crate) transfer: TransferArgs,
-}
-
-#[derive(Debug, Parser)]
-#[command(mut_arg("as_of", |option| option.hide(true)))]
-pub(crate) struct MvArgs {
-    /// Source: an object such as s3://photos/draft.jpg, or a folder with --recursive
-    #[arg(value_parser = place)]
-    pub(crate) from: Place,
-    /// New name in the same bucket. If it ends with a slash, the object keeps its base name
-    #[arg(value_parser = place)]
-    pub(crate) to: Place,
-    /// Move everything in the source folder to the destination folder
-    #[arg(long, short)]
-    pub(crate) recursive: bool,
-    /// Do not overwrite existing objects
-    #[arg(long, short)]
-    pub(crate) no_clobber: bool,
-    #[command(flatten)]
-    pub(crate) output: OutputArgs,
-    #[command(flatten)]
-    pub(crate) access: AccessArgs,
 }
 
 #[derive(Debug, Parser)]
@@ -269,7 +248,7 @@ fn object_name(text: &str) -> Result<ObjectName, String> {
     })
 }
 
-fn place(text: &str) -> Result<Place, String> {
+pub(super) fn place(text: &str) -> Result<Place, String> {
     match after_scheme(text) {
         Some(rest) => object_name(rest).map(Place::Stored),
         None if text.is_empty() => {

@@ -1,0 +1,26 @@
+//! Arguments of `cairn mv`.
+
+use clap::Parser;
+
+use super::cp::{AccessArgs, OutputArgs, Place, place};
+
+#[derive(Debug, Parser)]
+#[command(mut_arg("as_of", |option| option.hide(true)))]
+pub(crate) struct MvArgs {
+    /// Source: an object such as s3://photos/draft.jpg, or a folder with --recursive
+    #[arg(value_parser = place)]
+    pub(crate) from: Place,
+    /// New name in the same bucket. If it ends with a slash, the object keeps its base name
+    #[arg(value_parser = place)]
+    pub(crate) to: Place,
+    /// Move everything in the source folder to the destination folder
+    #[arg(long, short)]
+    pub(crate) recursive: bool,
+    /// Do not overwrite existing objects
+    #[arg(long, short)]
+    pub(crate) no_clobber: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) access: AccessArgs,
+}
