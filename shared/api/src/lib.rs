@@ -8,3 +8,4 @@
 
 pub mod compression;
 pub mod error;
+pub mod typed;

@@ -16,8 +16,8 @@ pub mod json_api;
 pub mod minio_admin;
 mod own_gateway;
 mod state;
-pub mod typed;
 
+pub use cairn_api::typed;
 pub use console::{BaseUrl, Console, ConsoleSettings, ProviderSettings};
 pub use own_gateway::{OwnGateway, RequestHandler};
 pub use state::AdminState;
