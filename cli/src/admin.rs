@@ -11,7 +11,7 @@ mod compression;
 mod import;
 mod import_all;
 mod import_iam;
-mod jobs;
+pub(crate) mod jobs;
 mod kms_keys;
 mod limits;
 mod lost;

@@ -29,6 +29,7 @@ mod replication;
 mod setting;
 mod sites;
 mod usage;
+mod waiting;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -88,6 +89,7 @@ pub(crate) use replication::{
 use setting::Setting;
 pub(crate) use sites::{ConflictPolicy, FirstBuckets, SiteCommand, SiteJoinArgs, SiteOptionsArgs};
 pub(crate) use usage::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
+pub(crate) use waiting::{WaitArgs, Waiting};
 
 /// An S3-compatible object store
 #[derive(Debug, Parser)]

@@ -2,7 +2,7 @@
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use super::parse;
+use super::{WaitArgs, parse};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {
@@ -144,9 +144,8 @@ pub(crate) struct JobArgs {
     /// Prefix to write the failure report to, for example s3://reports/jobs/
     #[arg(long, value_name = "S3-URL", value_parser = parse::location)]
     pub(crate) report: Option<Location>,
-    /// Wait for the job to finish
-    #[arg(long)]
-    pub(crate) wait: bool,
+    #[command(flatten)]
+    pub(crate) waiting: WaitArgs,
 }
 
 /// A bucket, and the beginning of a key in it.

@@ -9,3 +9,4 @@
 pub mod compression;
 pub mod error;
 pub mod typed;
+pub mod jobs;

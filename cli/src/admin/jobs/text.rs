@@ -1,0 +1,156 @@
+//! Jobs and background tasks as text.
+
+use cairn_api::jobs::{Job, Task};
+use cairn_placement::amounts::{duration, rate, size};
+
+use crate::admin::printable;
+
+pub(super) fn task_line(task: &Task) -> String {
+    let Task {
+        name,
+        runs_on,
+        status,
+        done,
+        unit,
+        ..
+    } = task;
+    let (runs_on, status) = (runs_on.name(), status.name());
+    let total = task
+        .total
+        .map(|total| format!(" of {total}"))
+        .unwrap_or_default();
+    let mut line = format!("{name}\t{runs_on}\t{status}\t{done}{total} {unit}");
+    if task.failures > 0 {
+        line.push_str(&format!("\t{} failures", task.failures));
+    }
+    match (&task.last_error, &task.last_error_time) {
+        (Some(error), Some(time)) => line.push_str(&format!("\tlast error at {time}: {error}")),
+        (Some(error), None) => line.push_str(&format!("\t{error}")),
+        (None, _) => {}
+    }
+    line
+}
+
+/// Returns how far the job is.
+pub(crate) fn progress(job: &Job) -> String {
+    if let Some(bytes) = job.bytes_left {
+        let mut parts = vec![format!("{} to go", size(bytes))];
+        if job.status == "running" && bytes > 0 {
+            parts.push(rate(job.bytes_per_second as u64));
+        }
+        let end = job.seconds_left.map(duration);
+        parts.extend(end.map(|left| format!("about {left} left")));
+        return parts.join(", ");
+    }
+    let looked_at = job.objects + job.skipped + job.failures;
+    match job.expected {
+        Some(expected) if expected > 0 => {
+            let percent = (looked_at.saturating_mul(100) / expected).min(100);
+            format!("{looked_at} of {expected} objects ({percent} %)")
+        }
+        _ => format!("{looked_at} objects"),
+    }
+}
+
+pub(super) fn result(job: &Job) -> String {
+    let failures = format!("it has failed for {} objects", job.failures);
+    job.problem.clone().unwrap_or(failures)
+}
+
+pub(super) fn line(job: &Job) -> String {
+    let Job {
+        name, kind, status, ..
+    } = job;
+    let mut line = format!("{name}\t{kind}\t{status}\t{}", progress(job));
+    if job.failures > 0 {
+        line.push_str(&format!("\t{} failures", job.failures));
+    }
+    if let Some(problem) = &job.problem {
+        line.push('\t');
+        line.push_str(&printable(problem));
+    }
+    line
+}
+
+pub(super) fn lines(job: &Job) -> Vec<String> {
+    let text = |name: &str, value: &Option<String>| {
+        value
+            .as_ref()
+            .map(|value| format!("{name}\t{}", printable(value)))
+    };
+    let rate = (job.status == "running").then(|| {
+        format!(
+            "rate\t{} objects/s, {} bytes/s",
+            job.objects_per_second, job.bytes_per_second
+        )
+    });
+    let done = format!(
+        "objects\t{} done, {} bytes, {} skipped, {} failures",
+        job.objects, job.bytes, job.skipped, job.failures
+    );
+    let healed = (job.healed > 0).then(|| {
+        let list = if job.reports.is_empty() {
+            format!("`cairn admin job show {} --failures`", job.name)
+        } else {
+            "the report".to_owned()
+        };
+        format!("healed\t{} versions; {list} lists them", job.healed)
+    });
+    let specification =
+        (!job.specification.is_null()).then(|| format!("specification\t{}", job.specification));
+    let lines = [
+        Some(format!("name\t{}", job.name)),
+        Some(format!("kind\t{}", job.kind)),
+        Some(format!("status\t{}", job.status)),
+        text("gateway", &job.gateway),
+        text("submitter", &job.submitter),
+        text("submitted", &job.submitted),
+        text("last step", &job.changed),
+        text("rests until", &job.rests_until),
+        text("ended", &job.ended),
+        Some(format!("progress\t{}", progress(job))),
+        Some(done),
+        healed,
+        rate,
+        text("problem", &job.problem),
+        specification,
+    ];
+    let reports = job.reports.iter().map(|report| format!("report\t{report}"));
+    lines.into_iter().flatten().chain(reports).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::read;
+
+    #[test]
+    fn a_repair_shows_its_bytes_to_go() {
+        let answer = r#"{"name":"repair","kind":"system","status":"running","specification":null,"objects":0,"bytes":0,
+            "skipped":0,"failures":0,"bytes_left":3145728,"seconds_left":90,"objects_per_second":0.0,
+            "bytes_per_second":35000.0,"reports":[]}"#;
+        let job: Job = read(answer).unwrap();
+        assert_eq!(progress(&job), "3 MiB to go, 35 kB/s, about 1m30s left");
+    }
+
+    #[test]
+    fn a_task_shows_its_progress_and_its_last_error() {
+        let answer = r#"{"name":"disk-check","runs_on":"leader","status":"running","done":4,"total":10,"unit":"chunks",
+            "failures":2,"last_error":"no quorum","last_error_time":"2030-01-31T12:00:00.000Z"}"#;
+        let task: Task = read(answer).unwrap();
+        let line = "disk-check\tleader\trunning\t4 of 10 chunks\t2 failures\tlast error at 2030-01-31T12:00:00.000Z: no quorum";
+        assert_eq!(task_line(&task), line);
+    }
+
+    #[test]
+    fn a_line_has_the_progress_and_the_problem() {
+        let answer = r#"{"name":"copy-1","kind":"copy","status":"running","gateway":"cairn","submitter":null,
+            "specification":{},"submitted":null,"changed":null,"ended":null,"rests_until":null,"objects":40,"bytes":9,
+            "skipped":9,"failures":1,"expected":200,"objects_per_second":5.0,"bytes_per_second":1.0,
+            "problem":"SlowDown","reports":[]}"#;
+        let job: Job = read(answer).unwrap();
+        let line = "copy-1\tcopy\trunning\t50 of 200 objects (25 %)\t1 failures\tSlowDown";
+        assert_eq!(super::line(&job), line);
+        assert!(lines(&job).contains(&"rate\t5 objects/s, 1 bytes/s".to_owned()));
+    }
+}

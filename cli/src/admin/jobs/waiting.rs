@@ -1,0 +1,60 @@
+//! Waits for a job, and shows its progress.
+
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+use cairn_api::jobs::Job;
+
+use super::find;
+use crate::client::Client;
+use crate::{Fatal, console};
+
+/// The pauses between two looks at a job grow from the first to the longest, so that a short job is not waited for long.
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// A log gets a line of progress after this many looks.
+pub(super) const LOGGED_EVERY: u32 = 10;
+/// How often in a row the server may fail to respond before a job is no longer followed.
+const MISSES_MAX: u32 = 120;
+
+/// Waits until a job has ended, in whatever state, and returns the job. Meanwhile, standard error shows what `progress`
+/// returns, such as [`super::progress`]. The job does not depend on the command, so the server may be away for a while.
+///
+/// # Errors
+/// The server does not show the job to the caller, or does not come back.
+pub(crate) fn wait(
+    client: &Client,
+    name: &str,
+    mut progress: impl FnMut(&Job) -> String,
+) -> Result<Job, Fatal> {
+    let is_terminal = std::io::stderr().is_terminal();
+    let (mut looks, mut misses, mut pause) = (0_u32, 0, FIRST_PAUSE);
+    let ended = loop {
+        match find(client, name) {
+            Ok(job) if job.ended.is_some() => break Ok(job),
+            Ok(job) => {
+                (looks, misses) = (looks.wrapping_add(1), 0);
+                let text = format!("{name}: {}", progress(&job));
+                if is_terminal {
+                    console::status(text);
+                } else if looks.is_multiple_of(LOGGED_EVERY) {
+                    console::notice(text);
+                }
+            }
+            Err(error) if misses == MISSES_MAX || is_refusal(&error) => break Err(error),
+            Err(_) => misses += 1,
+        }
+        std::thread::sleep(pause);
+        pause = (2 * pause).min(LONGEST_PAUSE);
+    };
+    console::status("");
+    ended
+}
+
+/// Returns whether the server would respond in the same way again.
+fn is_refusal(error: &Fatal) -> bool {
+    let text = error.to_string();
+    ["AccessDenied:", "NoSuchJob:"]
+        .iter()
+        .any(|code| text.starts_with(code))
+}
