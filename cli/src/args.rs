@@ -8,6 +8,7 @@ mod backup_restore;
 mod bench;
 mod bucket_snapshots;
 mod codings;
+mod connection;
 mod console;
 mod cp;
 mod export;
@@ -53,9 +54,9 @@ pub(crate) use accounts::{
     KmsKeysCommand, PolicyCommand, RoleCommand,
 };
 pub(crate) use admin::{
-    AdminArgs, AdminCommand, BucketCommand, ChangeLogCommand, ClockCommand, ConnectArgs,
-    DiskCommand, LimitCommand, NewLimitArgs, NewUserArgs, NodeCommand, RestoreBucketArgs,
-    StorageClassCommand, UserCommand,
+    AdminArgs, AdminCommand, BucketCommand, ChangeLogCommand, ClockCommand, DiskCommand,
+    LimitCommand, NewLimitArgs, NewUserArgs, NodeCommand, RestoreBucketArgs, StorageClassCommand,
+    UserCommand,
 };
 pub(crate) use backup::{
     BackupCommand, BucketArgs, ListBackupsArgs, OpenTargetArgs, ReadBackupsArgs, VerifyBackupArgs,
@@ -67,8 +68,9 @@ pub(crate) use backup_restore::{ReleaseArgs, RestoreBackupArgs};
 pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use bucket_snapshots::{BucketSnapshotArgs, BucketSnapshotCommand, ScheduleArgs};
 pub(crate) use codings::{CodingCommand, SetCodingArgs};
+pub(crate) use connection::{AccessArgs, ConnectArgs};
 pub(crate) use console::ConsoleArgs;
-pub(crate) use cp::{AccessArgs, CpArgs, LsArgs, OutputArgs, Place, SyncArgs, TransferArgs};
+pub(crate) use cp::{CpArgs, LsArgs, OutputArgs, Place, SyncArgs, TransferArgs};
 pub(crate) use export::ExportArgs;
 pub(crate) use find::{DuArgs, FindArgs, SearchArgs};
 pub(crate) use format::FormatArgs;

@@ -2,10 +2,6 @@
 
 use std::path::PathBuf;
 
-use cairn_model::typed;
-use cairn_objects::Timestamp;
-use cairn_world::Clock as _;
-use cairn_world::real::RealClock;
 use clap::{Args, Parser, Subcommand};
 
 use super::parse;
@@ -102,7 +98,7 @@ pub(crate) struct NewKeyArgs {
     pub(crate) owner: KeyOwnerArgs,
     /// When the key expires: a time such as 2030-01-31T12:00:00Z, or a duration from now such as 90d. Defaults to the expiry
     /// of your own key
-    #[arg(long, value_name = "WHEN", value_parser = expiry)]
+    #[arg(long, value_name = "WHEN", value_parser = parse::expiry)]
     pub(crate) expires: Option<String>,
 }
 
@@ -111,25 +107,8 @@ pub(crate) struct ExpireKeyArgs {
     #[command(flatten)]
     pub(crate) key: KeyArgs,
     /// A time such as 2030-01-31T12:00:00Z, a duration from now such as 90d, or `never`
-    #[arg(value_parser = expiry)]
+    #[arg(value_parser = parse::expiry)]
     pub(crate) when: String,
-}
-
-/// Parses when an access key expires. Returns it as the JSON API takes it.
-fn expiry(text: &str) -> Result<String, String> {
-    let text = typed::trim(text);
-    if text == "never" || Timestamp::from_rfc3339(text).is_some() {
-        return Ok(text.to_owned());
-    }
-    // A bare number could be meant as seconds, days or a year.
-    let has_unit = text.ends_with(|c: char| c.is_ascii_alphabetic());
-    let seconds = parse::seconds(text).ok().filter(|_| has_unit);
-    let seconds = seconds
-        .ok_or("expected a time such as 2030-01-31T12:00:00Z, a duration such as 90d, or never")?;
-    let at = RealClock::new()
-        .wall()
-        .saturating_add(seconds.saturating_mul(1_000));
-    Ok(Timestamp::from_millis(at).whole_second().to_iso8601())
 }
 
 #[derive(Debug, Parser)]

@@ -14,7 +14,7 @@ use super::receipts::{ReceiptsCommand, WitnessCommand};
 use super::repair::{LostArgs, MaintenanceArgs, RepairArgs};
 use super::replication::{ReplicationArgs, TargetCommand};
 use super::usage::{AccountQuotaArgs, BucketQuotaArgs};
-use super::{FormatArgs, parse, setting};
+use super::{ConnectArgs, FormatArgs, parse, setting};
 
 #[derive(Debug, Parser)]
 pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
@@ -24,29 +24,6 @@ pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
     pub(crate) format: FormatArgs,
     #[command(subcommand)]
     pub(crate) command: C,
-}
-
-#[derive(Debug, Parser)]
-pub(crate) struct ConnectArgs {
-    /// URL of the store. Defaults to the address stored in --dir, or http://127.0.0.1:9000
-    #[arg(long, alias = "endpoint-url", global = true, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
-    pub(crate) endpoint: Option<String>,
-    /// CA certificates for HTTPS (PEM). Defaults to the self-signed certificate in --dir, or the system's trusted
-    /// certificates
-    #[arg(long, alias = "ca-bundle", global = true, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
-    pub(crate) cacert: Option<PathBuf>,
-    /// Server data directory from which the address and root credentials are read. By default, the credentials come
-    /// from `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or their `_FILE` variants), or from
-    /// `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`
-    #[arg(
-        id = "data_dir",
-        long = "dir",
-        global = true,
-        value_name = "DIR",
-        env = "CAIRN_DIR",
-        value_parser = setting::path()
-    )]
-    pub(crate) dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -198,7 +175,7 @@ pub(crate) struct RestoreBucketArgs {
     pub(crate) bucket: String,
     /// Point in time, for example 2026-12-22T16:25:03Z or 2026-12-22T17:25:03+01:00. An HTTP date or Unix time in
     /// seconds also works
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, visible_alias = "time", value_name = "TIME", value_parser = parse::time_or_any_number)]
     pub(crate) to: String,
     /// Restore only keys with this prefix
     #[arg(long, default_value = "")]
@@ -307,7 +284,7 @@ pub(crate) struct KeepChangesArgs {
     #[arg(long, value_name = "N")]
     pub(crate) changes: Option<u64>,
     /// How long to keep changes, such as 14d, at most 366d. 0 selects the default
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| cairn_model::typed::seconds(text, 86_400))]
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| parse::duration_in(text, 86_400))]
     pub(crate) time: Option<u64>,
 }
 

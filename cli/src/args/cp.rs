@@ -7,8 +7,7 @@ use cairn_transfer::{HeaderList, NameFilter, NameRule, ObjectName};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
 use ureq::http::HeaderName;
 
-use super::setting::{self, Setting};
-use super::{ConnectArgs, parse};
+use super::{AccessArgs, parse, setting};
 
 #[derive(Debug, Parser)]
 pub(crate) struct CpArgs {
@@ -60,25 +59,6 @@ pub(crate) struct LsArgs {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) access: AccessArgs,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct AccessArgs {
-    /// Read the bucket as it was at this time, for example 2026-03-01T12:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = setting::word())]
-    pub(crate) as_of: Option<String>,
-    #[command(flatten)]
-    pub(crate) store: ConnectArgs,
-    /// aws-cli profile to take the credentials, endpoint and CA certificates from. Defaults to `AWS_PROFILE`, or
-    /// `default`
-    #[arg(long, value_name = "NAME")]
-    pub(crate) profile: Option<String>,
-    /// Retry a request if its connection is idle for this long
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = Setting(parse::seconds))]
-    pub(crate) timeout: u64,
-    /// Keep retrying a failed request for this long
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = Setting(parse::seconds))]
-    pub(crate) retry_for: u64,
 }
 
 #[derive(Debug, Args)]

@@ -5,7 +5,8 @@ use cairn_transfer::{CatalogQuery, ObjectName};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Parser};
 
-use super::cp::{AccessArgs, listed_prefix};
+use super::cp::listed_prefix;
+use super::{AccessArgs, parse};
 
 #[derive(Debug, Parser)]
 pub(crate) struct FindArgs {
@@ -56,10 +57,10 @@ pub(crate) struct SearchArgs {
     #[arg(long, value_name = "SIZE", value_parser = typed::size)]
     max_size: Option<u64>,
     /// Only objects written at or after this time, such as 2026-03-01 or 2026-03-01T12:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = filled())]
+    #[arg(long, value_name = "TIME", value_parser = parse::time)]
     after: Option<String>,
     /// Only objects written before this time
-    #[arg(long, value_name = "TIME", value_parser = filled())]
+    #[arg(long, value_name = "TIME", value_parser = parse::time)]
     before: Option<String>,
     /// Only objects in this storage class
     #[arg(long, value_name = "CLASS", value_parser = filled())]

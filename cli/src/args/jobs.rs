@@ -106,7 +106,7 @@ pub(crate) enum Operation {
         #[command(flatten)]
         job: JobArgs,
         /// Point in time, for example 2026-12-22T16:25:03Z
-        #[arg(long, value_name = "TIME")]
+        #[arg(long, visible_alias = "to", value_name = "TIME", value_parser = parse::time)]
         time: String,
     },
     /// Read objects in full and verify their checksums

@@ -1,5 +1,7 @@
 //! Parsers for the values of options.
 
+mod times;
+
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use cairn_placement::DomainLevel;
 use cairn_rpc::quic::{Role, Roles, TcpPort};
 
 use super::jobs::Location;
+pub(super) use times::{duration, duration_in, expiry, time, time_or_any_number};
 
 /// Parses an erasure code such as `4+2`.
 pub(super) fn coding(text: &str) -> Result<Coding, String> {
@@ -66,7 +69,7 @@ pub(super) fn issue(text: &str) -> Result<TokenRequest, String> {
 
 /// Parses a duration in whole units of `unit` seconds. `name` is the plural of the unit, for messages.
 fn whole(text: &str, unit: u64, name: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
-    let seconds = typed::seconds(text, unit)?;
+    let seconds = duration_in(text, unit)?;
     let count = seconds / unit;
     if seconds % unit != 0 || !range.contains(&count) {
         let (first, last) = range.into_inner();
@@ -83,11 +86,6 @@ pub(super) fn leave(text: &str) -> Result<u64, String> {
 /// Parses how long a token is valid, in hours.
 pub(super) fn token_hours(text: &str) -> Result<u64, String> {
     whole(text, 3_600, "hours", 1..=168)
-}
-
-/// Parses a number of seconds.
-pub(super) fn seconds(text: &str) -> Result<u64, String> {
-    typed::seconds(text, 1)
 }
 
 /// Parses the length of the parts of a multipart upload.

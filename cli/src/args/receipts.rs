@@ -31,7 +31,7 @@ pub(crate) enum ReceiptsCommand {
         #[arg(long, value_name = "BUCKET", value_parser = setting::word())]
         to: String,
         /// Interval between checkpoints. Initially 10s
-        #[arg(long, value_name = "TIME", value_parser = Setting(parse::seconds))]
+        #[arg(long, value_name = "TIME", value_parser = Setting(parse::duration))]
         every: Option<u64>,
         /// Retention of log entries in days. Initially 0, which keeps entries forever
         #[arg(long, value_name = "DAYS", value_parser = Setting(parse::days))]
@@ -136,7 +136,7 @@ pub(crate) struct GetReceiptArgs {
     #[arg(long, group = "proof", value_name = "FILE", value_parser = setting::path())]
     pub(crate) extends: Option<PathBuf>,
     /// How long to wait for the receipt to become available
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = Setting(parse::seconds))]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = Setting(parse::duration))]
     pub(crate) wait: u64,
     /// Work offline from a local copy of the log bucket, made with `aws s3 sync`
     #[arg(long, value_name = "DIR", conflicts_with = "wait", value_parser = setting::path())]

@@ -48,7 +48,7 @@ pub(crate) struct MaintenanceArgs {
 
 /// Parses a duration. A number alone counts hours.
 fn seconds(text: &str) -> Result<u64, String> {
-    typed::seconds(text, HOUR)
+    super::parse::duration_in(text, HOUR)
 }
 
 fn rate(text: &str) -> Result<String, String> {

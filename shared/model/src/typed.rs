@@ -7,7 +7,7 @@ mod address;
 mod amounts;
 
 pub use address::listen_address;
-pub use amounts::{percent, seconds, size};
+pub use amounts::{could_mean_months, interval, percent, seconds, size};
 
 /// Removes invisible characters from both ends of a text.
 ///

@@ -29,16 +29,10 @@ pub(crate) struct Schedule {
 /// A text without a unit or with an ambiguous unit, and a time that is out of range.
 pub fn parse_interval(text: &str) -> Result<u64, String> {
     let text = typed::trim(text);
-    let mut units = text.split(|letter: char| !letter.is_ascii_alphabetic());
-    if units.any(|unit| unit == "M") {
-        return Err(
-            "M could mean minutes or months: write 30d for a month, or 1m for a minute".into(),
-        );
-    }
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err("an interval needs a unit, as in 12h or 1d".to_owned());
     }
-    let seconds = typed::seconds(text, 1)?;
+    let seconds = typed::interval(text)?;
     if !INTERVALS.contains(&seconds) {
         return Err("an interval is between 1m and 366d".to_owned());
     }

@@ -80,6 +80,34 @@ pub fn seconds(text: &str, unit: u64) -> Result<u64, String> {
     }
 }
 
+/// Whether a duration has the unit `M`, which stands for months in many tools. [`seconds`] reads it as minutes.
+#[must_use]
+pub fn could_mean_months(text: &str) -> bool {
+    let mut units = text.split(|letter: char| !letter.is_ascii_alphabetic());
+    units.any(|unit| unit == "M")
+}
+
+/// Reads the interval of a schedule, and returns its seconds. A number alone counts seconds.
+///
+/// # Errors
+/// What [`seconds`] refuses, and the unit `M`: a schedule that runs every minute instead of every month soon deletes
+/// all that it was meant to keep.
+///
+/// ```
+/// use cairn_model::typed::interval;
+/// assert_eq!(interval("1m"), Ok(60));
+/// assert!(interval("1M").is_err());
+/// ```
+pub fn interval(text: &str) -> Result<u64, String> {
+    if could_mean_months(text) {
+        return Err(
+            "M is ambiguous, as it could mean minutes or months: write 30d for a month, or 1m for a minute"
+                .to_owned(),
+        );
+    }
+    seconds(text, 1)
+}
+
 /// Reads a percentage such as `0.5` or `20 %`.
 ///
 /// # Errors

@@ -228,7 +228,7 @@ pub(crate) async fn put_schedule(
     let snapshots = BucketSnapshots::open(&gateway.service, &origin, &bucket, None).await?;
     let ScheduleDocument { every, keep } =
         json::read(&document, "a schedule").map_err(ApiError::invalid)?;
-    let every = typed::seconds(&every.unwrap_or_default(), 1).map_err(ApiError::invalid)?;
+    let every = typed::interval(&every.unwrap_or_default()).map_err(ApiError::invalid)?;
     let schedule = snapshots
         .put_schedule(every, keep.unwrap_or_default())
         .await?;
