@@ -199,6 +199,18 @@ pub const CAS_MISSING_LEN_MAX: u64 = 128 * KIB;
 pub const CAS_OBJECT_CHUNKS_MAX: usize = 10_000;
 /// Maximum body of a `/cas/objects` request.
 pub const CAS_OBJECT_LEN_MAX: u64 = 2 * MIB;
+/// Minimum length of the blocks whose sums a client asks for. It limits the length of the sums.
+pub const SUMMED_BLOCK_LEN_MIN: usize = 512;
+/// Maximum length of these blocks.
+pub const SUMMED_BLOCK_LEN_MAX: usize = 64 << 10;
+/// Maximum length of a patch, and of the chunk that a gateway builds from it in memory.
+pub const PATCH_LEN_MAX: u64 = CHUNK_LEN_DEFAULT;
+/// The stored chunks from which one patch copies.
+pub const PATCH_SOURCES_MAX: usize = 16;
+/// Instructions per patch.
+pub const PATCH_INSTRUCTIONS_MAX: usize = 16_384;
+/// The bytes that a gateway reads for one patch: in each source, from the first copied byte to the last.
+pub const PATCH_READ_LEN_MAX: u64 = CHUNK_LEN_MAX;
 /// Bytes of a chunk in one gRPC message.
 pub const GRPC_FRAME_LEN: u64 = 256 * KIB;
 /// gRPC streams of one gateway that need no token: those of reflection and health.

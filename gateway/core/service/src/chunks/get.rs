@@ -52,6 +52,23 @@ impl Service {
         hash: Sha256,
         read: &ReadChunk,
     ) -> Result<(ChunkInfo, Option<ReadBody>), ChunkError> {
+        let (info, body) = self.open_chunk(user, hash, read).await?;
+        let length = body.as_ref().map_or(0, ReadBody::left);
+        self.traffic.sent.add(length);
+        Ok((info, body))
+    }
+
+    /// Like [`Service::get_chunk`], for bytes that the gateway uses itself. They do not count as sent.
+    ///
+    /// # Errors
+    /// As [`Service::get_chunk`].
+    #[boxed]
+    pub async fn open_chunk(
+        &self,
+        user: &User,
+        hash: Sha256,
+        read: &ReadChunk,
+    ) -> Result<(ChunkInfo, Option<ReadBody>), ChunkError> {
         // The session is entered before the row is read, so that the incarnation in the row stays until the read ends.
         let session = self.enter().await?;
         let row = self.find_chunk(user.domain, hash).await?;
@@ -64,7 +81,6 @@ impl Service {
         let reader = Reader::of_chunk(&self.path, session, row, range);
         let body = ReadBody::open(&self.path, reader, length).await;
         let body = body.map_err(error::of_read)?;
-        self.traffic.sent.add(length);
         Ok((info, Some(body)))
     }
 
