@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use cairn_api::catalog::{CatalogEntry, CatalogFolder, CatalogPage};
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_placement::amounts;
-use cairn_transfer::{
-    CatalogEntry, CatalogFolder, CatalogPage, CatalogQuery, RemoteStore, TransferOutput as _,
-};
-use serde_json::{Value, json};
+use cairn_transfer::{CatalogQuery, RemoteStore, TransferOutput as _};
+use serde_json::json;
 
 use super::connection::SignedLine;
 use super::ls::print;
@@ -100,13 +99,12 @@ fn entry_line(entry: &CatalogEntry, is_json: bool) -> String {
     if is_json {
         return format!("{}\n", json!(entry));
     }
-    let is_marker = entry.others.get("delete_marker") == Some(&Value::Bool(true));
-    let size = if is_marker {
+    let size = if entry.delete_marker == Some(true) {
         "DEL".to_owned()
     } else {
         entry.size.to_string()
     };
-    let version = entry.others.get("version_id").and_then(Value::as_str);
+    let version = entry.version_id.as_ref();
     let version = version.map(|id| format!("\t{id}")).unwrap_or_default();
     format!(
         "{}\t{size}\ts3://{}/{}{version}\n",

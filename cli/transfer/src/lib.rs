@@ -35,7 +35,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 pub use attributes::WantedAttributes;
-pub use catalog::{CatalogEntry, CatalogFolder, CatalogPage, CatalogQuery};
+pub use catalog::CatalogQuery;
 pub use filter::{NameFilter, NameRule};
 pub use folder::FolderOptions;
 pub use listing::{ListedBucket, ListedObject, ListingPage};

@@ -6,7 +6,8 @@
 //! Programs depend on the names and types of the fields. A new field of a response needs `#[serde(default)]`, because
 //! the command line also talks to servers of earlier releases. Only requests refuse unknown fields.
 
+pub mod catalog;
 pub mod compression;
 pub mod error;
-pub mod typed;
 pub mod jobs;
+pub mod typed;

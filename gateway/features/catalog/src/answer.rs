@@ -1,17 +1,17 @@
 //! Writes the answer to a request.
 
+use cairn_api::catalog as api;
 use cairn_objects::{S3Error, Timestamp, VersionId};
 use cairn_s3::object_headers::DEFAULT_CONTENT_TYPE;
 use cairn_service::storage_classes;
 use cairn_wire::metadata::CatalogEntry;
-use serde_json::{Map, Value, json};
 
 use crate::progress::SearchPage;
 use crate::search::SearchCall;
 use crate::{ListedName, ObjectDetails};
 
 impl SearchCall<'_> {
-    pub(crate) async fn answer(&self, page: SearchPage) -> Result<Value, S3Error> {
+    pub(crate) async fn answer(&self, page: SearchPage) -> Result<api::CatalogPage, S3Error> {
         let request = self.request;
         let mut entries = Vec::new();
         for of_bucket in page.entries.chunk_by(have_same_bucket) {
@@ -20,19 +20,25 @@ impl SearchCall<'_> {
                 entries.push(self.entry(entry, details.next().unwrap_or_default()));
             }
         }
-        let folders = page.folders.iter().map(|(name, sum)| {
-            json!({ "bucket": name.bucket, "prefix": name.prefix, "count": sum.count, "bytes": sum.length })
-        });
-        Ok(json!({
-            "entries": entries,
-            "folders": folders.collect::<Value>(),
-            "total_count": request.counts.then_some(page.total.count),
-            "total_bytes": request.counts.then_some(page.total.length),
-            "scanned": page.scanned,
-            "importing": page.importing,
-            "complete": page.is_complete,
-            "token": page.next.map(|token| token.to_text(&request.parameters)),
-        }))
+        let folders = page
+            .folders
+            .into_iter()
+            .map(|(name, sum)| api::CatalogFolder {
+                bucket: name.bucket,
+                prefix: name.prefix,
+                count: sum.count,
+                bytes: sum.length,
+            });
+        Ok(api::CatalogPage {
+            entries,
+            folders: folders.collect(),
+            total_count: request.counts.then_some(page.total.count),
+            total_bytes: request.counts.then_some(page.total.length),
+            scanned: page.scanned,
+            importing: page.importing,
+            complete: page.is_complete,
+            token: page.next.map(|token| token.to_text(&request.parameters)),
+        })
     }
 
     fn version_id(&self, entry: &CatalogEntry) -> Option<VersionId> {
@@ -61,55 +67,35 @@ impl SearchCall<'_> {
         Ok(Vec::new())
     }
 
-    fn entry(&self, entry: &CatalogEntry, details: ObjectDetails) -> Map<String, Value> {
-        let mut members = Map::new();
-        let mut set = |name: &str, value: Value| members.insert(name.to_owned(), value);
-        set("bucket", entry.rank().bucket.into());
-        set("key", entry.rank().key.into());
-        set("size", entry.length.into());
-        set(
-            "modified",
-            Timestamp::from_millis(entry.modified_ms)
-                .to_iso8601()
-                .into(),
-        );
-        if !entry.delete_marker {
-            set("etag", entry.etag.as_str().into());
-            set(
-                "storage_class",
-                storage_classes::shown(&entry.storage_class).into(),
-            );
-        }
-        if let Some(id) = self.version_id(entry) {
-            set("version_id", id.to_string().into());
-        }
-        if self.request.query.versions {
-            set("latest", entry.latest.into());
-            set("delete_marker", entry.delete_marker.into());
-        }
-        if let Some(headers) = details.headers {
-            set(
-                "content_type",
-                headers
-                    .content_type
-                    .as_deref()
-                    .unwrap_or(DEFAULT_CONTENT_TYPE)
-                    .into(),
-            );
-            set("metadata", headers.metadata.into_iter().collect());
-        }
-        if !details.sha256.is_empty() {
-            set("sha256", hex::encode(details.sha256).into());
-        }
-        if let Some(tags) = details.tags {
-            set(
-                "tags",
+    fn entry(&self, entry: &CatalogEntry, details: ObjectDetails) -> api::CatalogEntry {
+        let is_object = !entry.delete_marker;
+        let has_versions = self.request.query.versions;
+        let content_type = details.headers.as_ref().map(|headers| {
+            let stored = headers.content_type.as_deref();
+            stored.unwrap_or(DEFAULT_CONTENT_TYPE).to_owned()
+        });
+        api::CatalogEntry {
+            bucket: entry.rank().bucket.to_owned(),
+            key: entry.rank().key.to_owned(),
+            size: entry.length,
+            modified: Timestamp::from_millis(entry.modified_ms).to_iso8601(),
+            etag: is_object.then(|| entry.etag.clone()),
+            storage_class: is_object
+                .then(|| storage_classes::shown(&entry.storage_class).to_owned()),
+            version_id: self.version_id(entry).map(|id| id.to_string()),
+            latest: has_versions.then_some(entry.latest),
+            delete_marker: has_versions.then_some(entry.delete_marker),
+            content_type,
+            metadata: details
+                .headers
+                .map(|headers| headers.metadata.into_iter().collect()),
+            tags: details.tags.map(|tags| {
                 tags.iter()
-                    .map(|tag| (tag.key.as_str(), tag.value.as_str()))
-                    .collect(),
-            );
+                    .map(|tag| (tag.key.clone(), tag.value.clone()))
+                    .collect()
+            }),
+            sha256: (!details.sha256.is_empty()).then(|| hex::encode(&details.sha256)),
         }
-        members
     }
 }
 

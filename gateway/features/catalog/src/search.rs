@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_api::catalog::CatalogPage;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::Origin;
@@ -14,7 +15,6 @@ use cairn_service::BucketAccess;
 use cairn_service::buckets::ListBuckets;
 use cairn_service::objects::{Version, check_time};
 use cairn_wire::metadata::FindObjects;
-use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use crate::paused::SearchOwner;
@@ -39,7 +39,11 @@ impl Catalog {
     /// `AccessDenied`, `NoSuchBucket`, `SlowDown`, `ServiceUnavailable`; `InvalidArgument` for a time that the bucket
     /// does not know; `NotImplemented` below the feature level of the catalog.
     #[boxed]
-    pub async fn search(&self, origin: &Origin, request: &SearchRequest) -> Result<Value, S3Error> {
+    pub async fn search(
+        &self,
+        origin: &Origin,
+        request: &SearchRequest,
+    ) -> Result<CatalogPage, S3Error> {
         let views = &self.service.path.views;
         views
             .require_level(LEVEL_OF_CATALOG, "Searches", "the catalog")

@@ -21,7 +21,8 @@ const BUCKETS: [&str; 2] = ["one", "two"];
 async fn ask(gateway: &TestGateway, catalog: &Catalog, query: &str) -> Result<Value, S3Error> {
     let request =
         SearchRequest::parse(&Query::parse(query)?, None, Timestamp::from_millis(1 << 42))?;
-    catalog.search(&gateway.root().await, &request).await
+    let page = catalog.search(&gateway.root().await, &request).await?;
+    Ok(json!(page))
 }
 
 /// Writes and deletes objects whose other attributes follow from their lengths. Returns the times of the changes.

@@ -37,6 +37,7 @@ struct Description;
 /// The descriptions of the modules with handlers.
 const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     // One line for each module.
+    super::catalog::Description::openapi,
     super::compression::Description::openapi,
 ];
 

@@ -1,0 +1,84 @@
+//! The results of a search in the catalog.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// An object, a version or a delete marker that matches. The search decides which optional fields it has.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct CatalogEntry {
+    /// The bucket.
+    pub bucket: String,
+    /// The key.
+    pub key: String,
+    /// The length in bytes.
+    pub size: u64,
+    /// When it was written.
+    #[schema(format = DateTime)]
+    pub modified: String,
+    /// The ETag. A delete marker has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
+    /// The storage class. A delete marker has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_class: Option<String>,
+    /// The version, with `versions` or `as_of`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version_id: Option<String>,
+    /// Whether it is the current version, with `versions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latest: Option<bool>,
+    /// Whether it is a delete marker, with `versions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delete_marker: Option<bool>,
+    /// The content type, with `details`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content_type: Option<String>,
+    /// The user metadata, with `details`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<BTreeMap<String, String>>,
+    /// The tags, with `details`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tags: Option<BTreeMap<String, String>>,
+    /// The SHA-256 of the content in hexadecimal, with `details` and if the store knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<String>,
+}
+
+/// The sum of the matches with a prefix.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CatalogFolder {
+    /// The bucket.
+    pub bucket: String,
+    /// The prefix.
+    pub prefix: String,
+    /// The number of matches.
+    pub count: u64,
+    /// Their length.
+    pub bytes: u64,
+}
+
+/// What one request of a search has found.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CatalogPage {
+    /// The next matches.
+    pub entries: Vec<CatalogEntry>,
+    /// The next folders, with `group`.
+    pub folders: Vec<CatalogFolder>,
+    /// The number of all matches so far, if the search counts.
+    #[schema(required)]
+    pub total_count: Option<u64>,
+    /// Their length.
+    #[schema(required)]
+    pub total_bytes: Option<u64>,
+    /// The objects that this request has looked at.
+    pub scanned: u64,
+    /// Buckets of which only the imported objects were searched.
+    pub importing: Vec<String>,
+    /// Whether the totals are final, and the page is full or the last one.
+    pub complete: bool,
+    /// Continues the search. It is null at the end.
+    #[schema(required)]
+    pub token: Option<String>,
+}
