@@ -49,6 +49,11 @@ const LOG_TARGET: &str = "cairn_metadata::mirror";
 /// The lock file on each disk of a mirror.
 const LOCK: &str = "mirror-lock";
 
+/// Names a disk in the log. A simulated disk has no directory.
+fn directory_of(disk: &dyn Disk) -> String {
+    disk.path("").unwrap_or_default().display().to_string()
+}
+
 /// Why the metadata could not be opened. Except after [`MirrorError::Io`], no copy was overwritten.
 #[derive(Debug, thiserror::Error)]
 pub enum MirrorError {
@@ -209,7 +214,7 @@ pub fn open(
                 others.push(Arc::new(replica));
             }
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, ?disk, %error, "this disk gets no copy of the metadata");
+                tracing::error!(target: LOG_TARGET, disk = directory_of(disk.as_ref()), %error, "this disk gets no copy of the metadata");
             }
         }
     }
@@ -268,7 +273,7 @@ fn read_superblocks(
     for (at, disk) in disks.iter().enumerate() {
         let one = Found::on(disk.as_ref(), &folders.log);
         if let Err(error) = &one {
-            tracing::error!(target: LOG_TARGET, ?disk, %error, "this disk cannot be read, so its copy of the metadata is not used");
+            tracing::error!(target: LOG_TARGET, disk = directory_of(disk.as_ref()), %error, "this disk cannot be read, so its copy of the metadata is not used");
         } else {
             readable.push(at);
         }
@@ -307,7 +312,7 @@ fn source(
         match end {
             Ok(end) => best = best.max(Some((is_readable, end, Reverse(at)))),
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, ?disk, error, "the metadata here is damaged");
+                tracing::error!(target: LOG_TARGET, disk = directory_of(disk.as_ref()), error, "the metadata here is damaged");
                 why = error;
             }
         }
