@@ -226,7 +226,7 @@ async fn a_disk_that_works_is_not_given_up_by_mistake() {
     let refused = async |disk: &str, how: &'static str| {
         let target = format!("/v1/disks/{}/leave", disk.repeat(16));
         let got = site.call_as("root", Method::POST, &target, &[], how).await;
-        got.text().contains("its node calls it ready")
+        got.text().contains("its node reports it as ready")
     };
     assert!(refused("07", r#"{"lost":true}"#).await);
     assert!(!refused("07", r#"{"lost":true,"force":true}"#).await);

@@ -72,7 +72,7 @@ impl ClusterControl<'_> {
             .views
             .require_level(
                 LEVEL_OF_LIFECYCLE,
-                "Codings of storage classes",
+                "Erasure-coding schemes of storage classes",
                 "setting one",
             )
             .await?;
@@ -128,7 +128,8 @@ impl ClusterControl<'_> {
                 refusal: Refusal::TooMany,
                 ..
             } => invalid(
-                "too many storage classes have a coding, or wait for their recoding".to_owned(),
+                "too many storage classes have an erasure-coding scheme, or wait to be re-encoded"
+                    .to_owned(),
             ),
             CommitError::Refused {
                 refusal: Refusal::RowChanged | Refusal::TooSoon | Refusal::DeletionFrozen,
@@ -150,7 +151,7 @@ impl ClusterControl<'_> {
 /// Checks that the partitions of the cluster have a disk for each shard, and that a class keeps some protection.
 fn check(name: &str, coding: Option<Coding>, standard: Coding) -> Result<(), S3Error> {
     if name == STANDARD {
-        let message = "`cairn admin coding set` changes the coding of STANDARD";
+        let message = "`cairn admin coding set` changes the erasure-coding scheme of STANDARD";
         return Err(invalid(message.to_owned()));
     }
     let Some(coding) = coding else {

@@ -119,7 +119,11 @@ impl ClusterControl<'_> {
         if !self.read_cluster().await?.partitions.is_empty() {
             let views = &self.path.views;
             views
-                .require_level(LEVEL_OF_POOLS, "Changes of codings", "changing one")
+                .require_level(
+                    LEVEL_OF_POOLS,
+                    "Changes of erasure-coding schemes",
+                    "changing one",
+                )
                 .await?;
         }
         let storage_class = storage_class::parse(&change.class)?;
@@ -204,7 +208,7 @@ fn check_kind(cluster: &wire::ClusterAnswer, disk: DiskId, kind: DiskKind) -> Re
         let coding = user.coding?.read()?;
         spread_of(rule)?.check(&others, coding.shards()).err()?;
         Some(format!(
-            "{} would have too few disks of the kind {} for {coding}. Add one, or change that coding first",
+            "{} would have too few disks of the kind {} for {coding}. Add one, or change that scheme first",
             user.storage_class,
             before.name()
         ))

@@ -29,8 +29,8 @@ pub enum Obstacle {
     NoSuchNode,
     /// The disk is to be given up, but it works.
     #[error(
-        "The disk works: its node calls it ready. A lost disk can never be used again. \
-        Run `cairn admin disk leave` to empty the disk, or `cairn admin disk lost --force` to give it up."
+        "The disk works: its node reports it as ready. A lost disk can never be used again. \
+        Run `cairn admin disk leave` to drain the disk, or `cairn admin disk lost --force` to declare it lost."
     )]
     DiskWorks,
     /// The disk was marked as lost before.
@@ -64,8 +64,8 @@ pub enum Obstacle {
     NodeHasDisks(usize),
     /// The node does not answer, and has disks that are not lost.
     #[error(
-        "The node still has {disks} of the cluster's disks, and does not answer. Start it and drain its disks. If it is \
-        gone for good, run `cairn admin node lost {node:016x}`, which cannot be undone."
+        "The node still has {disks} of the cluster's disks, and does not respond. Start it and drain its disks. If it is \
+        permanently gone, run `cairn admin node lost {node:016x}`, which cannot be undone."
     )]
     SilentNodeHasDisks {
         /// The node.
@@ -87,14 +87,14 @@ pub enum Obstacle {
     NodeIsLost(usize),
     /// The node is to be declared lost, but it may run.
     #[error(
-        "The node runs, or has not been silent for ten seconds yet. A lost node and its disks can never be used again. \
+        "The node runs, or has not been unresponsive for ten seconds yet. A lost node and its disks can never be used again. \
         Drain a node that works with `cairn admin disk leave`. Otherwise stop it, and repeat this command."
     )]
     NodeRuns,
     /// The node is to be declared lost, while some data cannot be read.
     #[error(
         "Some data cannot be read now, as `cairn admin repair` shows, and may need the disks of this node. Try to bring \
-        the node or its disks back. `cairn admin node lost {0:016x} --force` gives that data up for good."
+        the node or its disks back. `cairn admin node lost {0:016x} --force` abandons that data permanently."
     )]
     DataMayNeedNode(u64),
     /// The cluster is below the feature level of lost nodes.
@@ -105,7 +105,7 @@ pub enum Obstacle {
     NodeLossNeedsLevel,
     /// The node has no disks that a maintenance could concern.
     #[error(
-        "The node has no disks, so it needs no maintenance: nothing is rebuilt while it is away."
+        "The node has no disks, so it needs no maintenance: nothing is rebuilt while it is offline."
     )]
     NodeHasNoDisks,
     /// No other node has the metadata.

@@ -86,8 +86,8 @@ impl ClusterControl<'_> {
     pub async fn repair_info(&self) -> Result<RepairInfo, S3Error> {
         self.cluster_info().await?.repair.ok_or_else(|| {
             S3Error::not_implemented(
-                "The leading metadata node runs 0.1.0 or older. `cairn admin cluster` shows what it knows about \
-                 missing shards. Until it is upgraded, the state of the repair",
+                "The metadata leader runs 0.1.0 or older. `cairn admin cluster` shows what it knows about \
+                 missing shards. Until it is upgraded, the repair status",
             )
         })
     }

@@ -64,7 +64,7 @@ impl ClusterControl<'_> {
     pub async fn change_repair(&self, change: RepairChange) -> Result<RepairInfo, S3Error> {
         let command = Command::PutRepairSettings(change.command()?);
         let views = &self.path.views;
-        let level = views.require_level(LEVEL_OF_GROWTH, "Settings of the repair", "changing them");
+        let level = views.require_level(LEVEL_OF_GROWTH, "Repair settings", "changing them");
         level.await?;
         let session = self.enter().await?;
         session.propose(command).await.map_err(error::of_commit)?;
@@ -82,12 +82,12 @@ impl ClusterControl<'_> {
         seconds: Option<u64>,
     ) -> Result<RepairInfo, ClusterError> {
         let duration_ms = match seconds {
-            Some(seconds) => millis("A maintenance", seconds, DURATION_MS_MIN)?,
+            Some(seconds) => millis("A maintenance window", seconds, DURATION_MS_MIN)?,
             None => 0,
         };
         let views = &self.path.views;
-        let what = "Announcements of maintenance";
-        let level = views.require_level(LEVEL_OF_GROWTH, what, "making one");
+        let what = "Maintenance windows";
+        let level = views.require_level(LEVEL_OF_GROWTH, what, "setting one");
         level.await?;
         let cluster = self.read_cluster().await?;
         let is_member = cluster.nodes.iter().any(|row| row.node == node);
@@ -129,7 +129,11 @@ impl RepairChange {
             BeginAfter::Never => Ok(u64::MAX),
             BeginAfter::Seconds(seconds) => {
                 let least = limits::REPAIR_BEGIN_AFTER_MS_MIN;
-                millis("The wait for a silent disk", seconds, least)
+                millis(
+                    "The delay before an offline disk is rebuilt",
+                    seconds,
+                    least,
+                )
             }
         });
         let command = wire::PutRepairSettings {
@@ -157,6 +161,6 @@ fn millis(what: &str, seconds: u64, least_ms: u64) -> Result<u64, S3Error> {
     }
     let least = amounts::duration(least_ms / 1_000);
     let most = amounts::duration(limits::REPAIR_DURATION_MS_MAX / 1_000);
-    let message = format!("{what} takes from {least} to {most}.");
+    let message = format!("{what} can range from {least} to {most}.");
     Err(S3Error::because(Code::InvalidArgument, message))
 }
