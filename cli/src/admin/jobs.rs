@@ -10,7 +10,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 pub(crate) use self::text::progress;
-pub(crate) use self::waiting::wait;
+pub(crate) use self::waiting::{poll, wait};
 use super::{Client, usage};
 use crate::args::{JobArgs, JobCommand, Keys, Location, Operation, Versions, Waiting};
 use crate::client::read;

@@ -7,7 +7,7 @@ pub(crate) struct WaitArgs {
     /// Wait for the job to finish, and show its progress
     #[arg(long, conflicts_with = "no_wait")]
     wait: bool,
-    /// Print the job name and return without waiting. Follow the job with `cairn admin job show`
+    /// Return without waiting. The job continues in the background
     #[arg(long, visible_alias = "detach")]
     no_wait: bool,
 }

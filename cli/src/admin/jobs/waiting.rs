@@ -1,6 +1,7 @@
 //! Waits for a job, and shows its progress.
 
 use std::io::IsTerminal as _;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use cairn_api::jobs::Job;
@@ -27,14 +28,26 @@ pub(crate) fn wait(
     name: &str,
     mut progress: impl FnMut(&Job) -> String,
 ) -> Result<Job, Fatal> {
+    poll(|| {
+        let job = find(client, name)?;
+        Ok(match job.ended {
+            Some(_) => ControlFlow::Break(job),
+            None => ControlFlow::Continue(format!("{name}: {}", progress(&job))),
+        })
+    })
+}
+
+/// As [`wait`], for background work that has no job of its own. `look` returns the result, or else the progress.
+pub(crate) fn poll<T>(
+    mut look: impl FnMut() -> Result<ControlFlow<T, String>, Fatal>,
+) -> Result<T, Fatal> {
     let is_terminal = std::io::stderr().is_terminal();
     let (mut looks, mut misses, mut pause) = (0_u32, 0, FIRST_PAUSE);
     let ended = loop {
-        match find(client, name) {
-            Ok(job) if job.ended.is_some() => break Ok(job),
-            Ok(job) => {
+        match look() {
+            Ok(ControlFlow::Break(result)) => break Ok(result),
+            Ok(ControlFlow::Continue(text)) => {
                 (looks, misses) = (looks.wrapping_add(1), 0);
-                let text = format!("{name}: {}", progress(&job));
                 if is_terminal {
                     console::status(text);
                 } else if looks.is_multiple_of(LOGGED_EVERY) {
