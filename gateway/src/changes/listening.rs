@@ -226,7 +226,7 @@ mod tests {
         let keys: Vec<bool> = lines.lines().map(|line| line.contains("jpg")).collect();
         assert_eq!(keys, [true, true], "{lines}");
         assert!(
-            lines.contains("in%2Fa.jpg") && lines.contains("in%2Fc.jpg"),
+            lines.contains("in/a.jpg") && lines.contains("in/c.jpg"),
             "{lines}"
         );
     }

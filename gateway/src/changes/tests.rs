@@ -320,6 +320,6 @@ async fn clients_of_minio_listen_for_events_of_a_bucket() {
     put(&site, "in/b").await;
     let event = next(2).await;
     assert_eq!(event["Records"][0]["eventName"], "s3:ObjectCreated:Put");
-    assert_eq!(event["Records"][0]["s3"]["object"]["key"], "in%2Fb");
+    assert_eq!(event["Records"][0]["s3"]["object"]["key"], "in/b");
     assert_eq!(next(6).await["Records"], Value::Null, "a sign of life");
 }

@@ -3,12 +3,11 @@
 //! | | notifications | here |
 //! |---|---|---|
 //! | name of the event | `ObjectCreated:Put` | `s3:ObjectCreated:Put` |
-//! | slashes in keys | `a/b` | `a%2Fb` |
+//! | keys | URL-encoded: `a+b/c` | as they are: `a b/c` |
 //! | buckets | | `s3:BucketCreated:*`, `s3:BucketRemoved:*` |
 
 use bytes::Bytes;
 use cairn_objects::Timestamp;
-use cairn_objects::settings::encoded_key;
 use cairn_wire::metadata::{ChangeEvent, ChangeRecord};
 use serde_json::{Value, json};
 
@@ -47,8 +46,7 @@ impl Listened {
             members.insert("eventName".to_owned(), json!(name));
         }
         if let Some(key) = record.pointer_mut("/s3/object/key") {
-            let plain = String::from_utf8_lossy(&change.key);
-            *key = json!(encoded_key(&plain).replace('/', "%2F"));
+            *key = json!(String::from_utf8_lossy(&change.key));
         }
         Some(Self { name, record })
     }
@@ -103,7 +101,7 @@ mod tests {
         let put = event(ChangeEvent::ObjectPut, "a b/c.jpg").unwrap();
         assert_eq!(put.name, "s3:ObjectCreated:Put");
         assert_eq!(put.record["eventName"], "s3:ObjectCreated:Put");
-        assert_eq!(put.record["s3"]["object"]["key"], "a+b%2Fc.jpg");
+        assert_eq!(put.record["s3"]["object"]["key"], "a b/c.jpg");
         assert_eq!(put.record["s3"]["object"]["size"], 7);
         let created = event(ChangeEvent::BucketCreated, "").unwrap();
         assert_eq!(created.record["eventName"], "s3:BucketCreated:*");
