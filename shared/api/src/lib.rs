@@ -7,6 +7,7 @@
 //! the command line also talks to servers of earlier releases. Only requests refuse unknown fields.
 
 pub mod catalog;
+pub mod bucket_snapshots;
 pub mod compression;
 pub mod error;
 pub mod jobs;
