@@ -72,10 +72,10 @@ def test_a_renamed_object_keeps_everything(s3, bucket, rename, names, stored, si
         return s3.head_object(Bucket=bucket, Key=key, ChecksumMode="ENABLED") | {"ResponseMetadata": None}
 
     body = os.urandom(size)
+    s3.put_object(Bucket=bucket, Key="b", Body=b"replaced")
     s3.put_object(
         Bucket=bucket, Key="a", Body=body, Metadata={"m": "1"}, Tagging="t=1", ContentType="a/b", **encryption
     )
-    s3.put_object(Bucket=bucket, Key="b", Body=b"replaced")
     before = head("a")
     assert rename("a", "b") == "done"
     assert (names(), head("b"), stored("b")) == (["b"], before, body)

@@ -30,6 +30,7 @@ mod past;
 mod policies;
 mod ranges;
 mod refusals;
+mod renames;
 mod shares;
 mod slow;
 mod tags;

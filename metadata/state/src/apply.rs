@@ -22,7 +22,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_model::format_version::{LEVEL_OF_DIGEST_KINDS, LEVEL_OF_SAFE_MERGES, LEVEL_OF_STAMPS};
+use cairn_model::format_version::{
+    LEVEL_OF_DIGEST_KINDS, LEVEL_OF_SAFE_MERGES, LEVEL_OF_SAFE_RESTORES, LEVEL_OF_STAMPS,
+};
 use cairn_model::limits;
 use cairn_store::{Batch, View};
 use cairn_wire::Codec as _;
@@ -153,6 +155,12 @@ impl Context {
     pub(crate) fn has_digest_kinds(&self) -> bool {
         let cluster = self.cluster.as_ref();
         cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_DIGEST_KINDS))
+    }
+
+    /// Whether the cluster has reached [`LEVEL_OF_SAFE_RESTORES`].
+    pub(crate) fn has_safe_restores(&self) -> bool {
+        let cluster = self.cluster.as_ref();
+        cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SAFE_RESTORES))
     }
 
     /// Whether the cluster is one of several sites. Then deletions leave tombstones.

@@ -275,6 +275,10 @@ pub const CATALOG_RESTARTS_MAX: u32 = 64;
 pub const BUCKET_SNAPSHOTS_MAX: u32 = 1_000;
 /// Maximum length of the names of a bucket and of its snapshot together. Their alias must be a valid bucket name.
 pub const BUCKET_SNAPSHOT_NAMES_LEN_MAX: usize = 53;
+/// Snapshot schedules of a bucket.
+pub const BUCKET_SNAPSHOT_SCHEDULES_MAX: usize = 16;
+/// Maximum length of the name of a snapshot schedule.
+pub const BUCKET_SNAPSHOT_SCHEDULE_NAME_LEN_MAX: usize = 20;
 /// Snapshots that a refusal names.
 pub const BUCKET_SNAPSHOTS_NAMED_MAX: usize = 10;
 /// Kinds of bucket settings. Each bucket has at most one setting of a kind.

@@ -185,7 +185,7 @@ impl SnapshotClient {
                 Command::DeleteBucketSnapshot(DeleteBucketSnapshot {
                     bucket,
                     snapshot,
-                    origin: None,
+                    ..DeleteBucketSnapshot::default()
                 }),
             )
             .await;

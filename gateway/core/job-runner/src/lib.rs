@@ -40,5 +40,7 @@ pub use kind::{
 pub use manage::{JobError, NewJob, Steer};
 pub use progress::Destination;
 pub use report::ENCODED;
-pub use rows::{UnfinishedJob, describe_unchecked, names_of_kind, open_of_kind, unfinished};
+pub use rows::{
+    UnfinishedJob, describe_unchecked, names_of_kind, open_jobs, open_of_kind, unfinished,
+};
 pub use runner::Jobs;

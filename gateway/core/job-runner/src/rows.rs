@@ -83,6 +83,22 @@ pub async fn open_of_kind(service: &Service, kind: &str) -> Result<Vec<(String, 
     Ok(open)
 }
 
+/// Returns the names and specifications of all jobs that are active or paused.
+///
+/// # Errors
+/// `ServiceUnavailable`, and `InvalidArgument` if a newer release has written one of them.
+#[boxed]
+pub async fn open_jobs(service: &Service) -> Result<Vec<(String, Value)>, S3Error> {
+    let mut open = Vec::new();
+    for job in all(service, false).await? {
+        if matches!(job.state(), JobState::Active | JobState::Paused) {
+            let order: Order = progress::read(&job.specification)?;
+            open.push((job.name, order.specification));
+        }
+    }
+    Ok(open)
+}
+
 /// Describes a job for the feature that owns it, without checking a permission.
 ///
 /// # Errors

@@ -9,6 +9,7 @@
 
 mod operation;
 mod prepare;
+mod readings;
 mod source;
 mod token;
 

@@ -130,6 +130,7 @@ impl<'a> BucketSnapshots<'a> {
                 stamp: snapshot.stamp,
             }),
             origin: None,
+            checked_jobs: None,
         });
         match self.service.enter().await?.propose(command).await {
             // Somebody else may have deleted it at the same moment.

@@ -16,7 +16,8 @@ use cairn_wire::metadata::{
 
 use super::versions::Found;
 use super::{
-    ApplyError, Context, Stop, Transaction, buckets, changes, malformed, refuse, sites, stamps,
+    ApplyError, Context, Stop, Transaction, buckets, changes, jobs, malformed, refuse, sites,
+    stamps,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
@@ -79,6 +80,13 @@ pub(super) fn delete(
     let Some(mut row) = txn.get(&key)? else {
         return refuse(Refusal::NoSuchBucket);
     };
+    // A job that has started since the gateway looked may read this snapshot.
+    if let Some(checked) = &command.checked_jobs
+        && context.has_safe_restores()
+        && jobs::has_open_besides(txn, &checked.names)?
+    {
+        return refuse(Refusal::InUse);
+    }
     let position = txn.next_version();
     let record = record(ChangeEvent::SnapshotDeleted, bucket.id, &row);
     changes::log_at(txn, context, position, record, command.origin.as_ref())?;

@@ -73,12 +73,16 @@ fn carry_out(
     let mut outcomes = Vec::with_capacity(command.operations.len());
     let mut changes = Vec::new();
     for (index, operation) in command.operations.into_iter().enumerate() {
+        let replaced = open.replaces(txn, &operation)?;
         let applied = open.apply(txn, operation);
         if applied.is_err() && planted(Bug::CommitKeptInPart) {
             txn.keep();
         }
         let logged = applied.map_err(|stop| naming(index, stop))?;
-        outcomes.push(logged.first().map(outcome).unwrap_or_default());
+        outcomes.push(CommitOutcome {
+            replaced,
+            ..logged.first().map(outcome).unwrap_or_default()
+        });
         changes.extend(logged);
         if txn.changed_rows::<ChunkKey>() > limits::ENTRY_CHUNK_COUNTERS_MAX {
             return refuse(Refusal::TooMany);
@@ -122,6 +126,7 @@ fn outcome(change: &LoggedChange) -> CommitOutcome {
         delete_marker: record.event() == ChangeEvent::MarkerCreated,
         etag: record.etag.clone(),
         length: record.length,
+        replaced: None,
     }
 }
 

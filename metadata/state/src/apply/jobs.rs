@@ -4,6 +4,8 @@
 //! A session holds a job for as long as it is open. The next session of the job therefore knows that every command of
 //! the last holder has been applied or will be refused.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
@@ -21,6 +23,15 @@ fn is_held(txn: &Transaction<'_>, job: &Job) -> Result<bool, ApplyError> {
         session => txn.get(&SessionKey(session))?,
     };
     Ok(session.is_some_and(|session| !session.ended))
+}
+
+/// Whether a job is active or paused that is not among the named ones.
+pub(super) fn has_open_besides(txn: &Transaction<'_>, names: &[String]) -> Result<bool, Stop> {
+    let jobs = txn.scan::<JobKey>(&[JobKey::PREFIX], limits::JOBS_MAX)?;
+    let names: BTreeSet<&String> = names.iter().collect();
+    Ok(jobs.iter().any(|(_, job)| {
+        matches!(job.state(), JobState::Active | JobState::Paused) && !names.contains(&job.name)
+    }))
 }
 
 /// Creates a job.

@@ -144,6 +144,7 @@ pub(super) fn attributes(
         replica_of: None,
         by_lifecycle: false,
         kept_ms: 0,
+        rename_reading: 0,
         ..attributes
     }))
 }

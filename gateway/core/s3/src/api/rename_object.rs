@@ -121,11 +121,19 @@ fn meanings(text: &str, bucket: &str) -> Vec<String> {
     keys
 }
 
-/// Renders the response. `version_id` is that of the new name, in a bucket with versions.
+/// Renders the response. `version_id` is that of the new name, in a bucket with versions. `replaced` says whether the new
+/// name had an object, if the metadata reports that.
 #[must_use]
-pub fn response(version_id: Option<&str>) -> Response {
+pub fn response(version_id: Option<&str>, replaced: Option<bool>) -> Response {
     let mut response = reply::empty(StatusCode::OK);
     reply::set_version(response.headers_mut(), version_id);
+    if let Some(replaced) = replaced {
+        reply::set(
+            response.headers_mut(),
+            "x-cairn-replaced",
+            &replaced.to_string(),
+        );
+    }
     response
 }
 

@@ -353,6 +353,7 @@ fn copied(object: &wire::Object) -> wire::Attributes {
         lock: None,
         original_ms: 0,
         kept_ms: 0,
+        rename_reading: 0,
         ..object.attributes.clone().unwrap_or_default()
     }
 }

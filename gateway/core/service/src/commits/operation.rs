@@ -79,6 +79,11 @@ impl CommitSource {
             conditions: ReadConditions::default(),
         }
     }
+
+    /// Returns all keys that the client may mean, in the order in which they are tried.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &ObjectKey> {
+        [&self.key].into_iter().chain(&self.alternatives)
+    }
 }
 
 impl CommitOperation {

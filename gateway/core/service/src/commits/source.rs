@@ -94,6 +94,9 @@ impl Service {
             .authorize_destination(access, operation, &found, acl)
             .await?;
         Ok(Operation::Rename(wire::CommitCopy {
+            reading: self
+                .check_reading(access, source, found.key, &operation.key)
+                .await?,
             // The listings of a live import show the object of the store in which it has the later time.
             keeps_time: access.settings().import_source.is_none(),
             ..copy
@@ -125,7 +128,7 @@ impl Service {
         source: &'a CommitSource,
         header: &str,
     ) -> Result<FoundSource<'a>, S3Error> {
-        for key in [&source.key].into_iter().chain(&source.alternatives) {
+        for key in source.keys() {
             let Some(object) = self.newest_row(access, key).await? else {
                 continue;
             };
@@ -215,6 +218,10 @@ impl Service {
 }
 
 /// Describes a read of the current version.
-fn reading<'a>(key: &'a ObjectKey, facet: Facet<'a>, object: Existing<'a>) -> Intent<'a> {
+pub(super) fn reading<'a>(
+    key: &'a ObjectKey,
+    facet: Facet<'a>,
+    object: Existing<'a>,
+) -> Intent<'a> {
     Intent::read(key, Version::Newest, facet, object)
 }

@@ -60,7 +60,7 @@ impl ClientToken {
     }
 }
 
-fn hash(fields: &[&[u8]]) -> Bytes {
+pub(super) fn hash(fields: &[&[u8]]) -> Bytes {
     let mut hash = Sha256::new();
     for field in fields {
         hash.update(u64::try_from(field.len()).unwrap_or(u64::MAX).to_be_bytes());

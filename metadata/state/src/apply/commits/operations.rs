@@ -10,7 +10,7 @@ use cairn_wire::metadata::{
 use crate::apply::deletions::{self, Cause};
 use crate::apply::{
     ApplyError, Context, Stop, Transaction, annotations, class_assignment, conditions, copies,
-    malformed, manifests, objects, recodings, refuse, uploads,
+    malformed, manifests, objects, recodings, refuse, uploads, versions,
 };
 use crate::keyspace::change::ChangeKey;
 use crate::keyspace::object::ObjectRow;
@@ -50,6 +50,24 @@ impl OpenCommit<'_> {
         } else {
             Ok(vec![last_change(txn)?])
         }
+    }
+
+    /// Returns whether an operation is about to write over an object. Earlier feature levels do not report this.
+    pub(super) fn replaces(
+        &self,
+        txn: &Transaction<'_>,
+        operation: &CommitOperation,
+    ) -> Result<Option<bool>, Stop> {
+        if !self.context.has_safe_restores() {
+            return Ok(None);
+        }
+        let key = match &operation.operation {
+            Some(Operation::Put(put)) => &put.key,
+            Some(Operation::Complete(complete)) => &complete.key,
+            Some(Operation::Copy(copy) | Operation::Rename(copy)) => &copy.key,
+            Some(Operation::Delete(_) | Operation::Check(_)) | None => return Ok(Some(false)),
+        };
+        Ok(Some(objects::current(txn, self.bucket.id, key)?.is_some()))
     }
 
     fn check(
@@ -143,6 +161,24 @@ impl OpenCommit<'_> {
         }
     }
 
+    /// Returns the time that the new version keeps from its source, or 0 if it gets the present time. Clients that order
+    /// the history of a key by time would misread a version that is older than the version below it.
+    fn kept_ms(
+        &self,
+        txn: &Transaction<'_>,
+        copy: &CommitCopy,
+        source: &ObjectRow,
+    ) -> Result<u64, Stop> {
+        if !copy.keeps_time {
+            return Ok(0);
+        }
+        let kept_ms = source.shown_ms();
+        let would_backdate = self.context.has_safe_restores()
+            && versions::highest(txn, self.bucket.id, &copy.key)?
+                .is_some_and(|below| below.shown_ms() > kept_ms);
+        Ok(if would_backdate { 0 } else { kept_ms })
+    }
+
     /// Writes a new version with the content and the attributes of `source`, but without its lock.
     fn write_copy(
         &self,
@@ -156,7 +192,7 @@ impl OpenCommit<'_> {
         let bucket = self.bucket;
         let from = copy.source_bucket.unwrap_or(bucket.id);
         let current = objects::current(txn, bucket.id, &copy.key)?;
-        check_replaced(copy, current.as_ref())?;
+        check_replaced(&self.context, copy, current.as_ref())?;
         let content = objects::content(txn, &source)?;
         if let Some(content) = &content {
             manifests::share(txn, content)?;
@@ -166,8 +202,9 @@ impl OpenCommit<'_> {
             has_chunks && recodings::is_noted(txn, from, &copy.source_key, &source.version)?;
         let annotations = annotations::share(txn, &source)?;
         let attributes = Attributes {
-            kept_ms: if copy.keeps_time {
-                source.shown_ms()
+            kept_ms: self.kept_ms(txn, copy, &source)?,
+            rename_reading: if self.context.has_safe_restores() {
+                copy.reading
             } else {
                 0
             },
@@ -203,11 +240,19 @@ impl OpenCommit<'_> {
 }
 
 /// Checks the conditions on the object that a copy replaces. HTTP dates have a resolution of one second.
-fn check_replaced(copy: &CommitCopy, current: Option<&ObjectRow>) -> Result<(), Stop> {
+fn check_replaced(
+    context: &Context,
+    copy: &CommitCopy,
+    current: Option<&ObjectRow>,
+) -> Result<(), Stop> {
     if let Some(asked) = &copy.conditions {
         conditions::check_etags(asked, current)?;
     }
     let Some(current) = current else {
+        // AWS demands that the destination exists.
+        if copy.if_modified_since_ms.is_some() && context.has_safe_restores() {
+            return conditions::failed("If-Modified-Since");
+        }
         return Ok(());
     };
     let is_newer = |since_ms: u64| current.shown_ms() / 1_000 > since_ms / 1_000;

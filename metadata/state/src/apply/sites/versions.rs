@@ -277,6 +277,23 @@ fn put_tombstone(
     tombstones::queue(txn, key, position);
 }
 
+/// Drops the attributes of a received version that voters of older builds do not know, so that all voters store the same.
+pub(super) fn drop_later_attributes(
+    context: &Context,
+    message: &mut SharedVersion,
+) -> Result<(), Stop> {
+    let Some(attributes) = &mut message.attributes else {
+        return Ok(());
+    };
+    if !context.cluster()?.has_level(LEVEL_OF_ATOMIC_CHANGES) {
+        attributes.kept_ms = 0;
+    }
+    if !context.has_safe_restores() {
+        attributes.rename_reading = 0;
+    }
+    Ok(())
+}
+
 /// Merges a version of another site, and returns the key of its bucket.
 pub(super) fn merge(
     txn: &mut Transaction<'_>,
@@ -288,12 +305,7 @@ pub(super) fn merge(
     if context.has_digest_kinds() && !message.digest_with_kind.is_empty() {
         message.digest = message.digest_with_kind.clone();
     }
-    if let Some(attributes) = &mut message.attributes
-        && !context.cluster()?.has_level(LEVEL_OF_ATOMIC_CHANGES)
-    {
-        // Voters of older builds do not know the field.
-        attributes.kept_ms = 0;
-    }
+    drop_later_attributes(context, &mut message)?;
     if let Some(stamps) = &mut message.stamps {
         access::admit(context, stamps)?;
     }

@@ -1,6 +1,6 @@
 //! Renames and atomic changes.
 
-use cairn_model::format_version::LEVEL_OF_ATOMIC_CHANGES;
+use cairn_model::format_version::{LEVEL_OF_ATOMIC_CHANGES, LEVEL_OF_SAFE_RESTORES};
 use cairn_wire::metadata::commit_operation::Operation;
 use cairn_wire::metadata::{
     Commit, CommitCopy, CommitOperation, Conditions, ExpireTokens, PutQuota, Quota, Versioning,
@@ -81,6 +81,76 @@ fn a_rename_keeps_the_content_and_the_time_and_touches_no_chunk() {
         assert_eq!(state.rows_of::<ChunkKey>(), chunks);
         audit::check(&state);
     }
+}
+
+/// Returns the outcomes of a scenario at the last level without safe renames, and at the first level with them.
+fn before_and_after<T>(mode: Versioning, scenario: impl Fn(&mut State) -> T) -> [T; 2] {
+    [LEVEL_OF_SAFE_RESTORES - 1, LEVEL_OF_SAFE_RESTORES]
+        .map(|level| scenario(&mut State::with_versioning_at(level, mode)))
+}
+
+/// Renames an object a few seconds later. Returns whether it has kept its time.
+fn keeps_time(state: &mut State, from: &'static str, to: &'static str) -> bool {
+    state.now_ms += 5_000;
+    let before_ms = current(state, from).unwrap().shown_ms();
+    let operation = rename(state, from, to);
+    assert_eq!(send(state, [operation]).refusal(), Refusal::None);
+    let after_ms = current(state, to).unwrap().shown_ms();
+    assert!([before_ms, state.now_ms].contains(&after_ms));
+    after_ms == before_ms
+}
+
+#[test]
+fn a_rename_keeps_the_time_unless_the_new_name_has_a_later_version_or_marker() {
+    for mode in MODES {
+        let onto = |from, to| {
+            before_and_after(mode, |state| {
+                for key in ["older", "newer"] {
+                    state.now_ms += 5_000;
+                    state.done(put_inline(key, b"content"));
+                }
+                keeps_time(state, from, to)
+            })
+        };
+        assert_eq!(onto("newer", "older"), [true, true]);
+        assert_eq!(onto("older", "newer"), [true, false]);
+        let there_and_back = before_and_after(mode, |state| {
+            state.done(put_inline("a", b"content"));
+            keeps_time(state, "a", "b") && keeps_time(state, "b", "a")
+        });
+        assert_eq!(there_and_back, [true, mode == Versioning::None]);
+    }
+}
+
+#[test]
+fn a_rename_stores_its_reading_and_tells_whether_it_has_replaced_an_object() {
+    let outcomes = before_and_after(Versioning::Enabled, |state| {
+        state.done(put_inline("a", b"source"));
+        state.done(put_inline("b", b"replaced"));
+        let Operation::Rename(copy) = rename(state, "a", "b") else {
+            unreachable!()
+        };
+        let guessed = Operation::Rename(CommitCopy { reading: 7, ..copy });
+        let record = send(state, [guessed, put("c", b"new")]).commit.unwrap();
+        let replaced: Vec<_> = record.outcomes.iter().map(|one| one.replaced).collect();
+        let stored = current(state, "b").unwrap().attributes.unwrap();
+        (stored.rename_reading, replaced)
+    });
+    let expected = [(0, vec![None, None]), (7, vec![Some(true), Some(false)])];
+    assert_eq!(outcomes, expected);
+}
+
+#[test]
+fn if_modified_since_needs_an_object_at_the_new_name() {
+    let refusals = before_and_after(Versioning::None, |state| {
+        state.done(put_inline("a", b"source"));
+        let Operation::Rename(mut copy) = rename(state, "a", "b") else {
+            unreachable!()
+        };
+        copy.if_modified_since_ms = Some(0);
+        send(state, [Operation::Rename(copy)]).refusal()
+    });
+    assert_eq!(refusals, [Refusal::None, Refusal::PreconditionFailed]);
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Jobs, and the sessions that hold them.
 
 use cairn_wire::metadata::{
-    BumpGeneration, GetJob, Job, JobPage, JobState, ListJobs, SteerJob, StepJob, SubmitJob,
+    BucketSnapshotId, BumpGeneration, CheckedJobs, CreateBucketSnapshot, DeleteBucketSnapshot,
+    GetJob, Job, JobPage, JobState, ListJobs, SteerJob, StepJob, SubmitJob, Versioning,
 };
 
 use super::*;
@@ -223,4 +224,32 @@ fn a_new_job_takes_the_place_of_the_one_that_ended_first() {
     state.done(submit("new"));
     assert_eq!(state.row(&JobKey("job-7".into())), None);
     assert!(state.row(&JobKey("job-3".into())).is_some());
+}
+
+#[test]
+fn a_job_that_the_gateway_has_not_checked_prevents_the_deletion_of_a_snapshot() {
+    let mut state = State::with_versioning(Versioning::Enabled);
+    let created = state.done(Command::CreateBucketSnapshot(CreateBucketSnapshot {
+        bucket: 1,
+        name: "monday".into(),
+        ..CreateBucketSnapshot::default()
+    }));
+    let deletion = Command::DeleteBucketSnapshot(DeleteBucketSnapshot {
+        bucket: 1,
+        snapshot: Some(BucketSnapshotId {
+            name: "monday".into(),
+            stamp: created.version,
+        }),
+        origin: None,
+        checked_jobs: Some(CheckedJobs {
+            names: vec!["checked".into()],
+        }),
+    });
+    state.done(submit("checked"));
+    state.done(submit("late"));
+    assert_eq!(state.run(deletion.clone()).refusal(), Refusal::InUse);
+    state.done(steer("late", JobState::Paused));
+    assert_eq!(state.run(deletion.clone()).refusal(), Refusal::InUse);
+    state.done(steer("late", JobState::Cancelled));
+    state.done(deletion);
 }

@@ -83,9 +83,15 @@ pub(super) fn receive(
     context: &Context,
     command: ReceiveDelta,
 ) -> Result<Reply, Stop> {
-    let delta = command.delta.unwrap_or_default();
+    let mut delta = command.delta.unwrap_or_default();
     if delta.rows.len() > limits::SITE_ROWS_PER_ENTRY {
         return malformed("too many rows for one entry");
+    }
+    // A row can wait in a queue before it is merged.
+    for row in &mut delta.rows {
+        if let Some(Row::Version(version)) = &mut row.row {
+            versions::drop_later_attributes(context, version)?;
+        }
     }
     let exchange = progress::load(txn)?;
     let message = delta.head.unwrap_or_default();

@@ -29,7 +29,7 @@ pub(super) fn delete_oldest(site: &mut Site, bucket: &str) {
     site.run(Command::DeleteBucketSnapshot(DeleteBucketSnapshot {
         bucket: site.id(bucket),
         snapshot,
-        origin: None,
+        ..DeleteBucketSnapshot::default()
     }));
 }
 
