@@ -8,6 +8,7 @@ mod openid;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use cairn_gateway::BaseUrl;
 use cairn_model::typed;
 use cairn_node::settings::ServeSettings;
 use cairn_node::{buckets, text};
@@ -30,6 +31,8 @@ const OPTIONS: [(&str, &str); 4] = [
     ("MINIO_DOMAIN", "domain"),
 ];
 
+/// The variable with the public URL of the console.
+const BROWSER_URL: &str = "MINIO_BROWSER_REDIRECT_URL";
 /// The variable with the data directories.
 const VOLUMES: &str = "MINIO_VOLUMES";
 /// The directories that one pattern may stand for.
@@ -137,11 +140,22 @@ fn reads_identity() -> Result<bool, Fatal> {
     typed::switch(&value).map_err(|why| Fatal::new(IDENTITY_SWITCH, why))
 }
 
-/// Adds the LDAP directory, and the identity providers in the variables of MinIO, to the settings of a server or a gateway.
+/// Adds the LDAP directory, and the identity providers and the console's URL in the variables of MinIO, to the settings of a
+/// server or a gateway.
 pub(crate) fn add_identity(serve: &mut ServeSettings, mut ldap: LdapArgs) -> Result<(), Fatal> {
     if reads_identity()? {
         openid::apply(serve, &text::setting)?;
         ldap::fill(&mut ldap, &text::setting)?;
+    }
+    if serve.console.url.is_none()
+        && reads_variables()?
+        && let Some(url) = text::setting(BROWSER_URL)?
+    {
+        // S3 works without the console, so a value that only MinIO accepts does not stop the start.
+        match BaseUrl::parse_console(&url) {
+            Ok(url) => serve.console.url = Some(url),
+            Err(why) => tracing::warn!("{BROWSER_URL} has no effect: the console needs {why}"),
+        }
     }
     serve.gateway.ldap = ldap.settings()?;
     Ok(())
@@ -186,6 +200,7 @@ pub(crate) fn warn_of_unread() {
         };
         if value.is_empty()
             || name == VOLUMES
+            || name == BROWSER_URL
             || KEYS.contains(&rest.trim_end_matches("_FILE"))
             || crate::variables::is_service_link(&name)
         {

@@ -42,7 +42,7 @@ impl Gateway {
     ) -> Response<Body> {
         let own = self.for_console();
         match self.inner.audit.get() {
-            Some(audit) if Console::is_sign_in(&request) => {
+            Some(audit) if console.is_sign_in(&request) => {
                 let asked = Asked::of(&request);
                 let answered = async {
                     trail::sign_in(SignIn::Attempted);

@@ -16,8 +16,9 @@ pub(crate) struct ConsoleArgs {
     /// a gateway has no console
     #[arg(long = "console", visible_alias = "console-address", value_name = "ADDRESS", env = "CAIRN_CONSOLE", value_parser = Setting(address))]
     pub(super) address: Option<ConsoleAddress>,
-    /// Public URL of the console. Required unless browsers reach the console by IP address or as localhost
-    #[arg(long = "console-url", value_name = "URL", env = "CAIRN_CONSOLE_URL", value_parser = Setting(BaseUrl::parse))]
+    /// Public URL of the console, with its path if a proxy serves it below one. Required unless browsers reach the console
+    /// directly, by IP address or as localhost
+    #[arg(long = "console-url", value_name = "URL", env = "CAIRN_CONSOLE_URL", value_parser = Setting(BaseUrl::parse_console))]
     url: Option<BaseUrl>,
     /// Public URL of the S3 API, used in links shared from the console. Defaults to the console's host with the S3 port
     #[arg(
@@ -90,6 +91,11 @@ impl ConsoleArgs {
                 "--console-url is set without --console-s3-url. Links that users of the console share have its host and the port of S3, which a proxy may not serve"
             );
         }
+        if self.shares_origin_with_s3() {
+            tracing::warn!(
+                "the console and S3 have the same host and port. A stored web page that a signed-in user opens can act as that user, so give S3 a host name of its own"
+            );
+        }
         let provider = self.provider.clone().zip(self.client.clone());
         ConsoleSettings {
             url: self.url.clone(),
@@ -109,6 +115,12 @@ impl ConsoleArgs {
     /// Whether the console is behind a proxy with an unknown address of S3.
     fn lacks_s3_url(&self) -> bool {
         self.url.is_some() && self.s3_url.is_none()
+    }
+
+    /// Whether browsers give the scripts in objects access to the console.
+    fn shares_origin_with_s3(&self) -> bool {
+        let urls = self.url.as_ref().zip(self.s3_url.as_ref());
+        urls.is_some_and(|(console, s3)| console.has_origin_of(s3))
     }
 }
 
@@ -197,5 +209,20 @@ mod tests {
         let s3 = ["--console-s3-url", "https://s3.example"];
         assert!(!lacks(&[]) && lacks(&console));
         assert!(!lacks(&[console, s3].concat()));
+    }
+
+    #[test]
+    fn a_path_does_not_separate_the_console_from_s3() {
+        let shares = |s3: &str| {
+            let line = [
+                "cairn",
+                "--console-url",
+                "https://a.example/ui/",
+                "--console-s3-url",
+                s3,
+            ];
+            ConsoleArgs::parse_from(line).shares_origin_with_s3()
+        };
+        assert!(shares("https://a.example") && !shares("https://s3.a.example"));
     }
 }

@@ -4,6 +4,7 @@ use cairn_gateway::{BaseUrl, ClaimMapping, IamError, ProviderSettings};
 use cairn_model::typed;
 use cairn_node::settings::ServeSettings;
 
+use super::BROWSER_URL;
 use crate::Fatal;
 
 const ENABLE: &str = "MINIO_IDENTITY_OPENID_ENABLE";
@@ -16,7 +17,6 @@ const CLAIM_PREFIX: &str = "MINIO_IDENTITY_OPENID_CLAIM_PREFIX";
 const SCOPES: &str = "MINIO_IDENTITY_OPENID_SCOPES";
 const ROLE_POLICY: &str = "MINIO_IDENTITY_OPENID_ROLE_POLICY";
 const REDIRECT_URI: &str = "MINIO_IDENTITY_OPENID_REDIRECT_URI";
-const BROWSER_URL: &str = "MINIO_BROWSER_REDIRECT_URL";
 /// The required prefix of the names in the claim. MinIO has no such setting.
 const POLICY_PREFIX: &str = "CAIRN_MINIO_POLICY_PREFIX";
 
@@ -67,7 +67,7 @@ pub(super) fn apply(serve: &mut ServeSettings, variable: Lookup<'_>) -> Result<(
         if serve.console.url.is_none()
             && let Some(url) = variable(name)?
         {
-            let url = BaseUrl::parse(url.trim_end_matches("/oauth_callback"));
+            let url = BaseUrl::parse_console(url.trim_end_matches("/oauth_callback"));
             let why = |why| Fatal::new(name, format!("the console needs {why}"));
             serve.console.url = Some(url.map_err(why)?);
         }

@@ -161,6 +161,10 @@ const GROUPS: [Group; 6] = [
             ),
             ("MINIO_ADDRESS", "Sets `--listen`."),
             ("MINIO_CONSOLE_ADDRESS", "Sets `--console`."),
+            (
+                "MINIO_BROWSER_REDIRECT_URL",
+                "The default of `--console-url`. `CAIRN_MINIO_IDENTITY` enables it too, if the console uses MinIO's OpenID provider.",
+            ),
             ("MINIO_DEFAULT_BUCKETS", "Sets `--buckets`."),
             ("MINIO_DOMAIN", "Sets `--domain`."),
         ],
@@ -198,7 +202,7 @@ const GROUPS: [Group; 6] = [
                 "The scopes that the console requests, separated by commas.",
             ),
             (
-                "MINIO_IDENTITY_OPENID_REDIRECT_URI MINIO_BROWSER_REDIRECT_URL",
+                "MINIO_IDENTITY_OPENID_REDIRECT_URI",
                 "The default of `--console-url`, if the console uses this provider.",
             ),
             (

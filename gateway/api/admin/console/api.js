@@ -5,6 +5,14 @@ import { parse, text } from './xml.js'
 // Pages of other origins cannot send this header.
 const OWN = { 'x-cairn-console': '1' }
 
+// Returns the URL of a path within the console. It is relative, because a proxy can serve the console below any path.
+export const local = (path) => `.${path}`
+
+const HOME = new URL('.', import.meta.url).pathname
+
+// Returns the name under which the browser stores something for this console. Consoles on one host share the storage.
+export const storageName = (name) => (HOME === '/' ? name : `${name} ${HOME}`)
+
 export class ServerError extends Error {
   constructor(status, code, message, details = {}) {
     super(message || code || `The server responded with status ${status}.`)
@@ -19,7 +27,7 @@ const ENDED = ['SignedOut', 'InvalidAccessKeyId', 'ExpiredToken', 'InvalidToken'
 // A session ends an hour after it was last renewed.
 const RENEWED_FOR = 10 * 60_000
 // All tabs share the session, and one of them is enough to renew it. A page renews it when it opens.
-const RENEWED = 'renewed'
+const RENEWED = storageName('renewed')
 localStorage.setItem(RENEWED, Date.now())
 
 let renewal
@@ -28,7 +36,7 @@ let renewal
 export const renew = () => {
   if (Date.now() - Number(localStorage.getItem(RENEWED)) < RENEWED_FOR) return
   localStorage.setItem(RENEWED, Date.now())
-  renewal = fetch('/session', { cache: 'no-store', headers: OWN }).catch(() => undefined)
+  renewal = fetch(local('/session'), { cache: 'no-store', headers: OWN }).catch(() => undefined)
 }
 
 // Ends the session.
@@ -41,8 +49,11 @@ export const endSession = async () => {
 // Returns the error in a response. The page asks the user to sign in again if the session has ended.
 export const errorOf = (status, body) => {
   let [code, message, details] = ['', '', {}]
-  if (body.startsWith('{')) ({ code, message, details } = JSON.parse(body).error ?? {})
-  else if (body.includes('<Error')) {
+  if (body.startsWith('{')) {
+    // The errors about service accounts have the form of MinIO's admin API.
+    const { error, Code, Message } = JSON.parse(body)
+    ;({ code, message, details } = error ?? { code: Code, message: Message })
+  } else if (body.includes('<Error')) {
     const error = parse(body)
     code = text(error, 'Code')
     message = text(error, 'Message')
@@ -64,7 +75,7 @@ const send = async (path, { headers, ...request } = {}) => {
     // Objects can allow caches to keep them, but the next user of the browser must not get them. With this mode, a browser
     // sends `Cache-Control: no-cache`, which S3 would store with an object.
     const isRead = ['GET', 'HEAD'].includes(request.method ?? 'GET')
-    response = await fetch(path, { cache: isRead ? 'no-store' : 'default', ...request, headers: { ...OWN, ...headers } })
+    response = await fetch(local(path), { cache: isRead ? 'no-store' : 'default', ...request, headers: { ...OWN, ...headers } })
   } catch (error) {
     if (error.name === 'AbortError') throw error
     throw new ServerError(0, '', 'The server cannot be reached.')
@@ -156,5 +167,7 @@ export const written = async (headers, answer) => {
 export const operates = ({ caller }, action) => caller.operator_actions?.includes(`cairn.admin:${action}`) ?? caller.operator
 
 // Creates a URL for an object.
-export const link = async (purpose, bucket, key, more = {}) =>
-  (await json('POST', '/links', { purpose, bucket, key, ...more })).url
+export const link = async (purpose, bucket, key, more = {}) => {
+  const { url } = await json('POST', '/links', { purpose, bucket, key, ...more })
+  return purpose === 'share' ? url : local(url)
+}

@@ -1,6 +1,6 @@
 // Downloads several objects and folders as one archive, which the server writes while it sends it.
 
-import { errorOf, json } from './api.js'
+import { errorOf, json, local } from './api.js'
 import { fail, h, tell } from './dom.js'
 import { plural } from './format.js'
 
@@ -15,7 +15,7 @@ let asked = ''
 // Asks again, because the page cannot read what the frame shows, and returns the reason of the refusal.
 const refusal = async () => {
   const control = new AbortController()
-  const response = await fetch('/archive', { method: 'POST', body: asked, signal: control.signal })
+  const response = await fetch(local('/archive'), { method: 'POST', body: asked, signal: control.signal })
   if (!response.ok) return errorOf(response.status, await response.text()).message
   control.abort()
   return 'The download could not start. Try again.'
@@ -28,7 +28,7 @@ const send = (selection) => {
     frame.addEventListener('load', () => refusal().then((reason) => tell(reason, 'bad'), fail))
   }
   asked = `selection=${JSON.stringify(selection)}`
-  const form = h('form', { method: 'post', action: '/archive', enctype: 'text/plain', target: frame.name, hidden: true },
+  const form = h('form', { method: 'post', action: local('/archive'), enctype: 'text/plain', target: frame.name, hidden: true },
     h('input', { type: 'hidden', name: 'selection', value: JSON.stringify(selection) }))
   document.body.append(form)
   form.submit()

@@ -42,7 +42,7 @@ const preview = async ({ bucket, key, version }, headers) => {
   if (!kind && type !== 'application/pdf') return undefined
   const url = await link(kind ? 'show' : 'pdf', bucket, key, { version })
   const theme = document.documentElement.dataset.theme ?? ''
-  const src = kind ? `/preview.html#${new URLSearchParams({ kind, url, name, theme })}` : url
+  const src = kind ? `./preview.html#${new URLSearchParams({ kind, url, name, theme })}` : url
   const frame = h('iframe', {
     src, class: kind ? 'preview' : 'preview high', title: `Preview of ${name}`, referrerpolicy: 'no-referrer',
     // The browser shows a PDF in a viewer of its own, which has no access to the page. It does not start in a sandbox.

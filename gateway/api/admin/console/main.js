@@ -1,11 +1,11 @@
 // The frame around all pages: signing in, the menu, and the page that the address names.
 
-import { allowed, endSession, json, operates } from './api.js'
+import { allowed, endSession, json, operates, storageName } from './api.js'
 import { button, field, h, icon, show, tell } from './dom.js'
 
 const THEMES = ['', 'dark', 'light']
 // Where the tab remembers the open page while the user is at the identity provider.
-const PLACE = 'place'
+const PLACE = storageName('place')
 
 // The pages. `needs` names what the user must be allowed to do.
 const PAGES = [
@@ -91,9 +91,9 @@ const signOut = async () => {
   const { caller, provider } = session
   session = { ...session, caller: null }
   // The next user begins at the first page.
-  history.replaceState(null, '', '/')
+  history.replaceState(null, '', './')
   sessionStorage.removeItem(PLACE)
-  const elsewhere = provider && caller.temporary && h('a', { href: '/provider/leave' }, 'Sign out of your organisation too')
+  const elsewhere = provider && caller.temporary && h('a', { href: './provider/leave' }, 'Sign out of your organisation too')
   signIn({ done: [h('p', {}, 'You have signed out.'), elsewhere] })
 }
 
@@ -104,7 +104,7 @@ const frame = () => {
   const links = PAGES.filter((page) => page.title && isAllowed(page)).map((page) =>
     h('a', { href: `#/${page.name}`, 'data-page': page.name }, icon(page.icon), page.title))
   side = h('header', { class: 'side' },
-    h('div', { class: 'brand' }, h('img', { src: '/icon.svg', alt: '' }), 'Cairn'),
+    h('div', { class: 'brand' }, h('img', { src: './icon.svg', alt: '' }), 'Cairn'),
     button('', () => showMenu(!side.classList.contains('open')), { kind: 'plain menu', picture: 'menu', title: 'Menu' }),
     h('nav', { 'aria-label': 'Pages' }, links),
     h('div', { class: 'foot' },
@@ -120,11 +120,11 @@ const frame = () => {
 // Finds out what the user can do. The server decides about each request nevertheless.
 const permissions = async ({ account_number: account, temporary, person }) => {
   const resources = {
-    users: ['iam:ListUsers', `arn:aws:iam::${account}:user/`],
-    jobs: ['s3:ListJobs', `arn:aws:s3:${session.region}:${account}:job/*`],
-    newJobs: ['s3:CreateJob', `arn:aws:s3:${session.region}:${account}:job/*`],
+    users: [['iam:ListUsers'], `arn:aws:iam::${account}:user/`],
+    jobs: [['s3:ListJobs'], `arn:aws:s3:${session.region}:${account}:job/*`],
+    newJobs: [['s3:CreateJob', 's3:DescribeJob'], `arn:aws:s3:${session.region}:${account}:job/*`],
   }
-  const questions = Object.entries(resources).map(async ([name, [action, resource]]) => [name, (await allowed([action], { resource })).has(action)])
+  const questions = Object.entries(resources).map(async ([name, [actions, resource]]) => [name, (await allowed(actions, { resource })).size === actions.length])
   const all = await allowed(['s3:ListAllMyBuckets', 's3:CreateBucket', 'cairn:ReadChanges'])
   const own = Object.fromEntries(await Promise.all(questions))
   return {
@@ -173,11 +173,11 @@ const signIn = ({ problem, done, withPassword = session.ldap } = {}) => {
   // The way through the provider leads back to the first page. After a failure, the page before it is still remembered.
   const remember = () => location.hash && sessionStorage.setItem(PLACE, location.hash)
   const provider = session.provider && [h('div', { class: 'or' }, 'or'),
-    h('a', { class: 'button', href: '/provider/begin', onclick: remember }, 'Sign in with your organisation')]
+    h('a', { class: 'button', href: './provider/begin', onclick: remember }, 'Sign in with your organisation')]
   const otherForm = session.ldap &&
     button(withPassword ? 'Use an access key' : 'Use a user name and password', () => signIn({ withPassword: !withPassword }), { kind: 'link' })
   const form = h('form', { class: 'card', onsubmit: submit },
-    h('h1', { class: 'brand' }, h('img', { src: '/icon.svg', alt: '' }), 'Cairn'),
+    h('h1', { class: 'brand' }, h('img', { src: './icon.svg', alt: '' }), 'Cairn'),
     done && h('div', { class: 'note', role: 'status' }, done), trouble,
     field(withPassword ? 'User name' : 'Access key', key), field(withPassword ? 'Password' : 'Secret key', secret), more,
     !withPassword && button('Temporary credentials', ({ target }) => { more.hidden = false; target.hidden = true; token.focus() }, { kind: 'link' }),
@@ -199,7 +199,7 @@ const enterWith = async ({ caller }) => {
 
 const start = async () => {
   const problem = new URLSearchParams(location.hash.slice(1)).get('problem')
-  if (problem) history.replaceState(null, '', '/')
+  if (problem) history.replaceState(null, '', './')
   session = await json('GET', '/session')
   if (!session.caller) return signIn({ problem })
   return enterWith(session)

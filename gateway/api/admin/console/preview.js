@@ -7,7 +7,7 @@ const kinds = { image: 'img', video: 'video', audio: 'audio' }
 const shown = document.createElement(kinds[asked.get('kind')] ?? 'p')
 const url = asked.get('url') ?? ''
 // Only objects of this server are shown.
-if (url.startsWith('/open/')) shown.src = url
+if (url.startsWith('./open/')) shown.src = url
 if (shown.localName === 'img') shown.alt = asked.get('name') ?? ''
 else shown.controls = true
 shown.addEventListener('error', () => {

@@ -1,7 +1,7 @@
 // Uploads files, large ones in parts. A lost connection is waited for. An upload that was interrupted in another way
 // continues when the same file is chosen again, also after the page was closed.
 
-import { errorOf, path, renew, s3, ServerError, unless, writeHeaders, written, xml } from './api.js'
+import { errorOf, local, path, renew, s3, ServerError, storageName, unless, writeHeaders, written, xml } from './api.js'
 import { button, h, icon, show, sure } from './dom.js'
 import { bytes, duration, plural } from './format.js'
 import { all, text, write } from './xml.js'
@@ -23,7 +23,7 @@ const MEASURES = 20
 // Files in the panel, besides those that are being sent.
 const SHOWN_MAX = 100
 // The place where the browser remembers unfinished uploads, and how many of them.
-const MEMORY = 'uploads'
+const MEMORY = storageName('uploads')
 const REMEMBERED_MAX = 200
 
 // Waits until a new attempt makes sense.
@@ -45,7 +45,7 @@ const send = (url, body, headers, { signal, progress }) =>
     signal.throwIfAborted()
     const request = new XMLHttpRequest()
     const stop = () => request.abort()
-    request.open('PUT', url)
+    request.open('PUT', local(url))
     request.setRequestHeader('x-cairn-console', '1')
     for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value)
     request.upload.onprogress = (event) => progress(event.loaded)

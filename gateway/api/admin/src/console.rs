@@ -13,6 +13,9 @@
 //!
 //! The browser keeps its session in an encrypted cookie, which all gateways of the cluster can read.
 //!
+//! A proxy can serve the console below a path, and may keep that path in requests or remove it. The pages use only relative
+//! URLs, so the path matters only for routing, cookies and redirections.
+//!
 //! The console has no permissions of its own and decides nothing. Each request of a page becomes a signed request to
 //! this gateway, which takes the way of all others: the same checks, limits, metrics and audit log apply.
 
@@ -36,7 +39,8 @@ use cairn_identity::sts::ConsoleSession;
 use cairn_requests::json::JsonError;
 use cairn_s3::sigv4::Credentials;
 use cairn_world::lock;
-use http::{Method, Request, Response, StatusCode};
+use http::header::LOCATION;
+use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use tokio::net::TcpListener;
 
 use self::visit::Visit;
@@ -68,8 +72,8 @@ impl Console {
     }
 
     /// Returns whether a request is an attempt to sign in.
-    pub fn is_sign_in(request: &Request<Body>) -> bool {
-        let path = request.uri().path();
+    pub fn is_sign_in(&self, request: &Request<Body>) -> bool {
+        let path = self.settings.own_target(request.uri().path());
         [provider::END, provider::CALLBACK].contains(&path)
             || (path == sign_in::PATH && request.method() == Method::POST)
     }
@@ -86,13 +90,26 @@ impl Console {
     async fn route(
         &self,
         gateway: &OwnGateway,
-        request: Request<Body>,
+        mut request: Request<Body>,
     ) -> Result<Response<Body>, JsonError> {
         let visit = Visit::of(&request, &self.settings);
         if let Err(refused) = visit.check_host() {
             let page = unknown_host::page(&visit, request.headers());
             return page.ok_or(refused);
         }
+        let base = self.settings.url.as_ref().map_or("", BaseUrl::path);
+        if !base.is_empty() && request.uri().path() == base {
+            // The relative URLs of the page need the slash.
+            return Ok(redirect(&format!("{base}/")));
+        }
+        let target = request.uri().path_and_query();
+        let target = target.and_then(|target| {
+            self.settings
+                .own_target(target.as_str())
+                .parse::<Uri>()
+                .ok()
+        });
+        *request.uri_mut() = target.ok_or_else(JsonError::not_found)?;
         let path = request.uri().path();
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         if let Some(file) = pages::find(path).filter(|_| is_read) {
@@ -109,7 +126,7 @@ impl Console {
             archive::PATH if request.method() == Method::POST => {
                 return archive::send(gateway, &visit, request).await;
             }
-            provider::LEAVE if is_read => return Ok(provider::leave(self, gateway).await),
+            provider::LEAVE if is_read => return Ok(provider::leave(self, gateway, &visit).await),
             _ => {}
         }
         visit.check_page()?;
@@ -139,6 +156,31 @@ impl Console {
             },
         }
     }
+}
+
+/// Returns whether a path of the console begins with this segment.
+fn is_own_segment(segment: &str) -> bool {
+    let routes = [
+        archive::PATH,
+        forward::JSON_API,
+        forward::S3,
+        links::OPEN,
+        links::PATH,
+        provider::BEGIN,
+        provider::CALLBACK,
+        sign_in::PATH,
+    ];
+    let mut paths = routes.into_iter().chain(pages::paths());
+    paths.any(|path| path.split('/').nth(1) == Some(segment))
+}
+
+fn redirect(to: &str) -> Response<Body> {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::SEE_OTHER;
+    if let Ok(to) = HeaderValue::try_from(to) {
+        response.headers_mut().insert(LOCATION, to);
+    }
+    response
 }
 
 /// Returns the session of a signed-in user.

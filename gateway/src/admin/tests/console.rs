@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::BytesMut;
-use cairn_admin::{Console, ConsoleSettings};
+use cairn_admin::{BaseUrl, Console, ConsoleSettings};
 use http::header::{CONTENT_SECURITY_POLICY, SET_COOKIE};
 use http::{Method, Request, Response};
 use http_body_util::BodyExt as _;
@@ -113,6 +113,11 @@ impl Browser {
     }
 }
 
+/// Returns the address of a console that a proxy serves below `/cairn`.
+fn below_a_path() -> Option<BaseUrl> {
+    BaseUrl::parse_console("http://127.0.0.1:9001/cairn/").ok()
+}
+
 fn value(got: &Got) -> Value {
     assert_eq!(got.status, 200, "{}", got.text());
     serde_json::from_str(&got.text()).unwrap()
@@ -169,6 +174,55 @@ async fn a_user_signs_in_works_and_signs_out() {
         refused.status, 401,
         "the session has ended, not only the cookie"
     );
+}
+
+#[tokio::test]
+async fn a_proxy_may_keep_or_remove_the_path_of_the_console() {
+    let settings = ConsoleSettings {
+        url: below_a_path(),
+        ..ConsoleSettings::default()
+    };
+    let mut browser = Browser::new(Site::new(1, 0).with_bucket().await, settings);
+    assert_eq!(browser.visit("/cairn").await.header("location"), "/cairn/");
+    assert_eq!(
+        browser
+            .send(Method::GET, "/cairns/session", "")
+            .await
+            .status,
+        404
+    );
+    for kept in ["/cairn", ""] {
+        assert!(
+            browser
+                .visit(&format!("{kept}/"))
+                .await
+                .text()
+                .contains("<title>Cairn")
+        );
+        let path = format!("{kept}/session");
+        let attempt = Request::post(&path).body(Body::empty()).unwrap();
+        assert!(browser.console.is_sign_in(&attempt));
+        let got = browser.send(Method::POST, &path, ALICE).await;
+        assert!(got.header("set-cookie").contains("; Path=/cairn/;"));
+        let put = browser
+            .send(
+                Method::PUT,
+                &format!("{kept}/s3/bucket/cairn//a%20b"),
+                &path,
+            )
+            .await;
+        assert_eq!(put.status, 200, "{}", put.text());
+        let wanted = r#"{"bucket":"bucket","key":"cairn//a b","purpose":"show"}"#;
+        let link = value(
+            &browser
+                .send(Method::POST, &format!("{kept}/links"), wanted)
+                .await,
+        );
+        let shown = browser
+            .visit(&format!("{kept}{}", link["url"].as_str().unwrap()))
+            .await;
+        assert_eq!(shown.text(), path);
+    }
 }
 
 #[tokio::test]

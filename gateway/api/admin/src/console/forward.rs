@@ -17,9 +17,9 @@ use http::{Request, Response, StatusCode, Uri};
 use crate::OwnGateway;
 
 /// The path below which the pages reach S3.
-const S3: &str = "/s3";
+pub(super) const S3: &str = "/s3";
 /// The path of the JSON API.
-const JSON_API: &str = "/v1/";
+pub(super) const JSON_API: &str = "/v1/";
 /// The host of the requests to this gateway. No bucket and no website can have an address as its host.
 pub(super) const SELF: &str = "127.0.0.1";
 

@@ -72,7 +72,7 @@ pub(super) fn s3_url(settings: &ConsoleSettings, visit: &Visit) -> BaseUrl {
     settings.s3_url.clone().unwrap_or_else(seen)
 }
 
-/// `POST /links`
+/// `POST /links`. A URL for the pages is a path within the console.
 pub(super) async fn create(
     console: &Console,
     gateway: &OwnGateway,

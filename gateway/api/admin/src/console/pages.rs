@@ -100,6 +100,11 @@ files! {
     "/xml.js"
 }
 
+/// Returns the paths of all files.
+pub(super) fn paths() -> impl Iterator<Item = &'static str> {
+    FILES.iter().map(|file| file.path)
+}
+
 /// Returns the file with this path.
 pub(super) fn find(path: &str) -> Option<&'static File> {
     let path = if path == "/" { "/index.html" } else { path };
@@ -193,7 +198,7 @@ mod tests {
         assert_eq!(found, known);
     }
 
-    /// The policy of the page would refuse both without a visible reason.
+    /// The policy of the page would refuse both without a visible reason. An absolute path would leave the path of a proxy.
     #[test]
     fn pages_have_no_scripts_or_styles_of_their_own() {
         for page in FILES.iter().filter(|file| file.path.ends_with(".html")) {
@@ -201,11 +206,18 @@ mod tests {
             let tags = text.split("<script").skip(1);
             for tag in tags {
                 assert!(
-                    tag.contains("></script>") && tag.contains("src=\"/"),
+                    tag.contains("></script>") && tag.contains("src=\"./"),
                     "{tag}"
                 );
             }
-            for never in ["<style", " style=", " onclick=", "http://", "https://"] {
+            for never in [
+                "<style",
+                " style=",
+                " onclick=",
+                "http://",
+                "https://",
+                "=\"/",
+            ] {
                 assert!(!text.contains(never), "{} has {never}", page.path);
             }
         }

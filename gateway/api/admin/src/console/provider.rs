@@ -32,13 +32,13 @@ use cairn_remote::identity_providers::is_foreign;
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{Query, Timestamp, uri, xml};
 use cairn_world::Entropy;
-use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderValue, LOCATION};
+use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderValue};
 use http::{Request, Response, StatusCode, Uri};
 use serde::Deserialize;
 
 use super::settings::ProviderSettings;
 use super::visit::{Cookie, Visit};
-use super::{Console, forward, sign_in};
+use super::{Console, forward, redirect, sign_in};
 use crate::OwnGateway;
 
 /// The name by which filters in `CAIRN_LOG` select the lines of this module.
@@ -194,11 +194,11 @@ pub(super) async fn begin(
     visit: &Visit,
 ) -> Response<Body> {
     let Some(provider) = &console.settings.provider else {
-        return back(NO_PROVIDER);
+        return back(visit, NO_PROVIDER);
     };
     let discovery = match discover(gateway, provider).await {
         Ok(discovery) => discovery,
-        Err(why) => return back(&failed(provider, &why)),
+        Err(why) => return back(visit, &failed(provider, &why)),
     };
     let entropy = gateway.state.service.entropy.as_ref();
     let attempt = Attempt {
@@ -258,7 +258,7 @@ pub(super) async fn end(
 ) -> Response<Body> {
     let mut response = match finish(console, gateway, visit, asked).await {
         Ok((credentials, renewal)) => enter(gateway, visit, &credentials, renewal).await,
-        Err(why) => back(&why),
+        Err(why) => back(visit, &why),
     };
     visit.set_cookie(&mut response, Cookie::Provider, "", 0);
     response
@@ -272,7 +272,12 @@ async fn enter(
     renewal: Option<Renewal>,
 ) -> Response<Body> {
     // The browser would not send the cookie of the session after a redirection from another site.
-    let mut response = Response::new(Body::from(SIGNED_IN));
+    let home = visit.home();
+    let page = format!(
+        "<!doctype html><html lang=\"en\"><meta http-equiv=\"refresh\" content=\"0;url={home}\">\
+         <title>Signed in</title><a href=\"{home}\">Continue</a></html>"
+    );
+    let mut response = Response::new(Body::from(page));
     let headers = response.headers_mut();
     let kind = HeaderValue::from_static("text/html; charset=utf-8");
     headers.insert(CONTENT_TYPE, kind);
@@ -281,30 +286,31 @@ async fn enter(
     headers.insert(CONTENT_SECURITY_POLICY, policy);
     match sign_in::open(gateway, visit, credentials, renewal, &mut response).await {
         Ok(()) => response,
-        Err(error) => back(error.message()),
+        Err(error) => back(visit, error.message()),
     }
 }
 
 /// `GET /provider/leave`
-pub(super) async fn leave(console: &Console, gateway: &OwnGateway) -> Response<Body> {
+pub(super) async fn leave(
+    console: &Console,
+    gateway: &OwnGateway,
+    visit: &Visit,
+) -> Response<Body> {
     let Some(provider) = &console.settings.provider else {
-        return back(NO_PROVIDER);
+        return back(visit, NO_PROVIDER);
     };
     match discover(gateway, provider).await {
-        Ok(found) if found.end_session_endpoint.is_empty() => {
-            back("The identity provider has no page for signing out. Sign out there yourself.")
-        }
+        Ok(found) if found.end_session_endpoint.is_empty() => back(
+            visit,
+            "The identity provider has no page for signing out. Sign out there yourself.",
+        ),
         Ok(found) => {
             let query = form(&[("client_id", &provider.client)]);
             redirect(&with_query(&found.end_session_endpoint, &query))
         }
-        Err(why) => back(&failed(provider, &why)),
+        Err(why) => back(visit, &failed(provider, &why)),
     }
 }
-
-/// A page that opens the console.
-const SIGNED_IN: &str = "<!doctype html><html lang=\"en\"><meta http-equiv=\"refresh\" content=\"0;url=/\">\
-                         <title>Signed in</title><a href=\"/\">Continue</a></html>";
 
 /// Exchanges the code of the provider for the credentials of the role, and for what renews them.
 ///
@@ -639,17 +645,12 @@ fn failed(provider: &ProviderSettings, why: &str) -> String {
 }
 
 /// Sends the browser back to the console, which shows the problem.
-fn back(problem: &str) -> Response<Body> {
-    redirect(&format!("/#problem={}", uri::encode(problem)))
-}
-
-fn redirect(to: &str) -> Response<Body> {
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::SEE_OTHER;
-    if let Ok(to) = HeaderValue::try_from(to) {
-        response.headers_mut().insert(LOCATION, to);
-    }
-    response
+fn back(visit: &Visit, problem: &str) -> Response<Body> {
+    redirect(&format!(
+        "{}#problem={}",
+        visit.home(),
+        uri::encode(problem)
+    ))
 }
 
 #[cfg(test)]

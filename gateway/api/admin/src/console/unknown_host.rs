@@ -35,7 +35,7 @@ pub(super) fn page(visit: &Visit, headers: &HeaderMap) -> Option<Response<Body>>
          <p>It answers to IP addresses and to <code>localhost</code>. For a name, start the server with this option:</p>\n\
          <pre>--console-url {url}</pre>\n\
          <p>or with this variable:</p>\n<pre>CAIRN_CONSOLE_URL={url}</pre>\n\
-         <p>The address must be the one in the address bar of the browser. Behind a proxy with HTTPS, it begins with \
+         <p>The address must be the one in the address bar of the browser, with its path. Behind a proxy with HTTPS, it begins with \
          <code>https://</code>.</p>\n</html>\n"
     );
     let mut response = Response::new(Body::from(page));

@@ -71,6 +71,11 @@ impl Visit {
         }
     }
 
+    /// Returns the path of the first page, as the browser knows it.
+    pub(super) fn home(&self) -> String {
+        format!("{}/", self.url.path())
+    }
+
     /// Refuses a host that does not belong to the console.
     pub(super) fn check_host(&self) -> Result<(), JsonError> {
         let host = self.url.authority();
@@ -157,8 +162,9 @@ impl Visit {
             }
             let seconds = if text.is_empty() { 0 } else { seconds };
             let line = format!(
-                "{}={text}; Path=/; HttpOnly; SameSite={site}; Max-Age={seconds}{secure}",
-                self.name(cookie, part)
+                "{}={text}; Path={}; HttpOnly; SameSite={site}; Max-Age={seconds}{secure}",
+                self.name(cookie, part),
+                self.home()
             );
             if let Ok(line) = HeaderValue::try_from(line) {
                 response.headers_mut().append(SET_COOKIE, line);
@@ -166,16 +172,22 @@ impl Visit {
         }
     }
 
-    /// Returns the name of a cookie. It contains the port, because the consoles of several servers on one host share their
-    /// cookies.
+    /// Returns the name of a cookie. It contains the port and the path, because the consoles of several servers on one host
+    /// can get the cookies of each other.
     fn name(&self, cookie: Cookie, part: usize) -> String {
         let host = self.url.authority();
         let port = host
             .strip_prefix(name_with_brackets(host))
             .unwrap_or_default();
         let port = port.trim_start_matches(':');
-        // Only the console itself can set a cookie with this prefix, and only over HTTPS.
-        let prefix = if self.url.is_secure() { "__Host-" } else { "" };
+        let path = self.url.path().replace('/', ".");
+        let prefix = match (self.url.is_secure(), path.is_empty()) {
+            (false, _) => "",
+            // Only the console itself can set a cookie with this prefix, and only over HTTPS.
+            (true, true) => "__Host-",
+            // `__Host-` demands `Path=/`, with which the other applications on the host would get the session.
+            (true, false) => "__Secure-",
+        };
         let what = match cookie {
             Cookie::Session => "session",
             Cookie::Provider => "provider",
@@ -185,7 +197,7 @@ impl Visit {
         } else {
             String::new()
         };
-        format!("{prefix}cairn-{what}{port}{part}")
+        format!("{prefix}cairn-{what}{port}{path}{part}")
     }
 }
 
@@ -291,6 +303,22 @@ mod tests {
         assert_eq!(
             set("console.example.com"),
             "__Host-cairn-session=id; Path=/; HttpOnly; SameSite=Strict; Max-Age=60; Secure"
+        );
+    }
+
+    #[test]
+    fn cookies_stay_below_the_path_of_the_console() {
+        let settings = ConsoleSettings {
+            url: Some(BaseUrl::parse_console("https://example.com/minio/ui/").unwrap()),
+            ..ConsoleSettings::default()
+        };
+        let request = Request::get("/").header(HOST, "example.com");
+        let visit = Visit::of(&request.body(()).unwrap(), &settings);
+        let mut response = Response::new(());
+        visit.set_cookie(&mut response, Cookie::Session, "id", 60);
+        assert_eq!(
+            response.headers()[SET_COOKIE],
+            "__Secure-cairn-session.minio.ui=id; Path=/minio/ui/; HttpOnly; SameSite=Strict; Max-Age=60; Secure"
         );
     }
 

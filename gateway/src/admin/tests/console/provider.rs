@@ -44,18 +44,22 @@ async fn open() -> (Browser, Provider) {
 
 async fn open_with(provider: Provider, thumbprints: &[String]) -> (Browser, Provider) {
     let site = Site::new(1, 0).with_bucket().await;
-    let settings = ConsoleSettings {
+    let settings = settings(&site, &provider, thumbprints).await;
+    (Browser::new(site, settings), provider)
+}
+
+async fn settings(site: &Site, provider: &Provider, thumbprints: &[String]) -> ConsoleSettings {
+    ConsoleSettings {
         provider: Some(ProviderSettings {
             issuer: provider.url.clone(),
             client: "console".to_owned(),
             secret: Some(Zeroizing::new("s/cret".to_owned())),
-            role: Some(role(&site, &provider, thumbprints).await),
+            role: Some(role(site, provider, thumbprints).await),
             scopes: "openid offline_access".to_owned(),
             prompt: Some("consent".to_owned()),
         }),
         ..ConsoleSettings::default()
-    };
-    (Browser::new(site, settings), provider)
+    }
 }
 
 /// Goes to the provider, and returns the parameters that it gets.
@@ -122,6 +126,28 @@ async fn a_user_signs_in_with_a_provider() {
         form.contains("code=42&") && form.contains("code_verifier="),
         "{form}"
     );
+}
+
+#[tokio::test]
+async fn a_user_comes_back_to_the_path_of_the_console() {
+    let (site, provider) = (Site::new(1, 0), Provider::start().await);
+    let settings = ConsoleSettings {
+        url: below_a_path(),
+        ..settings(&site, &provider, &[]).await
+    };
+    let mut browser = Browser::new(site, settings);
+    let failed = browser.visit("/cairn/provider/end").await;
+    assert!(failed.header("location").starts_with("/cairn/#problem="));
+    let begun = browser.visit("/cairn/provider/begin").await;
+    let asked = Query::parse(begun.header("location").split_once('?').unwrap().1).unwrap();
+    let back = "http://127.0.0.1:9001/cairn/provider/end";
+    assert_eq!(asked.get("redirect_uri"), Some(back));
+    prepare(&browser, &provider, "anna", asked.get("nonce").unwrap());
+    let state = asked.get("state").unwrap();
+    let got = browser
+        .visit(&format!("/cairn/provider/end?code=42&state={state}"))
+        .await;
+    assert!(got.text().contains("url=/cairn/\""), "{:?}", got.headers);
 }
 
 #[tokio::test]
