@@ -17,7 +17,8 @@ use crate::{app, traces};
 /// Answers a request with a path of MinIO's admin API, which can also be one for a bucket named `minio`.
 pub(crate) async fn answer_minio(inner: &Arc<AppState>, request: Request<Body>) -> Response<Body> {
     let agent = minio_admin::agent(&request);
-    if !minio_admin::is_asked(&inner.admin, agent).await {
+    let is_from_console = minio_admin::is_from_console(request.extensions());
+    if !is_from_console && !minio_admin::is_asked(&inner.admin, agent).await {
         return app::s3(axum::extract::State(Arc::clone(inner)), request).await;
     }
     let begun = inner.clock.monotonic();

@@ -71,6 +71,7 @@ const WITHOUT_OBJECTS: &str = "
     GET /v1/jobs, GET /v1/jobs/{name}, GET /v1/jobs/{name}/failures, POST /v1/jobs/{name}/{change},
     Jobs/ListJobs, Jobs/GetJob, Jobs/WatchJob, Jobs/ReadJobFailures, Jobs/PauseJob, Jobs/ResumeJob, Jobs/CancelJob,
     console /session, console /provider/begin, console /provider/end, console /provider/leave, console /oauth_callback,
+    console /service-accounts,
     mc add-user, mc list-users, mc user-info, mc set-user-status, mc remove-user, mc groups, mc group, mc update-group-members,
     mc set-group-status, mc add-canned-policy, mc info-canned-policy, mc list-canned-policies, mc remove-canned-policy,
     mc set-user-or-group-policy, mc idp/builtin/policy/attach, mc idp/builtin/policy/detach, mc idp/builtin/policy-entities,

@@ -48,6 +48,22 @@ fn check_service_account(browser: &Browser) {
     browser.find("//main[contains(., 'anne')][not(contains(., 'Service account'))]");
 }
 
+/// Checks that a user without a permission for it creates, deactivates and deletes a service account.
+fn check_own_service_account(browser: &Browser) {
+    browser.press("Create a service account");
+    browser.write("Name", "backup");
+    browser.click("//dialog//button[normalize-space()='Create']");
+    let [key, _] = shown_keys(browser);
+    browser.press("Close");
+    let row = format!("//tr[contains(., '{key}')][contains(., 'backup')]");
+    browser.click(&format!("{row}//button[.='Deactivate']"));
+    browser.click(&format!(
+        "{row}[contains(., 'Inactive')]//button[.='Delete']"
+    ));
+    browser.click("//dialog//button[normalize-space()='Delete']");
+    browser.find("//body[not(dialog)][contains(., 'You have no service accounts.')]");
+}
+
 /// Lets anne create users, but not their keys.
 fn allow_new_users(browser: &Browser) {
     let actions = ["iam:List*", "iam:CreateUser", "iam:PutUserPolicy"];
@@ -95,8 +111,10 @@ fn one_form_creates_a_user_who_reads_a_bucket_and_manages_own_keys() {
     browser.press("Create an access key");
     let [another, _] = shown_keys(&browser);
     browser.press("Close");
-    browser.find(&format!("//li[contains(., '{another}')]"));
-    browser.find("//main[contains(., 'Service accounts are not listed here.')]");
+    browser.find(&format!(
+        "//li[contains(., '{another}')][contains(., 'no use recorded')]"
+    ));
+    check_own_service_account(&browser);
     check_accessible(&browser);
     keep_picture(&browser, "own-keys.png");
 

@@ -2,6 +2,7 @@
 
 import { json, operates } from './api.js'
 import { ask, command, field, h } from './dom.js'
+import { time } from './format.js'
 
 // Carries out operations of IAM, on the account of the user or, for the operator, on any.
 export class Account {
@@ -27,6 +28,17 @@ export class Account {
       Marker = page.IsTruncated ? page.Marker : undefined
     } while (Marker)
     return found
+  }
+
+  // Says when an access key was last used, or returns undefined if the user may not know that. The record lags by up to an
+  // hour, and has no uses at other sites or from before an import, so a key without a record may well be in use.
+  async lastUse(AccessKeyId) {
+    try {
+      const { AccessKeyLastUsed: last } = await this.run('GetAccessKeyLastUsed', { AccessKeyId })
+      return last?.LastUsedDate ? `last recorded use ${time(last.LastUsedDate)}` : 'no use recorded at this site'
+    } catch {
+      return undefined
+    }
   }
 }
 

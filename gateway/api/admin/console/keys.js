@@ -5,19 +5,10 @@ import { button, h, refresh, show, sure } from './dom.js'
 import { time } from './format.js'
 import { Account, showKey } from './iam.js'
 import { everybodysKeys, open as openPersonal } from './personal_keys.js'
+import { serviceAccounts } from './service_accounts.js'
 
 // Access keys that a user can have.
 const KEYS_MAX = 2
-
-const lastUse = async (account, AccessKeyId) => {
-  try {
-    const { AccessKeyLastUsed: last } = await account.run('GetAccessKeyLastUsed', { AccessKeyId })
-    return last?.LastUsedDate ? `last used ${time(last.LastUsedDate)}` : 'never used'
-  } catch {
-    // Users can be allowed to see their keys and not their use.
-    return undefined
-  }
-}
 
 const hasExpired = ({ Expiration }) => Date.parse(Expiration) <= Date.now()
 
@@ -25,7 +16,7 @@ const hasExpired = ({ Expiration }) => Date.parse(Expiration) <= Date.now()
 // person `isFixed`: it is created and deleted with its record. `status` replaces "Active" if more is known about it.
 export const accessKeys = async (account, owner, redraw, { isFixed, status = 'Active' } = {}) => {
   const found = await account.list('ListAccessKeys', 'AccessKeyMetadata', owner)
-  const uses = await Promise.all(found.map(({ AccessKeyId }) => lastUse(account, AccessKeyId)))
+  const uses = await Promise.all(found.map(({ AccessKeyId }) => account.lastUse(AccessKeyId)))
   const create = async () => {
     await showKey((await account.run('CreateAccessKey', owner)).AccessKey)
     await redraw()
@@ -70,12 +61,13 @@ export const open = async ({ main, session }) => {
   const drawOthers = async () => refresh(others, await everybodysKeys(session, drawOthers))
   const isRoot = arn.endsWith(':root')
   const isServiceAccount = arn.includes(':user/access-keys/')
-  const serviceAccounts = isServiceAccount ? 'You are signed in with a service account. To manage keys, sign in with an access key of its user.'
-    : ['Service accounts are not listed here. You can create, list and remove yours with ', h('code', {}, 'mc admin accesskey'), ', unless a policy denies that.']
+  const services = h('div', { class: 'stack', tabindex: '-1' })
+  const drawServices = async () => refresh(services, await serviceAccounts(account, drawServices))
   show(main, h('div', {}, h('h1', {}, 'Access keys'),
     h('p', { class: 'quiet' }, 'Access keys let applications use the store on your behalf. To rotate a key, create a new key, update your applications, then delete the old key.'),
-    isRoot && h('p', { class: 'quiet' }, 'The primary key of the root user cannot be deleted and is not listed here.'),
-    h('p', { class: 'quiet' }, serviceAccounts)), place, others)
-  if (!isServiceAccount) await draw()
+    isRoot && h('p', { class: 'quiet' }, 'The primary key of the root user cannot be deleted and is not listed here.')),
+  isServiceAccount ? h('p', { class: 'note' }, 'You are signed in with a service account. To manage keys, sign in with an access key of its user.') : [place, services],
+  others)
+  if (!isServiceAccount) await Promise.all([draw(), drawServices()])
   if (session.allowed.users && session.caller.account === 'root') await drawOthers()
 }

@@ -6,6 +6,7 @@
 //!                     ├─ open       an object by a presigned URL, in a document without an origin
 //!                     └─ own page? ─┬─ sign_in ── provider     an access key, or an identity provider
 //!                                   ├─ links                   presigned URLs
+//!                                   ├─ service_accounts        the operations of `mc admin accesskey`
 //!                                   └─ forward ── S3 and /v1, signed with the credentials of the session
 //!                                                      │
 //!                                                      └──> OwnGateway::respond
@@ -25,6 +26,7 @@ mod links;
 mod pages;
 mod password;
 mod provider;
+mod service_accounts;
 mod settings;
 mod sign_in;
 mod unknown_host;
@@ -147,6 +149,7 @@ impl Console {
             (&Method::DELETE, sign_in::PATH) => Ok(sign_in::end(gateway, visit).await),
             (&Method::POST, archive::COUNT) => archive::count(gateway, visit, request).await,
             (&Method::POST, links::PATH) => links::create(self, gateway, visit, request).await,
+            (_, service_accounts::PATH) => service_accounts::send(gateway, visit, request).await,
             _ => match forward::target(request.uri()) {
                 Some(target) => {
                     let credentials = credentials(gateway, visit).await?;
@@ -168,6 +171,7 @@ fn is_own_segment(segment: &str) -> bool {
         links::PATH,
         provider::BEGIN,
         provider::CALLBACK,
+        service_accounts::PATH,
         sign_in::PATH,
     ];
     let mut paths = routes.into_iter().chain(pages::paths());

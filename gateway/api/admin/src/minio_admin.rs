@@ -40,7 +40,7 @@ use cairn_s3::{BucketName, Head, Timestamp, minio};
 use cairn_telemetry::RequestId;
 use futures_util::future::BoxFuture;
 use http::header::{CONTENT_TYPE, USER_AGENT};
-use http::{HeaderValue, Method, Request, Response, StatusCode};
+use http::{Extensions, HeaderValue, Method, Request, Response, StatusCode};
 use serde_json::json;
 
 pub use self::access_keys::DISABLED_TAG;
@@ -137,6 +137,15 @@ pub async fn is_asked(gateway: &AdminState, agent: Option<HeaderValue>) -> bool 
     !matches!(gateway.service.bucket(&bucket).await, Ok(Some(_)))
 }
 
+/// Marks a request of the console of this gateway. Its documents are not encrypted, because pages have no secret key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FromConsole;
+
+/// Returns whether the console has sent the request with these extensions.
+pub fn is_from_console(extensions: &Extensions) -> bool {
+    extensions.get::<FromConsole>().is_some()
+}
+
 /// Returns the client that a request names.
 pub fn agent<B>(request: &Request<B>) -> Option<HeaderValue> {
     request.headers().get(USER_AGENT).cloned()
@@ -228,6 +237,7 @@ async fn carry_out(
         origin: &caller.origin,
         head: &caller.head,
         secret: &secret,
+        is_from_console: is_from_console(&parts.extensions),
         document: &document,
         uptime: gateway
             .clock
@@ -235,7 +245,10 @@ async fn carry_out(
             .saturating_sub(gateway.begun)
             .as_secs(),
     };
-    let reply = (operation.run)(&ask).await?;
+    let reply = match (operation.run)(&ask).await? {
+        Reply::Sealed(document) if ask.is_from_console => Reply::Plain(document),
+        reply => reply,
+    };
     render(gateway, &secret, reply).await
 }
 

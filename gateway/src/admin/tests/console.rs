@@ -3,6 +3,7 @@
 mod archive;
 mod audit;
 mod provider;
+mod service_accounts;
 
 use std::time::Duration;
 

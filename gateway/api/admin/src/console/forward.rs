@@ -14,7 +14,7 @@ use http::header::{
 };
 use http::{Request, Response, StatusCode, Uri};
 
-use crate::OwnGateway;
+use crate::{OwnGateway, minio_admin};
 
 /// The path below which the pages reach S3.
 pub(super) const S3: &str = "/s3";
@@ -61,8 +61,10 @@ pub(super) async fn send(
 ) -> Result<Response<Body>, JsonError> {
     let (mut parts, body) = request.into_parts();
     clean(&mut parts.headers);
-    // The JSON API requires that the signature protects the document. Objects are too long for that.
-    let (document, body) = if target.path().starts_with(JSON_API) {
+    // The admin APIs require that the signature protects the document. Objects are too long for that.
+    let is_admin =
+        target.path().starts_with(JSON_API) || minio_admin::is_from_console(&parts.extensions);
+    let (document, body) = if is_admin {
         let document = read(gateway, body).await?;
         (Some(document.clone()), Body::from(document))
     } else {

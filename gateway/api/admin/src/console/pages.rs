@@ -76,6 +76,7 @@ files! {
     "/renames.js"
     "/repair.js"
     "/rights.js"
+    "/service_accounts.js"
     "/settings.js"
     "/settings/compression.js"
     "/settings/cors.js"

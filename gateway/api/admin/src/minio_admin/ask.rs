@@ -20,6 +20,8 @@ pub(super) struct Ask<'a> {
     pub(super) head: &'a Head,
     /// The secret key with which the client encrypts documents.
     pub(super) secret: &'a SecretKey,
+    /// Whether the client is a page of the console, which encrypts no documents.
+    pub(super) is_from_console: bool,
     /// The body as it was sent.
     pub(super) document: &'a [u8],
     /// How long the gateway has been running, in seconds.
@@ -96,6 +98,9 @@ impl Ask<'_> {
 
     /// Decrypts and parses the document.
     pub(super) async fn open<T: DeserializeOwned>(&self, what: &str) -> Result<T, AdminError> {
+        if self.is_from_console {
+            return self.read(what);
+        }
         let opened = sealed::open(self.secret, self.document).await;
         let message = "The document is not encrypted with the secret key of the caller.";
         let opened = opened.ok_or_else(|| AdminError::invalid(message))?;

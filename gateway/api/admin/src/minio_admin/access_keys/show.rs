@@ -117,6 +117,8 @@ pub(in crate::minio_admin) async fn list(ask: &Ask<'_>) -> Result<Reply, AdminEr
     let owner = visible.owner(ask, ask.head.query().get("user").unwrap_or_default())?;
     let keys = visible.keys(ask);
     let keys = keys.iter().filter(|key| key.owner == owner);
+    // The console lists the keys that IAM has created in another place.
+    let keys = keys.filter(|key| !ask.is_from_console || key.user.is_service_account());
     let keys: Vec<Value> = keys.map(|key| describe(ask, key)).collect();
     Ok(Reply::Sealed(json!({ "accounts": keys })))
 }
