@@ -93,6 +93,16 @@ fn sign_in(browser: &Browser, console: &str, access_key: &str, secret: &str) {
     browser.press("Sign in");
 }
 
+/// Confirms the open dialog, after it has counted what it will change.
+fn submit_dialog(browser: &Browser) {
+    browser.click("//dialog//button[@type='submit'][not(@disabled)]");
+}
+
+/// Waits until the open dialog shows a count, such as `2 objects will be deleted`.
+fn find_count(browser: &Browser, count: &str) {
+    browser.find(&format!("//dialog//li[normalize-space()='{count}']"));
+}
+
 /// Opens an object in the list, and one of its tabs.
 fn open_object(browser: &Browser, name: &str, tab: &str) {
     browser.click(&format!(
@@ -149,6 +159,7 @@ fn a_user_signs_in_uploads_a_file_and_restores_a_version() {
     check_accessible(&browser);
     browser.open(&format!("{console}#/cluster"));
     browser.find("//td[contains(., 'disk0')]");
+    browser.find("//main[contains(., 'No redundancy')][not(contains(., 'loss of all data'))]");
     check_accessible(&browser);
     check_words(&browser);
     check_stored_headers(&browser, &server.client);

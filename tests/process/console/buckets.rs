@@ -1,4 +1,5 @@
-//! Work on whole buckets and folders: archives, sorting, the past, protection, and emptying a bucket.
+//! Work on whole buckets and folders: archives, sorting, the past, protection, and emptying a bucket. The console is
+//! below a path, as behind a proxy.
 
 use std::io::Cursor;
 
@@ -9,7 +10,7 @@ use cairn_tests::webdriver::Browser;
 use serde_json::json;
 use zip::ZipArchive;
 
-use super::{check_accessible, fill, open_object, sign_in, text};
+use super::{check_accessible, fill, find_count, open_object, sign_in, submit_dialog, text};
 
 /// The tick box of an item in the list.
 fn tick(name: &str) -> String {
@@ -27,17 +28,21 @@ fn folders_and_buckets_are_downloaded_restored_and_emptied() {
     };
     let address = format!("127.0.0.1:{}", free_port());
     let mut site = Site::new(1);
-    site.arguments = vec!["--console".to_owned(), address.clone()];
+    let console = format!("http://{address}/tools/cairn/");
+    site.arguments = ["--console", &address, "--console-url", &console]
+        .map(str::to_owned)
+        .into();
     let server = site.start();
     fill(&server.client);
-    let console = format!("http://{address}/");
     browser.resize(1_120, 700);
     sign_in(&browser, &console, ACCESS_KEY, SECRET_KEY);
     browser.click("//main//a[normalize-space()='photos']");
     check_long_upload(&browser, &server.client);
     check_archive(&browser);
+    check_requests_stay_below_the_path(&browser);
     check_list(&browser, &console);
     check_past(&browser, &console, &server.client);
+    check_new_folder(&browser, &console, &server.client);
     check_protection(&browser, &console, &server.client);
     check_end(&browser, &console, &server.client);
     server.stop();
@@ -69,6 +74,35 @@ fn check_archive(browser: &Browser) {
     names.sort_unstable();
     assert_eq!(names, ["2024/a.jpg", "notes.txt"]);
     check_accessible(browser);
+}
+
+/// Checks that the pages ask for nothing that a proxy would give to another application, even for a preview.
+fn check_requests_stay_below_the_path(browser: &Browser) {
+    browser.press("Clear");
+    browser.click("//*[@role='option'][contains(., '2024/')]");
+    open_object(browser, "a.jpg", "Overview");
+    browser.find("//iframe[starts-with(@src, './preview.html#kind=image&url=.%2Fopen%2F')]");
+    let outside = "return performance.getEntriesByType('resource').map(({name}) => name)
+        .filter((url) => !url.startsWith(`${location.origin}/tools/cairn/`))";
+    assert_eq!(browser.run(outside, &json!([])), json!([]));
+    browser.click("//main//a[normalize-space()='photos']");
+    browser.find("//*[@role='option'][contains(., 'notes.txt')]");
+}
+
+/// Checks that a folder is created, and that its deletion is counted before and after.
+fn check_new_folder(browser: &Browser, console: &str, client: &Client) {
+    browser.press("New folder");
+    browser.write("Name", "drafts");
+    submit_dialog(browser);
+    browser.find("//main[.//h1='drafts'][contains(., 'This folder is empty.')]");
+    must_put(client, "photos/drafts/plan.txt", b"a plan");
+    browser.open("about:blank");
+    browser.open(&format!("{console}#/objects?bucket=photos"));
+    browser.click(&tick("drafts/"));
+    browser.press("Delete");
+    find_count(browser, "2 objects will be deleted");
+    submit_dialog(browser);
+    browser.find("//*[@role='status'][contains(., '2 objects deleted')]");
 }
 
 /// Checks that the list can be sorted, selected as a whole, and searched in any letter case.
@@ -124,6 +158,13 @@ fn check_protection(browser: &Browser, console: &str, client: &Client) {
     let held = client.send(&Call::new("GET", "ledgers/may.csv").query("legal-hold", ""));
     let held = held.expect("the server answers").text();
     assert!(held.contains("<Status>ON</Status>"), "{held}");
+    check_accessible(browser);
+    browser.find("//span[@class='badge'][.='Not public']");
+    browser.press("Delete");
+    browser.click("//dialog//input[@type='checkbox']");
+    find_count(browser, "1 version will be deleted permanently");
+    submit_dialog(browser);
+    browser.find("//dialog[contains(., '1 failed')]//tr[td='may.csv'][contains(., 'object lock')]");
     check_accessible(browser);
 }
 

@@ -24,7 +24,7 @@ fn type_name(browser: &Browser, name: &str) {
 }
 
 fn confirm(browser: &Browser, expected: &str) {
-    browser.click("//dialog//button[@type='submit']");
+    submit_dialog(browser);
     browser.find(&format!("//body[contains(., '{expected}')]"));
 }
 
@@ -67,6 +67,8 @@ fn a_rename_replaces_nothing_without_asking_and_names_what_stays() {
     open_bucket(&browser, &console);
     choose(&browser, "2024/");
     type_name(&browser, "2025");
+    find_count(&browser, "2 objects will be moved");
+    find_count(&browser, "1 will stay, because the new name already exists");
     check_accessible(&browser);
     keep_picture(&browser, "rename-folder.png");
     confirm(
@@ -95,10 +97,12 @@ fn check_without_jobs(browser: &Browser, server: &Server<'_>, console: &str) {
     type_name(browser, "2024");
     browser.find("//dialog[contains(., 'Keep the console open')]");
     browser.click("//dialog//input[@type='checkbox']");
+    find_count(browser, "1 in 2024/ will be replaced");
     confirm(
         browser,
-        "3 objects moved to 2024/, but 1 object stayed in 2025/. 2025/kept.md: ",
+        "3 objects moved to 2024/ (1 replaced), but 1 object stayed in 2025/",
     );
+    browser.find("//dialog//tr[td='2025/kept.md']");
     assert_eq!(text(&server.client, "photos/2024/b.jpg"), "2025/b.jpg");
     keep_picture(browser, "rename-refused.png");
     open_bucket(browser, console);

@@ -21,10 +21,11 @@ fn a_user_sees_the_sizes_of_folders_and_finds_objects_in_all_of_them() {
         SECRET_KEY,
     );
     browser.click("//main//a[normalize-space()='photos']");
-    browser.find(
-        "//*[@role='option'][contains(., '2025/')][contains(., '3 KiB')][contains(., '2 objects')]",
-    );
+    browser.find("//*[@role='option'][contains(., '2025/')][*[@class='size']='3 KiB'][*[@class='count']='2 objects']");
+    browser.find("//span[contains(@class, 'badge')][.='Public']");
     keep_picture(&browser, "sizes.png");
+    open_object(&browser, "notes.txt", "Overview");
+    browser.find("//*[@role='option'][@aria-current][contains(., 'notes.txt')]");
 
     browser.click("//button[@title='Find in all subfolders']");
     let typed = "const box = document.querySelector('.search input')
@@ -32,6 +33,7 @@ fn a_user_sees_the_sizes_of_folders_and_finds_objects_in_all_of_them() {
         box.dispatchEvent(new Event('input'))";
     browser.run(typed, &json!([]));
     browser.find("//*[@role='status'][contains(., '3 objects, 3 KiB')]");
+    browser.find("//main[not(.//aside)][not(.//*[@role='option'][@aria-current])]");
     browser.click("//button[@title='Sort by size']");
     browser.click("//button[@title='Sorted by size'][not(@aria-disabled)]");
     browser.find("//*[@id='row-0'][contains(., '2025/summer/Beach.JPG')]");

@@ -6,7 +6,7 @@ import { chart } from './charts.js'
 import { command, h, refresh, show, table, tile } from './dom.js'
 import { bytes, duration, number, plural } from './format.js'
 import { missing, sentence, unusable, work } from './repair.js'
-import { isServer, nameOf, warnings } from './warnings.js'
+import { isServer, lacksParity, nameOf, warnings } from './warnings.js'
 
 const EVERY = 5_000
 
@@ -55,13 +55,17 @@ const tiles = (cluster, load) => {
     parity === 0 && !(cluster.repair?.least_spare < 0) ? tile('Degraded data', 'none', 'stored without redundancy') : repair(cluster, load))
 }
 
-// Says what the store survives, and what is missing for it.
-const survival = ({ survival: known }) => {
+// Says what the store survives, and what is missing for it. The lack of parity is among the warnings above it.
+const survival = (cluster) => {
+  const known = cluster.survival
   if (!known) return undefined
+  const { data, advice } = lacksParity(cluster) ? {} : known
+  const [states, hints] = [[data, known.metadata].filter(Boolean), [...known.warnings, advice].filter(Boolean)]
+  if (!states.length && !hints.length) return undefined
   const kind = known.losses_now === null ? 'bad' : known.losses_now === 0 || isDegraded(known) ? 'warn' : 'good'
   return h('section', { class: `card padded stack tight survival ${kind}`, 'aria-label': 'Fault tolerance' },
-    [known.data, known.metadata].filter(Boolean).map((text) => h('p', {}, sentence(text))),
-    [...known.warnings, known.advice].filter(Boolean).map((text) => h('p', { class: 'small' }, sentence(text))))
+    states.map((text) => h('p', {}, sentence(text))),
+    hints.map((text) => h('p', { class: 'small' }, sentence(text))))
 }
 
 const warning = ({ title, text, command: line, isBad }) =>

@@ -2,7 +2,7 @@
 
 import { link, s3, store, writeHeaders, written, xml } from './api.js'
 import { button, check, copy, empty, field, h, select, show, sure, tabs, tell } from './dom.js'
-import { deleteKeys } from './deletions.js'
+import { deleteVersion } from './deletions.js'
 import { bytes, exactTime, time } from './format.js'
 import { history } from './listing.js'
 import { pairs, readPairs } from './pairs.js'
@@ -146,7 +146,7 @@ const versions = async ({ bucket, key }, { may, changed, inspect }) => {
     const title = gone ? 'Remove the delete marker?' : 'Permanently delete this version?'
     const what = gone ? 'The previous version becomes current again.' : 'This cannot be undone.'
     return sure(title, what, gone ? 'Remove' : 'Delete', async () => {
-      await deleteKeys(bucket, [{ key, version }])
+      await deleteVersion(bucket, key, version)
       await changed()
     })
   }

@@ -57,6 +57,7 @@ const ICONS = {
   sites: 'M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14z M3 10h14 M10 3c-4 4-4 10 0 14 M10 3c4 4 4 10 0 14',
   snapshots: 'M3 6h3l1.5-2h5L14 6h3v10H3z M10 8a2.5 2.5 0 1 0 0 5 2.5 2.5 0 0 0 0-5z',
   folder: 'M3 5h5l2 2h7v9H3z',
+  newFolder: 'M3 5h5l2 2h7v9H3z M10 9.5v4 M8 11.5h4',
   tree: 'M3 4h8 M5 4v11h4 M5 9.5h4 M12 9.5h5 M12 15h5',
   file: 'M5 3h7l3 3v11H5z M12 3v3h3',
   upload: 'M10 13V4 M6 8l4-4 4 4 M4 16h12',
@@ -155,10 +156,12 @@ export const ask = ({ title, content = [], confirm = 'Save', danger = false, wid
     let result
     const main = h('button', { type: 'submit', class: danger ? 'main danger' : 'main' }, confirm)
     const trouble = h('p', { class: 'note bad', role: 'alert', hidden: true })
-    const form = h('form', {}, h('h2', { id: 'dialog-title' }, title), content, trouble,
+    // The result of earlier work can appear above another dialog.
+    const id = `dialog-${++counter}`
+    const form = h('form', {}, h('h2', { id }, title), content, trouble,
       h('div', { class: 'actions' },
         h('button', { type: 'button', onclick: () => dialog.close() }, confirm ? 'Cancel' : 'Close'), confirm && main))
-    const dialog = h('dialog', { class: wide ? 'wide' : undefined, 'aria-labelledby': 'dialog-title' }, form)
+    const dialog = h('dialog', { class: wide ? 'wide' : undefined, 'aria-labelledby': id }, form)
     form.addEventListener('submit', async (event) => {
       event.preventDefault()
       if (main.hasAttribute('aria-disabled')) return

@@ -1,8 +1,10 @@
-// The path to a folder, and the rows of what is in it.
+// The path to a folder, the rows of what is in it, and new folders.
 
-import { h, icon } from './dom.js'
+import { s3, writeHeaders, xml } from './api.js'
+import { ask, field, h, icon } from './dom.js'
 import { bytes, plural, time } from './format.js'
 import { nameOf } from './names.js'
+import { text } from './xml.js'
 
 // Returns the address of a folder, and of a time in its past.
 export const address = (bucket, prefix, at) => `#/objects?${new URLSearchParams({ bucket, ...(prefix && { prefix }), ...(at && { at }) })}`
@@ -26,13 +28,41 @@ export const crumbs = (bucket, prefix, at) => {
       index === places.length - 1 ? h('h1', {}, name) : h('a', { href: address(bucket, place, at) }, name)))))
 }
 
-// Creates the row of an item in the folder `prefix`. `sizes` has the sums of the folders that are measured.
-export const row = (prefix, sizes) => (item) => {
+// Creates the badge that says whether the policy or the ACL of a bucket makes it public.
+export const accessBadge = async (bucket, signal) => {
+  const status = await xml('GET', bucket, '', { query: { policyStatus: true }, signal })
+  return text(status, 'IsPublic').toLowerCase() === 'true'
+    ? h('span', { class: 'badge warn', title: 'The policy or the ACL of this bucket grants public access.' }, 'Public')
+    : h('span', { class: 'badge', title: 'Neither the policy nor the ACL of this bucket grants public access. Objects can have ACLs of their own.' }, 'Not public')
+}
+
+// Asks for a name, and creates and opens a folder in `parent`. As in the console of AWS, an empty object marks the folder.
+export const createFolder = (bucket, parent) => {
+  const name = h('input', { required: true, spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off' })
+  const submit = async () => {
+    const parts = name.value.replace(/\/$/, '').split('/').map((part) => part.trim())
+    if (parts.includes('')) throw new Error('A folder needs a name before each slash.')
+    const key = `${parent}${parts.join('/')}/`
+    try {
+      // Another client may have stored data under this key.
+      await s3('PUT', bucket, key, { headers: { ...await writeHeaders(bucket, key), 'if-none-match': '*' } })
+    } catch (error) {
+      throw error.code === 'PreconditionFailed' ? new Error('A folder with this name already exists.') : error
+    }
+    location.hash = address(bucket, key)
+  }
+  return ask({ title: 'New folder', content: field('Name', name, `The folder is created in ${bucket}/${parent}`), confirm: 'Create', submit })
+}
+
+// Creates the row of an item in the folder `prefix`. `sizes` has the sums of the folders that are measured, and `isOpen`
+// tells whether the panel shows the details of an item.
+export const row = (prefix, sizes, isOpen) => (item) => {
   const name = nameOf(item).slice(prefix.length)
   const isFolder = item.folder !== undefined
   const sum = sizes.get(item.folder)
-  return h('div', { class: item.gone ? 'row gone' : 'row' },
+  return h('div', { class: item.gone ? 'row gone' : 'row', 'aria-current': isOpen(item) && 'true' },
     h('span', { class: 'name' }, icon(isFolder ? 'folder' : 'file'), h('span', { title: name }, name)),
+    h('span', { class: 'count' }, sum && plural(sum.count, 'object')),
     h('span', { class: 'size' }, sum ? bytes(sum.bytes) : isFolder || item.gone ? '' : bytes(item.size)),
-    h('span', { class: 'time' }, sum ? plural(sum.count, 'object') : isFolder ? '' : item.gone ? 'deleted' : time(item.time)))
+    h('span', { class: 'time' }, isFolder ? '' : item.gone ? 'deleted' : time(item.time)))
 }

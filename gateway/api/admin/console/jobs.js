@@ -1,29 +1,31 @@
 // Long-running work, with its progress.
 
-import { json, operates, plain, unless } from './api.js'
+import { json, operates } from './api.js'
+import { ENDED, jobReport, REASONS_MAX, reasonTable } from './bulk.js'
 import { ask, button, empty, h, refresh, show, sure, table, tell } from './dom.js'
-import { bytes, duration, number, plural, time } from './format.js'
+import { snapshotOf } from './folders.js'
+import { bytes, duration, exactTime, number, plural, time } from './format.js'
 
 const EVERY = 2_000
-const LOOK_EVERY = 1_000
 const KINDS = { done: 'good', failed: 'bad', cancelled: '', running: 'warn' }
-const ENDED = ['done', 'failed', 'cancelled']
 
-// Returns a job once it has ended, or undefined if the page is left before or the user may not see it.
-export const jobEnd = async (name, signal) => {
-  let job
-  do {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY))
-    if (signal.aborted) return undefined
-    job = await unless(['AccessDenied'], json('GET', `/v1/jobs/${name}`, undefined, signal))
-  } while (job && !ENDED.includes(job.status))
-  return job
+// Says which objects a job works on, and where it gets their content from or puts them.
+const subject = ({ kind, bucket, specification }) => {
+  const { objects, snapshot, to } = specification ?? {}
+  const source = objects?.bucket ?? bucket
+  if (!source) return undefined
+  // A fork is a copy from the alias of a snapshot.
+  const forked = snapshotOf(source)
+  const place = [forked ? `snapshot ${forked.name} of ${forked.bucket}` : source, objects?.prefix].filter(Boolean).join('/')
+  if (kind === 'restore') return `${place} to ${snapshot ? `snapshot ${snapshot}` : exactTime(to)}`
+  if (kind !== 'copy' && kind !== 'move') return place
+  return `${place} → ${[to.bucket ?? source, to.prefix].filter(Boolean).join('/')}`
 }
 
-const kind = (job) => {
-  if (job.kind !== 'move') return job.kind
-  const { objects, to } = job.specification
-  return ['move', h('div', { class: 'quiet small wrap' }, `${objects.bucket}/${objects.prefix ?? ''} → ${objects.bucket}/${to.prefix}`)]
+const times = ({ submitted, ended }) => {
+  const seconds = (new Date(ended) - new Date(submitted)) / 1000
+  const took = submitted && ended && `took ${seconds < 1 ? 'under a second' : duration(seconds)}`
+  return [time(submitted), h('div', { class: 'quiet small' }, took)]
 }
 
 // Tells the state of a job. One that is done can have failed for some objects.
@@ -52,17 +54,24 @@ const progress = (job) => {
   const left = job.status === 'running' && job.expected > looked && job.objects_per_second > 0
     ? `${duration((job.expected - looked) / job.objects_per_second)} left` : ''
   const skipped = job.kind === 'move' && job.skipped > 0 && `${number(job.skipped)} skipped`
-  const more = [job.bytes > 0 && bytes(job.bytes), skipped, job.failures > 0 && `${number(job.failures)} failed`, left].filter(Boolean)
-  return h('div', { class: 'usage' }, h('span', {}, [count, ...more].join(' · ')),
+  const changes = [[job.replaced, 'replaced'], [job.deleted, 'deleted'], [job.kept, 'left unchanged'], [job.failures, 'failed']]
+    .map(([count, what]) => count > 0 && `${number(count)} ${what}`)
+  const more = [job.bytes > 0 && bytes(job.bytes), skipped, ...changes, left].filter(Boolean)
+  return h('div', { class: 'usage' }, h('span', {}, [count, ...more].map((part, index) => [index > 0 && ' · ', h('span', { class: 'unbroken' }, part)])),
     job.expected > 0 && !ENDED.includes(job.status) && h('progress', { max: job.expected, value: String(looked), 'aria-label': count }),
     job.problem && h('span', { class: 'small bad wrap' }, job.problem))
 }
 
 const failures = async (job) => {
-  const text = await plain(`/v1/jobs/${job.name}/failures`)
+  const { text, reasons } = await jobReport(job)
   const url = URL.createObjectURL(new Blob([text], { type: 'text/csv' }))
   const save = h('a', { class: 'button main', href: url, download: `${job.name}.csv` }, 'Save as CSV')
-  await ask({ title: `Failures of ${job.name}`, wide: true, confirm: '', content: [h('pre', { class: 'preview', tabindex: '0' }, text.slice(0, 20_000) || 'None'), h('div', {}, save)] })
+  const content = [
+    reasons.length ? reasonTable(reasons) : h('p', {}, job.reports.length ? `The report was written to ${job.reports.join(', ')}.` : 'The report is empty.'),
+    reasons.length === REASONS_MAX && h('p', { class: 'quiet small' }, `Only the first ${REASONS_MAX} objects are listed here.`),
+    h('div', {}, save),
+  ]
+  await ask({ title: `Report of ${job.name}`, wide: true, confirm: '', content })
   URL.revokeObjectURL(url)
 }
 
@@ -89,14 +98,15 @@ export const open = async ({ main, session, signal }) => {
     const isOpen = maySteer && !ENDED.includes(job.status)
     const canPause = isOpen && job.status !== 'paused' && (job.kind !== 'system' || job.name === 'data-movement')
     return h('div', { class: 'actions' },
-      job.failures > 0 && button('Failures', () => failures(job), { kind: 'plain' }),
+      (job.failures > 0 || job.kept > 0) && button('Report', () => failures(job), { kind: 'plain' }),
       maySteer && (job.status === 'paused' || job.status === 'failed') && button('Resume', () => steer(job, 'resume'), { kind: 'plain' }),
       canPause && button('Pause', () => steer(job, 'pause'), { kind: 'plain' }),
       isOpen && job.submitter && button('Cancel', () => sure(`Cancel ${job.name}?`, 'Completed work is not undone.', 'Cancel the job', () => steer(job, 'cancel')), { kind: 'plain danger' }))
   }
   const columns = [
-    ['Name', (job) => button(job.name, () => details(job), { kind: 'link' }), 'name'],
-    ['Type', kind],
+    ['Job', (job) => [button(job.name, () => details(job), { kind: 'link' }), h('div', { class: 'quiet small' }, job.kind)], 'name'],
+    ['Bucket', (job) => subject(job) ?? '–', 'subject'],
+    ['Submitted', times, 'unbroken'],
     ['State', state],
     ['Progress', progress],
     ['Actions', actions, 'number'],

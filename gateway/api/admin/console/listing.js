@@ -34,6 +34,16 @@ export const readPage = async ({ bucket, prefix, delimiter = '', versions, asOf,
   }
 }
 
+// Yields the objects below a prefix, or their versions, page by page.
+export async function* pages(wanted, signal) {
+  let next = {}
+  while (next) {
+    const page = await readPage({ ...wanted, next }, signal)
+    yield page.objects
+    next = page.next
+  }
+}
+
 // Returns the header with which a request reads the past.
 export const past = (asOf) => (asOf ? { 'x-cairn-as-of': asOf } : {})
 

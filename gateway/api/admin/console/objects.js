@@ -2,16 +2,18 @@
 
 import { allowed, link } from './api.js'
 import { downloadArchive } from './archives.js'
+import { mayRunJobs } from './bulk.js'
 import { Matches, measure } from './catalog.js'
-import { button, empty, fail, h, icon, show, sure, tell } from './dom.js'
-import { deleteObjects, restoreObjects } from './deletions.js'
+import { button, empty, fail, h, icon, show, tell } from './dom.js'
+import { deleteObjects } from './deletions.js'
 import { details } from './details.js'
 import { acceptFiles, chosenFiles } from './files.js'
-import { address, crumbs, row, snapshotOf } from './folders.js'
-import { bytes, exactTime, number, plural } from './format.js'
+import { accessBadge, address, createFolder, crumbs, row, snapshotOf } from './folders.js'
+import { bytes, number, plural } from './format.js'
 import { NAMES_MAX, nameOf, Names } from './names.js'
-import { restoreFolderAt, restoreObjectsAt, timeChooser, versionAt } from './past.js'
+import { timeChooser, versionAt } from './past.js'
 import { mayRename, renameFolder, renameObject } from './renames.js'
+import { restoreFolderAt, restoreObjects, restoreObjectsAt } from './restores.js'
 import { upload } from './uploads.js'
 import { VirtualList } from './virtual_list.js'
 
@@ -24,7 +26,7 @@ const SETTINGS = [
   's3:GetBucketVersioning', 's3:GetLifecycleConfiguration', 's3:GetBucketPolicy', 's3:GetBucketCORS',
   's3:GetEncryptionConfiguration', 's3:GetBucketNotification', 's3:GetBucketTagging', 'cairn:ReadUsage',
 ]
-const ON_BUCKET = [...SETTINGS, 's3:GetBucketObjectLockConfiguration', 's3:ListBucketVersions', 'cairn:ReadChanges']
+const ON_BUCKET = [...SETTINGS, 's3:GetBucketObjectLockConfiguration', 's3:GetBucketPolicyStatus', 's3:ListBucketVersions', 'cairn:ReadChanges']
 
 // Returns the folder with the name of the user, if the user can read objects there.
 const homeFolder = async (bucket, { arn, person }) => {
@@ -51,7 +53,7 @@ class Browser {
     this.order = { by: 'name', isDown: false }
     this.list = new VirtualList({
       label: 'Objects',
-      render: row(this.folder, this.sizes),
+      render: row(this.folder, this.sizes, ({ key }) => key !== undefined && key === this.openKey),
       open: (item) => this.open(item),
       more: () => this.more(),
       changed: () => this.select(),
@@ -91,7 +93,8 @@ class Browser {
       element.title = isChosen ? `Sorted by ${label.toLowerCase()}` : `Sort by ${label.toLowerCase()}`
     })
     drawTitles()
-    return { element: h('div', { class: 'row titles' }, box, titles.map(({ element }) => element)), box }
+    const [name, ...others] = titles.map(({ element }) => element)
+    return { element: h('div', { class: 'row titles' }, box, name, h('span', { class: 'count' }, 'Objects'), others), box }
   }
 
   // Shows new objects, unless this would disturb the user.
@@ -203,7 +206,7 @@ class Browser {
     return [
       h('span', { class: 'grow', role: 'status' }, `${plural(found.length, 'item')} selected${sizes ? `, ${bytes(sizes)} in files` : ''}`),
       stored.length > 0 && mayRead && button('Download', () => this.download(stored), { picture: 'download' }),
-      asOf && files.length > 0 && may.has('s3:PutObject') && button('Restore', () => this.restoreOld(files)),
+      asOf && files.length > 0 && may.has('s3:PutObject') && button('Restore', () => restoreObjectsAt(this.bucket, files, asOf)),
       gone.length > 0 && may.has('s3:DeleteObjectVersion') && button('Restore', () => this.restore(gone)),
       !asOf && found.length === 1 && !gone.length && mayRename(may) && button('Rename', () => this.rename(found[0]), { picture: 'rename' }),
       !asOf && stored.length > 0 && may.has('s3:DeleteObject') && button('Delete', () => this.remove(stored), { kind: 'danger', picture: 'trash' }),
@@ -221,7 +224,7 @@ class Browser {
     const hint = isFull ? `Showing the first ${count.replace(' so far', '')}. Type part of a name to find others.` : this.busy ? loading : total ?? count
     const lacking = names.isImporting ? ' (imported objects only)' : ''
     const mayRead = may.has(asOf ? 's3:GetObjectVersion' : 's3:GetObject')
-    const canRestore = asOf && may.has('s3:PutObject') && session.allowed.newJobs && !session.caller.temporary
+    const canRestore = asOf && may.has('s3:PutObject') && mayRunJobs(session)
     return [
       h('span', { class: 'quiet grow', role: 'status' }, this.problem ? '' : hint + lacking),
       this.isOld && button('Show new objects', () => this.reload()),
@@ -235,18 +238,31 @@ class Browser {
     else location.hash = address(this.bucket, item.folder, this.asOf)
   }
 
-  close() {
+  // Removes the panel, and with it the mark on its row.
+  hideDetails() {
+    this.opening = undefined
+    if (this.openKey === undefined) return
+    this.openKey = undefined
     this.place.classList.remove('open')
-    this.panel?.remove()
+    this.panel.remove()
+    this.list.draw()
+  }
+
+  close() {
+    this.hideDetails()
     this.list.element.focus()
   }
 
   async showDetails(item) {
+    this.opening = item
     // Policies can treat each object in another way.
     const own = await allowed(ON_OBJECTS, { bucket: this.bucket, key: item.key })
     const may = new Set([...own, ...ON_BUCKET.filter((action) => this.may.has(action))])
     const version = this.asOf && await versionAt(this.bucket, item.key, this.asOf)
-    if (this.signal.aborted) return
+    // The user may have chosen another object or started a search meanwhile.
+    if (this.signal.aborted || this.opening !== item) return
+    this.openKey = item.key
+    this.list.draw()
     this.panel?.remove()
     this.panel = details({
       bucket: this.bucket, item, version, may, session: this.session, close: () => this.close(),
@@ -280,7 +296,7 @@ class Browser {
     const { bucket, session, signal } = this
     const changed = () => !signal.aborted && this.reload()
     const name = nameOf(item)
-    const renaming = name.endsWith('/') ? renameFolder(bucket, name, { session, signal, changed }) : renameObject(bucket, name)
+    const renaming = name.endsWith('/') ? renameFolder(bucket, name, { session, changed }) : renameObject(bucket, name)
     if (!await renaming) return
     this.close()
     await changed()
@@ -289,22 +305,13 @@ class Browser {
   async remove(items) {
     const { session, may, signal } = this
     const changed = () => !signal.aborted && this.reload()
-    if (!await deleteObjects(this.bucket, items, { session, may, signal, changed })) return
+    if (!await deleteObjects(this.bucket, items, { session, may, changed })) return
     this.close()
     await this.reload()
   }
 
-  restore(items) {
-    const question = `The newest version of ${items.length === 1 ? 'the object' : 'each object'} becomes current again.`
-    return sure(`Restore ${plural(items.length, 'object')}?`, question, 'Restore', async () => {
-      await restoreObjects(this.bucket, items)
-      await this.reload()
-    }, { danger: false })
-  }
-
-  restoreOld(files) {
-    const question = `${files.length === 1 ? 'The object is' : 'The objects are'} restored as of ${exactTime(this.asOf)}. Existing versions are kept.`
-    return sure(`Restore ${plural(files.length, 'object')}?`, question, 'Restore', () => restoreObjectsAt(this.bucket, files, this.asOf), { danger: false })
+  async restore(items) {
+    if (await restoreObjects(this.bucket, items)) await this.reload()
   }
 
   upload(files) {
@@ -323,6 +330,7 @@ class Browser {
       clearTimeout(typing)
       typing = setTimeout(() => {
         this.text = search.value
+        this.hideDetails()
         this.remember()
         this.readNames()
       }, 250)
@@ -334,6 +342,7 @@ class Browser {
   // Shows the bucket as it was at a time, or as it is.
   async travel(asOf) {
     this.asOf = asOf
+    this.hideDetails()
     this.remember()
     await this.reload()
   }
@@ -362,6 +371,21 @@ class Browser {
     return undefined
   }
 
+  // The path to the folder, whether the bucket is public, and the other pages of the bucket.
+  title() {
+    const { bucket, may, session, signal } = this
+    const place = h('div', { class: 'place' }, this.path)
+    const isBucket = !snapshotOf(bucket)
+    // The list is of use without the badge.
+    if (isBucket && may.has('s3:GetBucketPolicyStatus')) accessBadge(bucket, signal).then((badge) => place.append(badge), () => undefined)
+    const goTo = (page, title) => h('a', { class: 'button plain', href: `#/${page}?${new URLSearchParams({ bucket })}` }, icon(page), title)
+    return h('div', { class: 'head' }, place, h('div', { class: 'actions' },
+      isBucket && may.has('s3:ListBucketVersions') && goTo('snapshots', 'Snapshots'),
+      // Other users find the changes in the menu.
+      may.has('cairn:ReadChanges') && !session.allowed.changes && goTo('changes', 'Changes'),
+      isBucket && SETTINGS.some((action) => may.has(action)) && goTo('settings', 'Settings')))
+  }
+
   head() {
     const { bucket, may } = this
     // Narrow windows show the pictures only.
@@ -373,6 +397,7 @@ class Browser {
     }, { 'aria-pressed': 'false', kind: 'plain toggle', picture: 'trash', title: 'Show deleted' })
     const deep = button(label('Subfolders'), () => {
       this.isDeep = !this.isDeep
+      this.hideDetails()
       deep.setAttribute('aria-pressed', this.isDeep)
       return this.readNames()
     }, { 'aria-pressed': 'false', kind: 'plain toggle', picture: 'tree', title: 'Find in all subfolders' })
@@ -383,17 +408,14 @@ class Browser {
       return files.length && this.upload(files)
     }
     const canUpload = may.has('s3:PutObject')
-    const to = (page) => `#/${page}?${new URLSearchParams({ bucket })}`
-    const goTo = (page, title) => h('a', { class: 'button plain', href: to(page), title, 'aria-label': title }, icon(page), label(title))
+    const newFolder = () => (this.asOf ? tell('You cannot create a folder while viewing an earlier point in time.', 'bad') : createFolder(bucket, this.folder))
     this.past = before
     return [
-      this.path,
+      this.title(),
       h('div', { class: 'tools' }, this.search(), deep,
-        may.has('s3:ListBucketVersions') && !snapshotOf(bucket) && [deleted, before, goTo('snapshots', 'Snapshots')],
-        // Other users find the changes in the menu.
-        may.has('cairn:ReadChanges') && !this.session.allowed.changes && goTo('changes', 'Changes'),
-        SETTINGS.some((action) => may.has(action)) && !snapshotOf(bucket) && goTo('settings', 'Settings'),
+        may.has('s3:ListBucketVersions') && !snapshotOf(bucket) && [deleted, before],
         h('span', { class: 'grow' }),
+        canUpload && button(label('New folder'), newFolder, { picture: 'newFolder', title: 'New folder' }),
         canUpload && button(label('Upload a folder'), pick(true), { picture: 'folder', title: 'Upload a folder' }),
         canUpload && button(label('Upload files'), pick(false), { kind: 'main', picture: 'upload', title: 'Upload files' })),
       this.time,

@@ -1,9 +1,10 @@
-// Chooses a time in the past of a bucket, and brings back what it had then.
+// Chooses a time in the past of a bucket, and brings back single versions.
 
-import { json, s3, writeHeaders, written, xml } from './api.js'
-import { button, h, sure, tell } from './dom.js'
-import { exactTime, plural } from './format.js'
+import { s3, unless, writeHeaders, written, xml } from './api.js'
+import { button, h, tell } from './dom.js'
+import { exactTime } from './format.js'
 import { past } from './listing.js'
+import { all, one, text } from './xml.js'
 
 // Steps of the slider.
 const STEPS = 1_000
@@ -18,10 +19,40 @@ export const COPY_MAX = 5 * 2 ** 30
 export const source = (bucket, key, version) =>
   `${[bucket, ...key.split('/')].map(encodeURIComponent).join('/')}${version ? `?versionId=${encodeURIComponent(version)}` : ''}`
 
+const ENCRYPTION = 'x-amz-server-side-encryption'
+const KMS_KEY = `${ENCRYPTION}-aws-kms-key-id`
+
+const strength = (headers) => ['AES256', 'aws:kms', 'aws:kms:dsse'].indexOf(headers[ENCRYPTION])
+
+// Returns the headers that name the encryption of a version. There are none if the user cannot see the version.
+const encryptionOf = async (bucket, key, versionId) => {
+  try {
+    const { headers } = await s3('HEAD', bucket, key, { query: { versionId } })
+    return Object.fromEntries([...headers].filter(([name]) => [ENCRYPTION, KMS_KEY].includes(name)))
+  } catch (error) {
+    if (error.status === 400) throw new Error('The console cannot restore an object that is encrypted with a key of the client (SSE-C).')
+    if ([403, 404, 405].includes(error.status)) return {}
+    throw error
+  }
+}
+
+// Returns the headers with which a copy of a version is encrypted at least as strongly as that version, the current version
+// and new objects are. Among equals, the current version and the bucket have the newer key.
+const encryptionOfCopy = async (bucket, key, version) => {
+  const setting = unless(['AccessDenied', 'ServerSideEncryptionConfigurationNotFoundError'], xml('GET', bucket, '', { query: { encryption: true } }))
+  const [current, configured, restored] = await Promise.all([encryptionOf(bucket, key), setting, encryptionOf(bucket, key, version)])
+  const [rule] = configured ? all(configured, 'Rule') : []
+  const usual = { [ENCRYPTION]: rule && text(one(rule, 'ApplyServerSideEncryptionByDefault'), 'SSEAlgorithm') }
+  const [strongest] = [current, usual, restored].sort((first, second) => strength(second) - strength(first))
+  return strongest === usual ? {} : strongest
+}
+
 // Makes a version the current one again. The copy shares its data.
 export const restoreVersion = async (bucket, key, { version, size }) => {
   if (size > COPY_MAX) throw new Error('To restore a version larger than 5 GiB, use a job: cairn admin job submit restore')
-  const headers = { ...await writeHeaders(bucket, key), 'x-amz-copy-source': source(bucket, key, version) }
+  const [demanded, kept] = await Promise.all([writeHeaders(bucket, key), encryptionOfCopy(bucket, key, version)])
+  const encryption = strength(kept) >= strength(demanded) && !demanded[KMS_KEY] ? kept : {}
+  const headers = { ...demanded, ...encryption, 'x-amz-copy-source': source(bucket, key, version) }
   await written(headers, s3('PUT', bucket, key, { headers }))
 }
 
@@ -76,23 +107,4 @@ export const timeChooser = async (bucket, { folder, at, changed, close }) => {
   return h('section', { class: 'note past', 'aria-label': 'Point in time' },
     h('span', { class: 'quiet small' }, exactTime(first)), slider, h('span', { class: 'quiet small' }, 'now'), exact,
     button('Back to the present', close))
-}
-
-// Restores selected objects to the state of a time, from here.
-export const restoreObjectsAt = async (bucket, objects, asOf) => {
-  for (const { key, size } of objects) {
-    const version = await versionAt(bucket, key, asOf)
-    await restoreVersion(bucket, key, { version, size })
-  }
-  tell(`${plural(objects.length, 'object')} restored`)
-}
-
-// Asks, and submits a job that restores everything below a prefix.
-export const restoreFolderAt = (bucket, prefix, asOf) => {
-  const text = `All objects are restored as of ${exactTime(asOf)}. Objects that did not exist then are deleted. Existing versions are kept, so this can be undone.`
-  return sure(`Restore ${prefix || bucket}?`, text, 'Restore', async () => {
-    const { name } = await json('POST', '/v1/jobs', { kind: 'restore', specification: { objects: { bucket, prefix }, to: asOf } })
-    tell(`Job ${name} is restoring the objects. You can close this page.`)
-    return true
-  }, { danger: false })
 }

@@ -1,9 +1,11 @@
-// The snapshots of a bucket, and their schedule.
+// The snapshots of a bucket, and their schedules.
 
 import { allowed, json } from './api.js'
+import { mayRunJobs } from './bulk.js'
 import { ask, button, empty, field, h, refresh, show, sure, table, tell } from './dom.js'
 import { address } from './folders.js'
 import { bytes, exactTime, number, plural, time } from './format.js'
+import { restoreWithJob } from './restores.js'
 
 const STATES = {
   complete: { kind: 'good' },
@@ -15,6 +17,7 @@ const STATES = {
 // The differences that a dialog shows, and the requests with which it looks for them.
 const DIFFERENCES_MAX = 500
 const PAGES_MAX = 200
+const DEFAULT_SCHEDULE = 'default'
 const UNITS = [{ name: 'day', seconds: 86_400 }, { name: 'hour', seconds: 3_600 }, { name: 'minute', seconds: 60 }]
 
 const textInput = (attributes) => h('input', { required: true, spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off', ...attributes })
@@ -88,16 +91,11 @@ class SnapshotPage {
 
   restore(snapshot) {
     const prefix = textInput({ required: false })
-    const text = 'Objects are restored to their state in the snapshot, and objects created since then are deleted. Existing versions are kept.'
-    return ask({
+    const text = 'Objects are restored to their state in the snapshot. Existing versions are kept until a lifecycle rule expires them.'
+    return restoreWithJob({
       title: `Restore ${snapshot.name}?`,
-      confirm: 'Restore',
-      content: [h('p', {}, text), warning(snapshot), field('Prefix', prefix, 'Leave empty to restore the whole bucket.')],
-      submit: async () => {
-        const specification = { objects: { bucket: this.bucket, prefix: prefix.value }, snapshot: snapshot.name }
-        const job = await json('POST', '/v1/jobs', { kind: 'restore', specification })
-        tell(`Job ${job.name} is restoring the snapshot. You can close this page.`)
-      },
+      content: [h('p', {}, text), warning(snapshot), field('Prefix', prefix, 'Leave empty to restore the whole bucket. End a folder with a slash.')],
+      specification: () => ({ objects: { bucket: this.bucket, prefix: prefix.value }, snapshot: snapshot.name }),
     })
   }
 
@@ -115,34 +113,65 @@ class SnapshotPage {
     })
   }
 
+  schedulePath(name) {
+    return name === DEFAULT_SCHEDULE ? `${this.path}/snapshot-schedule` : `${this.path}/snapshot-schedules/${encodeURIComponent(name)}`
+  }
+
+  // Changes a schedule, or adds one.
   editSchedule(schedule) {
+    const isTaken = (wanted) => this.schedules.some((one) => one.name === wanted)
+    const name = textInput({ value: schedule?.name ?? (isTaken(DEFAULT_SCHEDULE) ? '' : DEFAULT_SCHEDULE), placeholder: 'weekly' })
     const every = textInput({ value: schedule ? period(schedule.every_seconds).typed : '1d' })
     const keep = h('input', { type: 'number', min: '1', required: true, value: String(schedule?.keep ?? 7) })
+    const own = this.snapshots.filter((one) => schedule && one.schedule === schedule.name).length
+    const loss = h('p', { class: 'note warn', role: 'status', hidden: true })
+    keep.addEventListener('input', () => {
+      const excess = keep.validity.valid ? own - Number(keep.value) : 0
+      show(loss, `Unless you change the period too, ${plural(excess, 'snapshot')} of this schedule will be deleted.`).hidden = excess <= 0
+    })
+    const submit = async () => {
+      // The page may be older than a schedule that somebody else has added.
+      await this.draw()
+      if (!schedule && isTaken(name.value.trim())) throw new Error('A schedule with this name already exists.')
+      const changed = await json('PUT', this.schedulePath(name.value.trim()), { every: every.value, keep: keep.value })
+      await this.draw()
+      if (changed.deleted_snapshots?.length) tell(`${plural(changed.deleted_snapshots.length, 'snapshot')} deleted`)
+      if (changed.earlier_snapshots) tell(`Kept until you delete them: ${plural(changed.earlier_snapshots, 'snapshot')} from before this change`)
+    }
     return ask({
-      title: 'Schedule',
-      content: [field('Every', every, 'For example 15m, 1h or 7d.'), field('Keep the last', keep, 'Older scheduled snapshots are deleted immediately. Manual snapshots are kept.')],
-      submit: () => this.change('PUT', `${this.path}/snapshot-schedule`, { every: every.value, keep: keep.value }),
+      title: schedule ? `Schedule ${schedule.name}` : 'Add a schedule',
+      content: [
+        !schedule && field('Name', name),
+        field('Every', every, 'For example 15m, 1h or 7d.'),
+        field('Keep the last', keep, 'A schedule deletes only its own snapshots.'),
+        loss,
+      ],
+      submit,
     })
   }
 
-  schedule(schedule) {
-    const text = schedule
-      ? `A snapshot is taken every ${period(schedule.every_seconds).words}, and the schedule keeps the last ${number(schedule.keep)}. Next: ${time(schedule.next)}.`
-      : 'The bucket has no schedule.'
-    const end = () => sure('Remove the schedule?', 'Existing snapshots are kept until you delete them.', 'Remove', () => this.change('DELETE', `${this.path}/snapshot-schedule`))
+  scheduleList() {
     const mayChange = this.may.has('cairn:CreateSnapshot') && this.may.has('cairn:DeleteSnapshot')
+    const remove = ({ name }) =>
+      sure(`Remove the schedule ${name}?`, 'Its snapshots are kept until you delete them.', 'Remove', () => this.change('DELETE', this.schedulePath(name)))
+    const columns = [
+      ['Schedule', (one) => one.name, 'name'],
+      ['Every', (one) => period(one.every_seconds).words],
+      ['Keeps', (one) => plural(one.keep, 'snapshot')],
+      ['Next', (one) => [time(one.next), one.problem && h('div', { class: 'small bad wrap', role: 'alert' }, `The last attempt failed: ${one.problem}`)]],
+      mayChange && ['Actions', (one) => h('div', { class: 'actions' },
+        button('Change', () => this.editSchedule(one), { kind: 'plain' }), button('Remove', () => remove(one), { kind: 'plain danger' })), 'number'],
+    ].filter(Boolean)
     return [
-      h('div', { class: 'actions' }, h('span', { class: 'quiet' }, text), mayChange && [
-        button(schedule ? 'Change the schedule' : 'Set a schedule', () => this.editSchedule(schedule), { picture: 'clock' }),
-        schedule && button('Remove the schedule', end, { kind: 'plain danger' }),
-      ]),
-      schedule?.problem && h('p', { class: 'note bad', role: 'alert' }, `Scheduled snapshots are failing: ${schedule.problem}`),
+      this.schedules.length > 0 && table('Schedules', columns, this.schedules),
+      h('div', { class: 'actions' }, !this.schedules.length && h('span', { class: 'quiet' }, 'The bucket has no schedule.'),
+        mayChange && button('Add a schedule', () => this.editSchedule(), { picture: 'clock' })),
     ]
   }
 
   actions(snapshot) {
     const { session, may } = this
-    const maySubmit = session.allowed.newJobs && !session.caller.temporary
+    const maySubmit = mayRunJobs(session)
     return h('div', { class: 'actions' },
       !STATES[snapshot.state].isUnreadable && [
         button('Compare', () => this.compare(snapshot), { kind: 'plain' }),
@@ -153,19 +182,20 @@ class SnapshotPage {
   }
 
   async draw() {
-    const { snapshots, schedule } = await json('GET', `${this.path}/snapshots`, undefined, this.signal)
+    const { snapshots, schedules } = await json('GET', `${this.path}/snapshots`, undefined, this.signal)
+    Object.assign(this, { snapshots, schedules })
     const name = (one) => (STATES[one.state].isUnreadable
       ? one.name
       : [h('a', { href: address(one.alias) }, one.name), h('div', { class: 'quiet small' }, `s3://${one.alias}`)])
     const columns = [
       ['Name', name, 'name'],
-      ['Created', (one) => exactTime(one.created)],
+      ['Created', (one) => [exactTime(one.created), one.schedule && h('div', { class: 'quiet small' }, `by the schedule ${one.schedule}`)]],
       ['Objects', (one) => number(one.objects), 'number'],
       ['State', badge],
       ['Actions', (one) => this.actions(one), 'number'],
     ]
     const none = h('div', { class: 'card' }, empty('There are no snapshots. A snapshot preserves the current state of a versioned bucket.'))
-    refresh(this.place, this.schedule(schedule), snapshots.length ? table('Snapshots', columns, snapshots.reverse()) : none)
+    refresh(this.place, this.scheduleList(), snapshots.length ? table('Snapshots', columns, snapshots.reverse()) : none)
   }
 }
 

@@ -10,6 +10,8 @@ const LOW = 0.1
 // Returns whether one process has the whole store.
 export const isServer = ({ nodes }) => nodes.every((node) => !node.address)
 
+export const lacksParity = ({ coding }) => Boolean(coding?.endsWith('+0'))
+
 // Returns the address of a node, by which people know it.
 export const nameOf = (nodes, id) => nodes.find((node) => node.id === id)?.address || id
 
@@ -95,7 +97,7 @@ export const warnings = (cluster, clock) => {
       isBad: true,
     })
   }
-  if (cluster.coding?.endsWith('+0')) {
+  if (lacksParity(cluster)) {
     found.push({
       title: 'No redundancy: a disk failure will lose data',
       text: `The erasure-coding scheme ${cluster.coding} stores each byte only once. To protect the data, add directories on other disks or more machines, then set a scheme with parity. Existing data is re-encoded while the store stays online. With three disks, preview the change with this command.`,
