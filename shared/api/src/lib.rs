@@ -6,9 +6,17 @@
 //! Programs depend on the names and types of the fields. A new field of a response needs `#[serde(default)]`, because
 //! the command line also talks to servers of earlier releases. Only requests refuse unknown fields.
 
+pub mod accounts;
+pub mod caller;
 pub mod catalog;
 pub mod bucket_snapshots;
 pub mod compression;
 pub mod error;
+pub mod imports;
 pub mod jobs;
+pub mod kms_keys;
+pub mod notifications;
+pub mod receipts;
+pub mod replication;
 pub mod typed;
+pub mod usage;

@@ -5,6 +5,7 @@
 
 use cairn_model::typed;
 use serde::de::{Deserialize, Deserializer, Error};
+use utoipa::openapi::schema::{Object, SchemaType, Type};
 
 /// A value as it was typed.
 #[derive(serde::Deserialize)]
@@ -48,6 +49,17 @@ fn number(written: &Written) -> Option<u64> {
 /// A value that is no size.
 pub fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
     either(from, number, typed::size)
+}
+
+/// Describes what [`size`] reads, for `#[schema(schema_with)]`.
+#[must_use]
+pub fn size_schema() -> Object {
+    let types = SchemaType::from_iter([Type::Integer, Type::String, Type::Null]);
+    let description = "A number of bytes, or a size such as `10GB`.";
+    Object::builder()
+        .schema_type(types)
+        .description(Some(description))
+        .build()
 }
 
 /// Reads a value as a text, for a setting that takes amounts and words.

@@ -11,10 +11,15 @@ use cairn_identity::iam::Account;
 use cairn_requests::{json, trail};
 use http::{Request, Response, StatusCode};
 use serde_json::Value;
+use utoipa::OpenApi;
 
 use super::{DOCUMENT_LEN_MAX, admit_caller, admit_if};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
+
+#[derive(OpenApi)]
+#[openapi(paths(carry_out, carry_out_own))]
+pub(super) struct Description;
 
 impl From<QueryError> for ApiError {
     fn from(error: QueryError) -> Self {
@@ -24,7 +29,16 @@ impl From<QueryError> for ApiError {
     }
 }
 
-/// `POST /v1/accounts/{account}/{operation}`
+/// Carries out an operation of IAM on an account
+///
+/// The parameters and the result have the names that AWS gives them. An operation without a result returns null.
+/// A change also needs `cairn.admin:ControlAccounts`.
+#[utoipa::path(
+    post, path = "/v1/accounts/{account}/{operation}", operation_id = "iamOfAccount", tag = "accounts",
+    params(("operation" = String, Path, description = "An operation of IAM.", example = "ListUsers")),
+    request_body(content = Option<Object>, example = json!({"MaxItems": 100})),
+    responses((status = 200, body = Value))
+)]
 pub(crate) async fn carry_out(
     State(gateway): State<Arc<AdminState>>,
     Path((account, operation)): Path<(String, String)>,
@@ -41,7 +55,16 @@ pub(crate) async fn carry_out(
     .await
 }
 
-/// `POST /v1/iam/{operation}`, for callers with policies that allow the operation
+/// Carries out an operation of IAM on the account of the caller
+///
+/// The parameters and the result have the names that AWS gives them. An operation without a result returns null.
+/// For a change, the operator action is `cairn.admin:ControlAccounts`.
+#[utoipa::path(
+    post, path = "/v1/iam/{operation}", operation_id = "iam", tag = "accounts",
+    params(("operation" = String, Path, description = "An operation of IAM.", example = "ListUsers")),
+    request_body(content = Option<Object>, example = json!({"MaxItems": 100})),
+    responses((status = 200, body = Value))
+)]
 pub(crate) async fn carry_out_own(
     State(gateway): State<Arc<AdminState>>,
     Path(operation): Path<String>,

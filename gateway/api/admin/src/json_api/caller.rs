@@ -5,37 +5,27 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
+use cairn_api::caller::{Caller, PermissionQuestion, Permissions, Person};
 use cairn_identity::{OperatorAction, Origin};
 use cairn_policy::Resource;
 use cairn_requests::{json, trail};
 use cairn_s3::encryption::RequestedEncryption;
-use cairn_s3::{BucketName, Code, ObjectKey, S3Error};
+use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::access::{BucketRequest, Entry, Writing};
 use cairn_service::{BucketAccess, Service};
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::json;
+use utoipa::OpenApi;
 
-use super::{DOCUMENT_LEN_MAX, admit_if};
+use super::{DOCUMENT_LEN_MAX, admit_if, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
+#[derive(OpenApi)]
+#[openapi(paths(show, permissions))]
+pub(super) struct Description;
+
 /// The maximum number of actions in one question.
 const ACTIONS_MAX: usize = 100;
-
-/// The document that asks which of some actions are allowed.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Question {
-    /// The actions, such as `s3:PutObject`.
-    actions: Vec<String>,
-    /// The bucket of the actions. Without a bucket and a resource, they are about all buckets of the account.
-    bucket: Option<String>,
-    /// An object in the bucket.
-    key: Option<String>,
-    /// The ARN of a resource outside of S3, such as a user.
-    resource: Option<String>,
-}
 
 /// What the actions of a question are about.
 enum Place {
@@ -44,30 +34,32 @@ enum Place {
     Other(String),
 }
 
-impl Question {
-    /// Finds what the question is about.
-    async fn place(&self, service: &Service, origin: &Origin) -> Result<Place, ApiError> {
-        let name = match (&self.bucket, &self.key, &self.resource) {
+impl Place {
+    /// Finds what a question is about.
+    async fn of(
+        question: &PermissionQuestion,
+        service: &Service,
+        origin: &Origin,
+    ) -> Result<Self, ApiError> {
+        let name = match (&question.bucket, &question.key, &question.resource) {
             (Some(name), _, None) => BucketName::parse_readable(name)?,
-            (None, None, Some(arn)) => return Ok(Place::Other(arn.clone())),
-            (None, None, None) => return Ok(Place::Buckets),
+            (None, None, Some(arn)) => return Ok(Self::Other(arn.clone())),
+            (None, None, None) => return Ok(Self::Buckets),
             _ => {
                 let message = "name a bucket, a bucket and a key, or another resource";
                 return Err(ApiError::invalid(message));
             }
         };
-        let key = self.key.clone().map(ObjectKey::parse).transpose()?;
+        let key = question.key.clone().map(ObjectKey::parse).transpose()?;
         // The client goes on with S3 requests, in which the defaults of the bucket do not count as named.
         let request = BucketRequest {
             entry: Entry::S3,
             ..BucketRequest::new(origin, &name)
         };
         let access = Box::new(service.open_bucket(&request).await?);
-        Ok(Place::Bucket(access, key))
+        Ok(Self::Bucket(access, key))
     }
-}
 
-impl Place {
     async fn allows(
         &self,
         service: &Service,
@@ -98,10 +90,7 @@ impl Place {
     }
 
     /// Returns the headers with which a denied upload would be allowed. There are none if no header helps.
-    async fn upload_headers(
-        &self,
-        service: &Service,
-    ) -> Result<BTreeMap<&'static str, String>, S3Error> {
+    async fn upload_headers(&self, service: &Service) -> Result<BTreeMap<String, String>, S3Error> {
         const ENCRYPTION: &str = "x-amz-server-side-encryption";
         let mut headers = BTreeMap::new();
         let Self::Bucket(access, Some(key)) = self else {
@@ -113,19 +102,19 @@ impl Place {
         };
         match demands.encryption {
             Some(RequestedEncryption::S3) => {
-                headers.insert(ENCRYPTION, "AES256".to_owned());
+                headers.insert(ENCRYPTION.to_owned(), "AES256".to_owned());
             }
             Some(RequestedEncryption::Kms(kms)) => {
-                headers.insert(ENCRYPTION, "aws:kms".to_owned());
+                headers.insert(ENCRYPTION.to_owned(), "aws:kms".to_owned());
                 headers.extend(
                     kms.key
-                        .map(|id| ("x-amz-server-side-encryption-aws-kms-key-id", id)),
+                        .map(|id| ("x-amz-server-side-encryption-aws-kms-key-id".to_owned(), id)),
                 );
             }
             Some(RequestedEncryption::Customer(_)) | None => {}
         }
         if demands.only_creates {
-            headers.insert("if-none-match", "*".to_owned());
+            headers.insert("if-none-match".to_owned(), "*".to_owned());
         }
         Ok(headers)
     }
@@ -141,7 +130,13 @@ async fn admit(
     admitted
 }
 
-/// `GET /v1/caller`
+/// Shows who signs the request
+///
+/// Every caller may ask.
+#[utoipa::path(
+    get, path = "/v1/caller", operation_id = "caller", tag = "callers",
+    responses((status = 200, body = Caller))
+)]
 pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -151,48 +146,52 @@ pub(crate) async fn show(
     let identities = &gateway.service.identities;
     let actions = OperatorAction::ALL.iter();
     let actions = actions.filter(|action| identities.may_operate(&origin, **action));
-    let actions: Vec<&str> = actions.map(|action| action.name()).collect();
-    let mut caller = json!({
-        "arn": user.arn(),
-        "user_id": user.unique_id(),
-        "account": user.id,
-        "account_number": user.account().to_string(),
-        "operator": user.is_operator() && !user.is_temporary(),
-        "operator_actions": actions,
-        "temporary": user.is_temporary(),
-        "person": user.person().map(super::personal_keys::render_person),
-    });
-    if let Some((members, expires)) = caller.as_object_mut().zip(user.expires) {
-        members.insert("key_expires".to_owned(), json!(expires.to_iso8601()));
-    }
-    Ok(json::answer(StatusCode::OK, &caller))
+    let caller = Caller {
+        arn: user.arn(),
+        user_id: user.unique_id(),
+        account: user.id.clone(),
+        account_number: user.account().to_string(),
+        operator: user.is_operator() && !user.is_temporary(),
+        operator_actions: actions.map(|action| action.name().to_owned()).collect(),
+        key_expires: user.expires.map(Timestamp::to_iso8601),
+        temporary: user.is_temporary(),
+        person: user.person().map(|person| Person {
+            source: person.source.clone(),
+            subject: person.subject.clone(),
+            name: person.name.clone(),
+        }),
+    };
+    reply(StatusCode::OK, &caller)
 }
 
-/// `POST /v1/permissions`
+/// Shows which of some actions the caller may carry out
+///
+/// Every caller may ask.
+#[utoipa::path(
+    post, path = "/v1/permissions", operation_id = "permissions", tag = "callers",
+    request_body(content = PermissionQuestion, example = json!({"actions": ["s3:GetObject", "s3:PutObject"], "bucket": "photos"})),
+    responses((status = 200, body = Permissions))
+)]
 pub(crate) async fn permissions(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit(&gateway, request).await?;
-    let question: Question = json::read(&document, "a question").map_err(ApiError::invalid)?;
+    let question: PermissionQuestion =
+        json::read(&document, "a question").map_err(ApiError::invalid)?;
     if question.actions.len() > ACTIONS_MAX {
         let message = format!("a question has at most {ACTIONS_MAX} actions");
         return Err(ApiError::invalid(message));
     }
     let service = &gateway.service;
-    let place = question.place(service, &origin).await?;
-    let (mut allowed, mut headers) = (Vec::new(), BTreeMap::new());
-    for action in &question.actions {
-        if place.allows(service, &origin, action).await? {
-            allowed.push(action);
+    let place = Place::of(&question, service, &origin).await?;
+    let mut permissions = Permissions::default();
+    for action in question.actions {
+        if place.allows(service, &origin, &action).await? {
+            permissions.allowed.push(action);
         } else if action == "s3:PutObject" {
-            headers = place.upload_headers(service).await?;
+            permissions.upload_headers = place.upload_headers(service).await?;
         }
     }
-    let answer = if headers.is_empty() {
-        json!({ "allowed": allowed })
-    } else {
-        json!({ "allowed": allowed, "upload_headers": headers })
-    };
-    Ok(json::answer(StatusCode::OK, &answer))
+    reply(StatusCode::OK, &permissions)
 }

@@ -37,8 +37,20 @@ struct Description;
 /// The descriptions of the modules with handlers.
 const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     // One line for each module.
+    super::accounts::Description::openapi,
+    super::caller::Description::openapi,
     super::catalog::Description::openapi,
     super::compression::Description::openapi,
+    super::imports::Description::openapi,
+    super::keys::Description::openapi,
+    super::limits::Description::openapi,
+    super::receipts::Description::openapi,
+    super::replication::Description::openapi,
+    super::replication_targets::Description::openapi,
+    super::targets::Description::openapi,
+    super::usage::Description::openapi,
+    super::users::Description::openapi,
+    super::witness::Description::openapi,
 ];
 
 const INTRODUCTION: &str = "Requests are signed like those of S3, with Signature Version 4 for the service `s3`. The SHA-256 \

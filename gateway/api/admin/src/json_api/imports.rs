@@ -4,16 +4,25 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use cairn_jobs::OtherStore;
+use cairn_api::imports::{OtherBuckets, OtherStore};
 use cairn_requests::json;
 use http::{Request, Response, StatusCode};
-use serde_json::json;
+use utoipa::OpenApi;
 
-use super::admit;
+use super::{admit, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// `POST /v1/import/buckets`
+#[derive(OpenApi)]
+#[openapi(paths(buckets))]
+pub(super) struct Description;
+
+/// Lists the buckets of another store, which can be imported
+#[utoipa::path(
+    post, path = "/v1/import/buckets", operation_id = "otherBuckets", tag = "jobs",
+    request_body = OtherStore,
+    responses((status = 200, body = OtherBuckets))
+)]
 pub(crate) async fn buckets(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -23,5 +32,5 @@ pub(crate) async fn buckets(
     let views = &gateway.service.path.views;
     views.require_released("imports nothing").await?;
     let buckets = gateway.import.buckets(&other).await?;
-    Ok(json::answer(StatusCode::OK, &json!({ "buckets": buckets })))
+    reply(StatusCode::OK, &OtherBuckets { buckets })
 }

@@ -4,71 +4,31 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::kms_keys::{KmsKey, KmsKeyAction, KmsKeyChange, KmsKeyStatus, KmsKeys, NewKmsKey};
 use cairn_requests::{json, trail};
 use cairn_service::crypto::{KeyChange, KeyError, KeyInfo, KeyStatus};
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::admit;
+use super::{admit, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
-use crate::typed;
+
+#[derive(OpenApi)]
+#[openapi(paths(list, create, show, change))]
+pub(super) struct Description;
 
 /// The days until a key is deleted, unless the request says otherwise. It is the same on AWS.
 const DELETE_AFTER_DAYS: u64 = 30;
 
-/// The document that creates a key.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewKey {
-    id: String,
-}
-
-/// The document that changes a key.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ChangedKey {
-    change: Change,
-    /// Only with [`Change::Delete`].
-    #[serde(default, deserialize_with = "typed::days")]
-    after_days: Option<u64>,
-}
-
-#[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
-#[serde(rename_all = "lowercase")]
-enum Change {
-    Rotate,
-    Enable,
-    Disable,
-    Delete,
-}
-
-impl Change {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Rotate => "rotate",
-            Self::Enable => "enable",
-            Self::Disable => "disable",
-            Self::Delete => "delete",
-        }
-    }
-}
-
-impl TryFrom<ChangedKey> for KeyChange {
-    type Error = &'static str;
-
-    fn try_from(document: ChangedKey) -> Result<Self, Self::Error> {
-        if document.change != Change::Delete && document.after_days.is_some() {
-            return Err("only a deletion has after_days");
-        }
-        Ok(match document.change {
-            Change::Rotate => Self::Rotate,
-            Change::Enable => Self::Enable,
-            Change::Disable => Self::Disable,
-            Change::Delete => Self::Delete(document.after_days.unwrap_or(DELETE_AFTER_DAYS)),
-        })
-    }
+fn key_change(request: &KmsKeyChange) -> Result<KeyChange, ApiError> {
+    Ok(match (request.change, request.after_days) {
+        (KmsKeyAction::Delete, days) => KeyChange::Delete(days.unwrap_or(DELETE_AFTER_DAYS)),
+        (_, Some(_)) => return Err(ApiError::invalid("only a deletion has after_days")),
+        (KmsKeyAction::Rotate, None) => KeyChange::Rotate,
+        (KmsKeyAction::Enable, None) => KeyChange::Enable,
+        (KmsKeyAction::Disable, None) => KeyChange::Disable,
+    })
 }
 
 impl From<KeyError> for ApiError {
@@ -92,46 +52,60 @@ impl From<KeyError> for ApiError {
     }
 }
 
-fn render(key: &KeyInfo) -> Value {
-    let (status, deleted) = match key.status {
-        KeyStatus::Enabled => ("enabled", None),
-        KeyStatus::Disabled => ("disabled", None),
-        KeyStatus::Deleting(at) => ("deleting", Some(at.to_iso8601())),
-        KeyStatus::Deleted => ("deleted", None),
+fn message(key: KeyInfo) -> KmsKey {
+    let (status, deleted_after) = match key.status {
+        KeyStatus::Enabled => (KmsKeyStatus::Enabled, None),
+        KeyStatus::Disabled => (KmsKeyStatus::Disabled, None),
+        KeyStatus::Deleting(at) => (KmsKeyStatus::Deleting, Some(at.to_iso8601())),
+        KeyStatus::Deleted => (KmsKeyStatus::Deleted, None),
     };
-    json!({
-        "id": key.id,
-        "status": status,
-        "versions": key.versions,
-        "rotated": key.rotated.map(|at| at.to_iso8601()),
-        "deleted_after": deleted,
-    })
+    KmsKey {
+        id: key.id,
+        status,
+        versions: key.versions,
+        rotated: key.rotated.map(|at| at.to_iso8601()),
+        deleted_after,
+    }
 }
 
-/// `GET /v1/keys`
+/// Lists the KMS keys
+#[utoipa::path(
+    get, path = "/v1/keys", operation_id = "listKeys", tag = "keys",
+    responses((status = 200, body = KmsKeys))
+)]
 pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let keys = gateway.service.list_keys().await?;
-    let keys: Vec<Value> = keys.iter().map(render).collect();
-    Ok(json::answer(StatusCode::OK, &json!({ "keys": keys })))
+    let keys = keys.into_iter().map(message).collect();
+    reply(StatusCode::OK, &KmsKeys { keys })
 }
 
-/// `POST /v1/keys`
+/// Creates a KMS key
+#[utoipa::path(
+    post, path = "/v1/keys", operation_id = "createKey", tag = "keys",
+    request_body(content = NewKmsKey, example = json!({"id": "photos"})),
+    responses((status = 200, body = KmsKey))
+)]
 pub(crate) async fn create(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let NewKey { id } = json::read(&document, "a KMS key").map_err(ApiError::invalid)?;
+    let NewKmsKey { id } = json::read(&document, "a KMS key").map_err(ApiError::invalid)?;
     trail::target("kms-key", &id);
     let key = gateway.service.create_key(&id).await?;
-    Ok(json::answer(StatusCode::OK, &render(&key)))
+    reply(StatusCode::OK, &message(key))
 }
 
-/// `GET /v1/keys/{id}`
+/// Shows a KMS key
+#[utoipa::path(
+    get, path = "/v1/keys/{id}", operation_id = "showKey", tag = "keys",
+    params(("id" = String, Path, description = "The ID, which can contain slashes.", example = "photos")),
+    responses((status = 200, body = KmsKey))
+)]
 pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -139,20 +113,26 @@ pub(crate) async fn show(
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let key = gateway.service.show_key(&id).await?;
-    Ok(json::answer(StatusCode::OK, &render(&key)))
+    reply(StatusCode::OK, &message(key))
 }
 
-/// `POST /v1/keys/{id}`
+/// Rotates, enables, disables or deletes a KMS key
+#[utoipa::path(
+    post, path = "/v1/keys/{id}", operation_id = "changeKey", tag = "keys",
+    params(("id" = String, Path, description = "The ID, which can contain slashes.", example = "photos")),
+    request_body(content = KmsKeyChange, example = json!({"change": "rotate"})),
+    responses((status = 200, body = KmsKey))
+)]
 pub(crate) async fn change(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let changed: ChangedKey =
+    let changed: KmsKeyChange =
         json::read(&document, "a change of a KMS key").map_err(ApiError::invalid)?;
     trail::target("kms-key-change", changed.change.name());
-    let change = KeyChange::try_from(changed).map_err(ApiError::invalid)?;
+    let change = key_change(&changed)?;
     let key = gateway.service.change_key(&id, change).await?;
-    Ok(json::answer(StatusCode::OK, &render(&key)))
+    reply(StatusCode::OK, &message(key))
 }

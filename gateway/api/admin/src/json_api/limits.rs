@@ -4,28 +4,19 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
-use cairn_identity::rates::{LimitError, RateLimit};
+use cairn_api::accounts::{NewRateLimit, RateLimit, RateLimits};
+use cairn_identity::rates::{self, LimitError};
 use cairn_requests::json;
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::admit;
+use super::{admit, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
-use crate::typed;
 
-/// The document that sets a limit. Without numbers it removes the limit.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct LimitDocument {
-    /// The access key that is limited. Without it, the limit applies to the whole account.
-    access_key: Option<String>,
-    #[serde(default, deserialize_with = "typed::count")]
-    requests_per_second: Option<u64>,
-    #[serde(default, deserialize_with = "typed::size")]
-    bytes_per_second: Option<u64>,
-}
+#[derive(OpenApi)]
+#[openapi(paths(show, set))]
+pub(super) struct Description;
 
 impl From<LimitError> for ApiError {
     fn from(error: LimitError) -> Self {
@@ -44,15 +35,19 @@ impl From<LimitError> for ApiError {
     }
 }
 
-fn render((access_key, limit): (String, RateLimit)) -> Value {
-    json!({
-        "access_key": Some(access_key).filter(|key| !key.is_empty()),
-        "requests_per_second": limit.requests_per_second,
-        "bytes_per_second": limit.bytes_per_second,
-    })
+fn message((access_key, limit): (String, rates::RateLimit)) -> RateLimit {
+    RateLimit {
+        access_key: (!access_key.is_empty()).then_some(access_key),
+        requests_per_second: limit.requests_per_second,
+        bytes_per_second: limit.bytes_per_second,
+    }
 }
 
-/// `GET /v1/limits/{account}`
+/// Shows the rate limits of an account and its access keys
+#[utoipa::path(
+    get, path = "/v1/limits/{account}", operation_id = "rateLimits", tag = "accounts",
+    responses((status = 200, body = RateLimits))
+)]
 pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     Path(account): Path<String>,
@@ -60,20 +55,25 @@ pub(crate) async fn show(
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let limits = gateway.service.identities.rate_limits(&account).await?;
-    let limits: Vec<Value> = limits.into_iter().map(render).collect();
-    Ok(json::answer(StatusCode::OK, &json!({ "limits": limits })))
+    let limits = limits.into_iter().map(message).collect();
+    reply(StatusCode::OK, &RateLimits { limits })
 }
 
-/// `PUT /v1/limits/{account}`
+/// Sets a rate limit, or removes it if there is no number
+#[utoipa::path(
+    put, path = "/v1/limits/{account}", operation_id = "setRateLimit", tag = "accounts",
+    request_body(content = NewRateLimit, example = json!({"requests_per_second": 1000})),
+    responses((status = 200, body = RateLimit))
+)]
 pub(crate) async fn set(
     State(gateway): State<Arc<AdminState>>,
     Path(account): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let limit: LimitDocument = json::read(&document, "a limit").map_err(ApiError::invalid)?;
+    let limit: NewRateLimit = json::read(&document, "a limit").map_err(ApiError::invalid)?;
     let access_key = limit.access_key.as_deref().filter(|key| !key.is_empty());
-    let rate = RateLimit {
+    let rate = rates::RateLimit {
         requests_per_second: limit.requests_per_second,
         bytes_per_second: limit.bytes_per_second,
     };
@@ -83,5 +83,5 @@ pub(crate) async fn set(
         .set_rate_limit(&account, access_key, rate)
         .await?;
     let set = (access_key.unwrap_or_default().to_owned(), rate);
-    Ok(json::answer(StatusCode::OK, &render(set)))
+    reply(StatusCode::OK, &message(set))
 }

@@ -6,20 +6,37 @@ use std::sync::atomic::Ordering;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use bytes::Bytes;
+use cairn_api::receipts::{AllReceiptLogs, EraseEntries, LogSettings, ReceiptLogs, ResumeLog};
 use cairn_identity::Origin;
-use cairn_receipts::{Asked, Enable, Erase, ReceiptError, Resume, Subject};
+use cairn_receipts::{Asked, ReceiptError, Subject};
 use cairn_requests::json;
 use cairn_s3::{BucketName, Query};
 use cairn_service::access::{BucketAction, BucketRequest};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, StatusCode};
 use serde::Serialize;
-use serde_json::json;
+use utoipa::OpenApi;
 
 use super::replication::admit_with_document;
-use super::{admit, admit_caller};
+use super::{admit, admit_caller, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
+
+#[derive(OpenApi)]
+#[openapi(paths(
+    enable,
+    show,
+    disable,
+    erase,
+    resume,
+    enable_of_cluster,
+    show_of_cluster,
+    disable_of_cluster,
+    resume_of_cluster,
+    list,
+    prove
+))]
+pub(super) struct Description;
 
 pub(super) type Gateway = State<Arc<AdminState>>;
 pub(super) type Answer = Result<Response<Body>, ApiError>;
@@ -42,7 +59,7 @@ impl From<ReceiptError> for ApiError {
 }
 
 pub(super) fn done(outcome: Result<impl Serialize, ReceiptError>) -> Answer {
-    Ok(json::answer(StatusCode::OK, &json!(outcome?)))
+    reply(StatusCode::OK, &outcome?)
 }
 
 pub(super) fn text(status: u16, kind: &'static str, body: String) -> Answer {
@@ -79,14 +96,22 @@ async fn admit_manager(
     admit_to(gateway, bucket, BucketAction::ManageReceipts, request).await
 }
 
-/// `PUT /v1/buckets/{bucket}/receipts` and `PUT /v1/cluster/receipts`
+/// Begins the log of a bucket, or changes its settings
+///
+/// Policies must allow `cairn:ManageReceipts`.
+/// The bucket for the files needs `cairn:ManageReceipts` too, and belongs to the same account.
+#[utoipa::path(
+    put, path = "/v1/buckets/{bucket}/receipts", operation_id = "enableReceipts", tag = "receipts",
+    request_body(content = LogSettings, example = json!({"to": "logs"})),
+    responses((status = 200, body = ReceiptLogs))
+)]
 pub(crate) async fn enable(
     State(gateway): Gateway,
     bucket: Bucket,
     request: Request<Body>,
 ) -> Answer {
     let (subject, origin, document) = admit_manager(&gateway, bucket, request).await?;
-    let enable: Enable =
+    let enable: LogSettings =
         json::read(&document, "the settings of a log").map_err(ApiError::invalid)?;
     let target = BucketName::parse(enable.to.trim())?;
     let request = BucketRequest::new(&origin, &target);
@@ -103,7 +128,13 @@ pub(crate) async fn enable(
     done(Ok(log))
 }
 
-/// `GET /v1/buckets/{bucket}/receipts` and `GET /v1/cluster/receipts`
+/// Shows the logs of a bucket
+///
+/// Policies must allow `cairn:GetReceipt`.
+#[utoipa::path(
+    get, path = "/v1/buckets/{bucket}/receipts", operation_id = "receiptLogs", tag = "receipts",
+    responses((status = 200, body = ReceiptLogs))
+)]
 pub(crate) async fn show(
     State(gateway): Gateway,
     bucket: Bucket,
@@ -114,7 +145,13 @@ pub(crate) async fn show(
     done(gateway.receipts.report(&subject).await)
 }
 
-/// `DELETE /v1/buckets/{bucket}/receipts` and `DELETE /v1/cluster/receipts`
+/// Ends the log of a bucket
+///
+/// Policies must allow `cairn:ManageReceipts`.
+#[utoipa::path(
+    delete, path = "/v1/buckets/{bucket}/receipts", operation_id = "disableReceipts", tag = "receipts",
+    responses((status = 200, body = ReceiptLogs))
+)]
 pub(crate) async fn disable(
     State(gateway): Gateway,
     bucket: Bucket,
@@ -124,41 +161,112 @@ pub(crate) async fn disable(
     done(gateway.receipts.disable(&subject).await)
 }
 
-/// `POST /v1/buckets/{bucket}/receipts/erase`
+/// Removes all entries about an object from the logs
+///
+/// Policies must allow `cairn:ManageReceipts`.
+#[utoipa::path(
+    post, path = "/v1/buckets/{bucket}/receipts/erase", operation_id = "eraseEntries", tag = "receipts",
+    request_body(content = EraseEntries, example = json!({"key": "a.jpg"})),
+    responses((status = 200, body = ReceiptLogs))
+)]
 pub(crate) async fn erase(
     State(gateway): Gateway,
     bucket: Bucket,
     request: Request<Body>,
 ) -> Answer {
     let (subject, _, document) = admit_manager(&gateway, bucket, request).await?;
-    let erase: Erase = json::read(&document, "the key of an object").map_err(ApiError::invalid)?;
+    let erase: EraseEntries =
+        json::read(&document, "the key of an object").map_err(ApiError::invalid)?;
     done(gateway.receipts.erase(&subject, &erase).await)
 }
 
-/// `POST /v1/buckets/{bucket}/receipts/resume` and `POST /v1/cluster/receipts/resume`
+/// Begins the next log of a bucket after a restore
+///
+/// Policies must allow `cairn:ManageReceipts`.
+#[utoipa::path(
+    post, path = "/v1/buckets/{bucket}/receipts/resume", operation_id = "resumeReceipts", tag = "receipts",
+    request_body(content = ResumeLog, example = json!({})),
+    responses((status = 200, body = ReceiptLogs))
+)]
 pub(crate) async fn resume(
     State(gateway): Gateway,
     bucket: Bucket,
     request: Request<Body>,
 ) -> Answer {
     let (subject, _, document) = admit_manager(&gateway, bucket, request).await?;
-    let resume: Resume = json::read(&document, "a checkpoint").map_err(ApiError::invalid)?;
+    let resume: ResumeLog = json::read(&document, "a checkpoint").map_err(ApiError::invalid)?;
     done(gateway.receipts.resume(&subject, &resume).await)
 }
 
-/// `GET /v1/receipts/logs`
-pub(crate) async fn list(State(gateway): Gateway, request: Request<Body>) -> Answer {
-    admit(&gateway, request).await?;
-    done(
-        gateway
-            .receipts
-            .report_all()
-            .await
-            .map(|logs| json!({ "logs": logs })),
-    )
+/// Begins the log of the cluster, or changes its settings
+///
+/// The bucket for the files needs `cairn:ManageReceipts` too, and belongs to the same account.
+#[utoipa::path(
+    put, path = "/v1/cluster/receipts", operation_id = "enableReceiptsOfCluster", tag = "receipts",
+    request_body(content = LogSettings, example = json!({"to": "cluster-logs"})),
+    responses((status = 200, body = ReceiptLogs))
+)]
+pub(crate) async fn enable_of_cluster(gateway: Gateway, request: Request<Body>) -> Answer {
+    enable(gateway, None, request).await
 }
 
-/// `GET /v1/receipts`
+/// Shows the logs of the cluster
+#[utoipa::path(
+    get, path = "/v1/cluster/receipts", operation_id = "receiptLogsOfCluster", tag = "receipts",
+    responses((status = 200, body = ReceiptLogs))
+)]
+pub(crate) async fn show_of_cluster(gateway: Gateway, request: Request<Body>) -> Answer {
+    show(gateway, None, request).await
+}
+
+/// Ends the log of the cluster
+#[utoipa::path(
+    delete, path = "/v1/cluster/receipts", operation_id = "disableReceiptsOfCluster", tag = "receipts",
+    responses((status = 200, body = ReceiptLogs))
+)]
+pub(crate) async fn disable_of_cluster(gateway: Gateway, request: Request<Body>) -> Answer {
+    disable(gateway, None, request).await
+}
+
+/// Begins the next log of the cluster after a restore
+#[utoipa::path(
+    post, path = "/v1/cluster/receipts/resume", operation_id = "resumeReceiptsOfCluster", tag = "receipts",
+    request_body(content = ResumeLog, example = json!({})),
+    responses((status = 200, body = ReceiptLogs))
+)]
+pub(crate) async fn resume_of_cluster(gateway: Gateway, request: Request<Body>) -> Answer {
+    resume(gateway, None, request).await
+}
+
+/// Lists the logs of all buckets
+#[utoipa::path(
+    get, path = "/v1/receipts/logs", operation_id = "allReceiptLogs", tag = "receipts",
+    responses((status = 200, body = AllReceiptLogs))
+)]
+pub(crate) async fn list(State(gateway): Gateway, request: Request<Body>) -> Answer {
+    admit(&gateway, request).await?;
+    let logs = gateway.receipts.report_all().await?;
+    reply(StatusCode::OK, &AllReceiptLogs { logs })
+}
+
+/// Returns a receipt in the format C2SP tlog-proof
+///
+/// Policies must allow `cairn:GetReceipt` on the bucket, and the log of the cluster needs the operator action. The request
+/// names one of `position`, `key` and `extends`. A receipt that is not there yet is a conflict with the code `ReceiptPending`.
+#[utoipa::path(
+    get, path = "/v1/receipts", operation_id = "receipt", tag = "receipts",
+    params(
+        ("bucket" = Option<String>, Query, description = "The bucket.", example = "photos"),
+        ("cluster" = Option<bool>, Query, description = "Selects the log of the cluster instead."),
+        ("position" = Option<String>, Query, description = "The position of a change.", example = "ffffffffffffffffffffffff"),
+        ("key" = Option<String>, Query, description = "The object whose writing is to be proven."),
+        ("version" = Option<String>, Query, description = "Its version. By default the current one."),
+        ("extends" = Option<u64>, Query, description = "The size of an earlier checkpoint."),
+        ("log" = Option<String>, Query, description = "The origin of that checkpoint. By default the current log."),
+        ("wait" = Option<u64>, Query, description = "The seconds to wait, at most 60."),
+    ),
+    responses((status = 200, body = String, content_type = "text/plain; charset=utf-8"))
+)]
 pub(crate) async fn prove(State(gateway): Gateway, request: Request<Body>) -> Answer {
     let query = Query::parse(request.uri().query().unwrap_or_default())?;
     let asked = Asked::parse(query.pairs())?;

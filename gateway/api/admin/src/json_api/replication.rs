@@ -5,18 +5,23 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use bytes::Bytes;
+use cairn_api::replication::{FailurePage, RuleReports, VerifiedPage};
 use cairn_replication::Ask;
-use cairn_requests::json;
 use cairn_s3::{BucketName, Code, Query, S3Error};
 use cairn_service::BucketAccess;
 use cairn_service::access::{BucketAction, BucketRequest};
 use cairn_wire::metadata::Bucket;
 use http::{Request, Response, StatusCode};
-use serde_json::json;
+use serde_json::Map;
+use utoipa::OpenApi;
 
-use super::{DOCUMENT_LEN_MAX, RouteAccess, admit, admit_if, oversees};
+use super::{DOCUMENT_LEN_MAX, RouteAccess, admit, admit_if, oversees, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
+
+#[derive(OpenApi)]
+#[openapi(paths(all, bucket, failures, differences, repair, retry, copy_existing))]
+pub(super) struct Description;
 
 /// The actions for the numbers of the rules.
 pub(super) const READ: &[BucketAction] = &[BucketAction::GetReplicationConfiguration];
@@ -77,17 +82,27 @@ pub(super) async fn admit_with_document(
     Ok((permit.into_access(), document))
 }
 
-/// `GET /v1/replication`
+/// Shows the numbers of the replication rules of all buckets
+#[utoipa::path(
+    get, path = "/v1/replication", operation_id = "replication", tag = "replication",
+    responses((status = 200, body = RuleReports))
+)]
 pub(crate) async fn all(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let rules = gateway.replicator.report_all().await?;
-    Ok(json::answer(StatusCode::OK, &json!({ "rules": rules })))
+    reply(StatusCode::OK, &RuleReports { rules })
 }
 
-/// `GET /v1/buckets/{bucket}/replication`
+/// Shows the numbers of the replication rules of a bucket
+///
+/// Policies must allow `s3:GetReplicationConfiguration`. A bucket without rules has an empty list.
+#[utoipa::path(
+    get, path = "/v1/buckets/{bucket}/replication", operation_id = "bucketReplication", tag = "replication",
+    responses((status = 200, body = RuleReports))
+)]
 pub(crate) async fn bucket(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -95,10 +110,17 @@ pub(crate) async fn bucket(
 ) -> Result<Response<Body>, ApiError> {
     let bucket = admit_to(&gateway, &bucket, READ, request).await?;
     let rules = gateway.replicator.report(bucket).await?;
-    Ok(json::answer(StatusCode::OK, &json!({ "rules": rules })))
+    reply(StatusCode::OK, &RuleReports { rules })
 }
 
-/// `GET /v1/buckets/{bucket}/replication/failures`
+/// Lists the versions that could not be copied, by destination and key
+///
+/// Policies must allow `s3:GetReplicationConfiguration` and `s3:ListBucketVersions`.
+#[utoipa::path(
+    get, path = "/v1/buckets/{bucket}/replication/failures", operation_id = "replicationFailures", tag = "replication",
+    params(("after" = Option<String>, Query, description = "The `next` of the previous page.")),
+    responses((status = 200, body = FailurePage))
+)]
 pub(crate) async fn failures(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -110,10 +132,20 @@ pub(crate) async fn failures(
         .replicator
         .failures(bucket, query.non_empty("after"))
         .await?;
-    Ok(json::answer(StatusCode::OK, &json!(page)))
+    reply(StatusCode::OK, &page)
 }
 
-/// `GET /v1/buckets/{bucket}/replication/differences`
+/// Compares a page of the versions with a destination
+///
+/// Policies must allow `s3:GetReplicationConfiguration` and `s3:ListBucketVersions`. Contents are not read.
+#[utoipa::path(
+    get, path = "/v1/buckets/{bucket}/replication/differences", operation_id = "replicationDifferences", tag = "replication",
+    params(
+        ("destination" = Option<String>, Query, description = "The ARN. It is needed if the bucket has several destinations."),
+        ("after" = Option<String>, Query, description = "The `next` of the previous page."),
+    ),
+    responses((status = 200, body = VerifiedPage))
+)]
 pub(crate) async fn differences(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -126,10 +158,17 @@ pub(crate) async fn differences(
         .replicator
         .verify(bucket, destination, query.non_empty("after"))
         .await?;
-    Ok(json::answer(StatusCode::OK, &json!(page)))
+    reply(StatusCode::OK, &page)
 }
 
-/// `POST /v1/buckets/{bucket}/replication/repair`
+/// Begins a pass that sends what a destination lacks, unless that would hide something there
+///
+/// Policies must allow `s3:PutReplicationConfiguration`. A bucket without rules gets the status 404.
+#[utoipa::path(
+    post, path = "/v1/buckets/{bucket}/replication/repair", operation_id = "repairReplication", tag = "replication",
+    params(("destination" = Option<String>, Query, description = "The ARN. It is needed if the bucket has several destinations.")),
+    responses((status = 202, body = Object))
+)]
 pub(crate) async fn repair(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -139,7 +178,7 @@ pub(crate) async fn repair(
     let bucket = admit_to(&gateway, &bucket, CHANGE, request).await?;
     let destination = query.non_empty("destination");
     gateway.replicator.repair(bucket, destination).await?;
-    Ok(json::answer(StatusCode::ACCEPTED, &json!({})))
+    reply(StatusCode::ACCEPTED, &Map::new())
 }
 
 async fn ask(
@@ -150,10 +189,16 @@ async fn ask(
 ) -> Result<Response<Body>, ApiError> {
     let bucket = admit_to(gateway, bucket, CHANGE, request).await?;
     gateway.replicator.ask(bucket, ask).await?;
-    Ok(json::answer(StatusCode::ACCEPTED, &json!({})))
+    reply(StatusCode::ACCEPTED, &Map::new())
 }
 
-/// `POST /v1/buckets/{bucket}/replication/retry`
+/// Retries the versions that could not be copied
+///
+/// Policies must allow `s3:PutReplicationConfiguration`. A bucket without rules gets the status 404.
+#[utoipa::path(
+    post, path = "/v1/buckets/{bucket}/replication/retry", operation_id = "retryReplication", tag = "replication",
+    responses((status = 202, body = Object))
+)]
 pub(crate) async fn retry(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -162,7 +207,13 @@ pub(crate) async fn retry(
     ask(&gateway, &bucket, Ask::Retry, request).await
 }
 
-/// `POST /v1/buckets/{bucket}/replication/existing`
+/// Copies the objects that are older than their rules
+///
+/// Policies must allow `s3:PutReplicationConfiguration`. A bucket without rules gets the status 404.
+#[utoipa::path(
+    post, path = "/v1/buckets/{bucket}/replication/existing", operation_id = "replicateExisting", tag = "replication",
+    responses((status = 202, body = Object))
+)]
 pub(crate) async fn copy_existing(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,

@@ -1,0 +1,65 @@
+//! The usage and the quotas of buckets and accounts.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::typed;
+
+/// Replaces a quota. What it leaves out is not limited.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewQuota {
+    /// The most bytes in all versions, as a number or a size such as `10TB`.
+    #[serde(default, deserialize_with = "typed::size")]
+    #[schema(schema_with = typed::size_schema)]
+    pub bytes: Option<u64>,
+    /// The most versions.
+    #[serde(default, deserialize_with = "typed::count")]
+    pub versions: Option<u64>,
+}
+
+/// A quota. Without numbers it limits nothing.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Quota {
+    /// The most bytes in all versions.
+    pub bytes: Option<u64>,
+    /// The most versions.
+    pub versions: Option<u64>,
+}
+
+/// What a bucket or an account contains.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Usage {
+    /// The bucket or the account.
+    pub name: String,
+    /// The account that owns it.
+    pub account: String,
+    /// The current objects.
+    pub objects: u64,
+    /// All versions, without delete markers.
+    pub versions: u64,
+    /// The delete markers.
+    pub delete_markers: u64,
+    /// The length of all versions.
+    pub bytes: u64,
+    /// The length of the chunks of an account that belong to no object.
+    #[serde(default)]
+    pub leased_bytes: u64,
+    /// The open multipart uploads. Null until an upgrade has counted them.
+    pub open_uploads: Option<u64>,
+    /// The length of their parts. No quota limits it.
+    pub open_upload_bytes: Option<u64>,
+    /// The quota.
+    pub quota: Quota,
+    /// Whether older objects are still being counted.
+    pub counting: bool,
+}
+
+/// A page of buckets or accounts.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct UsagePage {
+    /// Their usage, by name.
+    pub usages: Vec<Usage>,
+    /// The `after` of the next page, if there is one.
+    pub next: Option<String>,
+}
