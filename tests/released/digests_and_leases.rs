@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use cairn_compat_suite::{Call, Client, xml};
-use cairn_receipts::Report;
+use cairn_receipts::ReceiptLogs;
 use cairn_tests::binary;
 use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tests::sites::SitePair;
@@ -77,7 +77,7 @@ pub(crate) fn check_receipts(pair: &SitePair, home: &Path) {
         Call::new("PUT", "proven/copy").header("x-amz-copy-source", "proven/secret"),
     );
     pair.settle();
-    let report: Report = admin(&pair.west, "GET", LOG, &Value::Null);
+    let report: ReceiptLogs = admin(&pair.west, "GET", LOG, &Value::Null);
     std::fs::write(home.join("file"), CONTENT).expect("the file is written");
     for (key, kind) in [
         ("plain", "bytes"),

@@ -7,7 +7,7 @@
 use std::path::Path;
 
 use cairn_compat_suite::{Call, Client};
-use cairn_receipts::{Report, WitnessReport};
+use cairn_receipts::{ReceiptLogs, WitnessReport};
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tlog::witness::origin_hash;
@@ -84,7 +84,7 @@ fn a_new_store_gets_logs() {
     ["proven", "logs"]
         .into_iter()
         .for_each(|bucket| make_bucket(client, bucket));
-    let Report { log, .. } = admin(
+    let ReceiptLogs { log, .. } = admin(
         client,
         "PUT",
         LOG,

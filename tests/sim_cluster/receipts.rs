@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cairn_compat_suite::Call;
 use cairn_model::planted::Bug;
-use cairn_receipts::{Report, WitnessReport};
+use cairn_receipts::{ReceiptLogs, WitnessReport};
 use cairn_tlog::Policy;
 use cairn_world::buggify;
 use cairn_world::sim::SeededRng;
@@ -85,7 +85,7 @@ async fn create_site(
         door.must(Call::new("PUT", bucket).header("x-amz-bucket-object-lock-enabled", "true"))
             .await?;
     }
-    let log: Report = door
+    let log: ReceiptLogs = door
         .admin(
             "PUT",
             LOG,

@@ -1,7 +1,7 @@
 //! What an auditor learns from `cairn verify`.
 
 use cairn_compat_suite::xml;
-use cairn_receipts::State;
+use cairn_receipts::LogState;
 use cairn_tests::server::Site;
 use cairn_tests::tools::must_run;
 
@@ -18,7 +18,7 @@ fn an_audit_of_a_bucket_needs_all_logs_all_entries_and_the_newest_checkpoint() {
     save(home, "first", receipt(client, &put(client, "a")));
     admin(&server, &["disable", BUCKET]);
     let closed = wait_for(client, "the log is closed", |report| {
-        report.state == State::Closed
+        report.state == LogState::Closed
     });
     let key = enable(&server);
     let early = receipt(client, &put(client, "b"));

@@ -1,7 +1,7 @@
 //! What receipts prove.
 
 use cairn_compat_suite::Call;
-use cairn_receipts::State;
+use cairn_receipts::LogState;
 use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::server::Site;
 use cairn_tests::tools::{must_fail, must_run};
@@ -116,7 +116,7 @@ fn a_log_that_is_enabled_again_names_the_end_of_the_last_one() {
     let first = put(client, "a");
     admin(&server, &["disable", BUCKET]);
     let closed = wait_for(client, "the log is closed", |report| {
-        report.state == State::Closed
+        report.state == LogState::Closed
     })
     .log;
     let events = first_entries(client, &closed.prefix, closed.entries)

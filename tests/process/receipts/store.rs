@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cairn_compat_suite::{Call, Client, Response};
-use cairn_receipts::Report;
+use cairn_receipts::ReceiptLogs;
 use cairn_tests::binary;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::list_all;
@@ -39,12 +39,16 @@ pub(super) fn enable(server: &Server<'_>) -> String {
     admin(server, &["enable", BUCKET, "--to", LOGS, "--every", "1s"])
 }
 
-pub(super) fn report(client: &Client) -> Report {
+pub(super) fn report(client: &Client) -> ReceiptLogs {
     let answer = must(client, &Call::new("GET", "v1/buckets/photos/receipts"));
     serde_json::from_slice(&answer.body).expect("a report")
 }
 
-pub(super) fn wait_for(client: &Client, what: &str, holds: impl Fn(&Report) -> bool) -> Report {
+pub(super) fn wait_for(
+    client: &Client,
+    what: &str,
+    holds: impl Fn(&ReceiptLogs) -> bool,
+) -> ReceiptLogs {
     eventually(what, HANG_LIMIT, || {
         let report = report(client);
         holds(&report)

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use cairn_compat_suite::{Call, Client};
-use cairn_receipts::{Report, State};
+use cairn_receipts::{LogState, ReceiptLogs};
 use cairn_tests::server::{Server, Site, free_port};
 use cairn_tests::tools::{must_fail, must_run};
 use serde_json::json;
@@ -157,7 +157,7 @@ fn a_restore_begins_a_log_that_names_the_checkpoint_of_a_witness_and_silences_th
     let client = &server.client;
     let after = put(client, "after");
     wait_for(client, "the log waits", |report| {
-        report.state == State::Restored
+        report.state == LogState::Restored
     });
     says(&ask(client, &after, "0").text(), "waits after a restore");
     let submission = format!("old 0\n\n{}", lost.split_once("\n\n").unwrap().1);
@@ -211,7 +211,7 @@ fn the_log_of_a_restored_cluster_names_the_checkpoint_of_the_operator_and_the_re
     says(&must_fail(&mut resume("--cluster")), "does not wait");
     add_account(&server, "bob");
     let report = must(&server.client, &Call::new("GET", "v1/cluster/receipts"));
-    let Report { log, .. } = serde_json::from_slice(&report.body).unwrap();
+    let ReceiptLogs { log, .. } = serde_json::from_slice(&report.body).unwrap();
     let entries = first_entries(&server.client, &log.prefix, log.entries);
     assert_eq!(entries[0]["previous"]["source"], "operator");
     assert_eq!(entries[1]["event"], "ClusterRestored");

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, xml};
-use cairn_receipts::{Report, State, WitnessReport};
+use cairn_receipts::{LogState, ReceiptLogs, WitnessReport};
 use cairn_tlog::audit::{Audit, audit};
 use cairn_tlog::tile::{self, Tile, WIDTH};
 use cairn_tlog::{Checkpoint, Files, Invalid, LogCopy, Receipt, Wanted};
@@ -27,7 +27,7 @@ pub(super) struct Bucket<'d> {
 
 impl<'d> Bucket<'d> {
     pub(super) async fn open(door: &'d Door) -> Result<Self, String> {
-        let report: Report = door.admin("GET", LOG, None).await?;
+        let report: ReceiptLogs = door.admin("GET", LOG, None).await?;
         Ok(Self {
             door,
             prefix: report.log.prefix,
@@ -167,16 +167,16 @@ impl World {
             .extend(restore::act(&mut site.cluster, &mut self.random).await?);
         tokio::time::sleep(Duration::from_secs(90)).await;
         let door = &site.door;
-        let (log, witness): (Report, WitnessReport) = (
+        let (log, witness): (ReceiptLogs, WitnessReport) = (
             door.admin("GET", LOG, None).await?,
             door.admin("GET", "v1/witness", None).await?,
         );
-        if log.state != State::Restored || witness.key.is_some() {
+        if log.state != LogState::Restored || witness.key.is_some() {
             return Err(format!(
                 "keys still sign after a restore: {log:?} {witness:?}"
             ));
         }
-        let next: Report = door
+        let next: ReceiptLogs = door
             .admin("POST", &format!("{LOG}/resume"), Some(json!({})))
             .await?;
         for other in &self.sites {

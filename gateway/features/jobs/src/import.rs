@@ -37,6 +37,7 @@ use std::time::Duration;
 
 use crate::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
 use async_trait::async_trait;
+use cairn_api::imports::usual_region;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Address, Keys, Listing, Store, thumbprint};
@@ -52,7 +53,6 @@ use serde_json::Value;
 use self::bucket::Bucket;
 pub use self::compare::Compare;
 use self::encryption::MissingKeys;
-pub use self::import_all::OtherStore;
 use self::later::{Changed, Job};
 use self::live::Known;
 use self::object::{Moved, Transfer};
@@ -139,10 +139,6 @@ impl Specification {
             S3Error::because(Code::InternalError, message)
         })
     }
-}
-
-fn usual_region() -> String {
-    "us-east-1".to_owned()
 }
 
 /// Where a step begins.

@@ -23,7 +23,7 @@ pub use cairn_job_runner::{
     Prepared, Steer, Step, Submission, Tally, UnfinishedJob, Work, names_of_kind, unfinished,
 };
 pub use compression::{CompressedBytes, CompressionControl};
-pub use import::{Compare, Import, ImportSettings, OtherStore, PassedOn};
+pub use import::{Compare, Import, ImportSettings, PassedOn};
 pub use notifications::Notifications;
 
 /// Returns the kinds that need nothing but the object service. `verify` heals lost data from the `keepers`, in their order.

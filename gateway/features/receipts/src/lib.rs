@@ -43,14 +43,14 @@ use cairn_service::{BucketAccess, Service};
 use cairn_telemetry::Registry;
 
 pub use asked::Asked;
+pub use cairn_api::receipts::{
+    EraseEntries, LogSettings, LogState, NewWitness, ReceiptLogs, ResumeLog, TrustLog,
+    WitnessReport, Witnesses,
+};
 pub use cairn_remote::witnesses::WitnessNetwork;
 pub use error::ReceiptError;
 pub use job::ReceiptsJob;
-pub use manage::{Enable, Erase};
-pub use report::{LogReport, Report, State};
-pub use restore::Resume;
-pub use witness::{NewWitness, Trust, Witness, WitnessReport, WitnessedLog};
-pub use witnesses::Witnesses;
+pub use witness::Witness;
 
 use crate::row::LogSubject;
 

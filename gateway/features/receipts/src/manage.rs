@@ -1,5 +1,6 @@
 //! The requests that begin, change and end a log.
 
+use cairn_api::receipts::{EraseEntries, LogSettings, ReceiptLogs};
 use cairn_boxed::boxed;
 use cairn_model::limits::{
     RECEIPT_BUCKETS_MAX, RECEIPT_BUCKETS_OF_ACCOUNT_MAX, RECEIPT_ERASURES_MAX,
@@ -8,49 +9,25 @@ use cairn_model::limits::{
 use cairn_objects::ObjectKey;
 use cairn_tlog::audit::CLUSTER;
 use cairn_wire::metadata as wire;
-use serde::Deserialize;
 
 use crate::error::invalid;
-use crate::report::{self, Report};
 use crate::row::{HeadSource, LogPhase, LogRecord, LogRow, LogSubject, StoredRow};
-use crate::{ReceiptError, Receipts, Subject, erasure, tuning};
+use crate::{ReceiptError, Receipts, Subject, erasure, report, tuning};
 
-/// The settings of a log. Absent ones stay as they are.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Enable {
-    /// The bucket that gets the files.
-    pub to: String,
-    /// The time between two checkpoints.
-    pub every_seconds: Option<u64>,
-    /// The age at which entries expire. With 0 they never do.
-    pub keep_days: Option<u64>,
-}
-
-/// The request to erase entries.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Erase {
-    /// The key of the object that they are about.
-    pub key: String,
-}
-
-impl Enable {
-    fn apply_to(&self, row: &mut LogRow) -> Result<(), ReceiptError> {
-        row.every_seconds = self.every_seconds.unwrap_or(row.every_seconds);
-        row.keep_days = self.keep_days.unwrap_or(row.keep_days);
-        if !(1..=RECEIPT_EVERY_SECS_MAX).contains(&row.every_seconds) {
-            return invalid(format!(
-                "the time between checkpoints is 1 to {RECEIPT_EVERY_SECS_MAX} seconds"
-            ));
-        }
-        if row.keep_days > RECEIPT_KEEP_DAYS_MAX {
-            return invalid(format!(
-                "entries expire after at most {RECEIPT_KEEP_DAYS_MAX} days, or never"
-            ));
-        }
-        Ok(())
+fn apply(settings: &LogSettings, row: &mut LogRow) -> Result<(), ReceiptError> {
+    row.every_seconds = settings.every_seconds.unwrap_or(row.every_seconds);
+    row.keep_days = settings.keep_days.unwrap_or(row.keep_days);
+    if !(1..=RECEIPT_EVERY_SECS_MAX).contains(&row.every_seconds) {
+        return invalid(format!(
+            "the time between checkpoints is 1 to {RECEIPT_EVERY_SECS_MAX} seconds"
+        ));
     }
+    if row.keep_days > RECEIPT_KEEP_DAYS_MAX {
+        return invalid(format!(
+            "entries expire after at most {RECEIPT_KEEP_DAYS_MAX} days, or never"
+        ));
+    }
+    Ok(())
 }
 
 /// Checks that a new log may be written to a bucket. The files of a log must not become entries, which would never end.
@@ -97,8 +74,8 @@ impl Receipts {
         &self,
         subject: &Subject,
         target: &wire::Bucket,
-        enable: &Enable,
-    ) -> Result<Report, ReceiptError> {
+        enable: &LogSettings,
+    ) -> Result<ReceiptLogs, ReceiptError> {
         let service = self.service.as_ref();
         crate::require_level(service, "enabling receipts").await?;
         for _ in 0..tuning::ATTEMPTS {
@@ -115,7 +92,7 @@ impl Receipts {
                     row
                 }
             };
-            enable.apply_to(&mut row)?;
+            apply(enable, &mut row)?;
             let new = || StoredRow::absent(row.subject);
             let mut stored = known.cloned().unwrap_or_else(new);
             if stored.store(service, row).await? {
@@ -172,7 +149,7 @@ impl Receipts {
     /// # Errors
     /// There is no log.
     #[boxed]
-    pub async fn disable(&self, subject: &Subject) -> Result<Report, ReceiptError> {
+    pub async fn disable(&self, subject: &Subject) -> Result<ReceiptLogs, ReceiptError> {
         let end = |row: &mut LogRow| {
             row.phase = match row.phase {
                 LogPhase::Writing => LogPhase::Closing,
@@ -189,7 +166,11 @@ impl Receipts {
     /// # Errors
     /// There is no log, the key is invalid, or too many keys wait.
     #[boxed]
-    pub async fn erase(&self, subject: &Subject, erase: &Erase) -> Result<Report, ReceiptError> {
+    pub async fn erase(
+        &self,
+        subject: &Subject,
+        erase: &EraseEntries,
+    ) -> Result<ReceiptLogs, ReceiptError> {
         let key = erasure::fingerprint(ObjectKey::parse(erase.key.clone())?.as_str());
         let add = |row: &mut LogRow| {
             if row.erasures.len() >= RECEIPT_ERASURES_MAX {
@@ -209,7 +190,7 @@ impl Receipts {
         &self,
         subject: &Subject,
         change: impl Fn(&mut LogRow) -> Result<(), ReceiptError>,
-    ) -> Result<Report, ReceiptError> {
+    ) -> Result<ReceiptLogs, ReceiptError> {
         for _ in 0..tuning::ATTEMPTS {
             let mut stored = StoredRow::of(&self.service, subject.log_subject()).await?;
             let mut row = stored.row().clone();

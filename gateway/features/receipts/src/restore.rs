@@ -1,24 +1,16 @@
 //! After a restore from a backup, the old log may have signed entries that the cluster no longer knows. Its key must
 //! never sign again. A new log begins, and names the newest head of the old one that anybody provides.
 
+use cairn_api::receipts::{ReceiptLogs, ResumeLog};
 use cairn_boxed::boxed;
 use cairn_model::planted::{Bug, planted};
 use cairn_tlog::conflict::Statement;
 use cairn_tlog::witness::origin_hash;
 use cairn_tlog::{Checkpoint, Policy, Verifier, encode_hash, tile};
-use serde::Deserialize;
 
 use crate::error::invalid;
 use crate::row::{HeadSource, LogPhase, LogRecord, LogRow, PreviousHead, StoredRow};
-use crate::{ReceiptError, Receipts, Report, Subject, read_generation, tuning};
-
-/// The request to begin the next log now.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Resume {
-    /// A checkpoint or a receipt of the old log.
-    pub checkpoint: Option<String>,
-}
+use crate::{ReceiptError, Receipts, Subject, read_generation, tuning};
 
 /// Takes the head of a checkpoint if the log has signed it and it is the newest so far. Returns whether it is signed.
 fn consider(
@@ -69,7 +61,11 @@ impl Receipts {
     /// # Errors
     /// The log was not restored, or has not signed the checkpoint.
     #[boxed]
-    pub async fn resume(&self, subject: &Subject, resume: &Resume) -> Result<Report, ReceiptError> {
+    pub async fn resume(
+        &self,
+        subject: &Subject,
+        resume: &ResumeLog,
+    ) -> Result<ReceiptLogs, ReceiptError> {
         self.require_released().await?;
         let service = self.service.as_ref();
         let given = resume

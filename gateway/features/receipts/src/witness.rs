@@ -3,6 +3,7 @@
 //! A restore turns these rows back, and the witness could then sign a second history. A key therefore signs only in the
 //! generation in which it was drawn.
 
+use cairn_api::receipts::{NewWitness, TrustLog, WitnessReport, WitnessedLog};
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_data::session::Lease;
@@ -33,42 +34,6 @@ struct WitnessedRow {
     key: String,
     trusted: bool,
     checkpoint: Option<String>,
-}
-
-/// The request to become a witness.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct NewWitness {
-    /// The name in its signatures.
-    pub name: String,
-}
-
-/// The request to add a log to the witness, or to remove it.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Trust {
-    /// The public key of the log.
-    pub key: String,
-    /// Whether the witness signs its checkpoints.
-    pub trusted: bool,
-}
-
-/// The state of the witness.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct WitnessReport {
-    /// The public key, unless the cluster is no witness, or needs a new key after a restore.
-    pub key: Option<String>,
-    /// The logs whose checkpoints it signs.
-    pub logs: Vec<WitnessedLog>,
-}
-
-/// A log of a witness.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct WitnessedLog {
-    /// Its public key.
-    pub key: String,
-    /// The size of the last checkpoint that the witness has signed.
-    pub entries: u64,
 }
 
 /// The witness of a cluster.
@@ -183,7 +148,7 @@ impl Witness<'_> {
     /// # Errors
     /// The key is invalid, or the witness knows too many logs.
     #[boxed]
-    pub async fn trust(&self, trust: &Trust) -> Result<WitnessedLog, ReceiptError> {
+    pub async fn trust(&self, trust: &TrustLog) -> Result<WitnessedLog, ReceiptError> {
         let key = Verifier::parse(&trust.key, Purpose::Log).map_err(ReceiptError::of_request)?;
         crate::require_level(self.service, "adding a log to the witness").await?;
         let hash = origin_hash(key.name());

@@ -5,6 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_api::receipts::Witnesses;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_model::limits::READER_LEN_MAX;
@@ -22,22 +23,22 @@ const SILENT: &str = "it does not answer in time";
 /// The choice of the operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Witnesses {
+struct WitnessesRow {
     /// A policy file in which every witness has a URL.
-    pub policy: String,
+    policy: String,
 }
 
-impl Default for Witnesses {
+impl Default for WitnessesRow {
     fn default() -> Self {
         let policy = "quorum none\n".to_owned();
         Self { policy }
     }
 }
 
-impl Witnesses {
+impl WitnessesRow {
     /// Checks the policy. Returns it without comments and without logs, which are for verifiers.
-    fn checked(&self) -> Result<Self, ReceiptError> {
-        let policy = Policy::parse(&self.policy).map_err(ReceiptError::of_request)?;
+    fn checked(chosen: &Witnesses) -> Result<Self, ReceiptError> {
+        let policy = Policy::parse(&chosen.policy).map_err(ReceiptError::of_request)?;
         for witness in policy.witnesses() {
             let name = &witness.name;
             let Some(url) = &witness.url else {
@@ -47,7 +48,7 @@ impl Witnesses {
                 return invalid(format!("the witness {name:.80}: {why}"));
             }
         }
-        let lines = self
+        let lines = chosen
             .policy
             .split(['\n', '\r'])
             .map(cairn_model::typed::trim);
@@ -96,7 +97,7 @@ impl SilentWitnesses {
 }
 
 impl Receipts {
-    async fn stored_witnesses(&self) -> Result<StoredDocument<Witnesses>, ReceiptError> {
+    async fn stored_witnesses(&self) -> Result<StoredDocument<WitnessesRow>, ReceiptError> {
         let stored = self.service.documents.read(NAME).await?;
         Ok(stored.unwrap_or_else(|| StoredDocument::absent(NAME)))
     }
@@ -107,7 +108,8 @@ impl Receipts {
     /// The metadata cannot be read.
     #[boxed]
     pub async fn witnesses(&self) -> Result<Witnesses, ReceiptError> {
-        Ok(self.stored_witnesses().await?.document)
+        let policy = self.stored_witnesses().await?.document.policy;
+        Ok(Witnesses { policy })
     }
 
     /// Replaces the witnesses of all logs.
@@ -116,11 +118,12 @@ impl Receipts {
     /// What is wrong with the policy.
     #[boxed]
     pub async fn choose_witnesses(&self, chosen: &Witnesses) -> Result<Witnesses, ReceiptError> {
-        let chosen = chosen.checked()?;
+        let chosen = WitnessesRow::checked(chosen)?;
         crate::require_level(&self.service, "choosing witnesses").await?;
         let mut stored = self.stored_witnesses().await?;
         if self.service.documents.replace(&mut stored, chosen).await? {
-            Ok(stored.document)
+            let policy = stored.document.policy;
+            Ok(Witnesses { policy })
         } else {
             Err(ReceiptError::contended())
         }

@@ -34,8 +34,8 @@ mod turn;
 mod verify;
 mod versioning;
 
+pub use cairn_api::replication::{DifferenceKind, RuleReport, VerifiedPage};
 pub use line::Loopback;
 pub use replicator::Replicator;
-pub use report::{Ask, FailedVersion, FailurePage, PassReport, RuleReport};
-pub use targets::{MarkedKey, NewTarget, TargetError, TargetInfo};
-pub use verify::{DifferenceKind, ReplicaDifference, VerifiedPage};
+pub use report::Ask;
+pub use targets::TargetError;

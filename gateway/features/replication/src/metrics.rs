@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cairn_telemetry::{Counter, Gauge, Metric, Registry, catalog};
 
-use crate::report::RuleReport;
+use crate::RuleReport;
 use crate::{Replicator, tuning};
 
 /// A metric of each rule.

@@ -295,6 +295,11 @@ impl StoredProgress {
         snapshot.waiting_deletions() != 0 && (self.blocking.is_none() || snapshot.failures() == 0)
     }
 
+    /// Returns whether a requested retry has yet to end, or a requested copy of existing objects has yet to begin.
+    pub(crate) fn has_open_request(&self, snapshot: &DestinationSnapshot) -> bool {
+        snapshot.row.retries > self.retries || snapshot.row.copies > self.copies
+    }
+
     /// Returns whether the failures are to be repeated now.
     pub(crate) fn wants_retry(&self, snapshot: &DestinationSnapshot, now_ms: u64) -> bool {
         let is_due = now_ms >= self.retried_ms.saturating_add(tuning::RETRY_EVERY_MS);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_api::replication::{FailedVersion, FailurePage, PassPurpose, PassReport, RuleReport};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_REPLICATION;
@@ -16,96 +17,12 @@ use cairn_service::changes::ChangeReader;
 use cairn_service::replication::is_waiting_deletion;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
-use serde::Serialize;
 
 use crate::Replicator;
 use crate::fault::{CUSTOMER_KEY, REPLICA_MISSING};
 use crate::progress::{BucketPass, CopyRate, StoredProgress};
 use crate::rows::{self, DestinationSnapshot};
 use crate::turn::is_sent;
-
-/// The numbers of a rule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct RuleReport {
-    /// The source.
-    pub bucket: String,
-    /// The ID of the rule.
-    pub rule: String,
-    /// The ARN of the destination.
-    pub destination: String,
-    /// Whether the rule is enabled.
-    pub enabled: bool,
-    /// The changes that wait. It is not known while a comparison replaces the change log.
-    pub pending_changes: Option<u64>,
-    /// The bytes that these changes have written.
-    pub pending_bytes: Option<u64>,
-    /// The age of the oldest change that waits, or 0.
-    pub lag_seconds: u64,
-    /// The versions that are listed as failed.
-    pub failures: u64,
-    /// The versions and delete markers that were copied.
-    pub copied_versions: u64,
-    /// Their length.
-    pub copied_bytes: u64,
-    /// The versions and delete markers that the filter selects and that were left out.
-    pub skipped_versions: u64,
-    /// The versions that are copied in a second now.
-    pub versions_per_second: u64,
-    /// Their length.
-    pub bytes_per_second: u64,
-    /// Why changes wait.
-    pub problem: Option<String>,
-    /// The last pass over all objects for the destination.
-    pub pass: Option<PassReport>,
-}
-
-/// A pass over all objects of a bucket.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct PassReport {
-    /// `existing` if it copies existing objects, `comparison` if it replaces a lost part of the change log or catches
-    /// up with rules of another site, `repair` if it sends what the destination lacks.
-    pub purpose: &'static str,
-    /// The versions and delete markers that it has dealt with.
-    pub versions: u64,
-    /// Their length.
-    pub bytes: u64,
-    /// The versions and delete markers that it will have dealt with.
-    pub total_versions: u64,
-    /// Their length.
-    pub total_bytes: u64,
-    /// When it will probably end.
-    pub estimated_end: Option<String>,
-    /// When it has ended.
-    pub ended: Option<String>,
-}
-
-/// A version that could not be copied.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct FailedVersion {
-    /// The ARN of the destination.
-    pub destination: String,
-    /// The ID of the rule.
-    pub rule: String,
-    /// The key.
-    pub key: String,
-    /// The ID of the version.
-    pub version_id: String,
-    /// The code of the error.
-    pub code: String,
-    /// The reason.
-    pub message: String,
-    /// When it failed last.
-    pub time: String,
-}
-
-/// A page of the failures of a bucket.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct FailurePage {
-    /// The failures, by destination and key.
-    pub failures: Vec<FailedVersion>,
-    /// Where the next page begins, if there is one.
-    pub next: Option<String>,
-}
 
 /// What somebody can ask the destinations of a bucket for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,11 +42,11 @@ fn pass_report(pass: &BucketPass, now_ms: u64) -> PassReport {
     let remaining_ms = if is_open { pass.remaining_ms() } else { None };
     PassReport {
         purpose: if pass.is_comparison || pass.only_catches_up() {
-            "comparison"
+            PassPurpose::Comparison
         } else if pass.is_repair {
-            "repair"
+            PassPurpose::Repair
         } else {
-            "existing"
+            PassPurpose::Existing
         },
         versions: pass.versions,
         bytes: pass.bytes,
@@ -335,6 +252,7 @@ impl Replicator {
                 bytes_per_second: rate.bytes,
                 problem: progress.problem.clone(),
                 pass: progress.pass.as_ref().map(|pass| pass_report(pass, now_ms)),
+                has_open_request: Some(progress.has_open_request(snapshot)),
             }
         };
         let own = rules

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use cairn_api::imports::usual_region;
+use cairn_api::replication::{MarkedKey, NewReplicationTarget, ReplicationTarget};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
@@ -31,50 +33,43 @@ const WRONG_KEYS: [&str; 4] = [
     "SignatureDoesNotMatch",
 ];
 
-/// A target without its secret key. This is also its stored form.
+/// The stored form of a target, without its secret key. The fields are those of [`ReplicationTarget`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct TargetInfo {
-    /// The name in the ARNs of rules.
-    pub name: String,
-    /// The URL.
-    pub url: String,
-    /// The region for which requests are signed.
-    pub region: String,
-    /// The access key.
-    pub access_key: String,
-    /// The SHA-1 fingerprints of certificates that are trusted besides those of public authorities.
-    pub thumbprints: Vec<String>,
-    /// The most bytes per second that the cluster sends there.
-    pub bandwidth: Option<u64>,
-    /// Whether replicas get no tags, because the store refuses them.
-    pub omit_tags: bool,
-    /// Whether all sites have this store under this name, and carry out the rules that are stored for it.
-    pub shared: bool,
-    /// The accounts whose users may name the target in rules.
-    pub accounts: Vec<String>,
-    /// The number of destinations there.
-    pub destinations: u64,
+pub(crate) struct TargetInfo {
+    pub(crate) name: String,
+    pub(crate) url: String,
+    pub(crate) region: String,
+    pub(crate) access_key: String,
+    pub(crate) thumbprints: Vec<String>,
+    pub(crate) bandwidth: Option<u64>,
+    pub(crate) omit_tags: bool,
+    pub(crate) shared: bool,
+    pub(crate) accounts: Vec<String>,
+    pub(crate) destinations: u64,
+}
+
+impl TargetInfo {
+    fn report(self) -> ReplicationTarget {
+        ReplicationTarget {
+            name: self.name,
+            url: self.url,
+            region: self.region,
+            access_key: self.access_key,
+            thumbprints: self.thumbprints,
+            bandwidth: self.bandwidth,
+            omit_tags: self.omit_tags,
+            shared: self.shared,
+            accounts: self.accounts,
+            destinations: self.destinations,
+        }
+    }
 }
 
 /// A target that is being added.
-#[derive(Clone, Debug)]
-pub struct NewTarget {
-    /// Everything but the secret key.
-    pub info: TargetInfo,
-    /// The secret key.
-    pub secret_key: String,
-}
-
-/// An access key with which another store replicates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct MarkedKey {
-    /// The access key.
-    pub access_key: String,
-    /// The ID of its account.
-    pub account: String,
-    /// The name of that store as a target, if it is known.
-    pub from: Option<String>,
+struct NewTarget {
+    info: TargetInfo,
+    secret_key: String,
 }
 
 /// Why a target or a mark was not changed.
@@ -111,6 +106,24 @@ fn check_name(name: &str) -> Result<(), TargetError> {
 }
 
 impl NewTarget {
+    fn new(name: String, request: NewReplicationTarget) -> Self {
+        Self {
+            info: TargetInfo {
+                name,
+                url: request.url.trim().to_owned(),
+                region: request.region.unwrap_or_else(usual_region),
+                access_key: request.access_key,
+                thumbprints: request.thumbprints,
+                bandwidth: request.bandwidth,
+                omit_tags: request.omit_tags,
+                shared: request.shared,
+                accounts: request.accounts,
+                destinations: 0,
+            },
+            secret_key: request.secret_key,
+        }
+    }
+
     fn check(&mut self) -> Result<(), TargetError> {
         let invalid = |message: String| Err(TargetError::Invalid(message));
         check_name(&self.info.name)?;
@@ -240,12 +253,12 @@ impl Replicator {
     /// # Errors
     /// `NotImplemented` below the feature level of replication, and `ServiceUnavailable`.
     #[boxed]
-    pub async fn targets(&self) -> Result<Vec<TargetInfo>, S3Error> {
+    pub async fn targets(&self) -> Result<Vec<ReplicationTarget>, S3Error> {
         self.target_rows(false)
             .await?
             .targets
             .iter()
-            .map(info)
+            .map(|row| info(row).map(TargetInfo::report))
             .collect()
     }
 
@@ -254,7 +267,12 @@ impl Replicator {
     /// # Errors
     /// `Invalid` with what is wrong, and as [`Replicator::targets`].
     #[boxed]
-    pub async fn put_target(&self, mut new: NewTarget) -> Result<TargetInfo, TargetError> {
+    pub async fn put_target(
+        &self,
+        name: String,
+        request: NewReplicationTarget,
+    ) -> Result<ReplicationTarget, TargetError> {
+        let mut new = NewTarget::new(name, request);
         self.service.require_replication("adding targets").await?;
         if new.info.shared {
             let views = &self.service.path.views;
@@ -297,7 +315,7 @@ impl Replicator {
         self.change_target(target).await?;
         self.news.send_replace(());
         let (_, stored) = self.line_to(&new.info.name).await?;
-        Ok(stored)
+        Ok(stored.report())
     }
 
     /// Removes a target that no rule names.

@@ -11,6 +11,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_api::replication::VerifiedPage;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
@@ -24,68 +25,12 @@ use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::lock;
 use futures_util::{StreamExt as _, stream};
-use serde::Serialize;
 
 use self::comparison::{Finding, PageComparison};
 use crate::presence::{KnownDamage, KnownVersions};
 use crate::progress::StoredProgress;
 use crate::remote::{RemoteBucket, SendPermit};
 use crate::{Replicator, rows, tuning};
-
-/// How a destination differs from its source.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum DifferenceKind {
-    /// It lacks the version.
-    Missing,
-    /// It has the current version of the source, but shows something else.
-    NotCurrent,
-    /// It refuses to describe the version, or cannot read its data.
-    Unreadable,
-    /// It has the version, but the source cannot read its own data.
-    SourceUnreadable,
-}
-
-/// A version in which a destination differs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct ReplicaDifference {
-    /// The key.
-    pub key: String,
-    /// The ID of the version in the source.
-    pub version_id: String,
-    /// How the destination differs.
-    pub kind: DifferenceKind,
-    /// What is known about the reason.
-    pub message: String,
-}
-
-/// The result of comparing some versions with a destination. Delete markers count as versions.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct VerifiedPage {
-    /// The versions that the destination has, and whose data neither store knows to be unreadable.
-    pub equal: u64,
-    /// The versions that wait for their turn.
-    pub pending: u64,
-    /// The versions that no rule copies.
-    pub not_selected: u64,
-    /// All others.
-    pub differences: Vec<ReplicaDifference>,
-    /// Whether the destination does not tell which data it cannot read. Only Cairn does.
-    pub destination_damage_unknown: bool,
-    /// Where the next page begins, if there is one.
-    pub next: Option<String>,
-}
-
-impl VerifiedPage {
-    fn add(&mut self, finding: Finding) {
-        match finding {
-            Finding::Equal => self.equal += 1,
-            Finding::Pending => self.pending += 1,
-            Finding::NotSelected => self.not_selected += 1,
-            Finding::Different(difference) => self.differences.push(difference),
-        }
-    }
-}
 
 /// Reads the token of a page, which consists of a version and its key.
 fn scan_start(after: Option<&str>) -> Result<ScanStart, S3Error> {
@@ -137,12 +82,15 @@ async fn compare_page(
     let findings = stream::iter(findings).buffered(tuning::WALK_LANES);
     let mut findings = pin!(findings.take_until(deadline));
     let mut page = VerifiedPage {
-        destination_damage_unknown: comparison.known.damage == KnownDamage::NotReported,
+        destination_damage_unknown: Some(comparison.known.damage == KnownDamage::NotReported),
         ..VerifiedPage::default()
     };
     for version in &listed.versions {
         match findings.next().await {
-            Some(Ok(finding)) => page.add(finding),
+            Some(Ok(Finding::Equal)) => page.equal += 1,
+            Some(Ok(Finding::Pending)) => page.pending += 1,
+            Some(Ok(Finding::NotSelected)) => page.not_selected += 1,
+            Some(Ok(Finding::Different(difference))) => page.differences.push(difference),
             Some(Err(fault)) => return Err(not_compared(arn, fault)),
             None if page.next.is_some() => return Ok(page),
             None => return Err(not_compared(arn, SILENT)),

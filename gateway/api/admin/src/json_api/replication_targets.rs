@@ -5,46 +5,25 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
-use cairn_replication::{NewTarget, TargetError, TargetInfo};
+use cairn_api::replication::{
+    KeyMark, MarkedKeys, NewReplicationTarget, ReplicationTarget, ReplicationTargets,
+};
+use cairn_replication::TargetError;
 use cairn_requests::json;
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::json;
+use serde_json::Map;
+use utoipa::OpenApi;
 
-use super::{admit, admit_caller};
+use super::{admit, admit_caller, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
-use crate::typed;
+
+#[derive(OpenApi)]
+#[openapi(paths(list, put, remove, keys, mark, unmark))]
+pub(super) struct Description;
 
 /// The buckets that a refusal names.
 const NAMED_MAX: usize = 10;
-
-/// The document that adds a target.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct TargetDocument {
-    url: String,
-    access_key: String,
-    secret_key: String,
-    region: Option<String>,
-    #[serde(default)]
-    thumbprints: Vec<String>,
-    #[serde(default, deserialize_with = "typed::size")]
-    bandwidth: Option<u64>,
-    #[serde(default)]
-    omit_tags: bool,
-    #[serde(default)]
-    shared: bool,
-    #[serde(default)]
-    accounts: Vec<String>,
-}
-
-/// The document that marks an access key.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct MarkDocument {
-    from: Option<String>,
-}
 
 impl From<TargetError> for ApiError {
     fn from(error: TargetError) -> Self {
@@ -73,48 +52,50 @@ impl From<TargetError> for ApiError {
     }
 }
 
-/// `GET /v1/replication/targets`
+/// Lists the stores to which buckets can be replicated
+#[utoipa::path(
+    get, path = "/v1/replication/targets", operation_id = "listReplicationTargets", tag = "replication",
+    responses((status = 200, body = ReplicationTargets))
+)]
 pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let targets = gateway.replicator.targets().await?;
-    Ok(json::answer(StatusCode::OK, &json!({ "targets": targets })))
+    reply(StatusCode::OK, &ReplicationTargets { targets })
 }
 
-/// `PUT /v1/replication/targets/{name}`
+/// Adds a target, or replaces all of its settings
+///
+/// The store must respond and know the keys.
+#[utoipa::path(
+    put, path = "/v1/replication/targets/{name}", operation_id = "putReplicationTarget", tag = "replication",
+    params(("name" = String, Path, description = "Lower-case letters, digits and hyphens.", example = "backup")),
+    request_body = NewReplicationTarget,
+    responses((status = 200, body = ReplicationTarget))
+)]
 pub(crate) async fn put(
     State(gateway): State<Arc<AdminState>>,
     Path(name): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit_caller(&gateway, request).await?;
-    let document: TargetDocument = json::read(&document, "a target").map_err(ApiError::invalid)?;
-    let mut accounts = document.accounts;
-    if accounts.is_empty() {
-        accounts.push(origin.user.id.clone());
+    let mut new: NewReplicationTarget =
+        json::read(&document, "a target").map_err(ApiError::invalid)?;
+    if new.accounts.is_empty() {
+        new.accounts.push(origin.user.id.clone());
     }
-    let new = NewTarget {
-        info: TargetInfo {
-            name,
-            url: document.url.trim().to_owned(),
-            region: document.region.unwrap_or_else(|| "us-east-1".to_owned()),
-            access_key: document.access_key,
-            thumbprints: document.thumbprints,
-            bandwidth: document.bandwidth,
-            omit_tags: document.omit_tags,
-            shared: document.shared,
-            accounts,
-            destinations: 0,
-        },
-        secret_key: document.secret_key,
-    };
-    let target = gateway.replicator.put_target(new).await?;
-    Ok(json::answer(StatusCode::OK, &json!(target)))
+    let target = gateway.replicator.put_target(name, new).await?;
+    reply(StatusCode::OK, &target)
 }
 
-/// `DELETE /v1/replication/targets/{name}`
+/// Removes a target that no rule names
+#[utoipa::path(
+    delete, path = "/v1/replication/targets/{name}", operation_id = "removeReplicationTarget", tag = "replication",
+    params(("name" = String, Path, description = "Lower-case letters, digits and hyphens.", example = "backup")),
+    responses((status = 200, body = Object))
+)]
 pub(crate) async fn remove(
     State(gateway): State<Arc<AdminState>>,
     Path(name): Path<String>,
@@ -122,15 +103,19 @@ pub(crate) async fn remove(
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     gateway.replicator.remove_target(&name).await?;
-    Ok(json::answer(StatusCode::OK, &json!({})))
+    reply(StatusCode::OK, &Map::new())
 }
 
 async fn marked_keys(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
     let keys = gateway.replicator.marked_keys().await?;
-    Ok(json::answer(StatusCode::OK, &json!({ "keys": keys })))
+    reply(StatusCode::OK, &MarkedKeys { keys })
 }
 
-/// `GET /v1/replication/keys`
+/// Lists the access keys with which other stores replicate to this one
+#[utoipa::path(
+    get, path = "/v1/replication/keys", operation_id = "listReplicatingKeys", tag = "replication",
+    responses((status = 200, body = MarkedKeys))
+)]
 pub(crate) async fn keys(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -139,15 +124,21 @@ pub(crate) async fn keys(
     marked_keys(&gateway).await
 }
 
-/// `PUT /v1/replication/keys/{access_key}`
+/// Marks an access key, so that what it writes is stored as a replica
+#[utoipa::path(
+    put, path = "/v1/replication/keys/{access_key}", operation_id = "markReplicatingKey", tag = "replication",
+    params(("access_key" = String, Path, example = "alicekey")),
+    request_body(content = Option<KeyMark>, example = json!({"from": "backup"})),
+    responses((status = 200, body = MarkedKeys))
+)]
 pub(crate) async fn mark(
     State(gateway): State<Arc<AdminState>>,
     Path(access_key): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let document: MarkDocument = if document.is_empty() {
-        MarkDocument::default()
+    let document: KeyMark = if document.is_empty() {
+        KeyMark::default()
     } else {
         json::read(&document, "a mark").map_err(ApiError::invalid)?
     };
@@ -156,7 +147,12 @@ pub(crate) async fn mark(
     marked_keys(&gateway).await
 }
 
-/// `DELETE /v1/replication/keys/{access_key}`
+/// Removes the mark of an access key, and keeps the key
+#[utoipa::path(
+    delete, path = "/v1/replication/keys/{access_key}", operation_id = "unmarkReplicatingKey", tag = "replication",
+    params(("access_key" = String, Path, example = "alicekey")),
+    responses((status = 200, body = MarkedKeys))
+)]
 pub(crate) async fn unmark(
     State(gateway): State<Arc<AdminState>>,
     Path(access_key): Path<String>,

@@ -157,10 +157,10 @@ routes! {
     post "/v1/buckets/{bucket}/receipts/erase" [Policies] receipts::erase;
     post "/v1/buckets/{bucket}/receipts/resume" [Policies] receipts::resume;
     delete "/v1/buckets/{bucket}/receipts" [Policies] receipts::disable;
-    put "/v1/cluster/receipts" [Operator(ManageReceipts)] receipts::enable;
-    get "/v1/cluster/receipts" [Operator(ReadReceipts)] receipts::show;
-    post "/v1/cluster/receipts/resume" [Operator(ManageReceipts)] receipts::resume;
-    delete "/v1/cluster/receipts" [Operator(ManageReceipts)] receipts::disable;
+    put "/v1/cluster/receipts" [Operator(ManageReceipts)] receipts::enable_of_cluster;
+    get "/v1/cluster/receipts" [Operator(ReadReceipts)] receipts::show_of_cluster;
+    post "/v1/cluster/receipts/resume" [Operator(ManageReceipts)] receipts::resume_of_cluster;
+    delete "/v1/cluster/receipts" [Operator(ManageReceipts)] receipts::disable_of_cluster;
     get "/v1/receipts" [PoliciesOr(ReadReceipts)] receipts::prove;
     get "/v1/receipts/logs" [Operator(ReadReceipts)] receipts::list;
     put "/v1/receipts/witnesses" [Operator(ManageReceipts)] witness::choose;

@@ -4,40 +4,31 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::usage::{NewQuota, Quota, Usage, UsagePage};
 use cairn_identity::OperatorAction;
 use cairn_requests::{Caller, Client, json};
 use cairn_s3::{BucketName, Head};
 use cairn_service::access::{BucketAction, BucketRequest};
-use cairn_service::usage::{Holder, Holders, Quota, Usage, UsageError};
+use cairn_service::usage::{self, Holder, Holders, UsageError};
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::{admit, oversees};
+use super::{admit, oversees, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
-use crate::typed;
 
-/// The document that sets a quota. What it leaves out is not limited.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct QuotaDocument {
-    #[serde(default, deserialize_with = "typed::size")]
-    bytes: Option<u64>,
-    #[serde(default, deserialize_with = "typed::count")]
-    versions: Option<u64>,
-}
+#[derive(OpenApi)]
+#[openapi(paths(buckets, accounts, bucket, limit_bucket, account, limit_account))]
+pub(super) struct Description;
 
-impl QuotaDocument {
-    fn parse(document: &[u8]) -> Result<Quota, ApiError> {
-        let Self { bytes, versions } =
-            json::read(document, "a quota").map_err(ApiError::invalid)?;
-        if bytes == Some(0) || versions == Some(0) {
-            let message = "a quota is at least 1; without a number it limits nothing";
-            return Err(ApiError::invalid(message));
-        }
-        Ok(Quota { bytes, versions })
+fn read_quota(document: &[u8]) -> Result<usage::Quota, ApiError> {
+    let NewQuota { bytes, versions } =
+        json::read(document, "a quota").map_err(ApiError::invalid)?;
+    if bytes == Some(0) || versions == Some(0) {
+        let message = "a quota is at least 1; without a number it limits nothing";
+        return Err(ApiError::invalid(message));
     }
+    Ok(usage::Quota { bytes, versions })
 }
 
 impl From<UsageError> for ApiError {
@@ -52,27 +43,35 @@ impl From<UsageError> for ApiError {
     }
 }
 
-fn render(usage: &Usage) -> Value {
-    json!({
-        "name": usage.name,
-        "account": usage.account,
-        "objects": usage.objects,
-        "versions": usage.versions,
-        "delete_markers": usage.delete_markers,
-        "bytes": usage.bytes,
-        "leased_bytes": usage.leased_bytes,
-        "open_uploads": usage.open_uploads.map(|open| open.count),
-        "open_upload_bytes": usage.open_uploads.map(|open| open.bytes),
-        "quota": { "bytes": usage.quota.bytes, "versions": usage.quota.versions },
-        "counting": usage.is_counting,
-    })
+fn message(usage: usage::Usage) -> Usage {
+    Usage {
+        name: usage.name,
+        account: usage.account,
+        objects: usage.objects,
+        versions: usage.versions,
+        delete_markers: usage.delete_markers,
+        bytes: usage.bytes,
+        leased_bytes: usage.leased_bytes,
+        open_uploads: usage.open_uploads.map(|open| open.count),
+        open_upload_bytes: usage.open_uploads.map(|open| open.bytes),
+        quota: Quota {
+            bytes: usage.quota.bytes,
+            versions: usage.quota.versions,
+        },
+        counting: usage.is_counting,
+    }
 }
 
-fn answer(usage: &Usage) -> Response<Body> {
-    json::answer(StatusCode::OK, &render(usage))
+fn answer(usage: usage::Usage) -> Result<Response<Body>, ApiError> {
+    reply(StatusCode::OK, &message(usage))
 }
 
-/// `GET /v1/buckets?after=NAME`
+/// Shows what buckets contain
+#[utoipa::path(
+    get, path = "/v1/buckets", operation_id = "bucketUsages", tag = "usage",
+    params(("after" = Option<String>, Query, description = "The `next` of the previous page.")),
+    responses((status = 200, body = UsagePage))
+)]
 pub(crate) async fn buckets(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -80,7 +79,12 @@ pub(crate) async fn buckets(
     list(&gateway, request, Holders::Buckets).await
 }
 
-/// `GET /v1/accounts?after=ID`
+/// Shows what accounts contain
+#[utoipa::path(
+    get, path = "/v1/accounts", operation_id = "accountUsages", tag = "usage",
+    params(("after" = Option<String>, Query, description = "The `next` of the previous page.")),
+    responses((status = 200, body = UsagePage))
+)]
 pub(crate) async fn accounts(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -97,12 +101,23 @@ async fn list(
     admit(gateway, request).await?;
     let after = query.get("after").unwrap_or_default();
     let page = gateway.service.list_usage(holders, after).await?;
-    let usages: Vec<Value> = page.usages.iter().map(render).collect();
-    let page = json!({ "usages": usages, "next": page.next });
-    Ok(json::answer(StatusCode::OK, &page))
+    let usages = page.usages.into_iter().map(message).collect();
+    reply(
+        StatusCode::OK,
+        &UsagePage {
+            usages,
+            next: page.next,
+        },
+    )
 }
 
-/// `GET /v1/buckets/{bucket}/usage`, also for those whom a policy allows it
+/// Shows what a bucket contains
+///
+/// Policies must allow `cairn:ReadUsage`, except for the root user of the account.
+#[utoipa::path(
+    get, path = "/v1/buckets/{bucket}/usage", operation_id = "bucketUsage", tag = "usage",
+    responses((status = 200, body = Usage))
+)]
 pub(crate) async fn bucket(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -114,45 +129,59 @@ pub(crate) async fn bucket(
     let caller = Caller::signed(&gateway.authenticator, head, client).await?;
     let bucket = BucketName::parse(&bucket)?;
     if oversees(&gateway.service, &caller.origin, OperatorAction::ReadUsage) {
-        return Ok(answer(&gateway.service.any_bucket_usage(&bucket).await?));
+        return answer(gateway.service.any_bucket_usage(&bucket).await?);
     }
     let request = BucketRequest::new(&caller.origin, &bucket);
     let access = gateway
         .service
         .authorize(&request, BucketAction::ReadUsage)
         .await?;
-    Ok(answer(&gateway.service.bucket_usage(&access).await?))
+    answer(gateway.service.bucket_usage(&access).await?)
 }
 
-/// `PUT /v1/buckets/{bucket}/quota`
+/// Replaces the quota of a bucket
+#[utoipa::path(
+    put, path = "/v1/buckets/{bucket}/quota", operation_id = "setBucketQuota", tag = "usage",
+    request_body(content = NewQuota, example = json!({"bytes": "100GiB", "versions": null})),
+    responses((status = 200, body = Usage))
+)]
 pub(crate) async fn limit_bucket(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let quota = QuotaDocument::parse(&admit(&gateway, request).await?)?;
+    let quota = read_quota(&admit(&gateway, request).await?)?;
     let bucket = BucketName::parse(&bucket)?;
     let holder = Holder::Bucket(&bucket);
-    Ok(answer(&gateway.service.set_quota(holder, quota).await?))
+    answer(gateway.service.set_quota(holder, quota).await?)
 }
 
-/// `GET /v1/accounts/{account}/usage`
+/// Shows what an account contains
+#[utoipa::path(
+    get, path = "/v1/accounts/{account}/usage", operation_id = "accountUsage", tag = "usage",
+    responses((status = 200, body = Usage))
+)]
 pub(crate) async fn account(
     State(gateway): State<Arc<AdminState>>,
     Path(account): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    Ok(answer(&gateway.service.account_usage(&account).await?))
+    answer(gateway.service.account_usage(&account).await?)
 }
 
-/// `PUT /v1/accounts/{account}/quota`
+/// Replaces the quota of an account
+#[utoipa::path(
+    put, path = "/v1/accounts/{account}/quota", operation_id = "setAccountQuota", tag = "usage",
+    request_body(content = NewQuota, example = json!({"bytes": "1TiB"})),
+    responses((status = 200, body = Usage))
+)]
 pub(crate) async fn limit_account(
     State(gateway): State<Arc<AdminState>>,
     Path(account): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let quota = QuotaDocument::parse(&admit(&gateway, request).await?)?;
+    let quota = read_quota(&admit(&gateway, request).await?)?;
     let holder = Holder::Account(&account);
-    Ok(answer(&gateway.service.set_quota(holder, quota).await?))
+    answer(gateway.service.set_quota(holder, quota).await?)
 }

@@ -4,49 +4,20 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::accounts::{NewUser, User, Users};
 use cairn_identity::OperatorAction;
-use cairn_identity::users::{NewUser, ROOT, UserError, UserInfo};
+use cairn_identity::users::{self, ROOT, UserError, UserInfo};
 use cairn_requests::json;
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::{admit, admit_caller};
+use super::{admit, admit_caller, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// The document that creates or changes a user.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct UserDocument {
-    id: String,
-    #[serde(default)]
-    display_name: String,
-    #[serde(default)]
-    email: String,
-    access_key: String,
-    secret_key: String,
-    /// Older clients do not send this field and expect that the keys are replaced.
-    #[serde(default = "replaces")]
-    replace_keys: bool,
-}
-
-fn replaces() -> bool {
-    true
-}
-
-impl From<UserDocument> for NewUser {
-    fn from(document: UserDocument) -> Self {
-        Self {
-            id: document.id,
-            display_name: document.display_name,
-            email: document.email,
-            access_key: document.access_key,
-            secret_key: document.secret_key,
-            replace_keys: document.replace_keys,
-        }
-    }
-}
+#[derive(OpenApi)]
+#[openapi(paths(list, add, remove))]
+pub(super) struct Description;
 
 impl From<UserError> for ApiError {
     fn from(error: UserError) -> Self {
@@ -70,44 +41,68 @@ impl From<UserError> for ApiError {
     }
 }
 
-fn render(user: &UserInfo) -> Value {
-    json!({
-        "id": user.id,
-        "display_name": user.display_name,
-        "email": user.email,
-        "access_key": user.access_key,
-        "root": user.root,
-    })
+fn message(user: UserInfo) -> User {
+    User {
+        id: user.id,
+        display_name: user.display_name,
+        email: user.email,
+        access_key: user.access_key,
+        root: user.root,
+    }
 }
 
-/// `GET /v1/users`
+/// Lists the access keys of the accounts
+#[utoipa::path(
+    get, path = "/v1/users", operation_id = "listUsers", tag = "accounts",
+    responses((status = 200, body = Users))
+)]
 pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let users = gateway.service.identities.list_users().await?;
-    let users: Vec<Value> = users.iter().map(render).collect();
-    Ok(json::answer(StatusCode::OK, &json!({ "users": users })))
+    let users = users.into_iter().map(message).collect();
+    reply(StatusCode::OK, &Users { users })
 }
 
-/// `POST /v1/users`
+/// Creates an account with its root user, or changes it
+#[utoipa::path(
+    post, path = "/v1/users", operation_id = "putUser", tag = "accounts",
+    request_body(content = NewUser, example = json!({
+        "id": "carol", "display_name": "Carol", "access_key": "carolkey", "secret_key": "correct-horse"
+    })),
+    responses((status = 200, body = User))
+)]
 pub(crate) async fn add(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit_caller(&gateway, request).await?;
-    let user: UserDocument = json::read(&document, "a user").map_err(ApiError::invalid)?;
+    let user: NewUser = json::read(&document, "a user").map_err(ApiError::invalid)?;
     let identities = &gateway.service.identities;
     if user.id == ROOT {
         identities.check_operator(&origin, OperatorAction::ControlAdministrators)?;
     }
     origin.user.check_lasting_key()?;
-    let user = identities.put_user(user.into()).await?;
-    Ok(json::answer(StatusCode::OK, &render(&user)))
+    let user = users::NewUser {
+        id: user.id,
+        display_name: user.display_name,
+        email: user.email,
+        access_key: user.access_key,
+        secret_key: user.secret_key,
+        replace_keys: user.replace_keys,
+    };
+    let user = identities.put_user(user).await?;
+    reply(StatusCode::OK, &message(user))
 }
 
-/// `DELETE /v1/users/{access_key}`
+/// Removes an access key of an account
+#[utoipa::path(
+    delete, path = "/v1/users/{access_key}", operation_id = "removeUser", tag = "accounts",
+    params(("access_key" = String, Path, example = "carolkey")),
+    responses((status = 204))
+)]
 pub(crate) async fn remove(
     State(gateway): State<Arc<AdminState>>,
     Path(access_key): Path<String>,

@@ -1,25 +1,12 @@
 //! Lists the buckets of another store, so that all of them can be imported.
 
+use cairn_api::imports::OtherStore;
 use cairn_boxed::boxed;
 use cairn_remote::s3::{Address, Ask, Store};
 use cairn_s3::S3Error;
 use cairn_s3::sigv4::SecretKey;
-use serde::Deserialize;
 
-use super::{Import, thumbprint, usual_region};
-
-/// Another store, and the key with which it is read.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct OtherStore {
-    from: String,
-    #[serde(default = "usual_region")]
-    region: String,
-    #[serde(default)]
-    thumbprints: Vec<String>,
-    access_key: String,
-    secret_key: String,
-}
+use super::{Import, thumbprint};
 
 impl Import {
     /// Returns the names of the buckets that a store shows to the key, in their order.

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::folder::LogFolder;
 use crate::row::{LogRow, StoredRow};
-use crate::{Asked, Enable, ReceiptError, Receipts, Report, Subject};
+use crate::{Asked, LogSettings, ReceiptError, ReceiptLogs, Receipts, Subject};
 
 pub(super) const PHOTOS: &str = "photos";
 pub(super) const LOGS: &str = "logs";
@@ -62,10 +62,10 @@ impl TestStore {
         bucket: &str,
         to: &str,
         keep_days: u64,
-    ) -> Result<Report, ReceiptError> {
+    ) -> Result<ReceiptLogs, ReceiptError> {
         let subject = Subject::Bucket(self.gateway.access(bucket).await.into_access());
         let target = self.gateway.access(to).await;
-        let enable = Enable {
+        let enable = LogSettings {
             to: to.to_owned(),
             every_seconds: Some(1),
             keep_days: Some(keep_days),
@@ -124,7 +124,7 @@ impl TestStore {
         self.receipts.prove(&self.photos, &asked, || true).await
     }
 
-    pub(super) async fn report(&self) -> Report {
+    pub(super) async fn report(&self) -> ReceiptLogs {
         self.receipts.report(&self.photos).await.unwrap()
     }
 

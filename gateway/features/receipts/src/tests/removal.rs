@@ -7,12 +7,14 @@ use cairn_tlog::Files as _;
 use cairn_tlog::tile::Tile;
 
 use super::fixture::{LOGS, PHOTOS, PUT, TestStore, refused};
-use crate::{Erase, ReceiptError, Report};
+use crate::{EraseEntries, ReceiptError, ReceiptLogs};
 
 impl TestStore {
-    async fn erase(&self, key: &str) -> Result<Report, ReceiptError> {
+    async fn erase(&self, key: &str) -> Result<ReceiptLogs, ReceiptError> {
         let key = key.to_owned();
-        self.receipts.erase(&self.photos, &Erase { key }).await
+        self.receipts
+            .erase(&self.photos, &EraseEntries { key })
+            .await
     }
 
     /// Returns whether any version of a file of the first bundles contains a text.

@@ -9,7 +9,7 @@ use cairn_service::Service;
 use cairn_service::testing::new_metadata;
 
 use super::fixture::{TestStore, refused};
-use crate::{NewWitness, Resume, Trust, Witness, WitnessNetwork, Witnesses};
+use crate::{NewWitness, ResumeLog, TrustLog, Witness, WitnessNetwork, Witnesses};
 
 /// Calls a witness in this process.
 #[derive(Debug)]
@@ -86,7 +86,7 @@ impl WitnessedStore {
     async fn trust(&self, trusted: bool) {
         let key = self.store.report().await.log.key;
         let witness = self.witness.receipts.witness();
-        witness.trust(&Trust { key, trusted }).await.unwrap();
+        witness.trust(&TrustLog { key, trusted }).await.unwrap();
     }
 
     /// Writes an object, and asks for its receipt once the writer has worked.
@@ -144,7 +144,7 @@ async fn a_restored_log_learns_its_last_head_from_the_witness() {
     both.lose_a_change().await;
     let store = &both.store;
     store.restore().await;
-    let resume = Resume { checkpoint: None };
+    let resume = ResumeLog { checkpoint: None };
     store.receipts.resume(&store.photos, &resume).await.unwrap();
     store.work().await;
     let previous = &store.entries().await[0]["previous"];

@@ -8,7 +8,7 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Refusal, TrimChanges};
 
 use super::fixture::{LOGS, PHOTOS, PUT, TestStore, refused};
-use crate::{Resume, State};
+use crate::{LogState, ResumeLog};
 
 #[tokio::test(start_paused = true)]
 async fn a_receipt_is_pending_until_a_checkpoint_has_its_change() {
@@ -95,7 +95,7 @@ async fn a_request_that_loses_against_the_writer_tries_again() {
         .metadata
         .fault(Fault::Refuse(Refusal::RowChanged));
     let report = store.receipts.disable(&store.photos).await.unwrap();
-    assert_eq!(report.state, State::Closing);
+    assert_eq!(report.state, LogState::Closing);
     refused(store.enable(PHOTOS, LOGS, 0).await, "being closed");
 }
 
@@ -122,7 +122,7 @@ async fn a_log_with_a_changed_tile_signs_nothing_and_can_still_be_closed() {
     store.work().await;
     refused(store.prove("key", "a").await, "missing or damaged");
     store.close().await;
-    assert_eq!(store.report().await.state, State::Closed);
+    assert_eq!(store.report().await.state, LogState::Closed);
     assert_eq!(store.events().await, ["LogBegun"]);
 }
 
@@ -169,7 +169,7 @@ async fn the_log_of_a_deleted_bucket_is_closed_and_forgotten() {
 async fn after_a_restore_the_old_key_is_silent_and_a_new_log_begins_within_an_hour() {
     let store = TestStore::new().await;
     store.work().await;
-    let resume = Resume { checkpoint: None };
+    let resume = ResumeLog { checkpoint: None };
     refused(
         store.receipts.resume(&store.photos, &resume).await,
         "does not wait",

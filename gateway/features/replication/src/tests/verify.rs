@@ -191,7 +191,10 @@ async fn a_replica_whose_data_is_lost_is_a_difference() {
 #[tokio::test]
 async fn a_version_that_the_source_has_lost_is_not_equal_and_its_replica_stays() {
     let fixture = damaged(&"a".repeat(100_000), "", "").await;
-    assert!(page(&fixture, None).await.destination_damage_unknown);
+    assert_eq!(
+        page(&fixture, None).await.destination_damage_unknown,
+        Some(true)
+    );
     let gateway = &fixture.gateway;
     gateway.disks.edit(BTreeMap::clear);
     for chunk in gateway.metadata.chunks() {

@@ -1,5 +1,6 @@
 //! Compares single versions with a destination.
 
+use cairn_api::replication::{DifferenceKind, ReplicaDifference};
 use cairn_data::readability::{Readability, ReadabilityCheck};
 use cairn_model::DomainId;
 use cairn_model::limits::LIST_KEYS_MAX;
@@ -12,7 +13,6 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ListedVersion;
 use cairn_wire::metadata::find_version::Which;
 
-use super::{DifferenceKind, ReplicaDifference};
 use crate::fault::{CopyFault, FaultKind};
 use crate::key::rule_without_kms_key;
 use crate::presence::{self, KnownDamage, KnownVersions};
