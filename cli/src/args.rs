@@ -55,8 +55,7 @@ pub(crate) use accounts::{
 };
 pub(crate) use admin::{
     AdminArgs, AdminCommand, BucketCommand, ChangeLogCommand, ClockCommand, DiskCommand,
-    LimitCommand, NewLimitArgs, NewUserArgs, NodeCommand, RestoreBucketArgs, StorageClassCommand,
-    UserCommand,
+    LimitCommand, NewUserArgs, NodeCommand, RestoreBucketArgs, StorageClassCommand, UserCommand,
 };
 pub(crate) use backup::{
     BackupCommand, BucketArgs, ListBackupsArgs, OpenTargetArgs, ReadBackupsArgs, VerifyBackupArgs,
@@ -73,7 +72,7 @@ pub(crate) use console::ConsoleArgs;
 pub(crate) use cp::{CpArgs, LsArgs, OutputArgs, Place, SyncArgs, TransferArgs};
 pub(crate) use export::ExportArgs;
 pub(crate) use find::{DuArgs, FindArgs, SearchArgs};
-pub(crate) use format::FormatArgs;
+pub(crate) use format::{FormatArgs, SizeArgs};
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
 use machine::{FastDirArgs, MachineArgs};
@@ -86,7 +85,7 @@ pub(crate) use receipts::{
 };
 pub(crate) use repair::{LostArgs, MaintenanceArgs, RepairArgs};
 pub(crate) use replication::{
-    NewTargetArgs, ReplicatingKeyCommand, ReplicationCommand, TargetCommand,
+    NewTargetArgs, ReplicatingKeyCommand, ReplicationCommand, TargetCommand, VerifyReplicationArgs,
 };
 use setting::Setting;
 pub(crate) use sites::{ConflictPolicy, FirstBuckets, SiteCommand, SiteJoinArgs, SiteOptionsArgs};

@@ -7,9 +7,10 @@ use cairn_node::text;
 use cairn_objects::Timestamp;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+use super::usage::encoded;
 use super::{Client, kms_keys};
 use crate::args::{
     AccountArgs, GroupCommand, Holder, HolderArgs, KeyArgs, KeyCommand, PolicyCommand, RoleCommand,
@@ -25,12 +26,8 @@ pub(super) struct Account<'a> {
 impl Account<'_> {
     /// Carries out an operation of IAM.
     pub(super) fn call(&self, operation: &str, parameters: &Value) -> Result<Value, Fatal> {
-        let id = utf8_percent_encode(self.id, NON_ALPHANUMERIC);
-        let path = format!("/v1/accounts/{id}/{operation}");
-        let answer = self
-            .client
-            .call("POST", &path, parameters.to_string().into_bytes())?;
-        serde_json::from_str(&answer).map_err(|error| Fatal::new("the answer", error))
+        let path = format!("/v1/accounts/{}/{operation}", encoded(self.id));
+        self.client.submit("POST", &path, parameters)
     }
 
     /// Carries out an operation with a list as its result, page by page.
@@ -53,7 +50,7 @@ impl Account<'_> {
         }
     }
 
-    /// Shows fields of each item of a list.
+    /// Shows fields of each item of a list. JSON has all fields.
     fn show(
         &self,
         operation: &str,
@@ -62,11 +59,7 @@ impl Account<'_> {
         fields: &[&str],
     ) -> Result<(), Fatal> {
         let items = self.list(operation, parameters, name)?;
-        console::columns(fields);
-        for item in items {
-            let fields: Vec<&str> = fields.iter().map(|field| text_of(&item, field)).collect();
-            console::line(fields.join("\t"));
-        }
+        print_list(name, &items, fields);
         Ok(())
     }
 
@@ -104,8 +97,21 @@ fn document(path: &Path) -> Result<String, Fatal> {
     text::read(path)
 }
 
-fn done(what: &str, name: &str) -> Result<(), Fatal> {
-    console::line(format_args!("{what} {name}"));
+fn print_list(name: &str, items: &[Value], fields: &[&str]) {
+    console::report(&json!({ name: items }), |_| {
+        console::columns(fields);
+        for item in items {
+            let fields: Vec<&str> = fields.iter().map(|field| text_of(item, field)).collect();
+            console::line(fields.join("\t"));
+        }
+    });
+}
+
+/// Reports a change that has no other result.
+pub(super) fn done(action: &str, name: &str) -> Result<(), Fatal> {
+    console::report(&json!({ "action": action, "name": name }), |_| {
+        console::line(format_args!("{action} {name}"));
+    });
     Ok(())
 }
 
@@ -192,29 +198,54 @@ pub(super) fn remove_user(client: &Client, id: &str, name: &str) -> Result<(), F
 
 /// Lists access keys. IAM has no status for a key that has expired.
 fn list_keys(account: &Account<'_>, owner: &Value) -> Result<(), Fatal> {
-    let keys = account.list("ListAccessKeys", owner, "AccessKeyMetadata")?;
+    const LIST: &str = "AccessKeyMetadata";
+    let mut keys = account.list("ListAccessKeys", owner, LIST)?;
     let now = Timestamp::from_millis(RealClock::new().wall());
-    let fields = ["AccessKeyId", "Status", "CreateDate", "Expiration"];
-    console::columns(&fields);
-    for key in keys {
-        let [id, status, created, expires] = fields.map(|field| text_of(&key, field));
-        let has_expired = Timestamp::from_rfc3339(expires).is_some_and(|end| end <= now);
-        let status = if has_expired { "Expired" } else { status };
-        console::line([id, status, created, expires].join("\t"));
+    for key in &mut keys {
+        if Timestamp::from_rfc3339(text_of(key, "Expiration")).is_some_and(|end| end <= now) {
+            set(key, "Status", json!("Expired"));
+        }
     }
+    print_list(
+        LIST,
+        &keys,
+        &["AccessKeyId", "Status", "CreateDate", "Expiration"],
+    );
     Ok(())
+}
+
+/// A new access key. No other report has a secret key.
+#[derive(Serialize)]
+pub(super) struct CreatedKey<'a> {
+    pub(super) user: &'a str,
+    pub(super) access_key: &'a str,
+    pub(super) secret_key: &'a str,
+    pub(super) expires: Option<&'a str>,
+}
+
+impl CreatedKey<'_> {
+    pub(super) fn print(&self) {
+        console::report(self, |key| {
+            console::line(format_args!(
+                "user {}\naccess key {}\nsecret key {}",
+                key.user, key.access_key, key.secret_key
+            ));
+            if let Some(expires) = key.expires {
+                console::line(format_args!("expires {expires}"));
+            }
+        });
+    }
 }
 
 fn show_key(user: &str, created: &Value) {
     let key = created.get("AccessKey").unwrap_or(&Value::Null);
-    console::line(format_args!(
-        "user {user}\naccess key {}\nsecret key {}",
-        text_of(key, "AccessKeyId"),
-        text_of(key, "SecretAccessKey")
-    ));
-    if let Some(expires) = key.get("Expiration").and_then(Value::as_str) {
-        console::line(format_args!("expires {expires}"));
+    CreatedKey {
+        user,
+        access_key: text_of(key, "AccessKeyId"),
+        secret_key: text_of(key, "SecretAccessKey"),
+        expires: key.get("Expiration").and_then(Value::as_str),
     }
+    .print();
 }
 
 /// Returns the parameters that name the owner of an access key.

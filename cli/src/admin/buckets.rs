@@ -45,10 +45,14 @@ struct Tally {
 
 pub(super) fn run(client: &Client, command: BucketCommand) -> Result<(), Fatal> {
     match command {
-        BucketCommand::Usage { bucket } => usage::buckets(client, bucket.as_deref()),
+        BucketCommand::Usage { bucket, sizes } => usage::buckets(client, bucket.as_deref(), sizes),
         BucketCommand::Quota(args) => usage::limit_bucket(client, args),
-        BucketCommand::Compression { bucket, state } => match bucket {
-            Some(bucket) => compression::of_bucket(client, &bucket, state),
+        BucketCommand::Compression {
+            bucket,
+            state,
+            waiting,
+        } => match bucket {
+            Some(bucket) => compression::of_bucket(client, &bucket, state, waiting),
             None => compression::of_store(client),
         },
         BucketCommand::Restore(args) => restore(client, &args),

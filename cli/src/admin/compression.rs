@@ -1,19 +1,37 @@
 //! `cairn admin bucket compression`.
 
+use std::ops::ControlFlow;
+
 use cairn_api::compression::{BucketCompression, CompressionSetting, Savings};
 use cairn_placement::amounts::size;
 
 use super::usage::encoded;
-use super::{Client, printable};
+use super::{Client, jobs, printable};
+use crate::args::{WaitArgs, Waiting};
 use crate::{Fatal, console};
 
 /// Shows the compression of a bucket, after turning it on or off if that is asked for.
-pub(super) fn of_bucket(client: &Client, bucket: &str, is_on: Option<bool>) -> Result<(), Fatal> {
+pub(super) fn of_bucket(
+    client: &Client,
+    bucket: &str,
+    is_on: Option<bool>,
+    waiting: WaitArgs,
+) -> Result<(), Fatal> {
     let path = format!("/v1/buckets/{}/compression", encoded(bucket));
-    let state: BucketCompression = match is_on {
+    let mut state: BucketCompression = match is_on {
         Some(enabled) => client.submit("PUT", &path, &CompressionSetting { enabled })?,
         None => client.fetch(&path)?,
     };
+    if waiting.waits(Waiting::NoWait) {
+        state = jobs::poll(|| {
+            let state: BucketCompression = client.fetch(&path)?;
+            Ok(if state.scanning {
+                ControlFlow::Continue(line(&state))
+            } else {
+                ControlFlow::Break(state)
+            })
+        })?;
+    }
     console::report(&state, |state| console::line(line(state)));
     Ok(())
 }

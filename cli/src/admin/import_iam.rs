@@ -13,6 +13,7 @@
 //! disabled.
 
 mod ends;
+mod event;
 mod export;
 mod ldap;
 mod names;
@@ -27,12 +28,13 @@ use cairn_world::real::RealClock;
 use serde_json::{Map, Value, json};
 
 use self::ends::End;
+use self::event::Event;
 use self::export::{Export, Parent, ServiceAccount, User, names as listed};
 use self::names::{NAME_LEN_MAX, Names, USER_LEN_MAX};
 use super::Client;
 use super::accounts::Account;
+use crate::Fatal;
 use crate::args::ImportIamArgs;
-use crate::{Fatal, console};
 
 /// The beginning of the error for a record that exists.
 const EXISTS: &str = "EntityAlreadyExists";
@@ -75,14 +77,14 @@ struct Import<'a> {
 
 impl<'a> Import<'a> {
     /// Shows what became of a record. Returns whether it exists now.
-    fn note(&mut self, what: &str, name: &str, outcome: Result<Value, Fatal>) -> bool {
+    fn note(&mut self, kind: &str, name: &str, outcome: Result<Value, Fatal>) -> bool {
         match outcome {
-            Ok(_) => console::line(format_args!("added {what} {name}")),
+            Ok(_) => Event::Added { kind, name }.print(),
             Err(error) if error.to_string().starts_with(EXISTS) => {
-                console::line(format_args!("kept {what} {name}"));
+                Event::Kept { kind, name }.print();
             }
             Err(error) => {
-                console::line(format_args!("left {what} {name}: {error}"));
+                event::left(kind, name, &error.to_string());
                 self.failures += 1;
                 return false;
             }
@@ -101,7 +103,7 @@ impl<'a> Import<'a> {
                 continue;
             }
             let Some(document) = converted.policy else {
-                console::line(format_args!("left policy {name}: it is not about buckets"));
+                event::left("policy", name, "it is not about buckets");
                 continue;
             };
             let new_name = self.names.policies.of(name);
@@ -288,16 +290,18 @@ impl<'a> Import<'a> {
             self.account.call("CreateServiceAccount", &new.into())
         });
         let shown = renamed(access_key, &name);
-        match created {
-            Ok(answer) if answer.get("Existed").is_some() => {
-                console::line(format_args!("kept access key {shown}"));
-            }
-            Ok(_) => console::line(format_args!("added access key {shown}")),
-            Err(error) => {
-                console::line(format_args!("left access key {shown}: {error}"));
-                self.failures += 1;
-                return Ok(());
-            }
+        let kind = "access key";
+        if created
+            .as_ref()
+            .is_ok_and(|answer| answer.get("Existed").is_some())
+        {
+            Event::Kept { kind, name: &shown }.print();
+        } else if let Err(error) = created {
+            event::left(kind, &shown, &error.to_string());
+            self.failures += 1;
+            return Ok(());
+        } else {
+            Event::Added { kind, name: &shown }.print();
         }
         let parent = self.export.users.get(&account.parent);
         if !account.is_active() || parent.is_some_and(|parent| !parent.is_active()) {
@@ -309,19 +313,19 @@ impl<'a> Import<'a> {
             let tagged = json!({ "UserName": name, "Tags": tag });
             self.account.call("TagUser", &tagged)?;
         }
-        if let Some(end) = end {
-            console::line(format_args!("access key {access_key} ends at {end}"));
+        if let Some(time) = &end {
+            Event::Expires { access_key, time }.print();
         }
         Ok(())
     }
 
     /// Leaves out an access key that does not work any more. One that an earlier import has created is disabled.
     fn end(&self, name: &str, access_key: &str, why: &str) -> Result<(), Fatal> {
-        console::line(format_args!("left access key {access_key}: {why}"));
+        event::left("access key", access_key, why);
         match self.has_key(name, access_key) {
             Ok(true) => {
                 self.disable(name, access_key)?;
-                console::line(format_args!("disabled access key {access_key}"));
+                Event::Disabled { access_key }.print();
                 Ok(())
             }
             Ok(false) => Ok(()),
@@ -435,8 +439,8 @@ fn renamed(name: &str, new_name: &str) -> String {
 
 /// Shows what is missing in a policy.
 fn show_left(policy: &str, left: &[String]) {
-    for what in left {
-        console::line(format_args!("left out of policy {policy}: {what}"));
+    for part in left {
+        Event::LeftOut { policy, part }.print();
     }
 }
 

@@ -8,6 +8,7 @@ use cairn_objects::VersionId;
 use cairn_tlog::audit::CLUSTER;
 use cairn_tlog::{Files as _, Head, LogCopy, Receipt, Wanted};
 use cairn_transfer::{HeaderList, ObjectName, StoreAnswer, WantedAttributes};
+use serde_json::json;
 
 use super::Client;
 use super::usage::encoded;
@@ -31,7 +32,10 @@ pub(crate) fn run(args: &AdminArgs<ReceiptCommand>) -> Result<(), Fatal> {
         Some(copy) => from_copy(copy, get, earlier)?,
         None => from_store(&Client::new(&args.store)?, get, earlier)?,
     };
-    console::line(receipt.to_string().trim_end());
+    let text = receipt.to_string();
+    console::report(&json!({ "receipt": text }), |_| {
+        console::line(text.trim_end())
+    });
     Ok(())
 }
 
@@ -77,7 +81,8 @@ fn print_salt(client: &Client, args: &SaltArgs) -> Result<(), Fatal> {
     }
     let salt = answer.headers().get("x-cairn-digest-salt");
     let none = || Fatal::new(&object, "it has no salt, because it is not encrypted");
-    console::line(salt.and_then(|salt| salt.to_str().ok()).ok_or_else(none)?);
+    let salt = salt.and_then(|salt| salt.to_str().ok()).ok_or_else(none)?;
+    console::report(&json!({ "salt": salt }), |_| console::line(salt));
     Ok(())
 }
 

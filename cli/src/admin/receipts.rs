@@ -1,22 +1,18 @@
 //! `cairn admin receipts` and `cairn admin witness`.
 
+use cairn_api::receipts::{
+    AllReceiptLogs, EraseEntries, LogReport, LogSettings, NewWitness, ReceiptLogs, ResumeLog,
+    TrustLog, WitnessReport, WitnessedLog, Witnesses,
+};
 use cairn_node::text;
-use cairn_receipts::{LogReport, Report, WitnessReport, WitnessedLog, Witnesses};
-use serde::Deserialize;
-use serde_json::json;
 
-use super::usage::encoded;
+use super::usage::{encoded, read};
 use super::{Client, printable};
 use crate::args::{LogArgs, ReceiptsCommand, WitnessCommand};
 use crate::log_files::read_statement;
 use crate::{Fatal, console};
 
 const WITNESSES: &str = "/v1/receipts/witnesses";
-
-#[derive(Deserialize)]
-struct Logs {
-    logs: Vec<Report>,
-}
 
 fn path(log: &LogArgs) -> String {
     match &log.bucket {
@@ -33,52 +29,56 @@ pub(super) fn run(client: &Client, command: ReceiptsCommand) -> Result<(), Fatal
             every,
             keep,
         } => {
-            let settings = json!({ "to": to, "every_seconds": every, "keep_days": keep });
-            show_key(&client.submit("PUT", &path(&log), &settings)?);
-        }
-        ReceiptsCommand::Show(log) => show(&client.fetch(&path(&log))?),
-        ReceiptsCommand::List => {
-            let Logs { logs } = client.fetch("/v1/receipts/logs")?;
-            console::columns(&["bucket", "state", "entries", "files", "key", "problems"]);
-            for one in logs {
-                let problems = printable(&one.problems.join("; "));
-                console::line(format_args!(
-                    "{}\t{}\t{}\t{problems}",
-                    one.bucket,
-                    state(&one),
-                    columns(&one.log)
-                ));
-            }
-        }
-        ReceiptsCommand::Disable(log) => show(&client.submit("DELETE", &path(&log), &json!({}))?),
-        ReceiptsCommand::Erase { bucket, key } => {
-            let log = LogArgs {
-                bucket: Some(bucket),
-                cluster: false,
+            let settings = LogSettings {
+                to,
+                every_seconds: every,
+                keep_days: keep,
             };
-            show(&client.submit("POST", &(path(&log) + "/erase"), &json!({ "key": key }))?);
+            console::report(&client.submit("PUT", &path(&log), &settings)?, show_key);
+        }
+        ReceiptsCommand::Show(log) => console::report(&client.fetch(&path(&log))?, show),
+        ReceiptsCommand::List => console::report(&client.fetch("/v1/receipts/logs")?, list),
+        ReceiptsCommand::Disable(log) => {
+            console::report(
+                &read(&client.call("DELETE", &path(&log), Vec::new())?)?,
+                show,
+            );
+        }
+        ReceiptsCommand::Erase { bucket, key } => {
+            let path = format!("/v1/buckets/{}/receipts/erase", encoded(&bucket));
+            console::report(&client.submit("POST", &path, &EraseEntries { key })?, show);
         }
         ReceiptsCommand::Resume { log, checkpoint } => {
             let given = checkpoint.as_deref().map(read_statement).transpose()?;
-            let document =
-                json!({ "checkpoint": given.map(|given| given.checkpoint().to_string()) });
-            show_key(&client.submit("POST", &(path(&log) + "/resume"), &document)?);
+            let checkpoint = given.map(|given| given.checkpoint().to_string());
+            let path = path(&log) + "/resume";
+            console::report(
+                &client.submit("POST", &path, &ResumeLog { checkpoint })?,
+                show_key,
+            );
         }
         ReceiptsCommand::Witnesses { policy } => {
-            let chosen: Witnesses = match policy {
-                Some(file) => {
-                    client.submit("PUT", WITNESSES, &json!({ "policy": text::read(&file)? }))?
-                }
+            let chosen: Witnesses = match policy.as_deref().map(text::read).transpose()? {
+                Some(policy) => client.submit("PUT", WITNESSES, &Witnesses { policy })?,
                 None => client.fetch(WITNESSES)?,
             };
-            console::line(chosen.policy.trim_end());
+            console::report(&chosen, |chosen| console::line(chosen.policy.trim_end()));
         }
     }
     Ok(())
 }
 
-fn state(report: &Report) -> String {
-    format!("{:?}", report.state).to_lowercase()
+fn list(all: &AllReceiptLogs) {
+    console::columns(&["bucket", "state", "entries", "files", "key", "problems"]);
+    for one in &all.logs {
+        let problems = printable(&one.problems.join("; "));
+        console::line(format_args!(
+            "{}\t{}\t{}\t{problems}",
+            one.bucket,
+            one.state.name(),
+            columns(&one.log)
+        ));
+    }
 }
 
 fn columns(log: &LogReport) -> String {
@@ -88,7 +88,7 @@ fn columns(log: &LogReport) -> String {
     )
 }
 
-fn show_key(report: &Report) {
+fn show_key(report: &ReceiptLogs) {
     let LogReport {
         key, to, prefix, ..
     } = &report.log;
@@ -98,8 +98,8 @@ fn show_key(report: &Report) {
     console::line(key);
 }
 
-fn show(report: &Report) {
-    console::line(format_args!("state\t{}", state(report)));
+fn show(report: &ReceiptLogs) {
+    console::line(format_args!("state\t{}", report.state.name()));
     console::line(format_args!("every\t{} seconds", report.every_seconds));
     match report.keep_days {
         0 => console::line("keeps\tall entries"),
@@ -120,30 +120,31 @@ fn show(report: &Report) {
 pub(super) fn witness(client: &Client, command: &WitnessCommand) -> Result<(), Fatal> {
     let show_log =
         |log: &WitnessedLog| console::line(format_args!("log\t{}\t{}", log.entries, log.key));
-    let trust = |key: &str, trusted: bool| {
-        client.submit(
-            "POST",
-            "/v1/witness/logs",
-            &json!({ "key": key, "trusted": trusted }),
-        )
+    let trust = |key: &str, trusted: bool| -> Result<WitnessedLog, Fatal> {
+        let key = key.to_owned();
+        client.submit("POST", "/v1/witness/logs", &TrustLog { key, trusted })
     };
     match command {
         WitnessCommand::Enable { name } => {
-            let report: WitnessReport =
-                client.submit("PUT", "/v1/witness", &json!({ "name": name }))?;
-            console::line(report.key.unwrap_or_default());
+            let new = NewWitness { name: name.clone() };
+            let report: WitnessReport = client.submit("PUT", "/v1/witness", &new)?;
+            console::report(&report, |report| {
+                console::line(report.key.as_deref().unwrap_or_default())
+            });
         }
         WitnessCommand::Show => {
             let report: WitnessReport = client.fetch("/v1/witness")?;
             let none = "none: the witness signs nothing until `cairn admin witness enable`";
-            console::line(format_args!(
-                "key\t{}",
-                report.key.as_deref().unwrap_or(none)
-            ));
-            report.logs.iter().for_each(show_log);
+            console::report(&report, |report| {
+                console::line(format_args!(
+                    "key\t{}",
+                    report.key.as_deref().unwrap_or(none)
+                ));
+                report.logs.iter().for_each(show_log);
+            });
         }
-        WitnessCommand::Add { key } => show_log(&trust(key, true)?),
-        WitnessCommand::Remove { key } => drop::<WitnessedLog>(trust(key, false)?),
+        WitnessCommand::Add { key } => console::report(&trust(key, true)?, show_log),
+        WitnessCommand::Remove { key } => console::report(&trust(key, false)?, |_| ()),
     }
     Ok(())
 }

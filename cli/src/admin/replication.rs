@@ -2,161 +2,196 @@
 
 mod verify;
 
-use serde::Deserialize;
+use std::ops::ControlFlow;
 
-use super::usage::{encoded, read};
-use super::{Client, targets};
-use crate::args::ReplicationCommand;
+use cairn_api::replication::{FailurePage, PassPurpose, PassReport, RuleReport, RuleReports};
+
+use super::usage::encoded;
+use super::{Client, jobs, targets};
+use crate::args::{ReplicationCommand, SizeArgs, WaitArgs, Waiting};
 use crate::{Fatal, console};
-
-#[derive(Debug, Default, Deserialize)]
-struct Rule {
-    bucket: String,
-    rule: String,
-    destination: String,
-    enabled: bool,
-    pending_changes: Option<u64>,
-    pending_bytes: Option<u64>,
-    lag_seconds: u64,
-    failures: u64,
-    copied_versions: u64,
-    #[serde(default)]
-    skipped_versions: u64,
-    bytes_per_second: u64,
-    problem: Option<String>,
-    pass: Option<Pass>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-struct Pass {
-    purpose: String,
-    versions: u64,
-    total_versions: u64,
-    estimated_end: Option<String>,
-    ended: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Rules {
-    rules: Vec<Rule>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Failure {
-    destination: String,
-    key: String,
-    version_id: String,
-    code: String,
-    message: String,
-    time: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Failures {
-    failures: Vec<Failure>,
-    next: Option<String>,
-}
 
 fn path(bucket: &str, rest: &str) -> String {
     format!("/v1/buckets/{}/replication{rest}", encoded(bucket))
 }
 
 pub(super) fn run(client: &Client, command: Option<ReplicationCommand>) -> Result<(), Fatal> {
-    let ask = |bucket: &str, rest, done: &str| {
-        client.call("POST", &path(bucket, rest), Vec::new())?;
-        console::notice(format_args!(
-            "{done} `cairn admin replication show {bucket}` shows the progress."
-        ));
-        Ok(())
+    let show_all = ReplicationCommand::Show {
+        bucket: None,
+        sizes: SizeArgs::default(),
     };
-    match command.unwrap_or(ReplicationCommand::Show { bucket: None }) {
-        ReplicationCommand::Show { bucket } => show(client, bucket.as_deref()),
+    match command.unwrap_or(show_all) {
+        ReplicationCommand::Show { bucket, sizes } => {
+            let path =
+                bucket.map_or_else(|| "/v1/replication".to_owned(), |bucket| path(&bucket, ""));
+            print(&client.fetch(&path)?, sizes);
+            Ok(())
+        }
         ReplicationCommand::Failures { bucket } => failures(client, &bucket),
-        ReplicationCommand::Retry { bucket } => {
-            ask(&bucket, "/retry", "The failures are repeated.")
-        }
-        ReplicationCommand::CopyExisting { bucket } => {
-            ask(&bucket, "/existing", "The existing objects are copied.")
-        }
-        ReplicationCommand::Verify {
-            bucket,
-            repair,
-            destination,
-            after,
-        } => verify::run(client, &bucket, repair, destination, after),
+        ReplicationCommand::Retry { bucket, waiting } => ask(
+            client,
+            &bucket,
+            "/retry",
+            "The failures are repeated.",
+            waiting,
+        ),
+        ReplicationCommand::CopyExisting { bucket, waiting } => ask(
+            client,
+            &bucket,
+            "/existing",
+            "The existing objects are copied.",
+            waiting,
+        ),
+        ReplicationCommand::Verify(args) => verify::run(client, &args),
         ReplicationCommand::Key(command) => targets::keys(client, &command),
     }
 }
 
-fn show(client: &Client, bucket: Option<&str>) -> Result<(), Fatal> {
-    let path = bucket.map_or_else(|| "/v1/replication".to_owned(), |bucket| path(bucket, ""));
-    let Rules { rules } = read(&client.call("GET", &path, Vec::new())?)?;
-    console::columns(&[
-        "bucket",
-        "rule",
-        "destination",
-        "pending",
-        "pending bytes",
-        "lag",
-        "failures",
-        "copied",
-        "bytes/s",
-        "state",
-    ]);
-    for rule in &rules {
-        console::line(rule.line());
+fn rules(client: &Client, bucket: &str) -> Result<RuleReports, Fatal> {
+    client.fetch(&path(bucket, ""))
+}
+
+/// Asks the destinations of a bucket for more work.
+fn ask(
+    client: &Client,
+    bucket: &str,
+    route: &str,
+    begun: &str,
+    waiting: WaitArgs,
+) -> Result<(), Fatal> {
+    let waits = waiting.waits(Waiting::NoWait);
+    if waits
+        && rules(client, bucket)?
+            .rules
+            .iter()
+            .any(|rule| rule.has_open_request.is_none())
+    {
+        let why = "the server runs an older release, which does not report when this work ends";
+        return Err(Fatal::new("--wait", why));
+    }
+    client.call("POST", &path(bucket, route), Vec::new())?;
+    if !waits {
+        return leave(client, bucket, begun);
+    }
+    let ended = wait(client, bucket, |rule| {
+        rule.enabled && (rule.has_open_request == Some(true) || has_open_pass(rule))
+    })?;
+    print(&ended, SizeArgs::default());
+    match ended.rules.iter().map(|rule| rule.failures).sum::<u64>() {
+        0 => Ok(()),
+        failures => Err(Fatal::new(
+            bucket,
+            format_args!(
+                "versions that have failed: {failures}. `cairn admin replication failures {bucket}` lists them"
+            ),
+        )),
+    }
+}
+
+/// Ends a command that has begun work and does not wait for it.
+fn leave(client: &Client, bucket: &str, begun: &str) -> Result<(), Fatal> {
+    console::notice(format_args!(
+        "{begun} `cairn admin replication show {bucket}` shows the progress."
+    ));
+    if console::is_json() {
+        console::json(&rules(client, bucket)?);
     }
     Ok(())
 }
 
-impl Pass {
-    fn describe(&self) -> String {
-        let what = match self.purpose.as_str() {
-            "existing" => "existing objects",
-            "repair" => "repair",
-            _ => "comparison",
-        };
-        let end = match (&self.ended, &self.estimated_end) {
-            (Some(ended), _) => format!(", ended {ended}"),
-            (None, Some(end)) => format!(", ends about {end}"),
-            (None, None) => String::new(),
-        };
-        format!(
-            "{what}: {} of {} versions{end}",
-            self.versions, self.total_versions
-        )
-    }
+fn has_open_pass(rule: &RuleReport) -> bool {
+    rule.pass.as_ref().is_some_and(|pass| pass.ended.is_none())
 }
 
-impl Rule {
-    fn line(&self) -> String {
-        let known = |number: Option<u64>| {
-            number.map_or_else(|| "unknown".to_owned(), |one| one.to_string())
-        };
-        let mut state = vec![if self.enabled { "enabled" } else { "disabled" }.to_owned()];
-        if self.skipped_versions > 0 {
-            state.push(format!("skipped: {}", self.skipped_versions));
+/// Shows the progress until no rule of a bucket is busy, and returns the rules.
+fn wait(
+    client: &Client,
+    bucket: &str,
+    is_busy: impl Fn(&RuleReport) -> bool,
+) -> Result<RuleReports, Fatal> {
+    jobs::poll(|| {
+        let all = rules(client, bucket)?;
+        Ok(match all.rules.iter().find(|rule| is_busy(rule)) {
+            Some(rule) => ControlFlow::Continue(format!(
+                "{}: {} copied, {} failures; {}",
+                rule.destination,
+                rule.copied_versions,
+                rule.failures,
+                state(rule)
+            )),
+            None => ControlFlow::Break(all),
+        })
+    })
+}
+
+fn print(all: &RuleReports, sizes: SizeArgs) {
+    console::report(all, |all| {
+        console::columns(&[
+            "bucket",
+            "rule",
+            "destination",
+            "pending",
+            "pending bytes",
+            "lag",
+            "failures",
+            "copied",
+            "bytes/s",
+            "state",
+        ]);
+        for rule in &all.rules {
+            console::line(line(rule, sizes));
         }
-        state.extend(self.pass.as_ref().map(Pass::describe));
-        state.extend(
-            self.problem
-                .as_ref()
-                .map(|problem| format!("waits: {problem}")),
-        );
-        format!(
-            "{}\t{}\t{}\t{}\t{}\t{}s\t{}\t{}\t{}\t{}",
-            self.bucket,
-            self.rule,
-            self.destination,
-            known(self.pending_changes),
-            known(self.pending_bytes),
-            self.lag_seconds,
-            self.failures,
-            self.copied_versions,
-            self.bytes_per_second,
-            state.join("; ")
-        )
+    });
+}
+
+fn describe(pass: &PassReport) -> String {
+    let what = match pass.purpose {
+        PassPurpose::Existing => "existing objects",
+        PassPurpose::Repair => "repair",
+        PassPurpose::Comparison => "comparison",
+    };
+    let end = match (&pass.ended, &pass.estimated_end) {
+        (Some(ended), _) => format!(", ended {ended}"),
+        (None, Some(end)) => format!(", ends about {end}"),
+        (None, None) => String::new(),
+    };
+    format!(
+        "{what}: {} of {} versions{end}",
+        pass.versions, pass.total_versions
+    )
+}
+
+fn state(rule: &RuleReport) -> String {
+    let mut state = vec![if rule.enabled { "enabled" } else { "disabled" }.to_owned()];
+    if rule.skipped_versions > 0 {
+        state.push(format!("skipped: {}", rule.skipped_versions));
     }
+    state.extend(rule.pass.as_ref().map(describe));
+    state.extend(
+        rule.problem
+            .as_ref()
+            .map(|problem| format!("waits: {problem}")),
+    );
+    state.join("; ")
+}
+
+fn line(rule: &RuleReport, sizes: SizeArgs) -> String {
+    let unknown = || "unknown".to_owned();
+    format!(
+        "{}\t{}\t{}\t{}\t{}\t{}s\t{}\t{}\t{}\t{}",
+        rule.bucket,
+        rule.rule,
+        rule.destination,
+        rule.pending_changes
+            .map_or_else(unknown, |changes| changes.to_string()),
+        rule.pending_bytes
+            .map_or_else(unknown, |bytes| sizes.format(bytes)),
+        rule.lag_seconds,
+        rule.failures,
+        rule.copied_versions,
+        sizes.format(rule.bytes_per_second),
+        state(rule)
+    )
 }
 
 /// Returns a key without characters that would end its column or control the terminal.
@@ -175,17 +210,19 @@ fn failures(client: &Client, bucket: &str) -> Result<(), Fatal> {
     console::columns(&["destination", "key", "version", "time", "code", "message"]);
     let mut rest = "/failures".to_owned();
     loop {
-        let page: Failures = read(&client.call("GET", &path(bucket, &rest), Vec::new())?)?;
-        for one in &page.failures {
-            console::line(format_args!(
-                "{}\t{}\t{}\t{}\t{}\t{}",
-                one.destination,
-                printable(&one.key),
-                one.version_id,
-                one.time,
-                one.code,
-                printable(&one.message)
-            ));
+        let page: FailurePage = client.fetch(&path(bucket, &rest))?;
+        for failure in &page.failures {
+            console::report(failure, |one| {
+                console::line(format_args!(
+                    "{}\t{}\t{}\t{}\t{}\t{}",
+                    one.destination,
+                    printable(&one.key),
+                    one.version_id,
+                    one.time,
+                    one.code,
+                    printable(&one.message)
+                ));
+            });
         }
         match page.next {
             Some(next) => rest = format!("/failures?after={next}"),
@@ -200,17 +237,17 @@ mod tests {
 
     #[test]
     fn an_unknown_number_is_not_shown_as_zero() {
-        let rule = Rule {
+        let rule = RuleReport {
             enabled: true,
-            pass: Some(Pass {
+            pass: Some(PassReport {
                 versions: 1,
                 total_versions: 4,
-                ..Pass::default()
+                ..PassReport::default()
             }),
-            ..Rule::default()
+            ..RuleReport::default()
         };
         let expected = "\t\t\tunknown\tunknown\t0s\t0\t0\t0\tenabled; comparison: 1 of 4 versions";
-        assert_eq!(rule.line(), expected);
+        assert_eq!(line(&rule, SizeArgs::default()), expected);
     }
 
     #[test]

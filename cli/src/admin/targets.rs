@@ -1,55 +1,41 @@
 //! `cairn admin target`, and the access keys of `cairn admin replication key`.
 
-use serde::Deserialize;
+use cairn_api::replication::{
+    KeyMark, MarkedKeys, NewReplicationTarget, ReplicationTarget, ReplicationTargets,
+};
 use serde_json::json;
 
 use super::Client;
 use super::import::key;
 use super::usage::{encoded, read};
-use crate::args::{NewTargetArgs, ReplicatingKeyCommand, TargetCommand};
+use crate::args::{NewTargetArgs, ReplicatingKeyCommand, SizeArgs, TargetCommand};
 use crate::{Fatal, console};
 
 const TARGETS: &str = "/v1/replication/targets";
 const KEYS: &str = "/v1/replication/keys";
 
-#[derive(Debug, Deserialize)]
-struct Target {
-    name: String,
-    url: String,
-    access_key: String,
-    bandwidth: Option<u64>,
-    accounts: Vec<String>,
-    destinations: u64,
-    #[serde(default)]
-    shared: bool,
-}
-
-#[derive(Debug, Deserialize)]
-struct Targets {
-    targets: Vec<Target>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Key {
-    access_key: String,
-    account: String,
-    from: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Keys {
-    keys: Vec<Key>,
-}
-
 pub(super) fn run(client: &Client, command: &TargetCommand) -> Result<(), Fatal> {
-    let targets = match command {
-        TargetCommand::Add(args) => vec![add(client, args)?],
-        TargetCommand::List => read::<Targets>(&client.call("GET", TARGETS, Vec::new())?)?.targets,
-        TargetCommand::Remove { name } => {
-            let path = format!("{TARGETS}/{}", encoded(name));
-            return client.call("DELETE", &path, Vec::new()).map(drop);
+    match command {
+        TargetCommand::Add(args) => console::report(&add(client, args)?, |target| {
+            print(std::slice::from_ref(target), SizeArgs::default());
+        }),
+        TargetCommand::List(sizes) => {
+            let all: ReplicationTargets = client.fetch(TARGETS)?;
+            console::report(&all, |all| print(&all.targets, *sizes));
         }
-    };
+        TargetCommand::Remove { name } => {
+            client.call(
+                "DELETE",
+                &format!("{TARGETS}/{}", encoded(name)),
+                Vec::new(),
+            )?;
+            console::report(&json!({ "action": "removed", "name": name }), |_| ());
+        }
+    }
+    Ok(())
+}
+
+fn print(targets: &[ReplicationTarget], sizes: SizeArgs) {
     console::columns(&[
         "name",
         "url",
@@ -61,7 +47,7 @@ pub(super) fn run(client: &Client, command: &TargetCommand) -> Result<(), Fatal>
     for target in targets {
         let bandwidth = target
             .bandwidth
-            .map_or_else(|| "-".to_owned(), |limit| limit.to_string());
+            .map_or_else(|| "-".to_owned(), |limit| sizes.format(limit));
         let shared = if target.shared { "\tshared" } else { "" };
         console::line(format_args!(
             "{}\t{}\t{}\t{bandwidth}\t{}\t{}{shared}",
@@ -72,46 +58,45 @@ pub(super) fn run(client: &Client, command: &TargetCommand) -> Result<(), Fatal>
             target.destinations
         ));
     }
-    Ok(())
 }
 
-fn add(client: &Client, args: &NewTargetArgs) -> Result<Target, Fatal> {
-    let mut document = json!({
-        "url": args.url,
-        "access_key": key("CAIRN_TARGET_ACCESS_KEY")?,
-        "secret_key": key("CAIRN_TARGET_SECRET_KEY")?,
-        "region": args.region,
-        "thumbprints": args.thumbprints,
-        "bandwidth": args.bandwidth,
-        "accounts": args.accounts,
-    });
-    // Older servers refuse a field that they do not know.
-    for (name, is_set) in [("omit_tags", args.omit_tags), ("shared", args.shared)] {
-        if is_set && let Some(fields) = document.as_object_mut() {
-            fields.insert(name.to_owned(), true.into());
-        }
-    }
-    let path = format!("{TARGETS}/{}", encoded(&args.name));
-    read(&client.call("PUT", &path, document.to_string().into_bytes())?)
+fn add(client: &Client, args: &NewTargetArgs) -> Result<ReplicationTarget, Fatal> {
+    let target = NewReplicationTarget {
+        url: args.url.clone(),
+        access_key: key("CAIRN_TARGET_ACCESS_KEY")?,
+        secret_key: key("CAIRN_TARGET_SECRET_KEY")?,
+        region: Some(args.region.clone()),
+        thumbprints: args.thumbprints.clone(),
+        bandwidth: args.bandwidth,
+        omit_tags: args.omit_tags,
+        shared: args.shared,
+        accounts: args.accounts.clone(),
+    };
+    client.submit(
+        "PUT",
+        &format!("{TARGETS}/{}", encoded(&args.name)),
+        &target,
+    )
 }
 
 /// Changes the mark of an access key, and shows the marked ones.
 pub(super) fn keys(client: &Client, command: &ReplicatingKeyCommand) -> Result<(), Fatal> {
     let path = |access_key| format!("{KEYS}/{}", encoded(access_key));
-    let answer = match command {
+    let marked: MarkedKeys = match command {
         ReplicatingKeyCommand::Add { access_key, from } => {
-            let document = json!({ "from": from }).to_string();
-            client.call("PUT", &path(access_key), document.into_bytes())?
+            client.submit("PUT", &path(access_key), &KeyMark { from: from.clone() })?
         }
-        ReplicatingKeyCommand::List => client.call("GET", KEYS, Vec::new())?,
+        ReplicatingKeyCommand::List => client.fetch(KEYS)?,
         ReplicatingKeyCommand::Remove { access_key } => {
-            client.call("DELETE", &path(access_key), Vec::new())?
+            read(&client.call("DELETE", &path(access_key), Vec::new())?)?
         }
     };
-    console::columns(&["access key", "account", "from"]);
-    for key in read::<Keys>(&answer)?.keys {
-        let from = key.from.as_deref().unwrap_or("-");
-        console::line(format_args!("{}\t{}\t{from}", key.access_key, key.account));
-    }
+    console::report(&marked, |marked| {
+        console::columns(&["access key", "account", "from"]);
+        for key in &marked.keys {
+            let from = key.from.as_deref().unwrap_or("-");
+            console::line(format_args!("{}\t{}\t{from}", key.access_key, key.account));
+        }
+    });
     Ok(())
 }

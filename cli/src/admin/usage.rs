@@ -1,61 +1,22 @@
 //! The usage and the quotas of buckets and accounts.
 
+use cairn_api::usage::{NewQuota, Usage, UsagePage};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::{Deserialize, Serialize};
 
 use super::Client;
-use crate::args::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
+use crate::args::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs, SizeArgs};
 pub(super) use crate::client::read;
 use crate::{Fatal, console};
 
-#[derive(Debug, Deserialize)]
-struct Page {
-    usages: Vec<Usage>,
-    /// The name after which the next page begins.
-    next: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Usage {
-    name: String,
-    account: String,
-    objects: u64,
-    versions: u64,
-    delete_markers: u64,
-    bytes: u64,
-    #[serde(default)]
-    leased_bytes: u64,
-    open_uploads: Option<u64>,
-    open_upload_bytes: Option<u64>,
-    quota: Quota,
-    counting: bool,
-}
-
-/// A quota. Without numbers it limits nothing.
-#[derive(Debug, Default, Deserialize, Serialize)]
-struct Quota {
-    bytes: Option<u64>,
-    versions: Option<u64>,
-}
-
-impl From<QuotaArgs> for Quota {
-    fn from(args: QuotaArgs) -> Self {
-        Self {
-            bytes: args.bytes,
-            versions: args.versions,
-        }
-    }
-}
-
 /// Shows the usage of a bucket, or of all buckets.
-pub(super) fn buckets(client: &Client, bucket: Option<&str>) -> Result<(), Fatal> {
-    show(client, "buckets", bucket)
+pub(super) fn buckets(client: &Client, bucket: Option<&str>, sizes: SizeArgs) -> Result<(), Fatal> {
+    show(client, "buckets", bucket, sizes)
 }
 
 /// Returns how many objects and how many versions a bucket has, with delete markers.
 pub(super) fn of_bucket(client: &Client, bucket: &str) -> Result<(u64, u64), Fatal> {
     let path = format!("/v1/buckets/{}/usage", encoded(bucket));
-    let usage: Usage = read(&client.call("GET", &path, Vec::new())?)?;
+    let usage: Usage = client.fetch(&path)?;
     Ok((usage.objects, usage.versions + usage.delete_markers))
 }
 
@@ -65,8 +26,12 @@ pub(super) fn limit_bucket(client: &Client, args: BucketQuotaArgs) -> Result<(),
 }
 
 /// Shows the usage of an account, or of all accounts.
-pub(super) fn accounts(client: &Client, account: Option<&str>) -> Result<(), Fatal> {
-    show(client, "accounts", account)
+pub(super) fn accounts(
+    client: &Client,
+    account: Option<&str>,
+    sizes: SizeArgs,
+) -> Result<(), Fatal> {
+    show(client, "accounts", account, sizes)
 }
 
 /// Replaces the quota of an account.
@@ -78,12 +43,13 @@ pub(super) fn encoded(name: &str) -> String {
     utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
 }
 
-fn show(client: &Client, holders: &str, name: Option<&str>) -> Result<(), Fatal> {
+fn show(client: &Client, holders: &str, name: Option<&str>, sizes: SizeArgs) -> Result<(), Fatal> {
     if let Some(name) = name {
         let path = format!("/v1/{holders}/{}/usage", encoded(name));
-        return print(&client.call("GET", &path, Vec::new())?);
+        print(&client.fetch(&path)?, sizes);
+        return Ok(());
     }
-    for_all(client, holders, |usage| console::line(line(&usage)))
+    for_all(client, holders, |usage| print(&usage, sizes))
 }
 
 /// Returns the names of all buckets.
@@ -96,7 +62,7 @@ fn for_all(client: &Client, holders: &str, mut see: impl FnMut(Usage)) -> Result
     let mut after = String::new();
     loop {
         let path = format!("/v1/{holders}?after={}", encoded(&after));
-        let Page { usages, next } = read(&client.call("GET", &path, Vec::new())?)?;
+        let UsagePage { usages, next } = client.fetch(&path)?;
         usages.into_iter().for_each(&mut see);
         match next {
             Some(next) => after = next,
@@ -106,18 +72,20 @@ fn for_all(client: &Client, holders: &str, mut see: impl FnMut(Usage)) -> Result
 }
 
 fn limit(client: &Client, holders: &str, name: &str, args: QuotaArgs) -> Result<(), Fatal> {
-    let quota = Quota::from(args);
-    let body = serde_json::to_vec(&quota).map_err(|error| Fatal::new("quota", error))?;
+    let quota = NewQuota {
+        bytes: args.bytes,
+        versions: args.versions,
+    };
     let path = format!("/v1/{holders}/{}/quota", encoded(name));
-    print(&client.call("PUT", &path, body)?)
-}
-
-fn print(answer: &str) -> Result<(), Fatal> {
-    console::line(line(&read(answer)?));
+    print(&client.submit("PUT", &path, &quota)?, SizeArgs::default());
     Ok(())
 }
 
-fn line(usage: &Usage) -> String {
+fn print(usage: &Usage, sizes: SizeArgs) {
+    console::report(usage, |usage| console::line(line(usage, sizes)));
+}
+
+fn line(usage: &Usage, sizes: SizeArgs) -> String {
     let Usage {
         name,
         account,
@@ -131,23 +99,27 @@ fn line(usage: &Usage) -> String {
         quota,
         counting,
     } = usage;
-    let number = |limit: Option<u64>| limit.map_or_else(|| "-".to_owned(), |n| n.to_string());
+    let bytes = sizes.with_unit(*bytes);
     let quota = format!(
-        "{} bytes, {} versions",
-        number(quota.bytes),
-        number(quota.versions)
+        "{}, {} versions",
+        quota
+            .bytes
+            .map_or_else(|| "- bytes".to_owned(), |n| sizes.with_unit(n)),
+        quota
+            .versions
+            .map_or_else(|| "-".to_owned(), |n| n.to_string())
     );
     let leased = match leased_bytes {
         0 => String::new(),
-        bytes => format!("\t{bytes} bytes in chunks without an object"),
+        bytes => format!("\t{} in chunks without an object", sizes.with_unit(*bytes)),
     };
     let open = match open_uploads.zip(*open_upload_bytes) {
         None | Some((0, _)) => String::new(),
-        Some((count, bytes)) => format!("\t{bytes} bytes in {count} open uploads"),
+        Some((count, bytes)) => format!("\t{} in {count} open uploads", sizes.with_unit(bytes)),
     };
     let counting = if *counting { "\tstill counting" } else { "" };
     format!(
-        "{name}\t{account}\t{objects} objects\t{versions} versions\t{delete_markers} delete markers\t{bytes} bytes\tquota {quota}{leased}{open}{counting}"
+        "{name}\t{account}\t{objects} objects\t{versions} versions\t{delete_markers} delete markers\t{bytes}\tquota {quota}{leased}{open}{counting}"
     )
 }
 
@@ -160,14 +132,25 @@ mod tests {
         let answer = r#"{"name":"photos","account":"alice","objects":2,"versions":3,"delete_markers":1,"bytes":70,
             "quota":{"bytes":100,"versions":null},"counting":false}"#;
         assert_eq!(
-            line(&read(answer).unwrap()),
+            line(&read(answer).unwrap(), SizeArgs::default()),
             "photos\talice\t2 objects\t3 versions\t1 delete markers\t70 bytes\tquota 100 bytes, - versions"
+        );
+        let large = read(&answer.replace(":70,", ":1610612736,")).unwrap();
+        let readable = line(
+            &large,
+            SizeArgs {
+                human_readable: true,
+            },
+        );
+        assert!(
+            readable.ends_with("\t1.5 GiB\tquota 100 B, - versions"),
+            "{readable}"
         );
         let open = answer.replace(
             "\"counting",
             r#""open_uploads":2,"open_upload_bytes":30,"counting"#,
         );
-        let shown = line(&read(&open).unwrap());
+        let shown = line(&read(&open).unwrap(), SizeArgs::default());
         assert!(
             shown.ends_with("- versions\t30 bytes in 2 open uploads"),
             "{shown}"

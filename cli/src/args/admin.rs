@@ -14,7 +14,7 @@ use super::receipts::{ReceiptsCommand, WitnessCommand};
 use super::repair::{LostArgs, MaintenanceArgs, RepairArgs};
 use super::replication::{ReplicationArgs, TargetCommand};
 use super::usage::{AccountQuotaArgs, BucketQuotaArgs};
-use super::{ConnectArgs, FormatArgs, parse, setting};
+use super::{ConnectArgs, FormatArgs, SizeArgs, WaitArgs, parse, setting};
 
 #[derive(Debug, Parser)]
 pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
@@ -120,6 +120,8 @@ pub(crate) enum LimitCommand {
     Show {
         /// Account ID, from the second column of `cairn admin user list`
         account: String,
+        #[command(flatten)]
+        sizes: SizeArgs,
     },
     /// Remove the rate limit of an account or access key
     Clear {
@@ -153,16 +155,21 @@ pub(crate) enum BucketCommand {
     Usage {
         /// Show only this bucket
         bucket: Option<String>,
+        #[command(flatten)]
+        sizes: SizeArgs,
     },
     /// Set a bucket's quota, replacing the previous quota
     Quota(BucketQuotaArgs),
     /// Turn a bucket's compression on or off, or show the space saved by compression and deduplication
+    #[command(mut_arg("wait", |arg| arg.requires("bucket").help("Wait until the existing objects are compressed")))]
     Compression {
         /// Bucket name. If omitted, the savings of the whole store are shown
         bucket: Option<String>,
         /// `on` or `off`. Turning compression off does not decompress existing data
         #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
         state: Option<bool>,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Restore a versioned bucket to a point in time. All versions are kept, so another restore can undo this one. The
     /// command is safe to interrupt and rerun
@@ -311,6 +318,8 @@ pub(crate) enum UserCommand {
     Usage {
         /// Show only the account with this ID
         account: Option<String>,
+        #[command(flatten)]
+        sizes: SizeArgs,
     },
     /// Set a quota across all buckets of an account, replacing the previous quota
     Quota(AccountQuotaArgs),

@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 
 use super::Import;
 use super::ends::End;
+use super::event::Event;
 use super::export::{ServiceAccount, names as listed};
-use crate::{Fatal, console};
+use crate::Fatal;
 
 /// With this client, the path cannot name an object in a bucket called `minio`.
 const AGENT: (&str, &str) = ("user-agent", "cairn (like madmin-go)");
@@ -111,10 +112,16 @@ impl Import<'_> {
         self.note("access key", access_key, created);
         match end {
             _ if !is_new => {}
-            Some(end) => console::line(format_args!("access key {access_key} ends at {end}")),
-            None => console::line(format_args!(
-                "access key {access_key} ends in {PERSONAL_KEY_DAYS_MAX} days, like every key of an LDAP user"
-            )),
+            Some(time) => Event::Expires {
+                access_key,
+                time: &time,
+            }
+            .print(),
+            None => Event::Limited {
+                access_key,
+                days: PERSONAL_KEY_DAYS_MAX,
+            }
+            .print(),
         }
         Ok(())
     }

@@ -3,39 +3,37 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde::Deserialize;
+use cairn_api::replication::{DifferenceKind, ReplicaDifference, VerifiedPage};
+use serde::Serialize;
 
-use super::{Client, Rule, Rules, encoded, path, printable, read};
+use super::{Client, encoded, has_open_pass, leave, path, printable, rules, wait};
+use crate::args::{VerifyReplicationArgs, Waiting};
 use crate::{Fatal, console};
 
-/// The time between two looks at a repair.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// The looks at a repair, or the pages of a comparison, between two lines about the progress.
-const STEPS_PER_NOTICE: u64 = 100;
+/// The pages of a comparison between two lines about where to continue.
+const PAGES_PER_NOTICE: u64 = 100;
 /// The seconds before the repetitions of a request. A run of hours should survive a restart of either store.
 const PAUSES: [u64; 4] = [1, 5, 20, 60];
 
-#[derive(Debug, Deserialize)]
-struct Difference {
-    key: String,
-    version_id: String,
-    kind: String,
-    message: String,
+/// What the command reports about a destination.
+#[derive(Serialize)]
+#[serde(tag = "type", rename_all = "lowercase")]
+enum Finding<'a> {
+    Difference {
+        destination: &'a str,
+        #[serde(flatten)]
+        difference: &'a ReplicaDifference,
+    },
+    Summary {
+        destination: &'a str,
+        #[serde(flatten)]
+        totals: &'a Totals,
+    },
 }
 
-#[derive(Debug, Deserialize)]
-struct Page {
-    equal: u64,
-    pending: u64,
-    not_selected: u64,
-    differences: Vec<Difference>,
-    /// An older server does not look for damage in the source, and does not send this.
-    destination_damage_unknown: Option<bool>,
-    next: Option<String>,
-}
-
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize)]
 struct Totals {
+    #[serde(skip)]
     pages: u64,
     equal: u64,
     different: u64,
@@ -43,27 +41,32 @@ struct Totals {
     not_selected: u64,
     /// The differences that no repair of the destination removes.
     unreadable: u64,
-    is_source_unchecked: bool,
-    is_destination_unchecked: bool,
+    source_damage_unknown: bool,
+    destination_damage_unknown: bool,
 }
 
 impl Totals {
-    fn add(&mut self, page: &Page) {
+    fn add(&mut self, page: &VerifiedPage) {
         self.pages += 1;
         self.equal += page.equal;
         self.different += page.differences.len() as u64;
         self.pending += page.pending;
         self.not_selected += page.not_selected;
         let differences = page.differences.iter();
-        let unreadable = differences.filter(|one| one.kind.ends_with("unreadable"));
+        let unreadable = differences.filter(|one| {
+            matches!(
+                one.kind,
+                DifferenceKind::Unreadable | DifferenceKind::SourceUnreadable
+            )
+        });
         self.unreadable += unreadable.count() as u64;
-        self.is_source_unchecked |= page.destination_damage_unknown.is_none();
-        self.is_destination_unchecked |= page.destination_damage_unknown == Some(true);
+        self.source_damage_unknown |= page.destination_damage_unknown.is_none();
+        self.destination_damage_unknown |= page.destination_damage_unknown == Some(true);
     }
 
     /// Says how much the equality proves.
     fn scope(&self, bucket: &str) -> String {
-        let damage = match (self.is_source_unchecked, self.is_destination_unchecked) {
+        let damage = match (self.source_damage_unknown, self.destination_damage_unknown) {
             (true, _) => "This server runs an older release, which does not check for known damage",
             (false, true) => {
                 "The destination does not report damage, so its replicas may be unreadable"
@@ -91,14 +94,10 @@ struct Destination<'a> {
     arn: &'a str,
 }
 
-pub(super) fn run(
-    client: &Client,
-    bucket: &str,
-    repairs: bool,
-    only: Option<String>,
-    after: Option<String>,
-) -> Result<(), Fatal> {
+pub(super) fn run(client: &Client, args: &VerifyReplicationArgs) -> Result<(), Fatal> {
+    let (bucket, only) = (args.bucket.as_str(), &args.destination);
     let enabled = rules(client, bucket)?
+        .rules
         .into_iter()
         .filter(|rule| rule.enabled);
     let mut arns: BTreeSet<String> = enabled.map(|rule| rule.destination).collect();
@@ -110,18 +109,38 @@ pub(super) fn run(
             format_args!("no enabled replication rule names {wanted}"),
         ));
     }
+    let destinations = arns.iter().map(|arn| Destination {
+        client,
+        bucket,
+        arn,
+    });
+    if !args.waiting.waits(Waiting::Wait) {
+        for destination in destinations {
+            destination.begin_repair()?;
+        }
+        return leave(client, bucket, "The repair has begun.");
+    }
     console::columns(&["destination", "key", "version", "difference", "message"]);
     let (mut different, mut unreadable) = (0, 0);
-    for arn in &arns {
-        let destination = Destination {
-            client,
-            bucket,
-            arn,
-        };
-        if repairs {
-            destination.repair()?;
+    for destination in destinations {
+        let arn = destination.arn;
+        if args.repair {
+            destination.begin_repair()?;
+            console::notice(format_args!(
+                "{arn}: the repair has begun. It goes on if this command is interrupted."
+            ));
+            wait(client, bucket, |rule| {
+                rule.destination == arn && has_open_pass(rule)
+            })?;
         }
-        let totals = destination.compare(after.clone())?;
+        let totals = destination.compare(args.after.as_deref())?;
+        console::report(
+            &Finding::Summary {
+                destination: arn,
+                totals: &totals,
+            },
+            |_| (),
+        );
         console::notice(format_args!("{arn}: {}", totals.describe()));
         console::notice(format_args!("{}", totals.scope(bucket)));
         different += totals.different;
@@ -132,7 +151,7 @@ pub(super) fn run(
     }
     let advice = if unreadable != 0 {
         "The lines of unreadable versions say how to heal them"
-    } else if repairs {
+    } else if args.repair {
         "They cannot be sent, or would hide something in the destination"
     } else {
         "--repair sends what is missing"
@@ -141,11 +160,6 @@ pub(super) fn run(
         bucket,
         format_args!("versions that differ: {different}. {advice}"),
     ))
-}
-
-fn rules(client: &Client, bucket: &str) -> Result<Vec<Rule>, Fatal> {
-    let Rules { rules } = read(&client.call("GET", &path(bucket, ""), Vec::new())?)?;
-    Ok(rules)
 }
 
 fn with_repetitions<T>(request: impl Fn() -> Result<T, Fatal>) -> Result<T, Fatal> {
@@ -160,27 +174,36 @@ fn with_repetitions<T>(request: impl Fn() -> Result<T, Fatal>) -> Result<T, Fata
 }
 
 impl Destination<'_> {
-    fn page(&self, after: &str) -> Result<Page, Fatal> {
+    fn page(&self, after: &str) -> Result<VerifiedPage, Fatal> {
         let query = format!("after={}&destination={}", encoded(after), encoded(self.arn));
         let path = path(self.bucket, &format!("/differences?{query}"));
-        read(&self.client.call("GET", &path, Vec::new())?)
+        self.client.fetch(&path)
     }
 
     /// Prints the differences, and keeps only their number.
-    fn compare(&self, after: Option<String>) -> Result<Totals, Fatal> {
+    fn compare(&self, after: Option<&str>) -> Result<Totals, Fatal> {
         let mut totals = Totals::default();
-        let mut page = self.page(&after.unwrap_or_default())?;
+        let mut page = self.page(after.unwrap_or_default())?;
         loop {
             totals.add(&page);
-            for one in &page.differences {
-                console::line(format_args!(
-                    "{}\t{}\t{}\t{}\t{}",
-                    self.arn,
-                    printable(&one.key),
-                    one.version_id,
-                    one.kind,
-                    one.message
-                ));
+            console::status("");
+            for difference in &page.differences {
+                let destination = self.arn;
+                console::report(
+                    &Finding::Difference {
+                        destination,
+                        difference,
+                    },
+                    |_| {
+                        console::line(format_args!(
+                            "{destination}\t{}\t{}\t{}\t{}",
+                            printable(&difference.key),
+                            difference.version_id,
+                            difference.kind.name(),
+                            difference.message
+                        ));
+                    },
+                );
             }
             let Some(next) = page.next else {
                 return Ok(totals);
@@ -190,39 +213,21 @@ impl Destination<'_> {
                 totals.describe(),
                 self.arn
             );
-            if totals.pages.is_multiple_of(STEPS_PER_NOTICE) {
+            if totals.pages.is_multiple_of(PAGES_PER_NOTICE) {
                 console::notice(format_args!("{place}"));
             }
+            console::status(format_args!("{} so far", totals.describe()));
             page =
                 with_repetitions(|| self.page(&next)).map_err(|error| Fatal::new(place, error))?;
         }
     }
 
-    /// Begins a repair, and waits for its end.
-    fn repair(&self) -> Result<(), Fatal> {
+    fn begin_repair(&self) -> Result<(), Fatal> {
         // The pass would wait without an end for a destination that is away.
         self.page("")?;
         let route = format!("/repair?destination={}", encoded(self.arn));
         self.client
-            .call("POST", &path(self.bucket, &route), Vec::new())?;
-        console::notice(format_args!(
-            "{}: the repair has begun. It goes on if this command is interrupted.",
-            self.arn
-        ));
-        for look in 1_u64.. {
-            std::thread::sleep(LOOK_EVERY);
-            let rules = with_repetitions(|| rules(self.client, self.bucket))?;
-            let is_open = |rule: &&Rule| {
-                rule.destination == self.arn
-                    && rule.pass.as_ref().is_some_and(|pass| pass.ended.is_none())
-            };
-            let Some(rule) = rules.iter().find(is_open) else {
-                break;
-            };
-            if look.is_multiple_of(STEPS_PER_NOTICE) {
-                console::notice(format_args!("{}", rule.line()));
-            }
-        }
-        Ok(())
+            .call("POST", &path(self.bucket, &route), Vec::new())
+            .map(drop)
     }
 }
