@@ -3,13 +3,15 @@
 use cairn_model::typed;
 use clap::{Parser, Subcommand};
 
+use super::{SizeArgs, WaitArgs};
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum TargetCommand {
     /// Add a replication target, or replace the settings of an existing target. The credentials come from
     /// `CAIRN_TARGET_ACCESS_KEY` and `CAIRN_TARGET_SECRET_KEY`
     Add(NewTargetArgs),
     /// List the replication targets
-    List,
+    List(SizeArgs),
     /// Remove a target that no replication rule uses
     Remove {
         /// Target name
@@ -57,6 +59,8 @@ pub(crate) enum ReplicationCommand {
     Show {
         /// Show only the rules of this bucket
         bucket: Option<String>,
+        #[command(flatten)]
+        sizes: SizeArgs,
     },
     /// List the versions that failed to replicate, with the reasons
     Failures {
@@ -67,35 +71,45 @@ pub(crate) enum ReplicationCommand {
     Retry {
         /// Source bucket name
         bucket: String,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Replicate objects that existed before their rule was created. Objects already in the destination are skipped
     CopyExisting {
         /// Source bucket name
         bucket: String,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Compare a bucket with its destinations and list the versions that differ. Exits with 1 if there are differences
-    Verify {
-        /// Source bucket name
-        bucket: String,
-        /// Send missing versions first, unless they would hide a version in the destination. Nothing is deleted
-        #[arg(long)]
-        repair: bool,
-        /// Verify only the destination with this ARN
-        #[arg(long, value_name = "ARN")]
-        destination: Option<String>,
-        /// Resume an interrupted comparison from the token that it printed
-        #[arg(
-            long,
-            value_name = "TOKEN",
-            requires = "destination",
-            conflicts_with = "repair"
-        )]
-        after: Option<String>,
-    },
+    Verify(VerifyReplicationArgs),
     /// Manage the access keys that other stores use to replicate to this store. Objects written with these keys are
     /// stored as replicas
     #[command(subcommand)]
     Key(ReplicatingKeyCommand),
+}
+
+#[derive(Debug, Parser)]
+#[command(mut_arg("no_wait", |arg| arg.requires("repair").help("Start the repair and return without comparing")))]
+pub(crate) struct VerifyReplicationArgs {
+    /// Source bucket name
+    pub(crate) bucket: String,
+    /// Send missing versions first, unless they would hide a version in the destination. Nothing is deleted
+    #[arg(long)]
+    pub(crate) repair: bool,
+    /// Verify only the destination with this ARN
+    #[arg(long, value_name = "ARN")]
+    pub(crate) destination: Option<String>,
+    /// Resume an interrupted comparison from the token that it printed
+    #[arg(
+        long,
+        value_name = "TOKEN",
+        requires = "destination",
+        conflicts_with = "repair"
+    )]
+    pub(crate) after: Option<String>,
+    #[command(flatten)]
+    pub(crate) waiting: WaitArgs,
 }
 
 #[derive(Debug, Subcommand)]
