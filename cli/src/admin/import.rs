@@ -1,43 +1,51 @@
 //! `cairn admin import`.
 
+use cairn_api::imports::{OtherBuckets, OtherStore};
+use cairn_api::jobs::{Job, NewJob};
 use cairn_node::text;
 use serde_json::{Value, json};
 
 use super::{Client, import_all, jobs};
-use crate::args::{ImportArgs, MissingKeys};
+use crate::args::{ImportArgs, MissingKeys, Waiting};
 use crate::{Fatal, console};
 
 /// What the refusal of an import begins with if KMS keys are missing.
 const MISSING_KEY: &str = "KMS.NotFoundException: ";
+
+/// The jobs of one command, which read from the same store.
+pub(super) struct Importer<'a> {
+    pub(super) client: &'a Client,
+    pub(super) args: &'a ImportArgs,
+    source: OtherStore,
+}
 
 /// Submits a job for each bucket, and follows them one after the other. They work at the same time.
 pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
     if args.to.is_some() && args.buckets.len() > 1 {
         return Err(Fatal::new("--to", "it can name only one bucket"));
     }
-    let access_key = key("CAIRN_SOURCE_ACCESS_KEY")?;
-    let secret_key = key("CAIRN_SOURCE_SECRET_KEY")?;
+    let source = OtherStore {
+        from: args.from.clone(),
+        region: args.region.clone(),
+        thumbprints: args.thumbprints.clone(),
+        access_key: key("CAIRN_SOURCE_ACCESS_KEY")?,
+        secret_key: key("CAIRN_SOURCE_SECRET_KEY")?,
+    };
+    let importer = Importer {
+        client,
+        args,
+        source,
+    };
     if args.scope.all || args.scope.compare {
-        return import_all::run(client, args, access_key, secret_key);
+        return import_all::run(&importer);
     }
     let mut names = Vec::new();
     for bucket in &args.buckets {
-        let specification = json!({
-            "from": args.from,
-            "bucket": bucket,
-            "to": args.to.as_ref().unwrap_or(bucket),
-            "prefix": args.prefix,
-            "live": args.live,
-            "region": args.region,
-            "thumbprints": args.thumbprints,
-            "access_key": access_key,
-            "secret_key": secret_key,
-        });
-        let name = submit(client, args.missing_keys, args.share, specification)?;
-        console::line(format_args!("{name}\t{bucket}"));
-        names.push(name);
+        let job = importer.import(bucket)?;
+        importer.announce(&job, bucket);
+        names.push(job.name);
     }
-    if args.detach {
+    if !importer.waits() {
         return Ok(());
     }
     // All buckets are followed to their end, even if one of them is incomplete.
@@ -48,41 +56,95 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
     ends.into_iter().collect()
 }
 
-/// Submits an import. If KMS keys are missing here, and the user has not said what to do, they are offered.
-pub(super) fn submit(
-    client: &Client,
-    chosen: Option<MissingKeys>,
-    share: Option<u32>,
-    mut specification: Value,
-) -> Result<String, Fatal> {
-    let mut submit = |missing_keys: &str| {
-        if let Some(fields) = specification.as_object_mut() {
-            fields.insert("missing_keys".to_owned(), missing_keys.into());
-        }
-        let document = json!({ "kind": "import", "share": share, "specification": specification });
-        jobs::submit_document(client, &document)
-    };
-    if let Some(chosen) = chosen {
-        return submit(chosen.name());
+impl Importer<'_> {
+    pub(super) fn waits(&self) -> bool {
+        self.args.waiting.waits(Waiting::Wait)
     }
-    let refused = match submit("refuse") {
-        Err(refused) => refused,
-        submitted => return submitted,
-    };
-    let text = refused.to_string();
-    let Some(missing) = text.strip_prefix(MISSING_KEY) else {
-        return Err(refused);
-    };
-    console::notice(missing);
-    match console::confirm("Create them under the same names?") {
-        Some(true) => {}
-        None => console::notice("They are created under the same names."),
-        Some(false) => {
-            let why = "create the keys with `cairn admin kms-key create`, or import without them: --missing-keys skip";
-            return Err(Fatal::new("import", why));
+
+    /// Prints the name of a job. With `--json`, the job is the result only if the command does not wait.
+    pub(super) fn announce(&self, job: &Job, bucket: &str) {
+        console::line(format_args!("{}\t{bucket}", job.name));
+        if console::is_json() && !self.waits() {
+            console::json(job);
         }
     }
-    submit(MissingKeys::Create.name())
+
+    /// Returns the names of the wanted buckets in the other store.
+    pub(super) fn buckets(&self) -> Result<Vec<String>, Fatal> {
+        if !self.args.scope.all {
+            return Ok(self.args.buckets.clone());
+        }
+        let OtherBuckets { buckets } =
+            self.client
+                .submit("POST", "/v1/import/buckets", &self.source)?;
+        if buckets.is_empty() {
+            return Err(Fatal::new(
+                &self.args.from,
+                "it shows no buckets to this key",
+            ));
+        }
+        Ok(buckets)
+    }
+
+    /// Returns the name that a bucket of the other store has here.
+    pub(super) fn destination<'b>(&'b self, bucket: &'b str) -> &'b str {
+        self.args.to.as_deref().unwrap_or(bucket)
+    }
+
+    fn specification(&self, bucket: &str, missing_keys: &str) -> Value {
+        json!({
+            "from": self.source.from,
+            "bucket": bucket,
+            "to": self.destination(bucket),
+            "prefix": self.args.prefix,
+            "live": self.args.live,
+            "region": self.source.region,
+            "thumbprints": self.source.thumbprints,
+            "access_key": self.source.access_key,
+            "secret_key": self.source.secret_key,
+            "missing_keys": missing_keys,
+        })
+    }
+
+    fn submit(&self, kind: &str, bucket: &str, missing_keys: &str) -> Result<Job, Fatal> {
+        let job = NewJob {
+            kind: kind.to_owned(),
+            specification: self.specification(bucket, missing_keys),
+            share: self.args.share,
+            ..NewJob::default()
+        };
+        self.client.submit("POST", "/v1/jobs", &job)
+    }
+
+    /// Submits a comparison.
+    pub(super) fn compare(&self, bucket: &str) -> Result<Job, Fatal> {
+        self.submit("compare", bucket, MissingKeys::Skip.name())
+    }
+
+    /// Submits an import. If KMS keys are missing here, and the user has not said what to do, they are offered.
+    pub(super) fn import(&self, bucket: &str) -> Result<Job, Fatal> {
+        if let Some(chosen) = self.args.missing_keys {
+            return self.submit("import", bucket, chosen.name());
+        }
+        let refused = match self.submit("import", bucket, "refuse") {
+            Err(refused) => refused,
+            submitted => return submitted,
+        };
+        let text = refused.to_string();
+        let Some(missing) = text.strip_prefix(MISSING_KEY) else {
+            return Err(refused);
+        };
+        console::notice(missing);
+        match console::confirm("Create them under the same names?") {
+            Some(true) => {}
+            None => console::notice("They are created under the same names."),
+            Some(false) => {
+                let why = "create the keys with `cairn admin kms-key create`, or import without them: --missing-keys skip";
+                return Err(Fatal::new("import", why));
+            }
+        }
+        self.submit("import", bucket, MissingKeys::Create.name())
+    }
 }
 
 pub(super) fn key(variable: &str) -> Result<String, Fatal> {

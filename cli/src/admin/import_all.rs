@@ -13,15 +13,13 @@ mod page;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use cairn_api::jobs::{Job, JobList};
+use serde_json::Value;
 
 use self::failures::Differences;
 use self::page::{Outcome, Page};
-use super::{Client, import, jobs};
-use crate::args::ImportArgs;
+use super::import::Importer;
+use super::usage::{self, encoded};
 use crate::{Fatal, console};
 
 /// The buckets that are copied or compared at the same time. A gateway works on as many jobs.
@@ -32,42 +30,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const SHOWN_EVERY: u32 = 20;
 /// How often in a row the server may fail to answer.
 const MISSES_MAX: u32 = 240;
-
-#[derive(Debug, Deserialize)]
-struct Buckets {
-    buckets: Vec<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Usages {
-    usages: Vec<Usage>,
-    next: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Usage {
-    name: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Jobs {
-    jobs: Vec<Job>,
-}
-
-/// A job, as far as it matters here.
-#[derive(Clone, Debug, Default, Deserialize)]
-struct Job {
-    name: String,
-    kind: String,
-    status: String,
-    specification: Value,
-    ended: Option<String>,
-    objects: u64,
-    bytes: u64,
-    skipped: u64,
-    failures: u64,
-    problem: Option<String>,
-}
 
 /// What happens to a bucket now.
 #[derive(Debug)]
@@ -88,71 +50,23 @@ struct Bucket {
 
 /// The other store, and what was asked for.
 struct Move<'a> {
-    client: &'a Client,
-    args: &'a ImportArgs,
-    access_key: String,
-    secret_key: String,
+    importer: &'a Importer<'a>,
     /// Jobs of an earlier run that have not ended.
     earlier: Vec<Job>,
 }
 
-fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, Fatal> {
-    read(&client.call("GET", path, Vec::new())?)
-}
-
-fn read<T: DeserializeOwned>(answer: &str) -> Result<T, Fatal> {
-    serde_json::from_str(answer).map_err(|error| Fatal::new("the answer", error))
-}
-
-fn encoded(text: &str) -> String {
-    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
-}
-
 impl Move<'_> {
-    /// Returns the names of the buckets in the other store.
-    fn buckets(&self) -> Result<Vec<String>, Fatal> {
-        if !self.args.scope.all {
-            return Ok(self.args.buckets.clone());
-        }
-        let other = json!({
-            "from": self.args.from,
-            "region": self.args.region,
-            "thumbprints": self.args.thumbprints,
-            "access_key": self.access_key,
-            "secret_key": self.secret_key,
-        });
-        let body = other.to_string().into_bytes();
-        let answer = self.client.call("POST", "/v1/import/buckets", body)?;
-        let Buckets { buckets } = read(&answer)?;
-        if buckets.is_empty() {
-            Err(Fatal::new(
-                &self.args.from,
-                "it shows no buckets to this key",
-            ))
-        } else {
-            Ok(buckets)
-        }
-    }
-
     /// Returns the buckets that only this store has.
     fn only_here(&self, buckets: &[Bucket]) -> Result<Vec<String>, Fatal> {
         let known = buckets.iter().map(|bucket| bucket.outcome.to.as_str());
         let known: BTreeSet<&str> = known.collect();
-        let (mut found, mut after) = (Vec::new(), String::new());
-        loop {
-            let path = format!("/v1/buckets?after={}", encoded(&after));
-            let page: Usages = get(self.client, &path)?;
-            let names = page.usages.into_iter().map(|usage| usage.name);
-            found.extend(names.filter(|name| !known.contains(name.as_str())));
-            match page.next {
-                Some(next) => after = next,
-                None => return Ok(found),
-            }
-        }
+        let mut names = usage::bucket_names(self.importer.client)?;
+        names.retain(|name| !known.contains(name.as_str()));
+        Ok(names)
     }
 
     /// Submits the next job of a bucket, unless an earlier run of this command has.
-    fn submit(&self, bucket: &Bucket) -> Result<String, Fatal> {
+    fn submit(&self, bucket: &Bucket) -> Result<Job, Fatal> {
         let (from, to) = (&bucket.outcome.from, &bucket.outcome.to);
         let is_same = |job: &&Job| {
             let is = |name: &str, value: &str| {
@@ -162,39 +76,50 @@ impl Move<'_> {
             let is_of_use = job.kind == "import" || job.failures == 0;
             job.kind == bucket.kind
                 && is_of_use
-                && is("from", &self.args.from)
+                && is("from", &self.importer.args.from)
                 && is("bucket", from)
                 && is("to", to)
-                && is("prefix", &self.args.prefix)
+                && is("prefix", &self.importer.args.prefix)
         };
         if let Some(job) = self.earlier.iter().find(is_same) {
-            return Ok(job.name.clone());
+            Ok(job.clone())
+        } else if bucket.kind == "import" {
+            self.importer.import(from)
+        } else {
+            self.importer.compare(from)
         }
-        let specification = json!({
-            "from": self.args.from,
-            "bucket": from,
-            "to": to,
-            "prefix": self.args.prefix,
-            "region": self.args.region,
-            "thumbprints": self.args.thumbprints,
-            "access_key": self.access_key,
-            "secret_key": self.secret_key,
-        });
-        let share = self.args.share;
-        if bucket.kind == "import" {
-            return import::submit(self.client, self.args.missing_keys, share, specification);
+    }
+
+    /// Submits the first job of each bucket, and leaves them to the servers.
+    fn leave(&self, buckets: &[Bucket]) -> Result<(), Fatal> {
+        let mut refused = 0;
+        for bucket in buckets {
+            let from = &bucket.outcome.from;
+            match self.submit(bucket) {
+                Ok(job) => self.importer.announce(&job, from),
+                Err(error) => {
+                    console::notice(format_args!("{from}: {error}"));
+                    refused += 1;
+                }
+            }
         }
-        let document =
-            json!({ "kind": bucket.kind, "share": share, "specification": specification });
-        jobs::submit_document(self.client, &document)
+        console::notice(
+            "Repeat the command without --no-wait to follow the jobs and to get the comparison.",
+        );
+        if refused == 0 {
+            return Ok(());
+        }
+        Err(Fatal::new(
+            &self.importer.args.from,
+            format_args!("buckets without a job: {refused}"),
+        ))
     }
 
     fn begin(&self, bucket: &mut Bucket) {
         bucket.stage = match self.submit(bucket) {
-            Ok(name) => {
-                let from = &bucket.outcome.from;
-                console::line(format_args!("{name}\t{from}"));
-                Stage::Working(name)
+            Ok(job) => {
+                self.importer.announce(&job, &bucket.outcome.from);
+                Stage::Working(job.name)
             }
             Err(error) => {
                 bucket.outcome.problems.push(error.to_string());
@@ -208,7 +133,7 @@ impl Move<'_> {
         let mut differences = Differences::default();
         if job.failures > 0 {
             let path = format!("/v1/jobs/{}/failures", encoded(&job.name));
-            differences = Differences::read(self.client.download(&path)?)?;
+            differences = Differences::read(self.importer.client.download(&path)?)?;
         }
         let outcome = &mut bucket.outcome;
         if job.status != "done" {
@@ -219,6 +144,8 @@ impl Move<'_> {
         if job.kind == "import" {
             outcome.copied = job.objects;
             outcome.copied_bytes = job.bytes;
+            outcome.replaced = job.replaced;
+            outcome.deleted = job.deleted;
             outcome.refused = differences;
             bucket.kind = "compare";
             bucket.stage = Stage::Waiting;
@@ -246,7 +173,8 @@ impl Move<'_> {
                 }
                 if let Stage::Working(name) = &bucket.stage {
                     working += 1;
-                    let looked = get::<Job>(self.client, &format!("/v1/jobs/{}", encoded(name)));
+                    let path = format!("/v1/jobs/{}", encoded(name));
+                    let looked = self.importer.client.fetch::<Job>(&path);
                     let looked = looked.and_then(|job| match job.ended {
                         Some(_) => self.end(bucket, &job),
                         None => {
@@ -286,18 +214,11 @@ fn show(job: &Job, bucket: &str) {
 ///
 /// # Errors
 /// Something could not be copied or compared, or differs.
-pub(super) fn run(
-    client: &Client,
-    args: &ImportArgs,
-    access_key: String,
-    secret_key: String,
-) -> Result<(), Fatal> {
-    let Jobs { jobs } = get(client, "/v1/jobs")?;
+pub(super) fn run(importer: &Importer<'_>) -> Result<(), Fatal> {
+    let args = importer.args;
+    let JobList { jobs, .. } = importer.client.fetch("/v1/jobs")?;
     let moving = Move {
-        client,
-        args,
-        access_key,
-        secret_key,
+        importer,
         earlier: jobs.into_iter().filter(|job| job.ended.is_none()).collect(),
     };
     let kind = if args.scope.compare {
@@ -305,16 +226,19 @@ pub(super) fn run(
     } else {
         "import"
     };
-    let buckets = moving.buckets()?.into_iter().map(|from| Bucket {
+    let buckets = importer.buckets()?.into_iter().map(|from| Bucket {
         stage: Stage::Waiting,
         kind,
         outcome: Outcome {
-            to: args.to.clone().unwrap_or_else(|| from.clone()),
+            to: importer.destination(&from).to_owned(),
             from,
             ..Outcome::default()
         },
     });
     let mut buckets: Vec<Bucket> = buckets.collect();
+    if !importer.waits() {
+        return moving.leave(&buckets);
+    }
     moving.follow(&mut buckets)?;
     let only_here = if args.scope.all {
         moving.only_here(&buckets)?
@@ -327,7 +251,8 @@ pub(super) fn run(
         outcomes: buckets.into_iter().map(|bucket| bucket.outcome).collect(),
         only_here,
     };
-    page.lines().iter().for_each(console::line);
+    console::report(&page, |page| page.lines().iter().for_each(console::line));
+    page.displaced().into_iter().for_each(console::notice);
     match page.faults() {
         0 => Ok(()),
         faults => Err(Fatal::new(

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum};
 
-use super::AccountArgs;
 use super::import_all::ScopeArgs;
 use super::parse;
+use super::{AccountArgs, WaitArgs};
 
 #[derive(Debug, Parser)]
 pub(crate) struct ImportArgs {
@@ -46,9 +46,8 @@ pub(crate) struct ImportArgs {
     /// Throttle the import to run for this percentage of the time, leaving capacity for client requests
     #[arg(long, value_name = "PERCENT", value_parser = parse::share)]
     pub(crate) share: Option<u32>,
-    /// Return without waiting. Follow the progress with `cairn admin job show`
-    #[arg(long)]
-    pub(crate) detach: bool,
+    #[command(flatten)]
+    pub(crate) waiting: WaitArgs,
 }
 
 /// What happens if objects need a KMS key that does not exist.
@@ -87,7 +86,8 @@ mod tests {
         let parse = |line: &str| ImportArgs::try_parse_from(line.split(' '));
         let args = parse("import --from http://a --bucket b --bucket c").unwrap();
         assert_eq!(args.buckets, ["b", "c"]);
-        assert_eq!((args.region.as_str(), args.detach), ("us-east-1", false));
+        assert_eq!(args.region, "us-east-1");
+        assert!(parse("import --from http://a --all --detach").is_ok());
         assert!(parse("import --from http://a --all --compare").is_ok());
         assert!(parse("import --from http://a --all --missing-keys skip").is_ok());
         for wrong in [
@@ -96,7 +96,7 @@ mod tests {
             "import --from a --bucket b --share 0",
             "import --from a --all --bucket b",
             "import --from a --all --live",
-            "import --from a --bucket b --compare --detach",
+            "import --from a --bucket b --wait --no-wait",
             "import --from a --all --compare --missing-keys skip",
         ] {
             assert!(parse(wrong).is_err(), "{wrong}");

@@ -5,9 +5,9 @@ use clap::Args;
 #[derive(Debug, Args)]
 pub(crate) struct ScopeArgs {
     /// Copy all buckets with their settings, then compare every version and show the remaining steps
-    #[arg(long, conflicts_with_all = ["buckets", "to", "prefix", "live", "detach"])]
+    #[arg(long, conflicts_with_all = ["buckets", "to", "prefix", "live"])]
     pub(crate) all: bool,
     /// Compare the objects in both stores and show the differences, without copying anything
-    #[arg(long, conflicts_with_all = ["live", "detach"])]
+    #[arg(long, conflicts_with = "live")]
     pub(crate) compare: bool,
 }

@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read};
 
 use percent_encoding::percent_decode_str;
+use serde::Serialize;
 
 use crate::Fatal;
 
@@ -10,7 +11,7 @@ use crate::Fatal;
 const KEPT: usize = 1_000;
 
 /// An object or a setting for which a job has failed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Difference {
     /// The key, or a question mark and the name of a setting.
     pub(super) key: String,
@@ -46,7 +47,7 @@ impl Difference {
 }
 
 /// The first failures of a job, and the settings among all of them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Differences {
     pub(super) objects: Vec<Difference>,
     pub(super) settings: Vec<Difference>,

@@ -1,5 +1,7 @@
 //! The page that an import of all buckets ends with.
 
+use serde::Serialize;
+
 use super::failures::{Difference, Differences};
 
 /// The number of differences that are shown, and of those that each bucket shows.
@@ -17,13 +19,16 @@ const BY_HAND: [&str; 6] = [
 ];
 
 /// What became of a bucket.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize)]
 pub(super) struct Outcome {
     /// The name in the other store.
     pub(super) from: String,
     pub(super) to: String,
     pub(super) copied: u64,
     pub(super) copied_bytes: u64,
+    /// The objects that the import has replaced and deleted, if the server counts them.
+    pub(super) replaced: Option<u64>,
+    pub(super) deleted: Option<u64>,
     /// What the import has left out.
     pub(super) refused: Differences,
     pub(super) is_compared: bool,
@@ -63,11 +68,12 @@ impl Outcome {
 }
 
 /// The whole result.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 pub(super) struct Page<'a> {
     pub(super) from: &'a str,
     /// Whether the buckets were copied before they were compared.
     pub(super) has_copied: bool,
+    #[serde(rename = "buckets")]
     pub(super) outcomes: Vec<Outcome>,
     /// The buckets that the other store does not have.
     pub(super) only_here: Vec<String>,
@@ -78,6 +84,16 @@ impl Page<'_> {
     pub(super) fn faults(&self) -> usize {
         let faults = self.outcomes.iter().map(Outcome::faults);
         faults.fold(0, usize::saturating_add)
+    }
+
+    /// Says what the imports have done to objects that were here before.
+    pub(super) fn displaced(&self) -> Option<String> {
+        let counts = self
+            .outcomes
+            .iter()
+            .filter_map(|one| one.replaced.zip(one.deleted));
+        let (replaced, deleted) = counts.reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))?;
+        Some(format!("{replaced} objects replaced, {deleted} deleted"))
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
