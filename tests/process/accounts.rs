@@ -99,3 +99,43 @@ fn an_administrator_uses_the_command_line_with_temporary_credentials() {
     assert!(refused.contains("cairn.admin:ControlAccounts"), "{refused}");
     server.stop();
 }
+
+#[test]
+fn the_commands_of_accounts_print_json() {
+    let site = Site::new(1);
+    let server = site.start();
+    // A command, a pointer into its only document, and the value there.
+    for (command, pointer, expected) in [
+        (
+            "user add alice --access-key alicekey --secret-key alicesecret",
+            "/secret_key",
+            "alicesecret",
+        ),
+        ("user add bob --account alice", "/user", "bob"),
+        ("user list --account alice", "/Users/0/UserName", "bob"),
+        (
+            "key list --account alice --user bob",
+            "/AccessKeyMetadata/0/Status",
+            "Active",
+        ),
+        ("group add staff --account alice", "/action", "added"),
+        ("user quota alice --bytes 1KiB", "/quota/bytes", "1024"),
+        ("user usage alice", "/name", "alice"),
+        ("limit set alice --requests 7", "/requests_per_second", "7"),
+        ("limit show alice", "/limits/0/requests_per_second", "7"),
+        ("kms-key create photos", "/status", "enabled"),
+        ("kms-key disable photos", "/status", "disabled"),
+        ("target list", "/targets", "[]"),
+        ("replication", "/rules", "[]"),
+        ("receipts list", "/logs", "[]"),
+        ("witness show", "/key", "null"),
+        ("user remove alice", "/name", "alice"),
+    ] {
+        let words: Vec<&str> = command.split(' ').collect();
+        let output = must_run(server.admin(&words).arg("--json"));
+        let document: serde_json::Value = serde_json::from_str(&output).expect(command);
+        let found = document.pointer(pointer).expect(&output).to_string();
+        assert_eq!(found.trim_matches('"'), expected, "{command}");
+    }
+    server.stop();
+}

@@ -2,7 +2,6 @@
 
 use cairn_tests::backups::backup;
 use cairn_tests::damage;
-use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random::Random;
 use cairn_tests::tools::{must_fail, must_run};
 use cairn_world::sim::seeded_bytes;
@@ -27,12 +26,16 @@ fn lost_data_is_healed_from_a_replica_or_a_backup_and_the_rest_is_named() {
     };
     put(pair.here(), "saved", content(0));
     write(pair.here(), &encrypted("saved-encrypted", 1));
-    must_run(&mut pair.source.admin(&["bucket", "compression", BUCKET, "on"]));
-    eventually("the bucket is compressed", HANG_LIMIT, || {
-        let said = must_run(&mut pair.source.admin(&["bucket", "compression", BUCKET]));
-        let is_done = !said.contains("\t0 B compressed") && !said.contains("still looking");
-        is_done.then_some(()).ok_or(said)
-    });
+    must_run(
+        &mut pair
+            .source
+            .admin(&["bucket", "compression", BUCKET, "on", "--wait"]),
+    );
+    let said = must_run(&mut pair.source.admin(&["bucket", "compression", BUCKET]));
+    assert!(
+        !said.contains("\t0 B compressed") && !said.contains("still looking"),
+        "{said}"
+    );
     must_run(&mut pair.source.admin(&["bucket", "compression", BUCKET, "off"]));
     must_run(backup(&pair.source, "create").arg(sites[0].home().join("backups")));
     put(pair.here(), "nowhere", content(4));

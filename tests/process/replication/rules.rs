@@ -85,8 +85,15 @@ fn existing_objects_are_copied_once_with_exact_numbers() {
     assert_eq!(versions(pair.there()).len(), 1);
     assert_eq!(status(pair.here(), "0"), "");
 
-    must_run(&mut pair.source.admin(&["replication", "copy-existing", BUCKET]));
-    wait_for(pair.here(), "the pass ends", Numbers::has_ended_pass);
+    let ended = must_run(&mut pair.source.admin(&[
+        "replication",
+        "copy-existing",
+        BUCKET,
+        "--wait",
+        "--json",
+    ]));
+    let ended: serde_json::Value = serde_json::from_str(&ended).unwrap();
+    assert!(ended["rules"][0]["pass"]["ended"].is_string(), "{ended}");
     let numbers = pair.assert_all_arrives();
     assert_eq!((numbers.copied_versions, numbers.copied_bytes), (62, 610));
     let pass = numbers.pass.expect("a pass");

@@ -30,7 +30,13 @@ fn lost_replicas_are_found_and_sent_again_unless_they_would_hide_something() {
     lose("twice");
     let refusal = must_fail(&mut verify());
     assert!(refusal.contains("1 equal, 2 different"), "{refusal}");
-    must_run(verify().arg("--repair"));
+    must_run(verify().args(["--repair", "--no-wait"]));
+    let summary = must_run(verify().args(["--repair", "--json"]));
+    let summary: serde_json::Value = serde_json::from_str(&summary).unwrap();
+    assert_eq!(
+        (&summary["type"], &summary["equal"]),
+        (&"summary".into(), &3.into())
+    );
     assert_eq!(assert_equal(pair.here(), pair.there()), 3);
 
     // A change of the tags notices a loss too.

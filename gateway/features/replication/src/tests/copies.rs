@@ -102,3 +102,20 @@ async fn no_key_is_sent_during_the_pause_that_the_destination_asks_for() {
     assert_eq!(fixture.there().requests, 0);
     assert_eq!(fixture.caught_up().await.copied_versions, 2);
 }
+
+#[tokio::test]
+async fn a_request_is_open_until_its_work_can_be_seen() {
+    let fixture = Fixture::new().await;
+    fixture.write("k", "a").await;
+    fixture.put_rule(json!({"Prefix": ""})).await.unwrap();
+    let bucket = fixture.bucket().await;
+    for ask in [Ask::CopyExisting, Ask::Retry] {
+        fixture.replicator.ask(bucket, ask).await.unwrap();
+        let asked = fixture.replicator.report(bucket).await.unwrap();
+        assert_eq!(asked[0].has_open_request, Some(true), "{ask:?}");
+        let served = fixture
+            .until(|rule| rule.has_open_request == Some(false))
+            .await;
+        assert!(served.pass.is_some(), "{ask:?}");
+    }
+}
