@@ -148,7 +148,7 @@ impl<'a> Import<'a> {
             }
         }
         if !user.is_active() {
-            self.disable(&name, access_key)?;
+            self.disable_user(&name, access_key)?;
         }
         Ok(())
     }
@@ -165,6 +165,14 @@ impl<'a> Import<'a> {
 
     fn disable(&self, user: &str, access_key: &str) -> Result<(), Fatal> {
         let status = json!({ "UserName": user, "AccessKeyId": access_key, "Status": "Inactive" });
+        self.account.call("UpdateAccessKey", &status).map(drop)
+    }
+
+    /// As `disable`, but `mc admin user enable` activates the key again.
+    fn disable_user(&self, user: &str, access_key: &str) -> Result<(), Fatal> {
+        let status = json!({
+            "UserName": user, "AccessKeyId": access_key, "Status": "Inactive", "DisableUser": "true",
+        });
         self.account.call("UpdateAccessKey", &status).map(drop)
     }
 
@@ -304,14 +312,13 @@ impl<'a> Import<'a> {
             Event::Added { kind, name: &shown }.print();
         }
         let parent = self.export.users.get(&account.parent);
-        if !account.is_active() || parent.is_some_and(|parent| !parent.is_active()) {
-            self.disable(&name, access_key)?;
-        }
         if !account.is_active() {
-            // Otherwise it would be enabled together with its user.
+            self.disable(&name, access_key)?;
             let tag = json!([{ "Key": DISABLED_TAG, "Value": "true" }]);
             let tagged = json!({ "UserName": name, "Tags": tag });
             self.account.call("TagUser", &tagged)?;
+        } else if parent.is_some_and(|parent| !parent.is_active()) {
+            self.disable_user(&name, access_key)?;
         }
         if let Some(time) = &end {
             Event::Expires { access_key, time }.print();

@@ -145,9 +145,21 @@ pub(super) fn update(ask: &Ask<'_>) -> Result<Task, QueryError> {
         Ok("Inactive") => Some(true),
         Ok(_) => return Err(QueryError::validation("Status must be Active or Inactive.")),
     };
+    // AWS has no disabled users, so it lacks this parameter.
+    let disables_user = match (ask.get("DisableUser").as_deref(), is_inactive) {
+        (None | Some("false"), _) => false,
+        (Some("true"), Some(true)) => true,
+        (Some(_), _) => {
+            let message = "DisableUser is true or false, and true needs the Status Inactive.";
+            return Err(QueryError::validation(message));
+        }
+    };
     Ok(Task::silent(Target::User(who.clone()), move |all| {
         if has_expiration {
             all.set_key_expiry(&who, &access_key, expires)?;
+        }
+        if disables_user {
+            return all.disable_keys(&who);
         }
         is_inactive.map_or(Ok(()), |off| all.set_key_status(&who, &access_key, off))
     }))

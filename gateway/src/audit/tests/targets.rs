@@ -65,10 +65,7 @@ async fn enabling_a_user_activates_only_the_keys_that_disabling_has_deactivated(
                 stage.iam("UpdateAccessKey", deactivate.clone()).await;
                 continue;
             }
-            let path = format!("/minio/admin/v3/set-user-status?accessKey=anna&status={step}");
-            let alice = stage.site.signer("alice");
-            let got = stage.send(&alice, (Method::PUT, &path), &MC, "").await;
-            assert_eq!(got.status, 200, "{}", got.text());
+            assert_eq!(set_status_of_anna(&stage, step).await, 200);
         }
         let listed = stage
             .iam("ListAccessKeys", json!({ "UserName": "anna" }))
@@ -78,6 +75,47 @@ async fn enabling_a_user_activates_only_the_keys_that_disabling_has_deactivated(
         let active: Vec<_> = active.map(|key| key["AccessKeyId"].clone()).collect();
         assert_eq!(active, [json!(kept)], "{steps:?}");
     }
+}
+
+async fn set_status_of_anna(stage: &Stage, status: &str) -> u16 {
+    let path = format!("/minio/admin/v3/set-user-status?accessKey=anna&status={status}");
+    let alice = stage.site.signer("alice");
+    let got = stage.send(&alice, (Method::PUT, &path), &MC, "").await;
+    got.status.as_u16()
+}
+
+async fn status_of_anna(stage: &Stage) -> Value {
+    let request = (Method::GET, "/minio/admin/v3/user-info?accessKey=anna");
+    let alice = stage.site.signer("alice");
+    let got = stage.send(&alice, request, &MC, "").await;
+    serde_json::from_str::<Value>(&got.text()).unwrap()["status"].clone()
+}
+
+#[tokio::test]
+async fn enabling_a_user_never_activates_its_only_key_after_a_leak() {
+    for (disable_user, code, status) in [("false", 400, "disabled"), ("true", 200, "enabled")] {
+        let stage = Stage::with_objects(&[]).await;
+        let key = stage.anna().await.access_key;
+        let deactivate = json!({
+            "UserName": "anna", "AccessKeyId": key, "Status": "Inactive", "DisableUser": disable_user,
+        });
+        stage.iam("UpdateAccessKey", deactivate).await;
+        assert_eq!(set_status_of_anna(&stage, "disabled").await, 200);
+        assert_eq!(set_status_of_anna(&stage, "enabled").await, code);
+        assert_eq!(status_of_anna(&stage).await, status);
+    }
+}
+
+#[tokio::test]
+async fn a_user_whose_only_key_has_expired_is_not_shown_as_enabled() {
+    let stage = Stage::with_objects(&[]).await;
+    let key = stage.anna().await.access_key;
+    let end = Timestamp::from_millis(stage.site.clock.wall() + 60_000);
+    let change = json!({ "UserName": "anna", "AccessKeyId": key, "Expiration": end.to_iso8601() });
+    stage.iam("UpdateAccessKey", change).await;
+    assert_eq!(status_of_anna(&stage).await, "enabled");
+    stage.site.clock.advance(Duration::from_secs(61));
+    assert_eq!(status_of_anna(&stage).await, "expired");
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_identity::iam::documents::{PolicySet, UserDocument};
+use cairn_identity::iam::documents::{KeyDocument, PolicySet, UserDocument};
 use cairn_identity::iam::{Directory, IamError, Managed, Stamp, Target, Who};
 use http::StatusCode;
 use serde::Deserialize;
@@ -64,11 +64,18 @@ pub(super) fn all_of(all: &Directory) -> impl Iterator<Item = &Arc<UserDocument>
 }
 
 /// Returns whether a user can sign in.
-fn status(user: &UserDocument) -> &'static str {
-    if user.keys.iter().any(|key| !key.is_inactive) {
+fn status(user: &UserDocument, now_ms: u64) -> &'static str {
+    let mut active = user.keys.iter().filter(|key| !key.is_inactive).peekable();
+    if active.peek().is_none() {
+        "disabled"
+    } else if active.any(|key| {
+        user.expiry_of(&key.id)
+            .is_none_or(|end| end.millis() > now_ms)
+    }) {
         "enabled"
     } else {
-        "disabled"
+        // The service accounts of such a user keep working, unlike those of a disabled user.
+        "expired"
     }
 }
 
@@ -82,12 +89,12 @@ pub(super) fn policy_names(all: &Directory, policies: &PolicySet) -> Vec<String>
         .collect()
 }
 
-fn show(all: &Directory, user: &UserDocument) -> Value {
+fn show(all: &Directory, user: &UserDocument, now_ms: u64) -> Value {
     let groups = all.groups_of(user);
     let groups: Vec<&str> = groups.iter().map(|group| group.name.as_str()).collect();
     json!({
         "policyName": policy_names(all, &user.policies).join(","),
-        "status": status(user),
+        "status": status(user, now_ms),
         "memberOf": groups,
     })
 }
@@ -95,7 +102,8 @@ fn show(all: &Directory, user: &UserDocument) -> Value {
 /// `GET list-users`
 pub(super) async fn list(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     let all = ask.directory().await?;
-    let users = all_of(&all).map(|user| (user.name.clone(), show(&all, user)));
+    let now_ms = ask.service.clock.wall();
+    let users = all_of(&all).map(|user| (user.name.clone(), show(&all, user, now_ms)));
     Ok(Reply::Sealed(users.collect()))
 }
 
@@ -104,7 +112,7 @@ pub(super) async fn info(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     let name = ask.need("accessKey")?;
     let all = ask.directory().await?;
     let user = find(&all, name)?;
-    Ok(Reply::Plain(show(&all, &user)))
+    Ok(Reply::Plain(show(&all, &user, ask.service.clock.wall())))
 }
 
 /// Gives a user an access key, or another secret key for the one that it has.
@@ -188,7 +196,7 @@ enum StatusChange {
     Disable,
     /// Activates the keys that were deactivated with the user. A key that was deactivated by itself may have leaked.
     Enable,
-    /// Enables a user whose keys have no mark, because IAM or an older release has deactivated them.
+    /// Enables a user whose keys have no mark, because an older release has deactivated them.
     EnableUnmarked,
 }
 
@@ -224,6 +232,7 @@ fn set_status(all: &mut Directory, name: &str, change: StatusChange) -> Result<(
     user.keys
         .iter()
         .filter(|key| activates_all || key.follows_user)
+        .filter(|key| !user.deactivated_keys.contains(&key.id))
         .try_for_each(|key| all.set_key_status(&who, &key.id, false))
 }
 
@@ -236,8 +245,17 @@ pub(super) async fn change_status(ask: &Ask<'_>) -> Result<Reply, AdminError> {
         let message = format!("The user {} has no access key.", user.name);
         return Err(AdminError::invalid(message));
     }
+    let may_have_leaked =
+        |key: &KeyDocument| key.is_inactive && user.deactivated_keys.contains(&key.id);
     let change = if is_inactive {
         StatusChange::Disable
+    } else if user.keys.iter().all(may_have_leaked) {
+        let message = format!(
+            "The user {} stays disabled, because each of its access keys was deactivated by itself and may have leaked. \
+             Give the user a new key, or run `cairn admin key activate`.",
+            user.name
+        );
+        return Err(AdminError::invalid(message));
     } else if user.is_disabled() && !user.keys.iter().any(|key| key.follows_user) {
         StatusChange::EnableUnmarked
     } else {

@@ -295,6 +295,7 @@ impl Change<'_> {
 
 fn without_keys(user: &UserDocument) -> UserDocument {
     let mut user = user.clone();
+    user.deactivated_keys.clear();
     for key in std::mem::take(&mut user.keys) {
         user.forget_expiry(&key.id);
     }

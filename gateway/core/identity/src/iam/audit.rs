@@ -36,8 +36,9 @@ const MEMBERS: [(&str, &str); 10] = [
     ("/client_ids", "client-id"),
 ];
 /// Fields that change with others, or that [`MEMBERS`] describes completely.
-const IMPLIED: [&str; 7] = [
+const IMPLIED: [&str; 8] = [
     "client_ids",
+    "deactivated_keys",
     "default_version",
     "groups",
     "last_version",

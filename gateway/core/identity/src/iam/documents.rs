@@ -114,6 +114,10 @@ pub struct UserDocument {
     pub groups: Vec<String>,
     /// The access keys.
     pub keys: Vec<KeyDocument>,
+    /// The access keys that were deactivated by themselves, and so may have leaked. Enabling the user does not activate them.
+    /// The list is apart from `keys`, so that it survives if another site disables the user at the same time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deactivated_keys: Vec<String>,
     /// The owner, if this is a service account.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<ParentUser>,

@@ -115,7 +115,7 @@ impl Directory {
             .map(drop)
     }
 
-    /// Activates or deactivates an access key.
+    /// Activates or deactivates one access key. Enabling its user does not undo a deactivation.
     ///
     /// # Errors
     /// `NoSuchEntity`.
@@ -125,16 +125,12 @@ impl Directory {
         access_key: &str,
         is_inactive: bool,
     ) -> Result<(), IamError> {
-        let mut keys = self.edit_user(who)?.keys.iter_mut();
-        let key = keys.find(|key| key.id == access_key);
-        let key = key.ok_or_else(|| no_key(access_key))?;
-        key.follows_user = false;
-        if key.is_inactive != is_inactive {
-            key.is_inactive = is_inactive;
-            self.key_changes.push(KeyChange::SetStatus {
-                access_key: access_key.to_owned(),
-                is_inactive,
-            });
+        self.switch_key(who, access_key, is_inactive)?.follows_user = false;
+        let deactivated = &mut self.edit_user(who)?.deactivated_keys;
+        if !is_inactive {
+            deactivated.retain(|id| id != access_key);
+        } else if !deactivated.iter().any(|id| id == access_key) {
+            deactivated.push(access_key.to_owned());
         }
         Ok(())
     }
@@ -146,13 +142,30 @@ impl Directory {
     pub fn disable_keys(&mut self, who: &Who) -> Result<(), IamError> {
         let before = self.user(who)?;
         for key in before.keys.iter().filter(|key| !key.is_inactive) {
-            self.set_key_status(who, &key.id, true)?;
-            let keys = self.edit_user(who)?.keys.iter_mut();
-            for changed in keys.filter(|changed| changed.id == key.id) {
-                changed.follows_user = true;
-            }
+            self.switch_key(who, &key.id, true)?.follows_user = true;
         }
         Ok(())
+    }
+
+    fn switch_key(
+        &mut self,
+        who: &Who,
+        access_key: &str,
+        is_inactive: bool,
+    ) -> Result<&mut KeyDocument, IamError> {
+        let before = self.user(who)?;
+        let mut keys = before.keys.iter();
+        if keys.any(|key| key.id == access_key && key.is_inactive != is_inactive) {
+            self.key_changes.push(KeyChange::SetStatus {
+                access_key: access_key.to_owned(),
+                is_inactive,
+            });
+        }
+        let mut keys = self.edit_user(who)?.keys.iter_mut();
+        let key = keys.find(|key| key.id == access_key);
+        let key = key.ok_or_else(|| no_key(access_key))?;
+        key.is_inactive = is_inactive;
+        Ok(key)
     }
 
     /// Deletes an access key.
@@ -164,6 +177,7 @@ impl Directory {
         let place = user.keys.iter().position(|key| key.id == access_key);
         user.keys.remove(place.ok_or_else(|| no_key(access_key))?);
         user.forget_expiry(access_key);
+        user.deactivated_keys.retain(|id| id != access_key);
         self.key_changes.push(KeyChange::Remove {
             access_key: access_key.to_owned(),
         });
