@@ -258,6 +258,7 @@ impl Gateway {
     pub fn watch_health(&self, node: NodeId, board: Arc<HealthBoard>) {
         self.inner.node.get_or_init(|| node);
         self.inner.exchange.belong_to(node.0);
+        board.watch(&self.inner.service.identities.ldap_health);
         self.inner.service.health.get_or_init(|| board);
     }
 

@@ -25,6 +25,8 @@ pub enum FaultKind {
     Clock,
     /// Something that the process needs is exhausted, such as file descriptors.
     Resource,
+    /// The LDAP directory cannot be used.
+    Ldap,
     /// A directory with metadata is full, slow or has failed.
     MetadataDisk,
     /// A directory with shards is full, slow or has failed.
@@ -40,6 +42,7 @@ impl FaultKind {
         match self {
             Self::Clock => "clock",
             Self::Resource => "resource",
+            Self::Ldap => "ldap",
             Self::MetadataDisk => "metadata-disk",
             Self::ShardDisk => "shard-disk",
             Self::Link => "link",

@@ -73,6 +73,7 @@ const FAULTS = {
   link: 'Broken link',
   clock: 'Wrong clock',
   resource: 'Exhausted resource',
+  ldap: 'LDAP directory unusable',
 }
 
 const ofFault = (fault, cluster) => {

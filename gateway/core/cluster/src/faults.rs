@@ -12,7 +12,7 @@ pub struct FaultInfo {
     pub node: u64,
     /// Its address. It is empty for a gateway and for a single server.
     pub address: String,
-    /// `clock`, `resource`, `metadata-disk`, `shard-disk` or `link`. Later releases may report other kinds.
+    /// `clock`, `resource`, `ldap`, `metadata-disk`, `shard-disk` or `link`. Later releases may report other kinds.
     pub kind: String,
     /// The directory, the peer or the resource.
     pub part: String,
@@ -51,7 +51,7 @@ impl FaultInfo {
             Some(member) => format!("{}: ", member.address),
         };
         let subject = match fault.kind.as_str() {
-            "clock" | "resource" => fault.part.clone(),
+            "clock" | "resource" | "ldap" => fault.part.clone(),
             "link" if member.is_some_and(has_address) => "incoming calls".to_owned(),
             "link" if members.iter().any(has_address) => format!("link to {}", fault.part),
             // An address that is not committed yet can be that of the process or of a peer.

@@ -12,6 +12,7 @@
 
 mod attempts;
 mod dn;
+mod health;
 mod member;
 mod owners;
 mod server;
@@ -28,6 +29,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use self::attempts::FailedAttempts;
 pub use self::dn::Dn;
+pub use self::health::LdapHealth;
 pub use self::member::Member;
 pub(crate) use self::member::lacks_groups;
 pub use self::server::{EntryKind, LdapConnection, LdapFailure, LdapServer, UserEntry};
@@ -55,6 +57,7 @@ pub struct Ldap {
     sessions: Mutex<SessionOwners>,
     /// The entries that this process has found, which shows that its settings can find them.
     seen: Mutex<BTreeSet<Dn>>,
+    health: Arc<LdapHealth>,
 }
 
 /// Returns whether a text can be a login name. Filters escape wildcards anyway, but no real name has one.
@@ -86,7 +89,9 @@ impl Ldap {
             let slot = slot.map_err(|closed| LdapFailure::unreachable(closed.to_string()))?;
             Ok((slot, self.server.connect().await?))
         };
-        self.within(tuning::LDAP_CONNECT_TIMEOUT, opening).await
+        let opened = self.within(tuning::LDAP_CONNECT_TIMEOUT, opening).await;
+        self.health.note_connection(opened.as_ref().err());
+        opened
     }
 
     async fn member(
@@ -171,6 +176,7 @@ impl Identities {
             failed: Mutex::default(),
             sessions: Mutex::default(),
             seen: Mutex::default(),
+            health: Arc::clone(&self.ldap_health),
         });
     }
 

@@ -95,6 +95,8 @@ pub struct Identities {
     limits: KnownLimits,
     /// The LDAP directory, if this gateway has one.
     ldap: OnceLock<ldap::Ldap>,
+    /// The source of its faults.
+    pub ldap_health: Arc<ldap::LdapHealth>,
 }
 
 impl Identities {
@@ -126,6 +128,7 @@ impl Identities {
             site_keys: KnownSiteKeys::default(),
             limits: KnownLimits::default(),
             ldap: OnceLock::new(),
+            ldap_health: Arc::default(),
         }
     }
 

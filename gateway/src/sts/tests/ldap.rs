@@ -228,6 +228,22 @@ async fn an_unreachable_directory_is_a_clear_error_and_no_failed_attempt() {
 }
 
 #[tokio::test]
+async fn a_directory_that_is_offline_is_a_fault_even_if_nobody_uses_it() {
+    let (site, ldap) = with_team().await;
+    let board = std::sync::Arc::<cairn_world::HealthBoard>::default();
+    site.gateway
+        .watch_health(cairn_model::NodeId(1), board.clone());
+    let identities = &site.gateway.inner.service.identities;
+    ldap.edit(|entries| entries.condition = Condition::RefusesConnections);
+    identities.check_ldap_owners().await.unwrap_err();
+    let problem = board.faults().remove(0).problem;
+    assert!(problem.contains("cannot be reached"), "{problem}");
+    ldap.edit(|entries| entries.condition = Condition::Working);
+    identities.check_ldap_owners().await.unwrap();
+    assert_eq!(board.faults(), []);
+}
+
+#[tokio::test]
 async fn a_deny_by_group_holds_in_any_letter_case_and_for_hundreds_of_groups() {
     let (site, ldap) = with_team().await;
     let interns =

@@ -216,13 +216,18 @@ impl Identities {
     /// Checks the owners of personal keys regularly, for as long as the future is polled.
     #[boxed]
     pub async fn keep_ldap_owners(&self, tasks: &TaskBoard) {
-        if self.ldap().is_none() {
+        let Some(ldap) = self.ldap() else {
             return;
-        }
+        };
         let task = tasks.task("ldap-key-owners");
         let mut pause = tuning::LDAP_FIRST_CHECK;
         loop {
-            self.clock.sleep(pause).await;
+            let early = pause.min(tuning::LDAP_CHECK_AGAIN);
+            self.clock.sleep(early).await;
+            // A sign-in may have failed since the last check, and the fault must not outlast its cause for long.
+            if !ldap.health.is_unreachable() && pause > early {
+                self.clock.sleep(pause.saturating_sub(early)).await;
+            }
             task.begin();
             let checked = self.check_ldap_owners().await;
             task.end_with(&checked);
@@ -250,14 +255,22 @@ impl Identities {
         };
         let all = self.root_directory().await;
         let all = all.map_err(|error| error.to_string())?;
-        let (mut outcome, mut doubtful, mut kept) = (Ok(()), Vec::new(), None);
+        let outcome = self.check_owners_in(ldap, &all).await;
+        ldap.health.note_check(outcome.as_ref().err());
+        outcome
+    }
+
+    async fn check_owners_in(&self, ldap: &Ldap, all: &Directory) -> Result<(), String> {
+        // The connection is opened even if there are no owners, so that the status shows a directory that is offline.
+        let mut kept = Some(ldap.open().await.map_err(|failure| failure.to_string())?);
+        let (mut outcome, mut doubtful) = (Ok(()), Vec::new());
         let of_sessions = lock(&ldap.sessions).current(self.clock.monotonic());
-        for (dn, owner) in owners(&all, of_sessions, self.clock.wall()) {
+        for (dn, owner) in owners(all, of_sessions, self.clock.wall()) {
             let (slot, mut connection) = match kept.take() {
                 Some(open) => open,
                 None => ldap.open().await.map_err(|failure| failure.to_string())?,
             };
-            let examining = ldap.examine(connection.as_mut(), &all, &dn, &owner);
+            let examining = ldap.examine(connection.as_mut(), all, &dn, &owner);
             let examined = ldap.within(tuning::LDAP_SEARCH_TIMEOUT, examining).await;
             match examined {
                 Ok(finding) => {
