@@ -14,7 +14,11 @@ pub(crate) const ACCOUNT_TRIES: u32 = 16;
 
 /// How long a promotion waits for the other sites. Their state is stored every five seconds, and the command line waits for 30.
 pub(crate) const PROMOTION_TIMEOUT: Duration = Duration::from_secs(24);
-/// How often it reads their state meanwhile.
+/// After this time, no request waits for a mark any more.
+pub(crate) const PROMOTION_ABANDONED_MS: u64 = 60_000;
+/// The maximum number of marks that wait at the same time. They are stored in one record.
+pub(crate) const PROMOTIONS_PENDING: usize = 64;
+/// How often a promotion reads the state of the other sites.
 pub(crate) const PROMOTION_LOOK: Duration = Duration::from_millis(250);
 
 /// How old the recorded use of an access key is when it is recorded again.

@@ -92,9 +92,11 @@ pub(crate) struct LineState {
     pub(crate) stuck: Option<String>,
     /// When a request for a batch has last failed, or 0.
     pub(crate) failed_ms: u64,
-    /// Whether the peer has said at the last contact that the changes of this site do not arrive. Promotions of administrators
-    /// read this, `received_ms` and `clock_offset_ms`.
-    pub(crate) is_unheard: bool,
+    /// The marks of this site that were pending at the peer at the last contact. Promotions of administrators read this,
+    /// `promotions_ms`, `received_ms` and `clock_offset_ms`.
+    pub(crate) promotions: Vec<String>,
+    /// When this list has last changed.
+    pub(crate) promotions_ms: u64,
     /// Whether the peer was not ready for clients at the last contact.
     pub(crate) is_unready: bool,
     /// Otherwise, since when it had been ready, by the clock of this site. 0 if its release does not tell that.
@@ -148,7 +150,10 @@ impl LineState {
             .cast_signed();
         self.clock_offset_ms = least.max(most.min(0));
         self.contact_ms = now_ms;
-        self.is_unheard = notes.is_some_and(|notes| notes.is_receiver_unheard);
+        let promotions = notes.map_or(&[][..], |notes| &notes.promotions);
+        if self.promotions != promotions {
+            (self.promotions, self.promotions_ms) = (promotions.to_vec(), now_ms);
+        }
         let ready_for_ms = notes.and_then(|notes| notes.ready_for_ms);
         self.is_unready = ready_for_ms == Some(0);
         self.ready_since_ms = ready_for_ms.map_or(0, |span| sent_ms.saturating_sub(span));

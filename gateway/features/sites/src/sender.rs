@@ -298,6 +298,7 @@ impl PeerServer {
             ready_for_ms: Some(ready_for_ms),
             unreadable_chunks: line.unreadable_here,
             is_receiver_unheard: line.problem.is_some() || line.is_silent(service.clock.wall()),
+            promotions: service.identities.pending_promotions(receiver).await?,
             ..failover::notes(service, members, &keys).await?
         };
         batch::seal(

@@ -11,6 +11,7 @@
 //!          ├─ all of their groups and policies            a Deny can limit an administrator
 //!          ├─ their service accounts and personal keys
 //!          └─ the providers that such a role trusts
+//!   the same for the records that a promotion has marked
 //!   the root user, and providers that map claims          always, because they get any later policy
 //! ```
 //!
@@ -33,10 +34,10 @@ use super::builtin;
 use super::directory::{Directory, Kept, KeyChange};
 use super::dn_mappings::DnMapping;
 use super::documents::{
-    GroupDocument, Holder, ManagedPolicy, PolicySet, ProviderDocument, ROOT_ID, Record,
-    RoleDocument, UserDocument,
+    Grant, GroupDocument, Holder, ManagedPolicy, ProviderDocument, ROOT_ID, Record, RoleDocument,
+    UserDocument,
 };
-use super::promotions::Grants;
+use super::promotions::{Grants, Promoted};
 use crate::users::ROOT;
 use crate::{Identities, Origin, User};
 
@@ -55,11 +56,25 @@ fn limits(document: &str) -> bool {
     })
 }
 
+/// Returns the managed policies that allow an operator action, as other records refer to them.
+fn granting_policies(directory: &Directory) -> BTreeSet<String> {
+    let built_in = builtin::ALL.iter().filter(|policy| grants(policy.document));
+    let own = ManagedPolicy::all(directory).values();
+    let own = own.filter(|policy| policy.versions.iter().any(|one| grants(&one.document)));
+    let own = own.map(|policy| policy.id.clone());
+    built_in.map(builtin::BuiltIn::arn).chain(own).collect()
+}
+
+/// Returns the grants of the root account.
+pub(super) fn grants_in(directory: &Directory) -> Grants {
+    Grants::of(directory, &granting_policies(directory))
+}
+
 /// The protected records of the root account.
 #[derive(Debug)]
 struct Protected<'d> {
     directory: &'d Directory,
-    /// The managed policies that allow an operator action, as other records refer to them.
+    /// The managed policies that allow an operator action or are marked, as other records refer to them.
     granting: BTreeSet<String>,
     /// The noun and the name of each record, by its kind and ID.
     records: BTreeMap<(u32, &'d str), (&'static str, &'d str)>,
@@ -67,15 +82,22 @@ struct Protected<'d> {
 
 impl<'d> Protected<'d> {
     fn of(directory: &'d Directory) -> Self {
-        let built_in = builtin::ALL.iter().filter(|policy| grants(policy.document));
         let mut protected = Self {
             directory,
-            granting: built_in.map(builtin::BuiltIn::arn).collect(),
+            granting: granting_policies(directory),
             records: BTreeMap::new(),
         };
+        for Grant { kind, record, .. } in directory.marks().iter().map(|mark| &mark.grant) {
+            // This site may lack the record. Otherwise the entry is replaced below.
+            protected
+                .records
+                .insert((*kind, record), ("record", record));
+            if *kind == ManagedPolicy::KIND {
+                protected.granting.insert(record.clone());
+            }
+        }
         for policy in ManagedPolicy::all(directory).values() {
-            if policy.versions.iter().any(|one| grants(&one.document)) {
-                protected.granting.insert(policy.id.clone());
+            if protected.granting.contains(&policy.id) {
                 protected.add(policy.as_ref());
             }
         }
@@ -103,17 +125,20 @@ impl<'d> Protected<'d> {
         }
     }
 
-    fn is_granting(&self, policies: &PolicySet) -> bool {
-        policies
-            .attached
-            .iter()
-            .any(|one| self.granting.contains(one))
+    fn is_granting<T: Holder>(&self, holder: &T) -> bool {
+        let policies = holder.policies();
+        let mut marked = self.directory.marks().iter().map(|mark| &mark.grant);
+        marked.any(|grant| grant.kind == T::KIND && grant.record == holder.id())
+            || policies
+                .attached
+                .iter()
+                .any(|one| self.granting.contains(one))
             || policies.inline.values().any(|text| grants(text))
     }
 
     fn granting_holders<T: Kept + Holder>(&self) -> Vec<&'d T> {
         let all = T::all(self.directory).values().map(Arc::as_ref);
-        all.filter(|one| self.is_granting(one.policies())).collect()
+        all.filter(|one| self.is_granting(*one)).collect()
     }
 
     fn add_users(&mut self) {
@@ -127,7 +152,7 @@ impl<'d> Protected<'d> {
         let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
         for user in users.values().map(Arc::as_ref) {
             let is_member = user.groups.iter().any(|id| granting_groups.contains(id));
-            if is_member || self.is_granting(&user.policies) {
+            if is_member || self.is_granting(user) {
                 ids.insert(user.id.as_str());
                 names.insert(user.name.as_str());
                 self.add_with_policies(user);
@@ -168,7 +193,8 @@ impl<'d> Protected<'d> {
     fn add_dn_mappings(&mut self) {
         let directory = self.directory;
         let granting = self.granting_holders::<DnMapping>();
-        if granting.is_empty() {
+        let mut marks = directory.marks().iter();
+        if granting.is_empty() && !marks.any(|mark| DnMapping::has_id(&mark.grant.record)) {
             return;
         }
         for mapping in &granting {
@@ -284,13 +310,6 @@ impl Change<'_> {
         let mut after = self.after.records.keys();
         after.any(|key| !self.before.records.contains_key(key))
     }
-
-    /// Describes the first record that the change [promotes](super::promotions).
-    fn first_promoted(&self) -> Option<String> {
-        let [before, after] =
-            [&self.before, &self.after].map(|one| Grants::of(one.directory, &one.granting));
-        after.first_promoted(&before, self.before.directory)
-    }
 }
 
 fn without_keys(user: &UserDocument) -> UserDocument {
@@ -304,7 +323,7 @@ fn without_keys(user: &UserDocument) -> UserDocument {
 
 impl Identities {
     /// Authorizes a change of the root account as far as it concerns administrators. `records` are the changed records.
-    /// Describes a record that the change promotes, if there is one.
+    /// Returns the grants that make the change a [promotion](super::promotions).
     #[boxed]
     pub(super) async fn guard_administrators(
         &self,
@@ -312,7 +331,7 @@ impl Identities {
         before: &Directory,
         after: &Directory,
         records: &[AccountRecord],
-    ) -> Result<Option<String>, S3Error> {
+    ) -> Result<Vec<Promoted>, S3Error> {
         let change = Change {
             before: Protected::of(before),
             after: Protected::of(after),
@@ -326,7 +345,7 @@ impl Identities {
             );
             return Err(S3Error::because(Code::AccessDenied, message));
         }
-        let promoted = change.first_promoted();
+        let promoted = grants_in(after).promoted(&grants_in(before), before, records);
         if !change.protects_more() {
             return Ok(promoted);
         }
@@ -382,5 +401,54 @@ impl Identities {
         }
         let known = self.account(ROOT).await?;
         Ok(known.is_some_and(|known| !Protected::of(&known.directory).records.is_empty()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::iam::documents::PromotionMark;
+
+    #[test]
+    fn a_mark_protects_all_that_its_grant_will_protect() {
+        fn add<T: Kept>(all: &mut Directory, id: &str, mut document: serde_json::Value) {
+            (document["id"], document["name"]) = (id.into(), id.into());
+            all.add::<T>(serde_json::from_value(document).unwrap())
+                .unwrap();
+        }
+        let mut unmarked = Directory::default();
+        add::<ManagedPolicy>(&mut unmarked, "policy", json!({}));
+        add::<GroupDocument>(
+            &mut unmarked,
+            "group",
+            json!({ "policies": { "attached": ["policy"] } }),
+        );
+        add::<UserDocument>(&mut unmarked, "user", json!({ "groups": ["group"] }));
+        add::<UserDocument>(
+            &mut unmarked,
+            "service",
+            json!({ "parent": { "id": "owner:user" } }),
+        );
+        add::<UserDocument>(&mut unmarked, "other", json!({}));
+        assert!(Protected::of(&unmarked).records.is_empty());
+        for (kind, record) in [
+            (ManagedPolicy::KIND, "policy"),
+            (GroupDocument::KIND, "group"),
+            (UserDocument::KIND, "user"),
+        ] {
+            let mut all = unmarked.clone();
+            let grant = json!({ "grant": { "kind": kind, "record": record } });
+            let mark: PromotionMark = serde_json::from_value(grant).unwrap();
+            all.edit_root().promotions.push(mark);
+            let protected = Protected::of(&all);
+            let is_protected = |id| protected.find(UserDocument::KIND, id).is_some();
+            assert_eq!(
+                ["user", "service", "other"].map(is_protected),
+                [true, true, false],
+                "{record}"
+            );
+        }
     }
 }

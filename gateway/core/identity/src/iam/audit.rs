@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::directory::{Directory, Kept, KeyChange};
 use super::dn_mappings::DnMapping;
 use super::documents::{
-    GroupDocument, ManagedPolicy, ProviderDocument, Record, RoleDocument, UserDocument,
+    GroupDocument, ManagedPolicy, ProviderDocument, ROOT_ID, Record, RoleDocument, UserDocument,
 };
 use super::request::{Request, Target as Named};
 use super::service_accounts::OWNER;
@@ -73,7 +73,10 @@ impl Difference<'_> {
             .map(|record| ((record.kind, record.name.as_str()), record))
             .collect();
         let expiries = records.iter().flat_map(|record| self.expiries(record));
-        let records = records.iter().map(|record| {
+        let records = records
+            .iter()
+            .filter(|record| !self.has_only_new_marks(record));
+        let records = records.map(|record| {
             let before = old.get(&(record.kind, record.name.as_str()));
             let before = before.and_then(|before| parse(before));
             self.record(record, before.as_ref(), parse(record).as_ref())
@@ -89,6 +92,23 @@ impl Difference<'_> {
         };
         let all = records.chain(keys).chain(expiries);
         all.map(of_account).collect()
+    }
+
+    /// Returns whether a record has changed only in the marks of promotions, which the caller has not asked for.
+    fn has_only_new_marks(&self, record: &AccountRecord) -> bool {
+        let without_marks = |all: &Directory| {
+            let root = UserDocument::all(all).get(ROOT_ID);
+            UserDocument {
+                id: String::new(),
+                promotions: Vec::new(),
+                ..root
+                    .map(|root| UserDocument::clone(root))
+                    .unwrap_or_default()
+            }
+        };
+        (record.kind, record.name.as_str()) == (UserDocument::KIND, ROOT_ID)
+            && self.old.marks() != self.new.marks()
+            && without_marks(self.old) == without_marks(self.new)
     }
 
     /// Describes the access keys of a user whose expiry has changed. The record has it only as an inline policy.

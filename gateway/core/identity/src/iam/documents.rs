@@ -130,6 +130,35 @@ pub struct UserDocument {
     /// The persons whose earlier sign-ins no longer count. Only the root user of the account `root` has any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub revoked_subjects: Vec<String>,
+    /// The promotions that another site may not have yet. Only the root user of the account `root` has any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub promotions: Vec<PromotionMark>,
+}
+
+/// Protects a record like that of an administrator, from before it gets operator actions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PromotionMark {
+    /// The unique ID.
+    pub id: String,
+    /// The member number of the site that promotes.
+    pub site: u32,
+    /// When the promotion began, in milliseconds since 1970.
+    pub begun_ms: u64,
+    /// The announced grant.
+    pub grant: Grant,
+}
+
+/// One way in which a record leads to operator actions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Grant {
+    /// The kind of the record.
+    pub kind: u32,
+    /// The ID of the record.
+    pub record: String,
+    /// The policy or the group that gives the actions. Policies and providers have none.
+    pub source: String,
 }
 
 /// The owner of a service account.

@@ -26,6 +26,7 @@ use super::identity::unreadable;
 use super::keys::no_key;
 use super::length::length_after;
 use super::names::Stamp;
+use super::promotions::{Confirmation, PendingMarks};
 use super::request::{Account, Request, Target};
 use super::users::Who;
 use crate::caller::{Identity, Limited, Origin, account_of_user};
@@ -40,6 +41,17 @@ pub(crate) struct Known {
     length: usize,
     /// Whether two records may have one name, because they come from different sites.
     has_namesakes: bool,
+}
+
+impl Known {
+    /// Returns the records that differ in a changed copy of the directory.
+    pub(super) fn changes_in(
+        &self,
+        changed: &Directory,
+    ) -> Result<Vec<wire::AccountRecord>, S3Error> {
+        let records = changed.changes_since(&self.directory);
+        records.map_err(|error| unreadable("a changed record", &error))
+    }
 }
 
 /// What a query for the identity of a user has found.
@@ -57,6 +69,7 @@ pub(crate) struct KnownAccounts {
     reading: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
     /// Held while changes are stored. Without it, many changes at the same time would refuse each other.
     turn: tokio::sync::Mutex<()>,
+    pub(super) pending_marks: PendingMarks,
 }
 
 impl KnownAccounts {
@@ -142,18 +155,9 @@ impl Identities {
         if managed.is_some() {
             asked.target = Target::User(Who::Root);
         }
-        let (mut turn, mut has_awaited_sites) = (None, false);
+        let (mut turn, mut confirmed) = (None, Confirmation::default());
         for _ in 0..tuning::ACCOUNT_TRIES {
-            let mut known = self.account(id).await?;
-            if known.as_ref().is_some_and(|known| known.has_namesakes) {
-                // A site that accepts no writes must still answer reads.
-                if let Err(error) = self.rename_namesakes(id).await {
-                    tracing::warn!(account = id, ?error, "two records still have one name");
-                }
-                known = self.account(id).await?;
-            }
-            let known = known.ok_or_else(|| IamError::missing("account", id))?;
-            let known = self.with_stored_keys(id, known).await?;
+            let known = self.account_to_change(id).await?;
             self.authorize_iam(origin, account, &asked, &known.directory)?;
             let mut changed = known.directory.clone();
             changed.creator = Creator::of(&origin.user, id);
@@ -165,18 +169,24 @@ impl Identities {
             } else {
                 operation(&mut changed)?
             };
-            let records = changed.changes_since(&known.directory);
-            let records = records.map_err(|error| unreadable("a changed record", &error))?;
+            let mut records = known.changes_in(&changed)?;
             if records.is_empty() && changed.key_changes.is_empty() {
                 return Ok(outcome);
             }
             if id == crate::users::ROOT {
+                if self.remove_abandoned_marks(&known).await? {
+                    continue;
+                }
                 let guard = self.guard_administrators(origin, &known.directory, &changed, &records);
-                if let Some(promoted) = guard.await?.filter(|_| !has_awaited_sites) {
-                    // Revocations must not wait behind this change. What arrives meanwhile changes the revision.
+                let promoted = guard.await?;
+                if !confirmed.covers(&promoted, &known.directory) {
+                    // Revocations must not wait behind this change.
                     turn = None;
-                    self.await_sites(&promoted).await?;
-                    has_awaited_sites = true;
+                    confirmed = self.announce(&known, promoted).await?;
+                    continue;
+                }
+                if confirmed.remove_finished(&known.directory, &mut changed) {
+                    records = known.changes_in(&changed)?;
                 }
             }
             if turn.is_none() {
@@ -192,6 +202,21 @@ impl Identities {
         Err(S3Error::new(Code::OperationAborted).into())
     }
 
+    /// Returns the records of an account with unique names, and with the keys that have rows.
+    #[boxed]
+    async fn account_to_change(&self, id: &str) -> Result<Arc<Known>, IamError> {
+        let mut known = self.account(id).await?;
+        if known.as_ref().is_some_and(|known| known.has_namesakes) {
+            // A site that accepts no writes must still answer reads.
+            if let Err(error) = self.rename_namesakes(id).await {
+                tracing::warn!(account = id, ?error, "two records still have one name");
+            }
+            known = self.account(id).await?;
+        }
+        let known = known.ok_or_else(|| IamError::missing("account", id))?;
+        Ok(self.with_stored_keys(id, known).await?)
+    }
+
     /// Renames the users, groups, roles and policies of an account whose name another site has given to another one.
     ///
     /// # Errors
@@ -203,8 +228,7 @@ impl Identities {
         {
             let mut changed = known.directory.clone();
             changed.rename_namesake();
-            let records = changed.changes_since(&known.directory);
-            let records = records.map_err(|error| unreadable("a changed record", &error))?;
+            let records = known.changes_in(&changed)?;
             if records.is_empty() {
                 break;
             }

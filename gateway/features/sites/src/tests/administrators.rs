@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_fakes::keyspace::site::ProgressKey;
 use cairn_identity::iam::documents::{GroupDocument, UserDocument};
-use cairn_identity::iam::{Account, Directory, IamError, Request, Target};
+use cairn_identity::iam::{Account, Directory, IamError, Kept as _, Request, Target};
 use cairn_wire::sites::{Inspect, Join};
 
 use crate::fixture::{NetworkState, TestSite, TwoSites, long_body, pass};
@@ -146,6 +146,10 @@ async fn a_promotion_needs_both_directions_of_the_link_and_a_demotion_needs_none
             all.detach::<UserDocument>("anna", ADMINISTRATOR)
         });
         demoted.await.unwrap();
+        assert!(
+            !identities.has_administrators().await.unwrap(),
+            "a mark is left"
+        );
     }
 }
 
@@ -178,4 +182,85 @@ async fn a_clock_that_is_behind_does_not_hold_up_a_promotion() {
     sites.east.gateway.clock.advance(Duration::from_secs(40));
     pass(15).await;
     promote(&sites.east).await.unwrap();
+}
+
+/// Returns the IDs of the records that have a mark at a site.
+async fn marked(site: &TestSite) -> Vec<String> {
+    let all = site
+        .gateway
+        .service
+        .identities
+        .root_directory()
+        .await
+        .unwrap();
+    let root = UserDocument::all(&all).get("root");
+    let marks = root.into_iter().flat_map(|root| &root.promotions);
+    marks.map(|mark| mark.grant.record.clone()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_record_is_protected_at_the_other_site_whenever_the_link_breaks() {
+    let mut promotions = 0;
+    for second in 0..14 {
+        let sites = sites_with_anna().await;
+        let promotion = async {
+            let outcome = promote(&sites.east).await;
+            sites.network.set(NetworkState::Cut);
+            outcome
+        };
+        let cut = async {
+            pass(second).await;
+            sites.network.set(NetworkState::Cut);
+        };
+        let (outcome, ()) = tokio::join!(promotion, cut);
+        pass(90).await;
+        // A change at the other site must not take the mark for abandoned.
+        let attached = change(&sites.west, |all| {
+            all.attach::<UserDocument>("anna", READER)
+        });
+        attached.await.unwrap();
+        let west = &sites.west.gateway.service.identities;
+        if outcome.is_ok() {
+            promotions += 1;
+            assert!(west.has_administrators().await.unwrap(), "{second}");
+        } else {
+            sites.network.set(NetworkState::Up);
+            pass(20).await;
+            assert!(!west.has_administrators().await.unwrap(), "{second}");
+        }
+    }
+    assert!((1..14).contains(&promotions), "{promotions}");
+}
+
+const READER: &str = "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess";
+
+#[tokio::test(start_paused = true)]
+async fn marks_go_once_their_grant_has_arrived_or_their_request_has_ended() {
+    let sites = sites_with_anna().await;
+    tokio::select! {
+        outcome = promote(&sites.east) => panic!("{outcome:?}"),
+        () = pass(1) => {}
+    }
+    pass(70).await;
+    assert_eq!(marked(&sites.west).await, ["AIDA1"]);
+    let attached = change(&sites.east, |all| {
+        all.attach::<UserDocument>("anna", READER)
+    });
+    attached.await.unwrap();
+    pass(5).await;
+    assert!(marked(&sites.west).await.is_empty());
+
+    promote(&sites.east).await.unwrap();
+    add_administrators(&sites.east).await.unwrap();
+    pass(10).await;
+    let first = marked(&sites.east).await;
+    change(&sites.east, |all| all.add_to_group("anna", "ops"))
+        .await
+        .unwrap();
+    pass(5).await;
+    assert_eq!(
+        marked(&sites.west).await,
+        first,
+        "the new mark has replaced the first one"
+    );
 }
