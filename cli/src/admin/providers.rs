@@ -110,7 +110,9 @@ fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
     let all = keys(client)?.into_iter();
     let (own, others): (Vec<_>, Vec<_>) = all.partition(|key| key.person.has_subject(subject));
     if own.is_empty()
-        && let Some(key) = others.iter().find(|key| key.person.name == subject)
+        && let Some(key) = others
+            .iter()
+            .find(|key| key.person.name.to_lowercase() == subject.to_lowercase())
     {
         let real = printable(&key.person.subject);
         let why =
@@ -131,7 +133,7 @@ fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
     ended.map_err(|why| Fatal::new("the sessions stay open, and can create new keys", why))?;
     if own.is_empty() {
         console::notice(
-            "No personal key has this subject. Sessions have ended only if it is exactly a claim `sub` or a DN, not a login name. The audit log shows the subject of each sign-in.",
+            "No personal key has this subject. The sessions with this subject, login name or email address have ended. Sessions are not stored, so a misspelt name cannot be detected; the audit log shows each sign-in.",
         );
     } else {
         console::line(format_args!("{}\tsessions ended", printable(subject)));

@@ -47,11 +47,11 @@ fn a_stored_personal_key_finds_its_mapping_and_its_revocation() {
     );
     assert_eq!(all.mapped_policies(&stored).attached, [policy]);
 
-    assert!(!all.is_revoked(DN, stored.confirmed_ms));
+    assert!(!all.is_revoked(&stored));
     load(
         &mut all,
         1,
         &json!({ "id": "root", "revoked_subjects": [REVOCATION] }),
     );
-    assert!(all.is_revoked(DN, stored.confirmed_ms));
+    assert!(all.is_revoked(&stored));
 }

@@ -61,7 +61,7 @@ impl Identities {
     /// Returns the policies of a person, or `None` if the person was revoked, or the settings that admitted the person
     /// no longer apply.
     fn present_policies(&self, all: &Directory, person: &Person) -> Option<Vec<String>> {
-        if all.is_revoked(&person.subject, person.confirmed_ms) {
+        if all.is_revoked(person) {
             return None;
         }
         match person.source() {

@@ -59,7 +59,7 @@ impl Identities {
                 IamError::Other(error) => error.into(),
             })?;
         let all = self.root_directory().await?;
-        if all.is_revoked(&person.subject, person.confirmed_ms) {
+        if all.is_revoked(&person) {
             return Err(StsError::denied(
                 "An administrator has revoked this sign-in. Sign in again in a minute.",
             ));
@@ -101,9 +101,8 @@ impl Identities {
         parameters: &SessionParameters,
     ) -> Result<Option<User>, S3Error> {
         // A later check of the directory is no new sign-in, so the time in the token counts.
-        let since_ms = person.confirmed_ms;
         let known = self.account(ROOT).await?;
-        let known = known.filter(|known| !known.directory.is_revoked(&person.subject, since_ms));
+        let known = known.filter(|known| !known.directory.is_revoked(person));
         let person = &self.latest_of_session(person);
         let limited = known.and_then(|known| self.identity_of_person(&known.directory, person));
         let owners = self.owners().await?;
