@@ -92,6 +92,12 @@ fn print_pruned(pruned: &Pruned, verb: &str) {
         size(pruned.freed_bytes),
         super::counted(pruned.kept, "backup")
     ));
+    if pruned.unreclaimed_bytes > 0 {
+        console::notice(format_args!(
+            "warning: the target is too full to reclaim another {}. Free some space there, or lower --keep, and prune again",
+            size(pruned.unreclaimed_bytes)
+        ));
+    }
     for file in &pruned.damaged_files {
         let file = printable(file);
         console::notice(format_args!("warning: {file} is damaged, and was kept"));

@@ -32,8 +32,10 @@ pub enum ErrorKind {
     Damaged,
     /// The target does not respond. A later attempt may succeed.
     Unavailable,
-    /// The target denies access, is read-only or is full.
+    /// The target denies access, or is read-only.
     Refused,
+    /// The target has no free space, or has reached its quota.
+    Full,
     /// Another backup or a prune has interfered.
     Changed,
     /// The input is invalid.

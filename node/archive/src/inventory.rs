@@ -33,6 +33,12 @@ impl PackSet {
         *self.0.entry(block).or_default() |= 1 << at;
     }
 
+    pub(crate) fn add_all(&mut self, other: &Self) {
+        for (block, bits) in &other.0 {
+            *self.0.entry(*block).or_default() |= bits;
+        }
+    }
+
     pub(crate) fn contains(&self, pack: FileId) -> bool {
         let (block, at) = Block::of(pack);
         self.0.get(&block).is_some_and(|bits| bits >> at & 1 == 1)

@@ -7,6 +7,8 @@
 //!   4  delete   the old index, and then the sparse packs
 //! ```
 //!
+//! If the target is too full for step 3, steps 3 and 4 are repeated with as many sparse packs as fit.
+//!
 //! After every single operation, each backup that still has a manifest is complete. An interruption leaves only unused
 //! files and chunks with two locations, which the next prune removes.
 
@@ -51,6 +53,8 @@ pub struct Pruned {
     pub freed_bytes: u64,
     /// The bytes that were copied into new packs.
     pub repacked_bytes: u64,
+    /// The unused bytes in packs that stay, because the target lacks the free space to copy their used chunks.
+    pub unreclaimed_bytes: u64,
     /// The paths or URLs of some damaged files that the prune has met.
     pub damaged_files: Vec<String>,
 }

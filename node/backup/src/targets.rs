@@ -55,7 +55,7 @@ pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
     let is_directory = matches!(target, Target::Directory(_));
     match error.kind() {
         ErrorKind::NoTarget | ErrorKind::NotEmpty => BackupError::Absent(text),
-        ErrorKind::Refused if is_directory => {
+        ErrorKind::Refused | ErrorKind::Full if is_directory => {
             BackupError::Refused(format!("{text}. {DIRECTORY_ADVICE}"))
         }
         ErrorKind::Unavailable | ErrorKind::Changed => BackupError::Passing(text),
@@ -65,6 +65,7 @@ pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
         | ErrorKind::NewerFormat
         | ErrorKind::OtherHistory
         | ErrorKind::NoBackup
+        | ErrorKind::Full
         | ErrorKind::Refused => BackupError::Refused(text),
     }
 }
@@ -225,6 +226,7 @@ impl OpenTarget for OpenArchive {
             deleted: pruned.removed.len() as u64,
             deleted_ids: named.map(ToString::to_string).collect(),
             freed_bytes: pruned.freed_bytes,
+            unreclaimed_bytes: pruned.unreclaimed_bytes,
             damaged_files: pruned.damaged_files,
         })
     }

@@ -144,6 +144,9 @@ pub struct Pruned {
     pub deleted_ids: Vec<String>,
     /// By how many bytes the target has shrunk.
     pub freed_bytes: u64,
+    /// The unused bytes that stay, because the target lacks the free space to separate them from the used data.
+    #[serde(default)]
+    pub unreclaimed_bytes: u64,
     /// Some of the files that were kept because they are damaged.
     pub damaged_files: Vec<String>,
 }

@@ -100,7 +100,12 @@ impl Bucket {
     }
 
     fn refusal(&self, name: &str, answer: &Answer) -> ArchiveError {
-        let error = self.error(ErrorKind::Refused, name, &describe(answer));
+        let why = describe(answer);
+        // Stores give a quota different statuses, but their codes for it have the same end.
+        if answer.status == StatusCode::INSUFFICIENT_STORAGE || why.contains("QuotaExceeded") {
+            return self.error(ErrorKind::Full, name, &why);
+        }
+        let error = self.error(ErrorKind::Refused, name, &why);
         match answer.status.as_u16() {
             301 | 307 | 400 => error.and("Check the URL and --region"),
             401 | 403 => error.and(

@@ -96,6 +96,7 @@ fn failure(path: &Path, error: &io::Error) -> ArchiveError {
         HostUnreachable | NetworkUnreachable | StaleNetworkFileHandle | TimedOut => {
             ErrorKind::Unavailable
         }
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => ErrorKind::Full,
         _ => ErrorKind::Refused,
     };
     ArchiveError::new(kind, path.display(), error)

@@ -26,7 +26,8 @@ pub(crate) struct State {
     pub(crate) hides_packs: bool,
     pack_listings: u64,
     pub(crate) is_offline: bool,
-    pub(crate) is_full: bool,
+    /// The length of all files above which writes fail.
+    pub(crate) capacity: Option<u64>,
     pub(crate) denies_removal: bool,
 }
 
@@ -115,8 +116,11 @@ impl Files for Memory {
 
     async fn write(&self, name: &str, bytes: Bytes) -> Result<(), ArchiveError> {
         let mut state = self.change()?;
-        if state.is_full {
-            return Err(failure(ErrorKind::Refused));
+        if let Some(capacity) = state.capacity {
+            let used: usize = state.files.values().map(|(file, _)| file.len()).sum();
+            if (used + bytes.len()) as u64 > capacity {
+                return Err(failure(ErrorKind::Full));
+            }
         }
         let change = state.changes;
         state.files.insert(name.to_owned(), (bytes, change));

@@ -15,10 +15,23 @@ use crate::packer::Packer;
 use crate::run::Run;
 use crate::{ArchiveError, ErrorKind};
 
+/// The most rounds of a pass. Each round reads the whole index, and can copy at least half as much again as the last one.
+const ROUNDS_MAX: usize = 32;
+
+/// The sparse packs that are emptied together.
+#[derive(Default)]
+struct Round {
+    packs: PackSet,
+    used_bytes: u64,
+    unused_bytes: u64,
+    /// The unused bytes of the sparse packs that have to wait.
+    deferred_bytes: u64,
+}
+
 /// What a new index has replaced.
 struct Replaced {
     index_files: BTreeSet<FileId>,
-    /// The packs that the new index names. A sparse pack is among them if a chunk in it is unreadable.
+    /// The packs that the new index names. A sparse pack is among them if it has to wait, or if a chunk in it is unreadable.
     referenced: PackSet,
 }
 
@@ -39,17 +52,91 @@ impl Prune {
             });
             self.remove(page).await?;
         }
-        self.result.repacked_bytes += used_bytes;
         if self.mode == PruneMode::DryRun {
+            self.result.repacked_bytes += used_bytes;
             self.result.freed_bytes += sparse_bytes.saturating_sub(used_bytes);
             return Ok(());
         }
-        if !is_outdated {
-            return Ok(());
+        if is_outdated {
+            self.repack(census).await?;
         }
-        let run = Run::new(&self.context, self.result.kept.last().copied(), None);
-        let replaced = self.rewrite(census, &run).await?;
-        self.written += run.written();
+        Ok(())
+    }
+
+    /// Empties the sparse packs in one round, or in several if the target is too full for that.
+    async fn repack(&mut self, census: &Census) -> Result<(), ArchiveError> {
+        let (mut handled, mut budget) = (PackSet::default(), u64::MAX);
+        for _ in 0..ROUNDS_MAX {
+            let round = self.plan_round(census, &handled, budget).await?;
+            if round.used_bytes == 0 && round.deferred_bytes > 0 {
+                break;
+            }
+            let run = Run::new(&self.context, self.result.kept.last().copied(), None);
+            let rewritten = self.rewrite(census, &round.packs, &run).await;
+            self.written += run.written();
+            match rewritten {
+                Ok(replaced) => {
+                    self.remove_replaced(census, &replaced).await?;
+                    self.result.repacked_bytes += round.used_bytes;
+                    if round.deferred_bytes == 0 {
+                        return Ok(());
+                    }
+                    handled.add_all(&round.packs);
+                    budget = budget.saturating_add(round.unused_bytes);
+                }
+                Err(error) if error.kind() == ErrorKind::Full => {
+                    // The originals of these copies are all still there.
+                    for kind in [FileKind::Index, FileKind::Pack] {
+                        let is_copy = |_: &Self, file: FileId| file.run == run.id;
+                        self.remove_selected(kind, is_copy).await?;
+                    }
+                    if round.used_bytes == 0 {
+                        break;
+                    }
+                    budget = run.written().min(round.used_bytes) / 2;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let rest = self.plan_round(census, &handled, 0).await?;
+        self.result.unreclaimed_bytes += rest.deferred_bytes;
+        Ok(())
+    }
+
+    /// Selects sparse packs whose used bytes fit into `budget`. A pack is `handled` once, although it can stay.
+    async fn plan_round(
+        &self,
+        census: &Census,
+        handled: &PackSet,
+        budget: u64,
+    ) -> Result<Round, ArchiveError> {
+        let mut round = Round::default();
+        let mut listing = self.context.list(FileKind::Pack.folder());
+        while let Some(page) = listing.next().await? {
+            for file in page {
+                if let Some(pack) = FileId::of_name(&file.name, FileKind::Pack)
+                    && let Fate::Repack { used } = census.fate(self, pack)
+                    && !handled.contains(pack)
+                {
+                    let (used, unused) = (u64::from(used), u64::from(pack.len - used));
+                    if round.used_bytes + used <= budget {
+                        round.packs.insert(pack);
+                        round.used_bytes += used;
+                        round.unused_bytes += unused;
+                    } else {
+                        round.deferred_bytes += unused;
+                    }
+                }
+            }
+        }
+        Ok(round)
+    }
+
+    async fn remove_replaced(
+        &mut self,
+        census: &Census,
+        replaced: &Replaced,
+    ) -> Result<(), ArchiveError> {
         let is_replaced = |_: &Self, file| replaced.index_files.contains(&file);
         self.remove_selected(FileKind::Index, is_replaced).await?;
         let is_emptied = |prune: &Self, pack| {
@@ -73,14 +160,19 @@ impl Prune {
         Ok(())
     }
 
-    /// Writes an index of all needed chunks, in which only unreadable chunks remain in sparse packs.
-    async fn rewrite(&self, census: &Census, run: &Arc<Run>) -> Result<Replaced, ArchiveError> {
+    /// Writes an index of all needed chunks, in which only unreadable chunks remain in the packs `emptied`.
+    async fn rewrite(
+        &self,
+        census: &Census,
+        emptied: &PackSet,
+        run: &Arc<Run>,
+    ) -> Result<Replaced, ArchiveError> {
         let (mut index, mut packer) = (IndexWriter::new(run), Packer::new(run));
         let (mut needed, mut referenced) = (Needed::load(self).await?, PackSet::default());
         let mut fetcher = Fetcher::new(&self.context, Check::Tag);
         while let Some(all) = needed.next().await? {
             let (moving, mut staying): (Vec<_>, Vec<_>) = all.into_iter().partition(|located| {
-                matches!(located.places.as_slice(), [place] if census.fate(self, place.pack) != Fate::Keep)
+                matches!(located.places.as_slice(), [place] if emptied.contains(place.pack))
             });
             fetcher.add(moving);
             while let Some(Fetched { located, stored }) = fetcher.next().await? {

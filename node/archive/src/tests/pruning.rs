@@ -216,10 +216,34 @@ async fn a_prune_frees_space_on_a_full_disk() {
     let (rig, backups) = three_backups().await;
     drop(rig.archive.begin(PLAN).await.unwrap());
     let before = rig.bytes("");
-    rig.memory.state().is_full = true;
-    assert_eq!(kind(rig.prune(1).await), Some(ErrorKind::Refused));
-    assert!(rig.bytes("") < before - 3_000);
+    rig.memory.state().capacity = Some(0);
+    let pruned = rig.prune(1).await.unwrap();
+    assert!(pruned.unreclaimed_bytes > 0 && pruned.freed_bytes > 3_000);
+    assert_eq!(pruned.freed_bytes, before - rig.bytes(""));
     assert_eq!(assert_listed_are_whole(&rig, &backups).await, 1);
+}
+
+#[tokio::test]
+async fn a_prune_copies_as_much_as_fits_and_leaves_no_copies_behind() {
+    let (original, mut backups) = (Rig::new().await, Vec::new());
+    for store in [Store::of(0..120), Store::of((0..120).step_by(2))] {
+        backups.push((store.back_up(&original.archive).await.unwrap().id, store));
+    }
+    original.memory.state().capacity = Some(0);
+    original.prune(1).await.unwrap();
+    let before = original.bytes("");
+    let (mut has_waited, mut has_used_rounds) = (false, false);
+    for free in (0..20_000).step_by(1_000) {
+        let rig = original.copy().await;
+        rig.memory.state().capacity = Some(before + free);
+        let pruned = rig.prune(1).await.unwrap();
+        assert_eq!(pruned.freed_bytes, before - rig.bytes(""), "{free}");
+        assert_eq!(assert_listed_are_whole(&rig, &backups).await, 1);
+        assert!(rig.verify().await.is_intact(), "{free}");
+        has_waited |= pruned.unreclaimed_bytes > 0;
+        has_used_rounds |= pruned.unreclaimed_bytes == 0 && pruned.repacked_bytes > free;
+    }
+    assert!(has_waited && has_used_rounds);
 }
 
 #[tokio::test]
