@@ -3,18 +3,25 @@
 //! ```text
 //!   cairn-backup   the cluster, and the voter whose tables these are
 //!   snapshots/     the manifest and the tables
+//!   full-after-N   a full backup that is newer than the checkpoint with the number N
 //! ```
+//!
+//! A voter needs free space to make a checkpoint, but none to send its rows. So while its disk is full, the directory gets a
+//! full backup. The tables stay for the next checkpoint, whose number ends the validity of that file.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, BufReader, Read};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cairn_metadata::restore::Unpacking;
-use cairn_metadata::snapshot::{CheckpointManifest, Shelf, checkpoint_number, table_name};
+use cairn_metadata::snapshot::{
+    CheckpointManifest, Shelf, checkpoint_number, read_head, table_name,
+};
 use cairn_model::limits::{CHECKPOINT_MANIFEST_LEN_MAX, WIRE_PAYLOAD_MAX};
 use cairn_world::real::{OsEntropy, RealDisk};
-use cairn_world::{Disk, DiskLock, Entropy as _};
+use cairn_world::{Disk, DiskLock, Entropy as _, is_shortage};
 
 use crate::backup_file::BackupFile;
 use crate::data_dirs::SHARDS;
@@ -22,6 +29,7 @@ use crate::{Fatal, files};
 
 const SOURCE: &str = "cairn-backup";
 const FOLDER: &str = "snapshots";
+const FULL: &str = "full-after";
 const FAILED: &str = "the backup failed";
 
 /// Sends a GET request with this path and query to the store, and returns the body of the answer.
@@ -128,7 +136,11 @@ impl BackupDir {
             id: OsEntropy.next_u64(),
             voter: self.source.map_or(0, |source| source.voter),
         };
-        let manifest = remote.manifest()?;
+        let manifest = match remote.manifest() {
+            Err(error) if is_shortage(&error) => return self.copy_rows(requests),
+            manifest => manifest?,
+        };
+        let outdated = full_backup_in(&self.path);
         remote.voter = manifest.origin.voter;
         let shelf = self.shelf_for(&manifest)?;
         let fail = |error| Fatal::new(self.path.display(), error);
@@ -141,6 +153,10 @@ impl BackupDir {
             })?;
         }
         let new = incoming.finish().map_err(fail)?;
+        if outdated.exists() {
+            let removed = fs::remove_file(&outdated).and_then(|()| files::sync_parent(&outdated));
+            removed.map_err(|error| Fatal::new(outdated.display(), error))?;
+        }
         // After a restore, an older backup can have the later entry.
         for old in shelf
             .snapshots()
@@ -153,9 +169,36 @@ impl BackupDir {
         Ok(new.len())
     }
 
-    fn shelf_for(&mut self, manifest: &CheckpointManifest) -> Result<Shelf, Fatal> {
+    /// Adds a full backup, and returns its length.
+    fn copy_rows(&mut self, requests: &BackupRequests<'_>) -> Result<u64, Fatal> {
+        let (file, partial) = (
+            full_backup_in(&self.path),
+            files::temporary(&self.path.join(FULL)),
+        );
+        let fail = |error: io::Error| Fatal::new(partial.display(), error);
+        let mut copy = || {
+            let mut options = File::options();
+            options
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .mode(files::SECRET);
+            let mut to = options.open(&partial).map_err(fail)?;
+            let len = io::copy(&mut requests("/v1/backup")?, &mut to).map_err(fail)?;
+            to.sync_all().map_err(fail)?;
+            let cluster_id = verify(File::open(&partial).map_err(fail)?)?;
+            self.claim(cluster_id, self.source.map_or(0, |source| source.voter))?;
+            fs::rename(&partial, &file).map_err(fail)?;
+            files::sync_parent(&file).map_err(fail)?;
+            self.transferred += len;
+            Ok(len)
+        };
+        copy().inspect_err(|_| drop(fs::remove_file(&partial)))
+    }
+
+    /// Notes the source of the backup, unless the directory belongs to another cluster.
+    fn claim(&mut self, cluster_id: [u8; 16], voter: u64) -> Result<(), Fatal> {
         let fail = |error: &dyn std::fmt::Display| Fatal::new(self.path.display(), error);
-        let cluster_id = manifest.cluster_id;
         if self
             .source
             .is_some_and(|source| source.cluster_id != cluster_id)
@@ -164,14 +207,19 @@ impl BackupDir {
                 &"it has the backup of another store: name a new directory",
             ));
         }
-        let voter = manifest.origin.voter;
         let source = self.source.insert(Source { cluster_id, voter });
         let written = files::replace(
             &self.path.join(SOURCE),
             source.text().as_bytes(),
             files::SECRET,
         );
-        written.map_err(|error| fail(&error))?;
+        written.map_err(|error| fail(&error))
+    }
+
+    fn shelf_for(&mut self, manifest: &CheckpointManifest) -> Result<Shelf, Fatal> {
+        let cluster_id = manifest.cluster_id;
+        self.claim(cluster_id, manifest.origin.voter)?;
+        let fail = |error: &dyn std::fmt::Display| Fatal::new(self.path.display(), error);
         if let Some(shelf) = &self.shelf {
             return Ok(shelf.clone());
         }
@@ -244,6 +292,46 @@ fn read_at_most(path: &Path, longest: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(longest).read_to_end(&mut bytes)?;
     Ok(bytes)
+}
+
+/// Reads a whole full backup, and returns its cluster.
+fn verify(file: File) -> Result<[u8; 16], Fatal> {
+    let fail = |error| Fatal::new(FAILED, error);
+    let (mut parts, mut first) = (
+        BackupFile::open(BufReader::new(file)).map_err(fail)?,
+        Vec::new(),
+    );
+    while let Some(part) = parts.next_part().map_err(fail)? {
+        if first.is_empty() {
+            first = part;
+        }
+    }
+    let head = read_head(&first).ok_or_else(|| Fatal::new(FAILED, "its header is damaged"))?;
+    Ok(head.0)
+}
+
+/// The path of the full backup that would be newer than the checkpoint in a directory.
+fn full_backup_in(dir: &Path) -> PathBuf {
+    let entries = fs::read_dir(dir.join(FOLDER))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let numbers = entries.filter_map(|entry| checkpoint_number(entry.file_name().to_str()?));
+    match numbers.max() {
+        Some(newest) => dir.join(format!("{FULL}-{newest}")),
+        None => dir.join(format!("{FULL}-none")),
+    }
+}
+
+/// Returns the path with the newest state of a backup: the full backup in its directory, or else `backup` itself.
+#[must_use]
+pub fn newest_state(backup: &Path) -> PathBuf {
+    let full = full_backup_in(backup);
+    if full.is_file() {
+        full
+    } else {
+        backup.to_owned()
+    }
 }
 
 /// The manifest of the checkpoint in a directory.

@@ -307,6 +307,7 @@ impl<'a> Stopped<'a> {
 
     /// Writes the metadata of a backup to the empty metadata directory.
     fn unpack(&self, backup: &Path) -> Result<(), Fatal> {
+        let backup = &backup_dir::newest_state(backup);
         let fail = |error: &dyn std::fmt::Display| Fatal::new(backup.display(), error);
         let unpacking = Unpacking::begin(&self.settings(), &self.disk);
         let mut unpacking = unpacking.map_err(|error| fail(&error))?;

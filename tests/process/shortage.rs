@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cairn_compat_suite::Call;
+use cairn_node::backup_dir::newest_state;
 use cairn_store::{Batch, LsmSettings, LsmStore, OrderedStore as _};
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
@@ -64,6 +65,11 @@ fn a_server_outlasts_a_file_system_that_another_program_has_filled() {
     s3::make_bucket(&server.client, "other");
     s3::must_put(&server.client, "other/small", b"deleted later");
 
+    let metadata = home.path().join("metadata-backup");
+    let update = || must_run(server.admin(&["backup", "--incremental"]).arg(&metadata));
+    update();
+    s3::must_put(&server.client, "other/late", b"after the checkpoint");
+
     let other = occupy(disk.path(), 0);
     std::thread::sleep(PAST_A_CHECKPOINT);
     objects.must_be_there(&server.client, HANG_LIMIT, "on the full disk");
@@ -83,8 +89,19 @@ fn a_server_outlasts_a_file_system_that_another_program_has_filled() {
     };
     must_run(backup("create").args(["--endpoint", &server.endpoint]));
     must_run(backup("verify").arg("--dir").args(site.directories.first()));
+    must_run(backup("prune").args(["--keep", "1", "--endpoint", &server.endpoint]));
+    update();
+    assert!(newest_state(&metadata).is_file(), "it is a full backup");
 
     std::fs::remove_file(other).unwrap();
+    wait_for_writes(&server, 200);
+    eventually("a checkpoint", HANG_LIMIT, || {
+        update();
+        let newest = newest_state(&metadata);
+        (newest == metadata)
+            .then_some(())
+            .ok_or_else(|| newest.display().to_string())
+    });
     must_recover(&site, server, objects);
 }
 

@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_node::backup_dir::BackupDir;
+use cairn_node::backup_dir::{BackupDir, newest_state};
 use cairn_node::backup_file::BackupFile;
 use cairn_node::files::SECRET;
 
@@ -97,6 +97,11 @@ pub(super) fn update(client: &Client, dir: &Path) -> Result<(), Fatal> {
             updated => break updated?,
         }
     };
+    if newest_state(dir) != dir {
+        console::notice(
+            "warning: the server lacks the free space for a checkpoint, so all of its metadata was transferred",
+        );
+    }
     let transferred = backup.transferred();
     console::line(format_args!(
         "{}: {len} bytes, {transferred} transferred. {KEY_ADVICE}",

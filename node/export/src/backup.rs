@@ -7,6 +7,7 @@ use std::path::Path;
 use cairn_metadata::raft::OfflineRows;
 use cairn_metadata::snapshot::{Shelf, SnapshotHandle, checkpoint_number, read_head};
 use cairn_model::limits::CHECKPOINT_MANIFEST_LEN_MAX;
+use cairn_node::backup_dir::newest_state;
 use cairn_node::backup_file::BackupFile;
 
 use crate::overlay::Overlay;
@@ -26,6 +27,7 @@ pub(crate) fn is_backup(path: &Path) -> bool {
 
 /// Returns the cluster of a backup, and its rows.
 pub(crate) fn open(path: &Path, scratch: &Scratch) -> Result<([u8; 16], OfflineRows), Error> {
+    let path = &newest_state(path);
     let (cluster, snapshot) = if path.is_dir() {
         newest_checkpoint(path, scratch)?
     } else {

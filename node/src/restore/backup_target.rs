@@ -84,6 +84,7 @@ pub(super) fn identify(dir: &Path, backup: &Path) -> Result<Directories, Fatal> 
 }
 
 fn origin(backup: &Path) -> Result<SnapshotOrigin, Fatal> {
+    let backup = &backup_dir::newest_state(backup);
     let fail = |error: &dyn std::fmt::Display| Fatal::new(backup.display(), error);
     let mut head = Vec::new();
     if backup.is_dir() {
