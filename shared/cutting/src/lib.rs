@@ -1,6 +1,9 @@
 //! Cuts contents into chunks at borders that depend on their bytes, so that an insertion changes only the chunks around it.
 //!
 //! `docs/internals/formats/cutting.md` specifies the rule. All clients follow it, and a change would lose the chunks that they share.
+//! [`delta`] finds the unchanged blocks within a chunk that has changed.
+
+pub mod delta;
 
 use std::io::{self, Read};
 
