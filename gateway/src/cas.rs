@@ -3,6 +3,8 @@
 //! ```text
 //!   PUT  /cas/chunks/{sha256}           stores a chunk and leases it for a week
 //!   GET  /cas/chunks/{sha256}           returns the chunk or a range of it; HEAD describes it
+//!   GET  /cas/chunks/{sha256}?blocks    returns the sums of its blocks
+//!   PUT  /cas/chunks/{sha256}?patch     builds a chunk from stored chunks and new bytes, and leases it
 //!   POST /cas/missing                   says which of these chunks must be uploaded, and leases the others
 //!   GET  /cas/objects/{bucket}/{key}    lists the chunks of an S3 object
 //!   POST /cas/objects/{bucket}/{key}    makes an S3 object, or a part of an upload, of stored chunks
@@ -14,6 +16,7 @@
 
 mod admission;
 mod chunk;
+mod deltas;
 mod documents;
 mod errors;
 mod leases;
@@ -93,6 +96,8 @@ async fn carry_out(
     let parameters = match (&route, &method) {
         (Ok(Route::Object(_)), &Method::GET) => list::PARAMETERS,
         (Ok(Route::Object(_)), &Method::POST) => objects::PARAMETERS,
+        (Ok(Route::Chunk(_)), &Method::GET) => deltas::SUMS_PARAMETERS,
+        (Ok(Route::Chunk(_)), &Method::PUT) => deltas::PATCH_PARAMETERS,
         _ => &[],
     };
     let admitted = admission::admit(gateway, parts, named, parameters).await;
@@ -108,7 +113,14 @@ async fn carry_out(
         Ok(reach) => reach,
         Err(refused) => return ("refused", Err(refused)),
     };
+    let is_delta = deltas::is_asked(&caller, parameters);
     match (route, method) {
+        (Route::Chunk(sha256), Method::PUT) if is_delta => {
+            ("CasPatchChunk", deltas::patch(&reach, sha256, body).await)
+        }
+        (Route::Chunk(sha256), Method::GET) if is_delta => {
+            ("CasGetSums", deltas::sums(&reach, sha256).await)
+        }
         (Route::Chunk(sha256), Method::PUT) => {
             ("CasPutChunk", chunk::put(&reach, sha256, body).await)
         }

@@ -2,7 +2,7 @@
 //!
 //! The user is known from a signature, as for S3, or from a bearer token in the `Authorization` header. curl 7.88 signs
 //! the hash of an upload, or the hash of an empty body, without sending it. Both are accepted for a PUT of a chunk,
-//! because the signed path contains the hash of the body.
+//! because the signed path contains the hash of the body, or of the chunk that a patch must give.
 //!
 //! Query parameters and `x-amz-*` headers without a meaning for the request are refused.
 
@@ -34,7 +34,7 @@ const AMZ_HEADERS: [&str; 5] = [
     "x-amz-user-agent",
 ];
 
-/// Admits a request by its head alone. `named` is the SHA-256 of the body, if the path contains it. `parameters`
+/// Admits a request by its head alone. `named` is the SHA-256 of the chunk that a PUT stores. `parameters`
 /// are those that the query may have.
 ///
 /// # Errors

@@ -18,8 +18,8 @@ use super::errors;
 use super::reach::ChunkReach;
 
 const CHUNK_HASH: HeaderName = HeaderName::from_static("x-chunk-hash");
-const CHUNK_SIZE: HeaderName = HeaderName::from_static("x-chunk-size");
-const CHUNK_INDEX: HeaderName = HeaderName::from_static("x-chunk-index");
+pub(super) const CHUNK_SIZE: HeaderName = HeaderName::from_static("x-chunk-size");
+pub(super) const CHUNK_INDEX: HeaderName = HeaderName::from_static("x-chunk-index");
 
 /// What the head of a PUT says about its chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +83,16 @@ pub(super) async fn put(
         length,
         caller.incoming(body),
     );
-    let stored = stored.await?;
+    Ok(report_stored(hash, length, index, stored.await?))
+}
+
+/// Returns the response for a chunk that has been stored.
+pub(super) fn report_stored(
+    hash: Sha256,
+    length: u64,
+    index: Option<u64>,
+    stored: StoredChunk,
+) -> Response<Body> {
     let StoredChunk {
         is_new,
         durable,
@@ -108,7 +117,7 @@ pub(super) async fn put(
     if let Some(index) = index {
         response.headers_mut().insert(CHUNK_INDEX, index.into());
     }
-    Ok(response)
+    response
 }
 
 /// Handles a `GET`: returns the chunk or a range of it.
@@ -137,7 +146,8 @@ pub(super) async fn head(
     Ok(render(hash, info, Body::empty()))
 }
 
-async fn admit_read(reach: &ChunkReach<'_>, hash: Sha256) -> Result<ReadChunk, JsonError> {
+/// Checks that a request has no body and may read a chunk.
+pub(super) async fn authorize_read(reach: &ChunkReach<'_>, hash: Sha256) -> Result<(), JsonError> {
     let caller = reach.caller;
     if caller.head.has_body() {
         return Err(S3Error::new(Code::UnexpectedContent).into());
@@ -146,7 +156,12 @@ async fn admit_read(reach: &ChunkReach<'_>, hash: Sha256) -> Result<ReadChunk, J
     if !reach.hidden(&[hash]).await?.is_empty() {
         return Err(ChunkError::NoSuchChunk.into());
     }
-    let header = |name: HeaderName| caller.head.header(name.as_str());
+    Ok(())
+}
+
+async fn admit_read(reach: &ChunkReach<'_>, hash: Sha256) -> Result<ReadChunk, JsonError> {
+    authorize_read(reach, hash).await?;
+    let header = |name: HeaderName| reach.caller.head.header(name.as_str());
     Ok(ReadChunk {
         if_match: header(IF_MATCH)?.and_then(EtagMatch::parse),
         if_none_match: header(IF_NONE_MATCH)?.and_then(EtagMatch::parse),

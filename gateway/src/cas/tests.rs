@@ -2,6 +2,7 @@
 
 mod access;
 mod chunks;
+mod deltas;
 mod lists;
 mod missing;
 mod objects;

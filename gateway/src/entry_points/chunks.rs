@@ -56,6 +56,42 @@ pub(super) async fn get(cell: &Cell<'_>) -> Outcome {
     shows(&got?, CONTENT)
 }
 
+pub(super) async fn get_sums(cell: &Cell<'_>) -> Outcome {
+    let target = format!("/cas/chunks/{}?blocks=4096", sha256(&long_content()));
+    let got = cell.send(Method::GET, &target, &[base(cell)], "").await?;
+    (got.body.len() == 24).then_some(()).ok_or(Stop::Hidden)
+}
+
+/// Stores the content for the target, as a copy of the beginning of another chunk.
+async fn patch(cell: &Cell<'_>, source: &str, mut headers: Vec<Header>) -> Outcome {
+    headers.push(("x-cairn-target", cell.target_path()));
+    headers.push(("x-chunk-size", CONTENT.len().to_string()));
+    let target = format!("/cas/chunks/{}?patch={}", sha256(CONTENT), sha256(source));
+    let copy = [1, 0, 0, 0, CONTENT.len() as u8, 0, 0, 0, 0];
+    let body = str::from_utf8(&copy).unwrap();
+    cell.send(Method::PUT, &target, &headers, body)
+        .await
+        .map(drop)
+}
+
+pub(super) async fn patch_base(cell: &Cell<'_>) -> Outcome {
+    patch(cell, &long_content(), vec![base(cell)]).await
+}
+
+pub(super) async fn put_patched(cell: &Cell<'_>) -> Outcome {
+    let source = CONTENT.repeat(2);
+    let mut headers = cell.condition();
+    headers.push(("x-cairn-target", cell.target_path()));
+    let target = format!("/cas/chunks/{}", sha256(&source));
+    let sent = cell.send(Method::PUT, &target, &headers, &source).await;
+    let patched = patch(cell, &source, cell.condition()).await;
+    if sent.is_err() && !matches!(patched, Err(Stop::Refused(_))) {
+        return Err(Stop::Failed("only the plain PUT is refused".to_owned()));
+    }
+    patched?;
+    join(cell, "", &headers).await.map(drop)
+}
+
 /// Sends the content as a chunk for the target, and then the request that uses it.
 async fn put_with(cell: &Cell<'_>, query: &str, mut headers: Vec<Header>) -> Result<Got, Stop> {
     let hash = sha256(CONTENT);
@@ -74,11 +110,16 @@ async fn put_with(cell: &Cell<'_>, query: &str, mut headers: Vec<Header>) -> Res
         CONTENT,
     )
     .await?;
-    let document = json!({ "chunks": [{ "sha256": hash, "length": CONTENT.len() }] });
+    join(cell, query, &headers).await
+}
+
+/// Makes the target, or a part of it, of the chunk with the content.
+async fn join(cell: &Cell<'_>, query: &str, headers: &[Header]) -> Result<Got, Stop> {
+    let document = json!({ "chunks": [{ "sha256": sha256(CONTENT), "length": CONTENT.len() }] });
     cell.send(
         Method::POST,
         &format!("/cas/objects{}{query}", cell.target_path()),
-        &headers,
+        headers,
         &document.to_string(),
     )
     .await

@@ -195,3 +195,26 @@ async fn uploads_and_downloads_are_slowed_down() {
     let download = time_of(&site, download).await;
     assert!(download >= Duration::from_millis(1_500), "{download:?}");
 }
+
+#[tokio::test]
+async fn sums_and_patches_count_the_bytes_of_their_chunks() {
+    let site = Site::new(1, 0);
+    let name = |bytes: &[u8]| hex::encode(cairn_digest::Sha256::of(bytes));
+    let old = pattern(1 << 20);
+    let (source, result) = (name(&old), name(&old[1..]));
+    let path = format!("/cas/chunks/{source}");
+    assert_eq!(site.call(Method::PUT, &path, old).await.status, 201);
+    limit(&site, "alice", r#"{"bytes_per_second":524288}"#).await;
+    let sums = format!("{path}?blocks=4096");
+    let sums = time_of(&site, site.call(Method::GET, &sums, "")).await;
+    assert!(sums >= Duration::from_millis(1_500), "{sums:?}");
+    let patch = format!("/cas/chunks/{result}?patch={source}");
+    let all_but_first: Vec<u8> = vec![1, 0, 0x0f, 0xff, 0xff, 0, 0, 0, 1];
+    let size = [("x-chunk-size", "1048575")];
+    let patch = time_of(
+        &site,
+        site.call_with(Method::PUT, &patch, &size, all_but_first),
+    )
+    .await;
+    assert!(patch >= Duration::from_millis(1_500), "{patch:?}");
+}

@@ -132,6 +132,34 @@ async fn a_user_builds_on_a_version_that_it_may_read() {
 }
 
 #[tokio::test]
+async fn sums_and_patches_reach_only_chunks_that_the_user_may_read() {
+    let site = with_objects().await;
+    let user = User::confined(&site, "writer").await;
+    let secret_base = ("x-cairn-base", "bucket/secret");
+    for (base, source, of_sums, of_patch) in [
+        (BASE, b"old".as_slice(), 200, 201),
+        (BASE, SECRET, 404, 409),
+        (BASE, b"not stored".as_slice(), 404, 409),
+        (secret_base, SECRET, 403, 403),
+    ] {
+        let sums = format!("{}?blocks=512", path(hash(source)));
+        assert_eq!(
+            user.call(Method::GET, &sums, &[base], b"").await.status,
+            of_sums
+        );
+        // A patch that succeeds would confirm a guess of the first byte.
+        let patch = format!("{}?patch={}", path(hash(&source[..1])), hash(source));
+        let (size, copy) = (("x-chunk-size", "1"), deltas::copy(1, 1, 0));
+        let got = user
+            .call(Method::PUT, &patch, &[TARGET, base, size], &copy)
+            .await;
+        assert_eq!(got.status, of_patch, "{}", got.text());
+        let without_target = user.call(Method::PUT, &patch, &[base, size], &copy).await;
+        assert_eq!(without_target.status, 403);
+    }
+}
+
+#[tokio::test]
 async fn other_chunks_are_missing_until_this_user_has_sent_them() {
     let site = with_objects().await;
     let user = User::confined(&site, "writer").await;
