@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use cairn_cutting::Chunks;
 
 use crate::comparison::ContentComparison;
+use crate::delta::ChunkRebuilder;
 use crate::equal_files::EqualFile;
 use crate::files::{self, OpenFile, about, found, sha256};
 use crate::head::{ObjectHead, PartChecks};
@@ -18,7 +19,7 @@ use crate::listing::{ChunkList, IS_ENCRYPTED, ObjectPiece};
 use crate::plain::PART_LEN;
 use crate::upload::SMALL_LEN_MAX;
 use crate::workers::{self, WORKERS};
-use crate::{ObjectName, Result, TransferError, TransferRun};
+use crate::{HeaderList, ObjectName, Result, TransferError, TransferRun};
 
 /// After this many attempts, a chunk is read through S3.
 const CHUNK_ATTEMPTS: u32 = 5;
@@ -242,8 +243,14 @@ impl<'a> Download<'a> {
                 end += bytes.len() as u64;
             }
         }
+        let rebuilder = old.map(|old| ChunkRebuilder::new(self.run, self.object, &self.head, old));
         let mut equal: BTreeMap<_, Vec<&ObjectPiece>> = BTreeMap::new();
         for piece in &self.chunks.pieces {
+            if let Some((rebuilder, old_offset)) =
+                rebuilder.as_ref().zip(offsets.get(&piece.sha256))
+            {
+                rebuilder.note_unchanged(piece.offset, *old_offset);
+            }
             equal.entry(&piece.sha256).or_default().push(piece);
         }
         let mut groups: Vec<_> = equal.into_values().collect();
@@ -256,7 +263,13 @@ impl<'a> Download<'a> {
                 let offset = offsets.get(&piece.sha256).unwrap_or(&piece.offset);
                 resumed.or_else(|| found(&old?.file, *offset, piece))
             });
-            let chunk = local.or_else(|| self.fetch(pieces.first()?));
+            let chunk = local.or_else(|| {
+                let piece = pieces.first()?;
+                let rebuilt = rebuilder
+                    .as_ref()
+                    .and_then(|rebuilder| rebuilder.rebuild(piece, &self.base_of(piece)));
+                rebuilt.or_else(|| self.fetch(piece))
+            });
             pieces.iter().try_for_each(|piece| {
                 let bytes = self.bytes_of(piece, chunk.as_deref())?;
                 partial
@@ -267,6 +280,13 @@ impl<'a> Download<'a> {
         workers::map(groups.into_iter(), fill).map(drop)
     }
 
+    /// Returns the header that allows the use of the chunk of a piece.
+    fn base_of(&self, piece: &ObjectPiece) -> HeaderList {
+        let found = self.head.headers.get("x-amz-version-id");
+        let version = self.run.store.asked_version(found.map(String::as_str));
+        self.object.as_base(version, piece.offset)
+    }
+
     /// Returns the verified chunk of a piece, if the chunk API delivers it.
     fn fetch(&self, piece: &ObjectPiece) -> Option<Vec<u8>> {
         let bytes = match &piece.data {
@@ -275,9 +295,7 @@ impl<'a> Download<'a> {
                 let path = format!("/cas/chunks/{}", piece.sha256);
                 // What S3 has of a range of a chunk cannot be verified.
                 let attempts = piece.chunk_offset.map_or(CHUNK_ATTEMPTS, |_| u32::MAX);
-                let found = self.head.headers.get("x-amz-version-id");
-                let version = self.run.store.asked_version(found.map(String::as_str));
-                let base = self.object.as_base(version, piece.offset);
+                let base = self.base_of(piece);
                 let answer = self
                     .run
                     .store

@@ -14,6 +14,7 @@ mod attributes;
 mod catalog;
 mod comparison;
 mod content_types;
+mod delta;
 mod download;
 mod equal_files;
 mod files;

@@ -354,17 +354,6 @@ impl<'a> ObjectUpload<'a> {
                 "it travels whole, because the chunk API sets no storage class and no headers but the type",
             );
         }
-        let is_block = |length| length > cairn_cutting::CHUNK_LEN_MAX as u64;
-        if self
-            .chunks
-            .pieces
-            .iter()
-            .any(|piece| is_block(piece.length))
-        {
-            explain(
-                "it travels whole this time, because an S3 client has written it, and its blocks cannot be kept",
-            );
-        }
         UploadRoute::Chunks
     }
 

@@ -6,16 +6,17 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 
-use cairn_cutting::{Chunks, PART_CHUNKS};
+use cairn_cutting::{CHUNK_LEN_MAX, Chunks, PART_CHUNKS};
 use cairn_model::limits::CAS_OBJECT_CHUNKS_MAX;
 use cairn_world::lock;
 use serde_json::json;
 
 use super::ObjectUpload;
 use crate::attributes::{CONTENT_TYPE, METADATA};
+use crate::delta::ChunkPatcher;
 use crate::files::{self, about, sha256};
 use crate::listing::ObjectPiece;
-use crate::plain::MultipartUpload;
+use crate::plain::{MultipartUpload, PART_LEN};
 use crate::store::NO_HEADERS;
 use crate::{HeaderList, Result, TransferError, workers};
 
@@ -87,14 +88,9 @@ impl<'a> ObjectUpload<'a> {
                 }
             }
             UploadRoute::Parts(length) => self.send_parts(content, length)?,
-            UploadRoute::Chunks => SentContent {
-                pieces: self.send_missing(Chunks::of(content))?,
-                pending: Pending::Chunks {
-                    in_each_part: PART_CHUNKS,
-                },
-            },
+            UploadRoute::Chunks => self.send_chunks(content)?,
             UploadRoute::Blocks(length) => SentContent {
-                pieces: self.send_missing(files::blocks(content, |_| length))?,
+                pieces: self.send_missing(files::blocks(content, |_| length), &self.patcher())?,
                 pending: Pending::Chunks { in_each_part: 1 },
             },
         };
@@ -134,10 +130,41 @@ impl<'a> ObjectUpload<'a> {
         })
     }
 
-    /// Uploads the chunks that the account lacks.
+    fn send_chunks(&self, content: impl Read + Send) -> Result<SentContent<'a>> {
+        let patcher = self.patcher();
+        let pieces = self.send_missing(Chunks::of(content), &patcher)?;
+        let is_block = |piece: &ObjectPiece| piece.length > CHUNK_LEN_MAX as u64;
+        if !patcher.has_saved() && self.chunks.pieces.iter().any(is_block) {
+            self.run.progress.explain(
+                self.object,
+                "it travels whole this time, because an S3 client has written it, and its blocks cannot be kept",
+            );
+        }
+        Ok(SentContent {
+            pieces,
+            pending: Pending::Chunks {
+                in_each_part: PART_CHUNKS,
+            },
+        })
+    }
+
+    fn patcher(&self) -> ChunkPatcher<'_> {
+        // A short stream has been read to its end.
+        let size = (self.file.is_some() || self.size <= PART_LEN).then_some(self.size);
+        ChunkPatcher::new(
+            self.run,
+            self.object,
+            &self.chunks.pieces,
+            size,
+            self.chunk_headers(&[]),
+        )
+    }
+
+    /// Uploads the chunks that the account lacks, as patches where that saves bytes.
     fn send_missing(
         &self,
         chunks: impl Iterator<Item = io::Result<Vec<u8>>> + Send,
+        patcher: &ChunkPatcher<'_>,
     ) -> Result<Vec<ObjectPiece>> {
         self.has_leases.store(true, Ordering::Relaxed);
         let mut known = BTreeSet::new();
@@ -146,9 +173,21 @@ impl<'a> ObjectUpload<'a> {
             known.extend(self.old_offsets.keys().cloned());
         }
         let known = Mutex::new(known);
-        workers::map(chunks, |bytes| {
+        let mut end = 0;
+        let placed = chunks.map(move |bytes| {
+            let offset = end;
+            end += bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
+            (offset, bytes)
+        });
+        workers::map(placed, |(offset, bytes)| {
             let bytes = bytes.map_err(|error| self.unread(error))?;
-            let piece = piece_of(&bytes);
+            let piece = ObjectPiece {
+                offset,
+                ..piece_of(&bytes)
+            };
+            if let Some(old_offset) = self.old_offsets.get(&piece.sha256) {
+                patcher.note_unchanged(offset, *old_offset);
+            }
             let is_new = lock(&known).insert(piece.sha256.clone());
             if is_new {
                 let headers = self.chunk_headers(std::slice::from_ref(&piece));
@@ -157,7 +196,8 @@ impl<'a> ObjectUpload<'a> {
                     self.run
                         .store
                         .send("POST", "/cas/missing", &headers, question.as_bytes())?;
-                if answer.success()?.json("/missing/0").is_some() {
+                if answer.success()?.json("/missing/0").is_some() && !patcher.store(&piece, &bytes)
+                {
                     self.put_chunk(&piece, &bytes)?;
                 }
             }
