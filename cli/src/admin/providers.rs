@@ -2,77 +2,47 @@
 
 use std::collections::BTreeSet;
 
+use cairn_api::caller::Person;
+use cairn_api::providers::{
+    ClaimMapping, ClaimMappings, DeletedPersonalKey, NewClaimMapping, PersonalKey, PersonalKeys,
+    Revocation,
+};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
-use serde_json::json;
 
 use super::{Client, printable};
 use crate::args::ProviderCommand;
+use crate::client::read;
 use crate::{Fatal, console};
 
 const MAPPINGS: &str = "/v1/claim-mappings";
 const KEYS: &str = "/v1/personal-keys";
 const REVOCATIONS: &str = "/v1/revocations";
 
-#[derive(Debug, Deserialize)]
-struct Mappings {
-    mappings: Vec<Mapping>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Mapping {
-    issuer: String,
-    client_ids: Vec<String>,
-    claim: Option<String>,
-    prefix: String,
-    policies: Vec<String>,
-    stored: bool,
-}
-
-#[derive(Debug, Deserialize)]
-struct Keys {
-    keys: Vec<Key>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Key {
-    access_key: String,
-    person: Person,
-    policies: Vec<String>,
-    status: String,
-    expires: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Person {
-    source: String,
-    subject: String,
-    name: String,
-}
-
-impl Person {
-    /// The server stores a DN in lower case, and without blanks around its commas.
-    fn has_subject(&self, typed: &str) -> bool {
-        let components: Vec<&str> = typed.split(',').map(str::trim).collect();
-        self.subject == typed
-            || self.source == cairn_policy::LDAP
-                && self.subject == components.join(",").to_lowercase()
-    }
+/// The server stores a DN in lower case, and without blanks around its commas.
+fn has_subject(person: &Person, typed: &str) -> bool {
+    let components: Vec<&str> = typed.split(',').map(str::trim).collect();
+    person.subject == typed
+        || person.source == cairn_policy::LDAP
+            && person.subject == components.join(",").to_lowercase()
 }
 
 pub(super) fn run(client: &Client, command: ProviderCommand) -> Result<(), Fatal> {
     match command {
-        ProviderCommand::List => print_mappings(&client.fetch(MAPPINGS)?),
+        ProviderCommand::List => console::report(&client.fetch(MAPPINGS)?, print_mappings),
         ProviderCommand::Map {
             issuer,
             claim,
             prefix,
             clients,
         } => {
-            let prefix = prefix.unwrap_or_default();
-            let mapping = json!({ "issuer": issuer, "claim": claim, "prefix": prefix, "client_ids": clients });
-            print_mappings(&client.submit("PUT", MAPPINGS, &mapping)?);
-            if prefix.is_empty() {
+            let mapping = NewClaimMapping {
+                issuer,
+                claim: claim.clone(),
+                prefix: prefix.unwrap_or_default(),
+                client_ids: clients,
+            };
+            console::report(&client.submit("PUT", MAPPINGS, &mapping)?, print_mappings);
+            if mapping.prefix.is_empty() {
                 console::notice(format_args!(
                     "The claim {claim} can name every policy of the account root, including consoleAdmin. --prefix limits that."
                 ));
@@ -80,10 +50,10 @@ pub(super) fn run(client: &Client, command: ProviderCommand) -> Result<(), Fatal
         }
         ProviderCommand::Unmap { issuer } => {
             let issuer = utf8_percent_encode(&issuer, NON_ALPHANUMERIC);
-            client.call("DELETE", &format!("{MAPPINGS}?issuer={issuer}"), Vec::new())?;
-            console::line("removed");
+            let left = client.call("DELETE", &format!("{MAPPINGS}?issuer={issuer}"), Vec::new())?;
+            console::report(&read(&left)?, |_: &ClaimMappings| console::line("removed"));
         }
-        ProviderCommand::Keys => print_keys(&keys(client)?),
+        ProviderCommand::Keys => console::report(&keys(client)?, |all| print_keys(&all.keys)),
         ProviderCommand::Revoke {
             access_key: Some(access_key),
             ..
@@ -95,20 +65,22 @@ pub(super) fn run(client: &Client, command: ProviderCommand) -> Result<(), Fatal
     Ok(())
 }
 
-fn keys(client: &Client) -> Result<Vec<Key>, Fatal> {
-    Ok(client.fetch::<Keys>(&format!("{KEYS}?all=true"))?.keys)
+fn keys(client: &Client) -> Result<PersonalKeys, Fatal> {
+    client.fetch(&format!("{KEYS}?all=true"))
 }
 
 fn revoke(client: &Client, access_key: &str) -> Result<(), Fatal> {
     let encoded = utf8_percent_encode(access_key, NON_ALPHANUMERIC);
-    client.call("DELETE", &format!("{KEYS}/{encoded}"), Vec::new())?;
-    console::line(format_args!("{}\tdeleted", printable(access_key)));
+    let deleted = client.call("DELETE", &format!("{KEYS}/{encoded}"), Vec::new())?;
+    console::report(&read(&deleted)?, |deleted: &DeletedPersonalKey| {
+        console::line(format_args!("{}\tdeleted", printable(&deleted.access_key)));
+    });
     Ok(())
 }
 
 fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
-    let all = keys(client)?.into_iter();
-    let (own, others): (Vec<_>, Vec<_>) = all.partition(|key| key.person.has_subject(subject));
+    let all = keys(client)?.keys.into_iter();
+    let (own, others): (Vec<_>, Vec<_>) = all.partition(|key| has_subject(&key.person, subject));
     if own.is_empty()
         && let Some(key) = others
             .iter()
@@ -126,8 +98,10 @@ fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
         return Err(Fatal::new(subject, why));
     }
     // Ending the sessions needs more rights than deleting the keys, so the keys are deleted in any case.
-    let revocation = json!({ "subject": subject }).to_string();
-    let ended = client.call("POST", REVOCATIONS, revocation.into_bytes());
+    let revocation = Revocation {
+        subject: subject.to_owned(),
+    };
+    let ended = client.submit::<Revocation>("POST", REVOCATIONS, &revocation);
     own.iter()
         .try_for_each(|key| revoke(client, &key.access_key))?;
     ended.map_err(|why| Fatal::new("the sessions stay open, and can create new keys", why))?;
@@ -135,20 +109,23 @@ fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
         console::notice(
             "No personal key has this subject. The sessions with this subject, login name or email address have ended. Sessions are not stored, so a misspelt name cannot be detected; the audit log shows each sign-in.",
         );
-    } else {
-        console::line(format_args!("{}\tsessions ended", printable(subject)));
     }
+    console::report(&revocation, |_| {
+        if !own.is_empty() {
+            console::line(format_args!("{}\tsessions ended", printable(subject)));
+        }
+    });
     Ok(())
 }
 
-fn print_mappings(found: &Mappings) {
+fn print_mappings(found: &ClaimMappings) {
     if found.mappings.is_empty() {
         console::notice("No provider maps claims to policies.");
         return;
     }
     console::columns(&["provider", "clients", "policies", "set by"]);
     for mapping in &found.mappings {
-        let Mapping {
+        let ClaimMapping {
             prefix, policies, ..
         } = mapping;
         let rule = match &mapping.claim {
@@ -171,7 +148,7 @@ fn print_mappings(found: &Mappings) {
     }
 }
 
-fn print_keys(keys: &[Key]) {
+fn print_keys(keys: &[PersonalKey]) {
     console::columns(&[
         "access key",
         "status",

@@ -7,15 +7,16 @@
 //! the command line also talks to servers of earlier releases. Only requests refuse unknown fields.
 
 pub mod accounts;
+pub mod bucket_snapshots;
 pub mod caller;
 pub mod catalog;
-pub mod bucket_snapshots;
 pub mod compression;
 pub mod error;
 pub mod imports;
 pub mod jobs;
 pub mod kms_keys;
 pub mod notifications;
+pub mod providers;
 pub mod receipts;
 pub mod replication;
 pub mod typed;

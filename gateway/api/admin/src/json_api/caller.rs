@@ -155,11 +155,7 @@ pub(crate) async fn show(
         operator_actions: actions.map(|action| action.name().to_owned()).collect(),
         key_expires: user.expires.map(Timestamp::to_iso8601),
         temporary: user.is_temporary(),
-        person: user.person().map(|person| Person {
-            source: person.source.clone(),
-            subject: person.subject.clone(),
-            name: person.name.clone(),
-        }),
+        person: user.person().map(describe_person),
     };
     reply(StatusCode::OK, &caller)
 }
@@ -194,4 +190,12 @@ pub(crate) async fn permissions(
         }
     }
     reply(StatusCode::OK, &permissions)
+}
+
+pub(super) fn describe_person(person: &cairn_identity::person::Person) -> Person {
+    Person {
+        source: person.source.clone(),
+        subject: person.subject.clone(),
+        name: person.name.clone(),
+    }
 }

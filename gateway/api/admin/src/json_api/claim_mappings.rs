@@ -4,41 +4,33 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
+use cairn_api::providers::{ClaimMapping, ClaimMappings, NewClaimMapping};
 use cairn_iam::QueryError;
 use cairn_identity::iam::documents::ProviderDocument;
-use cairn_identity::person::ClaimMapping;
+use cairn_identity::person;
 use cairn_requests::json;
 use cairn_s3::Query;
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::{admit, admit_caller};
+use super::{admit, admit_caller, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// The document that maps a claim.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewMapping {
-    issuer: String,
-    claim: String,
-    #[serde(default)]
-    prefix: String,
-    #[serde(default)]
-    client_ids: Vec<String>,
-}
+#[derive(OpenApi)]
+#[openapi(paths(list, set, remove))]
+pub(super) struct Description;
 
-fn render(provider: &ProviderDocument, is_stored: bool) -> Value {
+fn render(provider: &ProviderDocument, stored: bool) -> ClaimMapping {
     let rule = provider.claim_rule();
-    json!({
-        "issuer": provider.issuer(),
-        "client_ids": provider.client_ids,
-        "claim": rule.map(|rule| &rule.claim),
-        "prefix": rule.map_or("", |rule| rule.prefix.as_str()),
-        "policies": rule.map_or([].as_slice(), |rule| rule.policies.as_slice()),
-        "stored": is_stored,
-    })
+    ClaimMapping {
+        issuer: provider.issuer(),
+        client_ids: provider.client_ids.clone(),
+        claim: rule.map(|rule| rule.claim.clone()),
+        prefix: rule.map(|rule| rule.prefix.clone()).unwrap_or_default(),
+        policies: rule.map(|rule| rule.policies.clone()).unwrap_or_default(),
+        stored,
+    }
 }
 
 /// Responds with all mappings that apply at this gateway.
@@ -51,13 +43,14 @@ async fn answer(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
         let is_stored = configured.is_none_or(|one| !Arc::ptr_eq(one, &provider));
         mappings.push(render(&provider, is_stored));
     }
-    Ok(json::answer(
-        StatusCode::OK,
-        &json!({ "mappings": mappings }),
-    ))
+    reply(StatusCode::OK, &ClaimMappings { mappings })
 }
 
-/// `GET /v1/claim-mappings`
+/// Lists the identity providers whose claims name policies
+#[utoipa::path(
+    get, path = "/v1/claim-mappings", operation_id = "claimMappings", tag = "accounts",
+    responses((status = 200, body = ClaimMappings))
+)]
 pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -66,14 +59,22 @@ pub(crate) async fn list(
     answer(&gateway).await
 }
 
-/// `PUT /v1/claim-mappings`
+/// Lets a claim of a provider name policies, and registers the provider if necessary
+#[utoipa::path(
+    put, path = "/v1/claim-mappings", operation_id = "mapClaim", tag = "accounts",
+    request_body(content = NewClaimMapping, example = json!({
+        "issuer": "https://id.example.com", "claim": "groups", "prefix": "s3-", "client_ids": ["cairn"]
+    })),
+    responses((status = 200, body = ClaimMappings))
+)]
 pub(crate) async fn set(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit_caller(&gateway, request).await?;
-    let asked: NewMapping = json::read(&document, "a claim mapping").map_err(ApiError::invalid)?;
-    let mapping = ClaimMapping {
+    let asked: NewClaimMapping =
+        json::read(&document, "a claim mapping").map_err(ApiError::invalid)?;
+    let mapping = person::ClaimMapping {
         issuer: asked.issuer,
         clients: asked.client_ids,
         claim: asked.claim,
@@ -85,7 +86,12 @@ pub(crate) async fn set(
     answer(&gateway).await
 }
 
-/// `DELETE /v1/claim-mappings?issuer=URL`
+/// Stops sign-in without a role at a provider
+#[utoipa::path(
+    delete, path = "/v1/claim-mappings", operation_id = "unmapClaim", tag = "accounts",
+    params(("issuer" = String, Query, example = "https://id.example.com")),
+    responses((status = 200, body = ClaimMappings))
+)]
 pub(crate) async fn remove(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,

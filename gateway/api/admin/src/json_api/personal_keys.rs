@@ -4,67 +4,58 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::providers::{
+    CreatedPersonalKey, DeletedPersonalKey, NewPersonalKey, PersonalKey, PersonalKeys, Revocation,
+};
 use cairn_iam::{QueryError, check_session};
-use cairn_identity::iam::{KeysOf, NewPersonalKey, PERSONAL_KEY_DAYS_MAX, PersonalKey};
-use cairn_identity::person::Person;
+use cairn_identity::iam::{self, KeysOf, PERSONAL_KEY_DAYS_MAX};
 use cairn_requests::{json, trail};
 use cairn_s3::{Query, Timestamp};
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::{DOCUMENT_LEN_MAX, admit_caller, admit_if};
+use super::caller::describe_person;
+use super::{DOCUMENT_LEN_MAX, admit_caller, admit_if, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// The document that creates a key.
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct NewKey {
-    name: String,
-    description: String,
-    policy: Option<Value>,
-    days: Option<u64>,
-}
-
-/// The document that revokes a person.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Revocation {
-    subject: String,
-}
-
-/// Describes a person.
-pub(super) fn render_person(person: &Person) -> Value {
-    json!({ "source": person.source, "subject": person.subject, "name": person.name })
-}
+#[derive(OpenApi)]
+#[openapi(paths(list, create, remove, revoke))]
+pub(super) struct Description;
 
 fn time(millis: u64) -> String {
     Timestamp::from_millis(millis).to_iso8601()
 }
 
 /// Describes a key. `policies` has the names of the policies of its person, unless the person has no access.
-fn render(key: &PersonalKey, policies: Option<&[&str]>, now_ms: u64) -> Value {
+fn render(key: iam::PersonalKey, policies: Option<Vec<String>>, now_ms: u64) -> PersonalKey {
     let status = match policies {
         _ if key.end_ms <= now_ms => "expired",
         _ if key.is_inactive => "inactive",
         None => "suspended",
         Some(_) => "active",
     };
-    json!({
-        "access_key": key.access_key,
-        "name": key.name,
-        "description": key.description,
-        "person": render_person(&key.person),
-        "policies": policies.unwrap_or_default(),
-        "has_own_policy": key.policy.is_some(),
-        "status": status,
-        "created": time(key.created_ms),
-        "expires": time(key.end_ms),
-    })
+    PersonalKey {
+        access_key: key.access_key,
+        name: key.name,
+        description: key.description,
+        person: describe_person(&key.person),
+        policies: policies.unwrap_or_default(),
+        has_own_policy: key.policy.is_some(),
+        status: status.to_owned(),
+        created: time(key.created_ms),
+        expires: time(key.end_ms),
+    }
 }
 
-/// `GET /v1/personal-keys?all=true`
+/// Lists personal access keys
+///
+/// A person gets its own keys. The keys of everybody need `iam:GetAccountAuthorizationDetails` or the operator action.
+#[utoipa::path(
+    get, path = "/v1/personal-keys", operation_id = "personalKeys", tag = "accounts",
+    params(("all" = Option<bool>, Query, description = "Whether a person asks for the keys of everybody.")),
+    responses((status = 200, body = PersonalKeys))
+)]
 pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -80,17 +71,23 @@ pub(crate) async fn list(
     let listed = identities.list_personal_keys(&origin, whose).await;
     let (all, keys) = listed.map_err(QueryError::from)?;
     let now_ms = gateway.clock.wall();
-    let keys = keys.iter().map(|key| {
+    let keys = keys.into_iter().map(|key| {
         let policies = identities.policies_of_person(&all, &key.person);
-        let names = policies.iter().flatten().map(|(name, _)| name.as_str());
-        let names: Vec<&str> = names.collect();
-        render(key, policies.is_some().then_some(names.as_slice()), now_ms)
+        let names = policies.map(|all| all.into_iter().map(|(name, _)| name).collect());
+        render(key, names, now_ms)
     });
-    let keys: Vec<Value> = keys.collect();
-    Ok(json::answer(StatusCode::OK, &json!({ "keys": keys })))
+    let keys = keys.collect();
+    reply(StatusCode::OK, &PersonalKeys { keys })
 }
 
-/// `POST /v1/personal-keys`
+/// Creates a personal access key
+///
+/// Needs the session of a person without a session policy, and no Deny of `iam:CreateAccessKey`.
+#[utoipa::path(
+    post, path = "/v1/personal-keys", operation_id = "createPersonalKey", tag = "accounts",
+    request_body(content = NewPersonalKey, example = json!({"name": "laptop", "days": 30})),
+    responses((status = 200, body = CreatedPersonalKey))
+)]
 pub(crate) async fn create(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -100,14 +97,15 @@ pub(crate) async fn create(
         let message = "only a person who has signed in without a role can create a personal key";
         ApiError::new(StatusCode::FORBIDDEN, "AccessDenied", message)
     })?;
-    let asked: NewKey = json::read(&document, "a personal key").map_err(ApiError::invalid)?;
+    let asked: NewPersonalKey =
+        json::read(&document, "a personal key").map_err(ApiError::invalid)?;
     let days = asked.days.unwrap_or(PERSONAL_KEY_DAYS_MAX);
     if !(1..=PERSONAL_KEY_DAYS_MAX).contains(&days) {
         let message = format!("a personal key lasts for 1 to {PERSONAL_KEY_DAYS_MAX} days");
         return Err(ApiError::invalid(message));
     }
     let now = Timestamp::from_millis(gateway.clock.wall()).whole_second();
-    let new = NewPersonalKey {
+    let new = iam::NewPersonalKey {
         name: asked.name,
         description: asked.description,
         policy: asked.policy.map(|policy| policy.to_string()),
@@ -118,15 +116,22 @@ pub(crate) async fn create(
     let created = identities.create_personal_key(&origin, person, &new).await;
     let created = created.map_err(QueryError::from)?;
     trail::issued(&created.access_key);
-    let key = json!({
-        "access_key": created.access_key,
-        "secret_key": created.secret_key.as_str(),
-        "expires": time(created.end_ms),
-    });
-    Ok(json::answer(StatusCode::OK, &key))
+    let key = CreatedPersonalKey {
+        secret_key: created.secret_key.as_str().to_owned(),
+        access_key: created.access_key,
+        expires: time(created.end_ms),
+    };
+    reply(StatusCode::OK, &key)
 }
 
-/// `DELETE /v1/personal-keys/{access_key}`
+/// Deletes a personal access key
+///
+/// The owner of the key needs no permission, and others need `iam:DeleteAccessKey`.
+#[utoipa::path(
+    delete, path = "/v1/personal-keys/{access_key}", operation_id = "deletePersonalKey", tag = "accounts",
+    params(("access_key" = String, Path, example = "AKIAEXAMPLE")),
+    responses((status = 200, body = DeletedPersonalKey))
+)]
 pub(crate) async fn remove(
     State(gateway): State<Arc<AdminState>>,
     Path(access_key): Path<String>,
@@ -136,13 +141,17 @@ pub(crate) async fn remove(
     let identities = &gateway.service.identities;
     let deleted = identities.delete_personal_key(&origin, &access_key).await;
     deleted.map_err(QueryError::from)?;
-    Ok(json::answer(
-        StatusCode::OK,
-        &json!({ "access_key": access_key }),
-    ))
+    reply(StatusCode::OK, &DeletedPersonalKey { access_key })
 }
 
-/// `POST /v1/revocations`
+/// Ends the sessions of a person, and suspends the person's access keys
+///
+/// A sign-in works again after a minute.
+#[utoipa::path(
+    post, path = "/v1/revocations", operation_id = "revokePerson", tag = "accounts",
+    request_body(content = Revocation, example = json!({"subject": "5f0c9e2a-41d7"})),
+    responses((status = 200, body = Revocation))
+)]
 pub(crate) async fn revoke(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -152,5 +161,5 @@ pub(crate) async fn revoke(
         json::read(&document, "a revocation").map_err(ApiError::invalid)?;
     let revoked = gateway.service.identities.revoke_subject(&origin, &subject);
     revoked.await.map_err(QueryError::from)?;
-    Ok(json::answer(StatusCode::OK, &json!({ "subject": subject })))
+    reply(StatusCode::OK, &Revocation { subject })
 }
