@@ -1,49 +1,17 @@
 //! `cairn snapshot`.
 
+mod schedules;
+
+use cairn_api::bucket_snapshots::{
+    BucketSnapshot, BucketSnapshotDiff, BucketSnapshotState, BucketSnapshots,
+};
 use cairn_transfer::escaped;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Client, jobs, printable};
-use crate::args::{AdminArgs, BucketSnapshotArgs, BucketSnapshotCommand, ScheduleArgs};
+use crate::args::{AdminArgs, BucketSnapshotArgs, BucketSnapshotCommand};
 use crate::{Fatal, console};
-
-#[derive(Debug, Deserialize)]
-struct Listing {
-    snapshots: Vec<Snapshot>,
-    schedule: Option<Schedule>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Snapshot {
-    name: String,
-    alias: String,
-    created: String,
-    objects: u64,
-    state: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Schedule {
-    every_seconds: u64,
-    keep: u64,
-    next: String,
-    problem: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Differences {
-    keys: Vec<Difference>,
-    next: Option<String>,
-}
-
-#[derive(Debug, Deserialize, Serialize)]
-struct Difference {
-    key: String,
-    change: String,
-    from: Value,
-    to: Value,
-}
 
 #[derive(Debug, Deserialize)]
 struct Job {
@@ -56,19 +24,20 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
     let client = &Client::new(&args.store)?;
     match args.command {
         BucketSnapshotCommand::Create(snapshot) => {
-            let created: Snapshot = client.submit("PUT", &path(&snapshot), &json!({}))?;
-            console::line(format_args!("s3://{}", created.alias));
+            let created: BucketSnapshot = client.submit("PUT", &path(&snapshot), &json!({}))?;
+            console::report(&created, |one| {
+                console::line(format_args!("s3://{}", one.alias))
+            });
             Ok(())
         }
-        BucketSnapshotCommand::List { bucket, json } => list(client, &bucket, json),
+        BucketSnapshotCommand::List { bucket } => list(client, &bucket),
         BucketSnapshotCommand::Diff {
             snapshot,
             other,
             prefix,
-            json,
         } => {
             warn_if_incomplete(client, &snapshot);
-            diff(client, &snapshot, other.as_deref(), &prefix, json)
+            diff(client, &snapshot, other.as_deref(), &prefix)
         }
         BucketSnapshotCommand::Restore {
             snapshot,
@@ -97,7 +66,7 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
         BucketSnapshotCommand::Delete(snapshot) => client
             .call("DELETE", &path(&snapshot), Vec::new())
             .map(drop),
-        BucketSnapshotCommand::Schedule(args) => schedule(client, &args),
+        BucketSnapshotCommand::Schedule(args) => schedules::run(client, &args),
     }
 }
 
@@ -113,22 +82,29 @@ fn path(snapshot: &BucketSnapshotArgs) -> String {
     )
 }
 
-fn list(client: &Client, bucket: &str, is_json: bool) -> Result<(), Fatal> {
-    if is_json {
-        return client
-            .fetch::<Value>(&path_of_all(bucket))
-            .map(console::line);
+fn list(client: &Client, bucket: &str) -> Result<(), Fatal> {
+    if console::is_json() {
+        // The fields that an older server lacks must not appear as if they were empty.
+        console::json(&client.fetch::<Value>(&path_of_all(bucket))?);
+        return Ok(());
     }
-    let listing: Listing = client.fetch(&path_of_all(bucket))?;
+    let listing: BucketSnapshots = client.fetch(&path_of_all(bucket))?;
     console::columns(&["name", "created", "objects", "state", "alias"]);
-    for one in listing.snapshots {
+    for one in &listing.snapshots {
         console::line(format_args!(
             "{}\t{}\t{}\t{}\ts3://{}",
-            one.name, one.created, one.objects, one.state, one.alias
+            one.name,
+            one.created,
+            one.objects,
+            one.state.name(),
+            one.alias
         ));
     }
-    if let Some(problem) = listing.schedule.and_then(|schedule| schedule.problem) {
-        console::notice(format_args!("the schedule fails: {problem}"));
+    for schedule in schedules::all_in(listing) {
+        if let Some(problem) = &schedule.problem {
+            let schedule = schedules::title(&schedule.name);
+            console::notice(format_args!("{schedule} fails: {problem}"));
+        }
     }
     Ok(())
 }
@@ -138,7 +114,6 @@ fn diff(
     snapshot: &BucketSnapshotArgs,
     other: Option<&str>,
     prefix: &str,
-    is_json: bool,
 ) -> Result<(), Fatal> {
     let other = other
         .map(|name| format!("&to={}", escaped(name)))
@@ -146,13 +121,16 @@ fn diff(
     let path = format!("{}/diff?prefix={}{other}", path(snapshot), escaped(prefix));
     let mut next = Some(String::new());
     while let Some(after) = next {
-        let page: Differences = client.fetch(&format!("{path}&after={}", escaped(&after)))?;
+        let page: BucketSnapshotDiff =
+            client.fetch(&format!("{path}&after={}", escaped(&after)))?;
         for one in page.keys {
-            if is_json {
-                console::line(json!(one));
-            } else {
-                console::line(format_args!("{}\t{}", one.change, printable(&one.key)));
-            }
+            console::report(&one, |one| {
+                console::line(format_args!(
+                    "{}\t{}",
+                    one.change.name(),
+                    printable(&one.key)
+                ));
+            });
         }
         next = page.next;
     }
@@ -161,13 +139,13 @@ fn diff(
 
 fn warn_if_incomplete(client: &Client, snapshot: &BucketSnapshotArgs) {
     // A user that is limited to a prefix may not list the snapshots. The command's own request reports other failures.
-    let Ok(listing) = client.fetch::<Listing>(&path_of_all(&snapshot.bucket)) else {
+    let Ok(listing) = client.fetch::<BucketSnapshots>(&path_of_all(&snapshot.bucket)) else {
         return;
     };
     if listing
         .snapshots
         .iter()
-        .any(|one| one.name == snapshot.name && one.state == "incomplete")
+        .any(|one| one.name == snapshot.name && one.state == BucketSnapshotState::Incomplete)
     {
         console::notice(
             "the snapshot is incomplete: another site has deleted some of its versions",
@@ -181,42 +159,4 @@ fn follow(client: &Client, job: &str, no_wait: bool) -> Result<(), Fatal> {
         return Ok(());
     }
     jobs::follow(client, job)
-}
-
-fn schedule(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
-    let path = format!("/v1/buckets/{}/snapshot-schedule", escaped(&args.bucket));
-    if args.off {
-        return client.call("DELETE", &path, Vec::new()).map(drop);
-    }
-    let schedule = match &args.every {
-        Some(every) => {
-            client.submit("PUT", &path, &json!({ "every": every, "keep": args.keep }))?
-        }
-        None => {
-            client
-                .fetch::<Listing>(&path_of_all(&args.bucket))?
-                .schedule
-        }
-    };
-    let Some(schedule) = schedule else {
-        console::line("no schedule");
-        return Ok(());
-    };
-    console::line(format_args!("every\t{}", period(schedule.every_seconds)));
-    console::line(format_args!("keep\t{}", schedule.keep));
-    console::line(format_args!("next\t{}", schedule.next));
-    schedule.problem.map_or(Ok(()), |problem| {
-        Err(Fatal::new("the schedule fails", problem))
-    })
-}
-
-/// Writes a period exactly, as `--every` takes it.
-fn period(seconds: u64) -> String {
-    if seconds.is_multiple_of(86_400) {
-        format!("{}d", seconds / 86_400)
-    } else if seconds.is_multiple_of(3_600) {
-        format!("{}h", seconds / 3_600)
-    } else {
-        format!("{}m", seconds / 60)
-    }
 }

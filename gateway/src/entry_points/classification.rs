@@ -42,6 +42,7 @@ const OF_A_BUCKET: &str = "
     PutBucketOwnershipControls, PutBucketPolicy, PutBucketReplication, PutBucketRequestPayment, PutBucketTagging,
     PutBucketVersioning, PutBucketWebsite, PutObjectLockConfiguration, PutPublicAccessBlock,
     GET /v1/buckets/{bucket}/usage, GET /v1/buckets/{bucket}/notification-targets, GET /v1/buckets/{bucket}/snapshots,
+    DELETE /v1/buckets/{bucket}/snapshot-schedules/{name},
     DELETE /v1/buckets/{bucket}/snapshot-schedule, GET /v1/buckets/{bucket}/site-options, PUT /v1/buckets/{bucket}/site-options";
 
 /// They report on or steer a feature of a bucket, and need the action of that feature. Reports can name keys.

@@ -253,6 +253,6 @@ fn others() -> Vec<Entry> {
         entry!("tag job", Tag, ["job tag"], json_api::job(Job::Tag, Submission::Signed)).after(&[List]),
         entry!("new snapshot", TagBucket, ["PUT /v1/buckets/{bucket}/snapshots/{name}"], json_api::create_snapshot()),
         entry!("deletion of a snapshot", TagBucket, ["DELETE /v1/buckets/{bucket}/snapshots/{name}"], json_api::delete_snapshot()),
-        entry!("snapshot schedule", TagBucket, ["PUT /v1/buckets/{bucket}/snapshot-schedule"], json_api::schedule_snapshots()),
+        entry!("snapshot schedule", TagBucket, ["PUT /v1/buckets/{bucket}/snapshot-schedule", "PUT /v1/buckets/{bucket}/snapshot-schedules/{name}"], json_api::schedule_snapshots()),
     ]
 }

@@ -10,6 +10,7 @@ pub mod accounts;
 pub mod bucket_snapshots;
 pub mod caller;
 pub mod catalog;
+pub mod commits;
 pub mod compression;
 pub mod error;
 pub mod imports;

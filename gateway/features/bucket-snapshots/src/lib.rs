@@ -6,11 +6,13 @@
 mod fork;
 mod job;
 mod manage;
+mod messages;
+mod open_jobs;
 mod schedule;
 
 pub use job::BucketSnapshotsJob;
 pub use manage::{BucketSnapshots, list_aliases};
-pub use schedule::{BucketSnapshotSchedule, StoredSchedule};
+pub use schedule::{ScheduleName, StoredSchedule};
 
 /// The permanent job that carries out the schedules.
 pub const JOB_NAME: &str = "snapshot-schedules";

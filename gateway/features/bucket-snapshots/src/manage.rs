@@ -1,5 +1,6 @@
 //! The snapshots of one bucket.
 
+use cairn_api::bucket_snapshots as api;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
@@ -14,6 +15,16 @@ use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{BucketSnapshotState, ListedBucketSnapshot, Refusal};
+
+use crate::messages;
+
+/// The outcome of the deletion of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Deletion {
+    Done,
+    /// A job has started since the caller checked the jobs, so the snapshot stays.
+    JobHasStarted,
+}
 
 /// The snapshots of a bucket, for one caller. Each method authorizes what it does.
 #[derive(Debug)]
@@ -59,6 +70,23 @@ impl<'a> BucketSnapshots<'a> {
         }
     }
 
+    /// Returns all snapshots, the oldest first, and the schedules.
+    #[boxed]
+    pub async fn describe(&self) -> Result<api::BucketSnapshots, S3Error> {
+        let snapshots = self.list().await?;
+        let schedules = self.schedules().await?;
+        let describe = |one: &ListedBucketSnapshot| {
+            let owner = schedules.iter().find(|schedule| schedule.owns(one));
+            messages::snapshot(self.alias(&one.name), one, owner)
+        };
+        let default = schedules.iter().find(|schedule| schedule.name.is_default());
+        Ok(api::BucketSnapshots {
+            snapshots: snapshots.iter().map(describe).collect(),
+            schedule: default.map(messages::schedule),
+            schedules: schedules.iter().map(messages::schedule).collect(),
+        })
+    }
+
     /// Returns all snapshots, the oldest first.
     #[boxed]
     pub async fn list(&self) -> Result<Vec<ListedBucketSnapshot>, S3Error> {
@@ -88,10 +116,11 @@ impl<'a> BucketSnapshots<'a> {
     /// # Errors
     /// `InvalidBucketName`, `BucketAlreadyOwnedByYou`, and `InvalidBucketState` with the reason.
     #[boxed]
-    pub async fn create(&self, name: &str) -> Result<ListedBucketSnapshot, S3Error> {
+    pub async fn create(&self, name: &str) -> Result<api::BucketSnapshot, S3Error> {
         self.check(&[BucketAction::CreateSnapshot]).await?;
         self.commit_creation(name, false).await?;
-        self.find(name).await
+        let created = self.find(name).await?;
+        Ok(messages::snapshot(self.alias(name), &created, None))
     }
 
     pub(crate) async fn commit_creation(&self, name: &str, scheduled: bool) -> Result<(), S3Error> {
@@ -116,21 +145,23 @@ impl<'a> BucketSnapshots<'a> {
     #[boxed]
     pub async fn delete(&self, name: &str) -> Result<(), S3Error> {
         self.check(&[BucketAction::DeleteSnapshot]).await?;
-        self.commit_deletion(self.find(name).await?).await
+        let snapshot = self.find(name).await?;
+        self.commit_deletion(&snapshot, None).await.map(drop)
     }
 
     pub(crate) async fn commit_deletion(
         &self,
-        snapshot: ListedBucketSnapshot,
-    ) -> Result<(), S3Error> {
+        snapshot: &ListedBucketSnapshot,
+        checked_jobs: Option<wire::CheckedJobs>,
+    ) -> Result<Deletion, S3Error> {
         let command = Command::DeleteBucketSnapshot(wire::DeleteBucketSnapshot {
             bucket: self.access.bucket().id,
             snapshot: Some(wire::BucketSnapshotId {
-                name: snapshot.name,
-                stamp: snapshot.stamp,
+                name: snapshot.name.clone(),
+                stamp: snapshot.stamp.clone(),
             }),
             origin: None,
-            checked_jobs: None,
+            checked_jobs,
         });
         match self.service.enter().await?.propose(command).await {
             // Somebody else may have deleted it at the same moment.
@@ -138,7 +169,11 @@ impl<'a> BucketSnapshots<'a> {
             | Err(CommitError::Refused {
                 refusal: Refusal::NoSuchBucket,
                 ..
-            }) => Ok(()),
+            }) => Ok(Deletion::Done),
+            Err(CommitError::Refused {
+                refusal: Refusal::InUse,
+                ..
+            }) => Ok(Deletion::JobHasStarted),
             Err(refused) => Err(error::of_commit(refused)),
         }
     }
@@ -152,7 +187,7 @@ impl<'a> BucketSnapshots<'a> {
         to: Option<&str>,
         prefix: &str,
         after: &str,
-    ) -> Result<wire::BucketSnapshotDiff, S3Error> {
+    ) -> Result<api::BucketSnapshotDiff, S3Error> {
         let mut query = wire::DiffBucketSnapshot {
             bucket: self.access.bucket().id,
             from: Some(self.service.snapshot_id(&self.access, from, prefix).await?),
@@ -163,9 +198,8 @@ impl<'a> BucketSnapshots<'a> {
         if let Some(to) = to {
             query.to = Some(self.service.snapshot_id(&self.access, to, prefix).await?);
         }
-        let mut page = self.service.diff_snapshot(&self.access, query).await?;
-        page.keys.retain(|key| !key.is_equal);
-        Ok(page)
+        let page = self.service.diff_snapshot(&self.access, query).await?;
+        Ok(messages::diff(&page))
     }
 }
 

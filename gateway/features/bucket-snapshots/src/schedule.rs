@@ -2,170 +2,258 @@
 //!
 //! A schedule is a document of the cluster and no setting of the bucket. So it stays at its site, and two sites do not
 //! make each snapshot twice.
+//!
+//! A bucket can have several schedules. Each deletes only the snapshots that it *owns*: those that this site has scheduled
+//! under its name, since the schedule got its period. The `keep` of a weekly schedule says nothing about the hourly
+//! snapshots of the schedule that it has replaced.
+
+mod name;
+#[cfg(test)]
+mod tests;
 
 use std::ops::RangeInclusive;
 
+use cairn_api::bucket_snapshots::BucketSnapshotScheduleChange;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
-use cairn_model::limits::BUCKET_SNAPSHOTS_MAX;
+use cairn_model::format_version::LEVEL_OF_SAFE_RESTORES;
+use cairn_model::limits::{BUCKET_SNAPSHOT_SCHEDULES_MAX, BUCKET_SNAPSHOTS_MAX};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::access::BucketAction;
 use cairn_wire::metadata::ListedBucketSnapshot;
 use serde::{Deserialize, Serialize};
 
-use crate::BucketSnapshots;
+pub use self::name::ScheduleName;
+use crate::manage::Deletion;
+use crate::open_jobs::OpenJobs;
+use crate::{BucketSnapshots, messages};
 
 /// What a schedule does, and so what its author must be allowed to do.
 const ACTIONS: [BucketAction; 2] = [BucketAction::CreateSnapshot, BucketAction::DeleteSnapshot];
-/// What the names of the documents begin with. The id of the bucket follows.
+/// What the names of the documents begin with. The id of the bucket follows, and then the name of a named schedule.
 const DOCUMENTS: &str = "snapshots/schedules/";
 const MINUTE: u64 = 60;
 const PERIODS: RangeInclusive<u64> = MINUTE..=366 * 24 * 60 * MINUTE;
+/// How often a deletion is tried while new jobs keep starting. After that, the snapshot stays for another period.
+const DELETION_TRIES: u32 = 3;
 
 /// When the snapshots of a bucket are made, and how many are kept.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BucketSnapshotSchedule {
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ScheduleDocument {
     /// The name of the bucket.
-    pub bucket: String,
+    bucket: String,
+    #[serde(default, skip_serializing_if = "ScheduleName::is_default")]
+    pub(crate) name: ScheduleName,
     /// The length of a period. Periods are counted from the beginning of 1970 in UTC.
-    pub every_seconds: u64,
+    pub(crate) every_seconds: u64,
     /// The number of its snapshots that are kept.
-    pub keep: u64,
+    pub(crate) keep: u64,
     /// When it was last carried out.
-    pub last_ms: u64,
+    last_ms: u64,
     /// Why the last attempt has failed, if it has.
-    pub problem: Option<String>,
+    pub(crate) problem: Option<String>,
+    /// The stamp of the last snapshot of an earlier schedule with this name, in hexadecimal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    after: Option<String>,
 }
 
-impl BucketSnapshotSchedule {
+impl ScheduleDocument {
     fn period_of(&self, time_ms: u64) -> u64 {
         time_ms / 1_000 / self.every_seconds.max(1)
     }
 
     /// Returns when the next snapshot is due.
-    #[must_use]
-    pub fn next(&self) -> Timestamp {
+    pub(crate) fn next(&self) -> Timestamp {
         Timestamp::from_millis((self.period_of(self.last_ms) + 1) * self.every_seconds * 1_000)
+    }
+
+    /// Returns whether the schedule deletes this snapshot once it has enough newer ones.
+    pub(crate) fn owns(&self, snapshot: &ListedBucketSnapshot) -> bool {
+        let is_later = |after: &String| hex::encode(&snapshot.stamp) > *after;
+        is_made_by(&self.name, snapshot) && self.after.as_ref().is_none_or(is_later)
     }
 }
 
-/// Returns a name such as `auto-20260301-1200`.
-fn name_at(time: Timestamp) -> String {
-    let minute: String = time
-        .to_basic()
-        .chars()
-        .take("20260301T1200".len())
-        .collect();
-    format!("auto-{}", minute.replace('T', "-"))
+/// Returns whether the present or an earlier schedule of this site with this name has made a snapshot.
+fn is_made_by(name: &ScheduleName, snapshot: &ListedBucketSnapshot) -> bool {
+    snapshot.scheduled && snapshot.is_own && name.has_named(&snapshot.name)
+}
+
+/// Checks a new schedule beside the other schedules of its bucket.
+fn check_limits(every_seconds: u64, keep: u64, others: &[ScheduleDocument]) -> Result<(), S3Error> {
+    // A schedule makes its new snapshot before it deletes the oldest one.
+    let taken: u64 = others.iter().map(|other| other.keep + 1).sum();
+    let most = u64::from(BUCKET_SNAPSHOTS_MAX - 1).saturating_sub(taken);
+    let message = if !PERIODS.contains(&every_seconds) || !every_seconds.is_multiple_of(MINUTE) {
+        "The period of a schedule is a whole number of minutes, from 1m to 366d.".to_owned()
+    } else if others.len() >= BUCKET_SNAPSHOT_SCHEDULES_MAX {
+        format!("A bucket can have {BUCKET_SNAPSHOT_SCHEDULES_MAX} schedules. Remove one first.")
+    } else if (1..=most).contains(&keep) {
+        return Ok(());
+    } else if others.is_empty() || keep == 0 {
+        format!("A schedule keeps 1 to {most} snapshots.")
+    } else {
+        format!(
+            "A bucket can have {BUCKET_SNAPSHOTS_MAX} snapshots. Beside its other schedules, this schedule can keep {most}."
+        )
+    };
+    Err(S3Error::because(Code::InvalidArgument, message))
 }
 
 impl BucketSnapshots<'_> {
-    fn document_name(&self) -> String {
-        format!("{DOCUMENTS}{:016x}", self.access.bucket().id)
+    fn document_name(&self, name: &ScheduleName) -> String {
+        let of_bucket = format!("{DOCUMENTS}{:016x}", self.access.bucket().id);
+        if name.is_default() {
+            of_bucket
+        } else {
+            format!("{of_bucket}/{}", name.as_str())
+        }
     }
 
-    /// Returns the schedule, if the bucket has one.
-    #[boxed]
-    pub async fn schedule(&self) -> Result<Option<BucketSnapshotSchedule>, S3Error> {
-        self.check(&[BucketAction::ListBucketVersions]).await?;
-        let stored = self.service.documents.read(&self.document_name()).await?;
-        Ok(stored.map(|stored| stored.document))
+    /// Returns the default schedule, and then the others by name. The caller authorizes that.
+    pub(crate) async fn schedules(&self) -> Result<Vec<ScheduleDocument>, S3Error> {
+        let prefix = self.document_name(&ScheduleName::default());
+        let all = self.service.documents.list(&prefix).await?;
+        Ok(all.into_iter().map(|stored| stored.document).collect())
     }
 
-    /// Replaces the schedule, and carries it out at once, so that the caller learns if it cannot work.
+    /// Replaces the schedule with this name, and carries it out at once, so that the caller learns if it cannot work.
     ///
     /// # Errors
     /// `InvalidArgument`, and those of [`BucketSnapshots::create`].
     #[boxed]
     pub async fn put_schedule(
         &self,
+        name: &ScheduleName,
         every_seconds: u64,
         keep: u64,
-    ) -> Result<BucketSnapshotSchedule, S3Error> {
+    ) -> Result<BucketSnapshotScheduleChange, S3Error> {
         self.check(&ACTIONS).await?;
-        if !PERIODS.contains(&every_seconds) || !every_seconds.is_multiple_of(MINUTE) {
-            let message = "The period of a schedule is a whole number of minutes, from 1m to 366d.";
-            return Err(S3Error::because(Code::InvalidArgument, message));
-        }
-        // The new snapshot is made before the oldest one is deleted.
-        let most = u64::from(BUCKET_SNAPSHOTS_MAX - 1);
-        if !(1..=most).contains(&keep) {
-            let message = format!("A schedule keeps 1 to {most} snapshots.");
-            return Err(S3Error::because(Code::InvalidArgument, message));
+        let mut others = self.schedules().await?;
+        let place = others.iter().position(|one| one.name == *name);
+        let replaced = place.map(|place| others.remove(place));
+        check_limits(every_seconds, keep, &others)?;
+        let mut made = self.read("").await?;
+        made.retain(|one| is_made_by(name, one));
+        let after = match &replaced {
+            Some(replaced) if replaced.every_seconds == every_seconds => replaced.after.clone(),
+            Some(_) | None => made.iter().map(|one| hex::encode(&one.stamp)).max(),
+        };
+        if !name.is_default() || after.is_some() {
+            // An older gateway would apply `keep` to all scheduled snapshots of the bucket.
+            let what =
+                "Named schedules, and schedules that follow the snapshots of another schedule,";
+            let views = &self.service.path.views;
+            views
+                .require_level(LEVEL_OF_SAFE_RESTORES, what, "setting them")
+                .await?;
         }
         let now_ms = self.service.clock.wall();
-        let schedule = BucketSnapshotSchedule {
+        let schedule = ScheduleDocument {
             bucket: self.access.bucket().name.clone(),
+            name: name.clone(),
             every_seconds,
             keep,
             last_ms: now_ms,
             problem: None,
+            after,
         };
-        self.carry_out(&schedule, now_ms).await?;
-        self.service
-            .documents
-            .overwrite(&self.document_name(), &schedule)
+        made.retain(|one| !schedule.owns(one));
+        self.create_due(&schedule, now_ms).await?;
+        let documents = &self.service.documents;
+        documents
+            .overwrite(&self.document_name(name), &schedule)
             .await?;
-        Ok(schedule)
+        Ok(BucketSnapshotScheduleChange {
+            schedule: messages::schedule(&schedule),
+            replaced: replaced.as_ref().map(messages::schedule),
+            earlier_snapshots: made.len() as u64,
+            deleted_snapshots: self.prune(&schedule).await?,
+        })
     }
 
-    /// Ends the schedule. Its snapshots stay.
+    /// Ends a schedule. Its snapshots stay.
     ///
     /// # Errors
-    /// `OperationAborted` if the schedule changes at the same moment.
+    /// `NoSuchConfiguration` for an unknown name, and `OperationAborted` if the schedule changes at the same moment.
     #[boxed]
-    pub async fn delete_schedule(&self) -> Result<(), S3Error> {
+    pub async fn delete_schedule(&self, name: &ScheduleName) -> Result<(), S3Error> {
         self.check(&ACTIONS).await?;
         let documents = &self.service.documents;
-        let name = self.document_name();
-        if let Some(stored) = documents.read::<BucketSnapshotSchedule>(&name).await? {
-            documents.delete(&stored).await?;
+        let document_name = self.document_name(name);
+        match documents.read::<ScheduleDocument>(&document_name).await? {
+            Some(stored) => documents.delete(&stored).await?,
+            None if name.is_default() => return Ok(()),
+            // After a mistyped name, the schedule that was meant would go on deleting.
+            None => {
+                let message = format!("The bucket has no schedule {}.", name.as_str());
+                return Err(S3Error::because(Code::NoSuchConfiguration, message));
+            }
         }
-        match documents.read::<BucketSnapshotSchedule>(&name).await? {
+        match documents.read::<ScheduleDocument>(&document_name).await? {
             Some(_) => Err(S3Error::new(Code::OperationAborted)),
             None => Ok(()),
         }
     }
 
-    async fn scheduled(&self) -> Result<Vec<ListedBucketSnapshot>, S3Error> {
+    /// Returns the snapshots of a schedule, the oldest first.
+    async fn owned_by(
+        &self,
+        schedule: &ScheduleDocument,
+    ) -> Result<Vec<ListedBucketSnapshot>, S3Error> {
         let mut all = self.read("").await?;
-        all.retain(|one| one.scheduled && one.is_own);
+        all.retain(|one| schedule.owns(one));
         Ok(all)
     }
 
-    /// Makes the snapshot of this period, unless an interrupted attempt has. Only then does it delete the oldest ones.
-    async fn carry_out(
-        &self,
-        schedule: &BucketSnapshotSchedule,
-        now_ms: u64,
-    ) -> Result<(), S3Error> {
-        let newest = self.scheduled().await?.pop();
-        if newest.is_none_or(|one| schedule.period_of(one.created_ms) != schedule.period_of(now_ms))
-        {
-            let name = name_at(Timestamp::from_millis(now_ms));
-            match self.commit_creation(&name, true).await {
-                Err(taken) if taken.code() == Code::BucketAlreadyOwnedByYou => {}
-                created => created?,
+    /// Makes the snapshot of this period, unless an interrupted attempt has.
+    async fn create_due(&self, schedule: &ScheduleDocument, now_ms: u64) -> Result<(), S3Error> {
+        let newest = self.owned_by(schedule).await?.pop();
+        let period = schedule.period_of(now_ms);
+        if newest.is_some_and(|one| schedule.period_of(one.created_ms) == period) {
+            return Ok(());
+        }
+        let name = schedule.name.snapshot_at(Timestamp::from_millis(now_ms));
+        match self.commit_creation(&name, true).await {
+            Err(taken) if taken.code() == Code::BucketAlreadyOwnedByYou => Ok(()),
+            created => created,
+        }
+    }
+
+    /// Deletes the snapshots beyond `keep`, except those that a job reads. Returns their names.
+    async fn prune(&self, schedule: &ScheduleDocument) -> Result<Vec<String>, S3Error> {
+        let mut surplus = self.owned_by(schedule).await?;
+        let keep = usize::try_from(schedule.keep).unwrap_or(usize::MAX);
+        surplus.truncate(surplus.len().saturating_sub(keep));
+        let mut deleted = Vec::new();
+        if surplus.is_empty() {
+            return Ok(deleted);
+        }
+        let mut jobs = OpenJobs::list(self.service).await?;
+        for snapshot in &surplus {
+            for _ in 0..DELETION_TRIES {
+                if jobs.read(self.alias(&snapshot.name)) {
+                    break;
+                }
+                let checked = Some(jobs.as_checked());
+                match self.commit_deletion(snapshot, checked).await? {
+                    Deletion::Done => {
+                        deleted.push(snapshot.name.clone());
+                        break;
+                    }
+                    Deletion::JobHasStarted => jobs = OpenJobs::list(self.service).await?,
+                }
             }
         }
-        let mut surplus = self.scheduled().await?;
-        surplus.truncate(
-            surplus
-                .len()
-                .saturating_sub(usize::try_from(schedule.keep).unwrap_or(usize::MAX)),
-        );
-        for snapshot in surplus {
-            self.commit_deletion(snapshot).await?;
-        }
-        Ok(())
+        Ok(deleted)
     }
 }
 
 /// A schedule, as the job has read it.
 #[derive(Debug)]
-pub struct StoredSchedule(StoredDocument<BucketSnapshotSchedule>);
+pub struct StoredSchedule(StoredDocument<ScheduleDocument>);
 
 impl StoredSchedule {
     /// Returns the schedules that were not carried out in this period, in the order of [`StoredSchedule::name`].
@@ -174,11 +262,10 @@ impl StoredSchedule {
         let now_ms = service.clock.wall();
         let all = service
             .documents
-            .list::<BucketSnapshotSchedule>(DOCUMENTS)
+            .list::<ScheduleDocument>(DOCUMENTS)
             .await?;
         // A clock that was ahead once must not stop the schedule until that time.
-        let is_due =
-            |one: &BucketSnapshotSchedule| one.period_of(one.last_ms) != one.period_of(now_ms);
+        let is_due = |one: &ScheduleDocument| one.period_of(one.last_ms) != one.period_of(now_ms);
         Ok(all
             .into_iter()
             .filter(|one| is_due(&one.document))
@@ -205,13 +292,18 @@ impl StoredSchedule {
     #[boxed]
     pub async fn carry_out(&mut self, service: &Service, origin: &Origin) -> Result<(), S3Error> {
         let snapshots = match BucketSnapshots::open(service, origin, self.bucket(), None).await {
-            Ok(snapshots) if snapshots.document_name() == self.name() => snapshots,
+            Ok(snapshots) if snapshots.document_name(&self.0.document.name) == self.name() => {
+                snapshots
+            }
             Err(failed) if failed.code() != Code::NoSuchBucket => return Err(failed),
             _ => return service.documents.delete(&self.0).await,
         };
         let now_ms = service.clock.wall();
         let mut schedule = self.0.document.clone();
-        let outcome = snapshots.carry_out(&schedule, now_ms).await;
+        let mut outcome = snapshots.create_due(&schedule, now_ms).await;
+        if outcome.is_ok() {
+            outcome = snapshots.prune(&schedule).await.map(drop);
+        }
         schedule.problem = outcome
             .as_ref()
             .err()
@@ -223,95 +315,5 @@ impl StoredSchedule {
             service.documents.replace(&mut self.0, schedule).await?;
         }
         outcome
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use cairn_service::testing::TestGateway;
-    use cairn_wire::metadata::Versioning;
-
-    use super::*;
-
-    async fn open(gateway: &TestGateway) -> BucketSnapshots<'_> {
-        gateway.create_versioned_bucket("photos").await;
-        BucketSnapshots::open(&gateway.service, &gateway.root().await, "photos", None)
-            .await
-            .unwrap()
-    }
-
-    /// Lets a minute pass, and does the work of the job. Returns the number of failures.
-    async fn next_minute(gateway: &TestGateway) -> usize {
-        tokio::time::sleep(Duration::from_secs(MINUTE)).await;
-        let mut failures = 0;
-        for mut due in StoredSchedule::due(&gateway.service).await.unwrap() {
-            failures += usize::from(
-                due.carry_out(&gateway.service, &gateway.root().await)
-                    .await
-                    .is_err(),
-            );
-        }
-        failures
-    }
-
-    async fn names(snapshots: &BucketSnapshots<'_>) -> Vec<String> {
-        snapshots
-            .list()
-            .await
-            .unwrap()
-            .into_iter()
-            .map(|one| one.name)
-            .collect()
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_schedule_keeps_its_last_snapshots_and_all_others() {
-        let gateway = TestGateway::new();
-        let _time = gateway.let_time_run();
-        let snapshots = open(&gateway).await;
-        snapshots.create("auto-by-hand").await.unwrap();
-        snapshots.put_schedule(2 * MINUTE, 2).await.unwrap();
-        for _ in 0..7 {
-            assert_eq!(next_minute(&gateway).await, 0);
-        }
-        let expected = ["auto-by-hand", "auto-20261118-1110", "auto-20261118-1112"];
-        assert_eq!(names(&snapshots).await, expected);
-        snapshots.delete_schedule().await.unwrap();
-        next_minute(&gateway).await;
-        assert_eq!(names(&snapshots).await, expected);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_schedule_tells_why_it_fails_and_ends_with_its_bucket() {
-        let gateway = TestGateway::new();
-        let _time = gateway.let_time_run();
-        let snapshots = open(&gateway).await;
-        snapshots.put_schedule(MINUTE, 1).await.unwrap();
-        snapshots.delete(&names(&snapshots).await[0]).await.unwrap();
-        gateway
-            .service
-            .put_versioning(&gateway.access("photos").await, Versioning::Suspended)
-            .await
-            .unwrap();
-        assert_eq!(next_minute(&gateway).await, 1);
-        let problem = snapshots.schedule().await.unwrap().unwrap().problem;
-        assert!(problem.unwrap().contains("needs versioning"));
-
-        gateway
-            .service
-            .delete_bucket(&gateway.access("photos").await)
-            .await
-            .unwrap();
-        let successor = open(&gateway).await;
-        assert_eq!(next_minute(&gateway).await, 0);
-        assert!(names(&successor).await.is_empty());
-        assert!(
-            StoredSchedule::due(&gateway.service)
-                .await
-                .unwrap()
-                .is_empty()
-        );
     }
 }

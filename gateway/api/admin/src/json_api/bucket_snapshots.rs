@@ -1,4 +1,4 @@
-//! `/v1/buckets/{bucket}/snapshots` and their schedule, for every user whom the policies allow it.
+//! `/v1/buckets/{bucket}/snapshots` and their schedules, for every user whom the policies allow it.
 
 use std::sync::Arc;
 
@@ -6,95 +6,43 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::response::IntoResponse as _;
 use bytes::Bytes;
-use cairn_bucket_snapshots::{BucketSnapshotSchedule, BucketSnapshots, JOB_NAME};
+use cairn_api::bucket_snapshots::{
+    self as api, BucketSnapshot, BucketSnapshotDiff, BucketSnapshotScheduleChange,
+    NewBucketSnapshotSchedule, NewFork,
+};
+use cairn_bucket_snapshots::{BucketSnapshots, JOB_NAME, ScheduleName};
 use cairn_identity::Origin;
 use cairn_jobs::NewJob;
 use cairn_model::{limits, typed};
 use cairn_requests::json;
-use cairn_s3::{BucketName, Query, Timestamp, VersionId};
-use cairn_wire::metadata::{
-    BucketSnapshotState, DifferingKey, ListedBucketSnapshot, ListedVersion,
-};
+use cairn_s3::{BucketName, Query};
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
+use utoipa::OpenApi;
 
-use super::{DOCUMENT_LEN_MAX, admit_if, jobs};
+use super::{DOCUMENT_LEN_MAX, admit_if, jobs, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ForkDocument {
-    /// The name of the new bucket.
-    to: String,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ScheduleDocument {
-    /// A duration such as `1h`, or a number of seconds.
-    #[serde(deserialize_with = "crate::typed::text")]
-    every: Option<String>,
-    #[serde(deserialize_with = "crate::typed::count")]
-    keep: Option<u64>,
-}
+#[derive(OpenApi)]
+#[openapi(paths(
+    list,
+    create,
+    remove,
+    diff,
+    fork,
+    put_default_schedule,
+    remove_default_schedule,
+    put_schedule,
+    remove_schedule
+))]
+pub(super) struct Description;
 
 async fn admit(
     gateway: &Arc<AdminState>,
     request: Request<Body>,
 ) -> Result<(Bytes, Origin), ApiError> {
     admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await
-}
-
-fn render(snapshots: &BucketSnapshots<'_>, one: &ListedBucketSnapshot) -> Value {
-    let state = match one.state() {
-        BucketSnapshotState::Complete => "complete",
-        BucketSnapshotState::Unconfirmed => "unconfirmed",
-        BucketSnapshotState::Incomplete => "incomplete",
-        BucketSnapshotState::Arriving => "arriving",
-        BucketSnapshotState::Shadowed => "shadowed",
-    };
-    json!({
-        "name": one.name,
-        "alias": snapshots.alias(&one.name).to_string(),
-        "created": Timestamp::from_millis(one.created_ms).to_iso8601(),
-        "objects": one.objects,
-        "scheduled": one.scheduled,
-        "state": state,
-    })
-}
-
-fn render_schedule(schedule: &BucketSnapshotSchedule) -> Value {
-    json!({
-        "every_seconds": schedule.every_seconds,
-        "keep": schedule.keep,
-        "next": schedule.next().to_iso8601(),
-        "problem": schedule.problem,
-    })
-}
-
-fn render_version(version: &ListedVersion) -> Value {
-    json!({
-        "version_id": VersionId::of_row(version.versioned, &version.version).to_string(),
-        "size": version.length,
-        "etag": version.etag,
-        "modified": Timestamp::from_millis(version.modified_ms).to_iso8601(),
-    })
-}
-
-fn render_difference(one: &DifferingKey) -> Value {
-    let change = match (&one.from, &one.to) {
-        (None, _) => "added",
-        (_, None) => "deleted",
-        _ => "changed",
-    };
-    json!({
-        "key": String::from_utf8_lossy(&one.key),
-        "change": change,
-        "from": one.from.as_ref().map(render_version),
-        "to": one.to.as_ref().map(render_version),
-    })
 }
 
 /// Refuses other parameters. Policies would judge a request by a delimiter that has no effect here.
@@ -111,7 +59,14 @@ fn check_parameters(query: &Query) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// `GET /v1/buckets/{bucket}/snapshots`
+/// Lists the snapshots of a bucket, the oldest first, and its schedules
+///
+/// Needs `s3:ListBucketVersions`.
+#[utoipa::path(
+    get, path = "/v1/buckets/{bucket}/snapshots", operation_id = "listSnapshots", tag = "snapshots",
+    params(("bucket" = String, Path, example = "albums")),
+    responses((status = 200, body = api::BucketSnapshots))
+)]
 pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -119,20 +74,17 @@ pub(crate) async fn list(
 ) -> Result<Response<Body>, ApiError> {
     let (_, origin) = admit(&gateway, request).await?;
     let snapshots = BucketSnapshots::open(&gateway.service, &origin, &bucket, None).await?;
-    let all: Vec<Value> = snapshots
-        .list()
-        .await?
-        .iter()
-        .map(|one| render(&snapshots, one))
-        .collect();
-    let schedule = snapshots.schedule().await?.as_ref().map(render_schedule);
-    Ok(json::answer(
-        StatusCode::OK,
-        &json!({ "snapshots": all, "schedule": schedule }),
-    ))
+    reply(StatusCode::OK, &snapshots.describe().await?)
 }
 
-/// `PUT /v1/buckets/{bucket}/snapshots/{name}`
+/// Freezes a bucket with versioning
+///
+/// Needs `cairn:CreateSnapshot`.
+#[utoipa::path(
+    put, path = "/v1/buckets/{bucket}/snapshots/{name}", operation_id = "createSnapshot", tag = "snapshots",
+    params(("bucket" = String, Path, example = "albums"), ("name" = String, Path, example = "monday")),
+    responses((status = 201, body = BucketSnapshot))
+)]
 pub(crate) async fn create(
     State(gateway): State<Arc<AdminState>>,
     Path((bucket, name)): Path<(String, String)>,
@@ -140,14 +92,17 @@ pub(crate) async fn create(
 ) -> Result<Response<Body>, ApiError> {
     let (_, origin) = admit(&gateway, request).await?;
     let snapshots = BucketSnapshots::open(&gateway.service, &origin, &bucket, None).await?;
-    let created = snapshots.create(&name).await?;
-    Ok(json::answer(
-        StatusCode::CREATED,
-        &render(&snapshots, &created),
-    ))
+    reply(StatusCode::CREATED, &snapshots.create(&name).await?)
 }
 
-/// `DELETE /v1/buckets/{bucket}/snapshots/{name}`
+/// Deletes a snapshot; its versions stay
+///
+/// Needs `cairn:DeleteSnapshot`.
+#[utoipa::path(
+    delete, path = "/v1/buckets/{bucket}/snapshots/{name}", operation_id = "deleteSnapshot", tag = "snapshots",
+    params(("bucket" = String, Path, example = "albums"), ("name" = String, Path, example = "monday")),
+    responses((status = 204))
+)]
 pub(crate) async fn remove(
     State(gateway): State<Arc<AdminState>>,
     Path((bucket, name)): Path<(String, String)>,
@@ -159,7 +114,19 @@ pub(crate) async fn remove(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// `GET /v1/buckets/{bucket}/snapshots/{name}/diff`
+/// Lists the next objects that differ from a snapshot
+///
+/// Needs `s3:ListBucketVersions`. A page can be empty although another one follows.
+#[utoipa::path(
+    get, path = "/v1/buckets/{bucket}/snapshots/{name}/diff", operation_id = "diffSnapshot", tag = "snapshots",
+    params(
+        ("bucket" = String, Path, example = "albums"), ("name" = String, Path, example = "monday"),
+        ("to" = Option<String>, Query, description = "Another snapshot. By default the present."),
+        ("prefix" = Option<String>, Query, description = "What the keys begin with."),
+        ("after" = Option<String>, Query, description = "`next` of the previous page."),
+    ),
+    responses((status = 200, body = BucketSnapshotDiff))
+)]
 pub(crate) async fn diff(
     State(gateway): State<Arc<AdminState>>,
     Path((bucket, name)): Path<(String, String)>,
@@ -173,15 +140,18 @@ pub(crate) async fn diff(
     let page = snapshots
         .diff(&name, query.get("to"), text("prefix"), text("after"))
         .await?;
-    let keys: Vec<Value> = page.keys.iter().map(render_difference).collect();
-    let next = (!page.next.is_empty()).then(|| String::from_utf8_lossy(&page.next));
-    Ok(json::answer(
-        StatusCode::OK,
-        &json!({ "keys": keys, "next": next }),
-    ))
+    reply(StatusCode::OK, &page)
 }
 
-/// `POST /v1/buckets/{bucket}/snapshots/{name}/fork`
+/// Creates a bucket, and a job that copies the snapshot into it by reference
+///
+/// Needs `s3:CreateBucket`, `s3:CreateJob` and the permissions for the copies. The job `restore` restores a snapshot.
+#[utoipa::path(
+    post, path = "/v1/buckets/{bucket}/snapshots/{name}/fork", operation_id = "forkSnapshot", tag = "snapshots",
+    params(("bucket" = String, Path, example = "albums"), ("name" = String, Path, example = "monday")),
+    request_body(content = NewFork, example = json!({"to": "trial"})),
+    responses((status = 201, body = cairn_api::jobs::Job))
+)]
 pub(crate) async fn fork(
     State(gateway): State<Arc<AdminState>>,
     Path((bucket, name)): Path<(String, String)>,
@@ -189,7 +159,7 @@ pub(crate) async fn fork(
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit(&gateway, request).await?;
     let snapshots = BucketSnapshots::open(&gateway.service, &origin, &bucket, None).await?;
-    let ForkDocument { to } = json::read(&document, "a fork").map_err(ApiError::invalid)?;
+    let NewFork { to } = json::read(&document, "a fork").map_err(ApiError::invalid)?;
     let specification = json!({
         "objects": { "bucket": snapshots.alias(&name).to_string() },
         "to": { "bucket": to },
@@ -218,32 +188,101 @@ pub(crate) async fn fork(
     Ok(json::answer(StatusCode::CREATED, &answer))
 }
 
-/// `PUT /v1/buckets/{bucket}/snapshot-schedule`
-pub(crate) async fn put_schedule(
+/// Replaces the default schedule, and carries it out at once
+///
+/// Needs `cairn:CreateSnapshot` and `cairn:DeleteSnapshot`. If the period changes, the earlier snapshots stay.
+#[utoipa::path(
+    put, path = "/v1/buckets/{bucket}/snapshot-schedule", operation_id = "putSnapshotSchedule", tag = "snapshots",
+    params(("bucket" = String, Path, example = "albums")),
+    request_body(content = NewBucketSnapshotSchedule, example = json!({"every": "1d", "keep": 7})),
+    responses((status = 200, body = BucketSnapshotScheduleChange))
+)]
+pub(crate) async fn put_default_schedule(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let (document, origin) = admit(&gateway, request).await?;
-    let snapshots = BucketSnapshots::open(&gateway.service, &origin, &bucket, None).await?;
-    let ScheduleDocument { every, keep } =
-        json::read(&document, "a schedule").map_err(ApiError::invalid)?;
-    let every = typed::interval(&every.unwrap_or_default()).map_err(ApiError::invalid)?;
-    let schedule = snapshots
-        .put_schedule(every, keep.unwrap_or_default())
-        .await?;
-    gateway.jobs.require(JOB_NAME).await?;
-    Ok(json::answer(StatusCode::OK, &render_schedule(&schedule)))
+    set_schedule(&gateway, &bucket, api::DEFAULT_SCHEDULE, request).await
 }
 
-/// `DELETE /v1/buckets/{bucket}/snapshot-schedule`
-pub(crate) async fn remove_schedule(
+/// Ends the default schedule; its snapshots stay
+///
+/// Needs `cairn:CreateSnapshot` and `cairn:DeleteSnapshot`.
+#[utoipa::path(
+    delete, path = "/v1/buckets/{bucket}/snapshot-schedule", operation_id = "deleteSnapshotSchedule", tag = "snapshots",
+    params(("bucket" = String, Path, example = "albums")),
+    responses((status = 204))
+)]
+pub(crate) async fn remove_default_schedule(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let (_, origin) = admit(&gateway, request).await?;
-    let snapshots = BucketSnapshots::open(&gateway.service, &origin, &bucket, None).await?;
-    snapshots.delete_schedule().await?;
+    end_schedule(&gateway, &bucket, api::DEFAULT_SCHEDULE, request).await
+}
+
+/// Adds or replaces a named schedule, and carries it out at once
+///
+/// Needs `cairn:CreateSnapshot` and `cairn:DeleteSnapshot`. If the period changes, the earlier snapshots stay.
+#[utoipa::path(
+    put, path = "/v1/buckets/{bucket}/snapshot-schedules/{name}", operation_id = "putNamedSnapshotSchedule", tag = "snapshots",
+    params(("bucket" = String, Path, example = "albums"), ("name" = String, Path, example = "weekly")),
+    request_body(content = NewBucketSnapshotSchedule, example = json!({"every": "7d", "keep": 4})),
+    responses((status = 200, body = BucketSnapshotScheduleChange))
+)]
+pub(crate) async fn put_schedule(
+    State(gateway): State<Arc<AdminState>>,
+    Path((bucket, name)): Path<(String, String)>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    set_schedule(&gateway, &bucket, &name, request).await
+}
+
+/// Ends a named schedule; its snapshots stay
+///
+/// Needs `cairn:CreateSnapshot` and `cairn:DeleteSnapshot`.
+#[utoipa::path(
+    delete, path = "/v1/buckets/{bucket}/snapshot-schedules/{name}", operation_id = "deleteNamedSnapshotSchedule", tag = "snapshots",
+    params(("bucket" = String, Path, example = "albums"), ("name" = String, Path, example = "weekly")),
+    responses((status = 204))
+)]
+pub(crate) async fn remove_schedule(
+    State(gateway): State<Arc<AdminState>>,
+    Path((bucket, name)): Path<(String, String)>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    end_schedule(&gateway, &bucket, &name, request).await
+}
+
+async fn set_schedule(
+    gateway: &Arc<AdminState>,
+    bucket: &str,
+    name: &str,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let (document, origin) = admit(gateway, request).await?;
+    let snapshots = BucketSnapshots::open(&gateway.service, &origin, bucket, None).await?;
+    let name = ScheduleName::parse(name)?;
+    let NewBucketSnapshotSchedule { every, keep } =
+        json::read(&document, "a schedule").map_err(ApiError::invalid)?;
+    let every = typed::interval(&every.unwrap_or_default()).map_err(ApiError::invalid)?;
+    let change = snapshots
+        .put_schedule(&name, every, keep.unwrap_or_default())
+        .await?;
+    gateway.jobs.require(JOB_NAME).await?;
+    reply(StatusCode::OK, &change)
+}
+
+async fn end_schedule(
+    gateway: &Arc<AdminState>,
+    bucket: &str,
+    name: &str,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let (_, origin) = admit(gateway, request).await?;
+    let snapshots = BucketSnapshots::open(&gateway.service, &origin, bucket, None).await?;
+    snapshots
+        .delete_schedule(&ScheduleName::parse(name)?)
+        .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

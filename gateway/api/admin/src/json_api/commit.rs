@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::commits::{Commit, CommitResult, Committed};
 use cairn_model::limits;
 use cairn_requests::json::{self, JsonError};
 use cairn_requests::trail;
@@ -14,14 +15,28 @@ use cairn_service::access::BucketRequest;
 use cairn_service::commits::{CommitOperation, RefusedCommit};
 use cairn_wire::metadata::CommitOutcome;
 use http::{Request, Response, StatusCode};
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use self::document::CommitDocument;
-use super::admit_if;
+use super::{admit_if, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// `POST /v1/buckets/{bucket}/commit`
+#[derive(OpenApi)]
+#[openapi(paths(commit))]
+pub(super) struct Description;
+
+/// Changes up to 256 objects: all of them or none
+///
+/// Each operation needs the permissions of its requests in S3. The details of a refusal have the index of the operation that
+/// is its cause.
+#[utoipa::path(
+    post, path = "/v1/buckets/{bucket}/commit", operation_id = "commit", tag = "usage",
+    request_body(content = Commit, example = json!({"token": "release-17", "operations": [
+        {"put": {"key": "latest", "base64": "MTc="}, "if_none_match": "*"},
+        {"delete": {"key": "lock"}}
+    ]})),
+    responses((status = 200, body = Committed, description = "Done, now or by an earlier request with this token."))
+)]
 pub(crate) async fn commit(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -36,10 +51,10 @@ pub(crate) async fn commit(
     .await;
     // Like the writes of S3, a commit is no administrative change.
     trail::no_change();
-    let (document, origin) = admitted?;
-    let document: CommitDocument = json::read(&document, "a commit").map_err(ApiError::invalid)?;
-    let token = document.token()?;
-    let operations = document.into_operations()?;
+    let (body, origin) = admitted?;
+    let asked: Commit = json::read(&body, "a commit").map_err(ApiError::invalid)?;
+    let token = document::token(&asked)?;
+    let operations = document::operations(asked)?;
     let bucket = BucketName::parse_readable(&bucket)?;
     let request = BucketRequest::new(&origin, &bucket);
     let service = &gateway.service;
@@ -48,28 +63,28 @@ pub(crate) async fn commit(
         .commit_operations(&access, &operations, token.as_ref())
         .await?;
     let results = operations.iter().zip(&record.outcomes);
-    let results: Vec<Value> = results
-        .map(|(operation, outcome)| render(operation, outcome))
-        .collect();
-    let answer = json!({
-        "time": Timestamp::from_millis(record.time_ms).to_iso8601(),
-        "position": position(&record.position),
-        "results": results,
-    });
-    Ok(json::answer(StatusCode::OK, &answer))
+    let committed = Committed {
+        time: Timestamp::from_millis(record.time_ms).to_iso8601(),
+        position: position(&record.position),
+        results: results
+            .map(|(operation, outcome)| result(operation, outcome))
+            .collect(),
+    };
+    reply(StatusCode::OK, &committed)
 }
 
-fn render(operation: &CommitOperation, outcome: &CommitOutcome) -> Value {
+fn result(operation: &CommitOperation, outcome: &CommitOutcome) -> CommitResult {
     let is_object = !outcome.version.is_empty() && !outcome.delete_marker;
     let version_id = || VersionId::of_row(true, &outcome.version).to_string();
-    json!({
-        "key": operation.key.as_str(),
-        "etag": is_object.then_some(&outcome.etag),
-        "size": is_object.then_some(outcome.length),
-        "version_id": outcome.versioned.then(version_id),
-        "delete_marker": outcome.delete_marker,
-        "position": position(&outcome.position),
-    })
+    CommitResult {
+        key: operation.key.as_str().to_owned(),
+        etag: is_object.then(|| outcome.etag.clone()),
+        size: is_object.then_some(outcome.length),
+        version_id: outcome.versioned.then(version_id),
+        delete_marker: outcome.delete_marker,
+        replaced: outcome.replaced,
+        position: position(&outcome.position),
+    }
 }
 
 fn position(position: &[u8]) -> Option<String> {

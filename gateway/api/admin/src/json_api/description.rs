@@ -41,6 +41,8 @@ const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     super::caller::Description::openapi,
     super::catalog::Description::openapi,
     super::claim_mappings::Description::openapi,
+    super::bucket_snapshots::Description::openapi,
+    super::commit::Description::openapi,
     super::compression::Description::openapi,
     super::imports::Description::openapi,
     super::keys::Description::openapi,

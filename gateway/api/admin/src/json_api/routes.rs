@@ -127,8 +127,10 @@ routes! {
     get "/v1/buckets/{bucket}/snapshots/{name}/diff" [Policies] bucket_snapshots::diff;
     post "/v1/buckets/{bucket}/snapshots/{name}/fork" [Policies] bucket_snapshots::fork;
     delete "/v1/buckets/{bucket}/snapshots/{name}" [Policies] bucket_snapshots::remove;
-    put "/v1/buckets/{bucket}/snapshot-schedule" [Policies] bucket_snapshots::put_schedule;
-    delete "/v1/buckets/{bucket}/snapshot-schedule" [Policies] bucket_snapshots::remove_schedule;
+    put "/v1/buckets/{bucket}/snapshot-schedule" [Policies] bucket_snapshots::put_default_schedule;
+    delete "/v1/buckets/{bucket}/snapshot-schedule" [Policies] bucket_snapshots::remove_default_schedule;
+    put "/v1/buckets/{bucket}/snapshot-schedules/{name}" [Policies] bucket_snapshots::put_schedule;
+    delete "/v1/buckets/{bucket}/snapshot-schedules/{name}" [Policies] bucket_snapshots::remove_schedule;
     get "/v1/replication" [Operator(ReadReplication)] replication::all;
     get "/v1/replication/targets" [Operator(ReadReplication)] replication_targets::list;
     put "/v1/replication/targets/{name}" [Operator(ControlReplication)] replication_targets::put;

@@ -1,9 +1,10 @@
-//! The document of a commit.
+//! Checks the request of a commit, and converts its operations for the service.
 
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cairn_api::commits::{self as api, Commit, CommitCopy, CommitKey, CommitPart, CommitPut};
 use cairn_objects::conditions::{EtagMatch, ReadConditions};
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::parts::CompletedPart;
@@ -13,83 +14,27 @@ use cairn_service::commits::{
     ClientToken, CommitAction, CommitOperation, CommitSource, RefusedCommit,
 };
 use http::{HeaderName, HeaderValue};
-use serde::Deserialize;
+use serde::Deserialize as _;
 use serde_json::{Map, Value};
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct CommitDocument {
-    token: Option<String>,
-    /// Each is parsed on its own, so that an error can name its index.
-    operations: Vec<Map<String, Value>>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "lowercase", deny_unknown_fields)]
-enum Action {
-    Put(Put),
-    Complete {
-        key: String,
-        upload_id: String,
-        parts: Vec<Part>,
-    },
-    Copy(Names),
-    Rename(Names),
-    Delete {
-        key: String,
-    },
-    Check {
-        key: String,
-    },
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Put {
-    key: String,
-    base64: String,
-    content_type: Option<String>,
-    metadata: Option<BTreeMap<String, String>>,
-    tags: Option<BTreeMap<String, String>>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Part {
-    number: u32,
-    etag: String,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Names {
-    key: String,
-    from: String,
-    from_if_match: Option<Value>,
-}
 
 fn invalid(message: impl Into<String>) -> S3Error {
     S3Error::because(Code::InvalidArgument, message.into())
 }
 
-impl CommitDocument {
-    /// Returns the token. A repetition may have other blanks, and its members in another order.
-    pub(super) fn token(&self) -> Result<Option<ClientToken>, S3Error> {
-        let Some(token) = &self.token else {
-            return Ok(None);
-        };
-        let mut operations = Value::from(self.operations.clone());
-        operations.sort_all_objects();
-        ClientToken::new(token, &[operations.to_string().as_bytes()]).map(Some)
-    }
+/// Returns the token. A repetition may have other blanks, and its members in another order.
+pub(super) fn token(commit: &Commit) -> Result<Option<ClientToken>, S3Error> {
+    let Some(token) = &commit.token else {
+        return Ok(None);
+    };
+    let mut operations = Value::from(commit.operations.clone());
+    operations.sort_all_objects();
+    ClientToken::new(token, &[operations.to_string().as_bytes()]).map(Some)
+}
 
-    pub(super) fn into_operations(self) -> Result<Vec<CommitOperation>, RefusedCommit> {
-        let all = self.operations.into_iter().enumerate();
-        all.map(|(index, members)| {
-            operation(members).map_err(|error| RefusedCommit::at(index, error))
-        })
+pub(super) fn operations(commit: Commit) -> Result<Vec<CommitOperation>, RefusedCommit> {
+    let all = commit.operations.into_iter().enumerate();
+    all.map(|(index, members)| operation(members).map_err(|error| RefusedCommit::at(index, error)))
         .collect()
-    }
 }
 
 fn operation(mut members: Map<String, Value>) -> Result<CommitOperation, S3Error> {
@@ -104,21 +49,18 @@ fn operation(mut members: Map<String, Value>) -> Result<CommitOperation, S3Error
              if_match and if_none_match.",
         ));
     }
-    let action = Action::deserialize(Value::Object(members));
+    let action = api::CommitAction::deserialize(Value::Object(members));
     let (action, key) = match action.map_err(|error| invalid(error.to_string()))? {
-        Action::Put(put) => (put.action()?, put.key),
-        Action::Complete {
-            key,
-            upload_id,
-            parts,
-        } => {
-            let parts = parts.iter().map(Part::completed).collect();
-            (CommitAction::Complete { upload_id, parts }, key)
+        api::CommitAction::Put(put) => (put_action(&put)?, put.key),
+        api::CommitAction::Complete(upload) => {
+            let parts = upload.parts.iter().map(completed).collect();
+            let upload_id = upload.upload_id;
+            (CommitAction::Complete { upload_id, parts }, upload.key)
         }
-        Action::Copy(names) => (CommitAction::Copy(names.source()?), names.key),
-        Action::Rename(names) => (CommitAction::Rename(names.source()?), names.key),
-        Action::Delete { key } => (CommitAction::Delete, key),
-        Action::Check { key } => (CommitAction::Check, key),
+        api::CommitAction::Copy(names) => (CommitAction::Copy(source(&names)?), names.key),
+        api::CommitAction::Rename(names) => (CommitAction::Rename(source(&names)?), names.key),
+        api::CommitAction::Delete(CommitKey { key }) => (CommitAction::Delete, key),
+        api::CommitAction::Check(CommitKey { key }) => (CommitAction::Check, key),
     };
     Ok(CommitOperation {
         key: object_key(key)?,
@@ -145,63 +87,57 @@ fn etags(condition: Option<&Value>) -> Result<Option<EtagMatch>, S3Error> {
         .ok_or_else(|| invalid("A condition is an ETag or *."))
 }
 
-impl Part {
-    fn completed(&self) -> CompletedPart {
-        CompletedPart {
-            number: self.number,
-            etag: self.etag.trim_matches('"').to_owned(),
-            checksum: None,
-        }
+fn completed(part: &CommitPart) -> CompletedPart {
+    CompletedPart {
+        number: part.number,
+        etag: part.etag.trim_matches('"').to_owned(),
+        checksum: None,
     }
 }
 
-impl Names {
-    fn source(&self) -> Result<CommitSource, S3Error> {
-        Ok(CommitSource {
-            key: object_key(self.from.clone())?,
-            alternatives: Vec::new(),
-            conditions: ReadConditions {
-                if_match: etags(self.from_if_match.as_ref())?,
-                ..ReadConditions::default()
-            },
-        })
-    }
+fn source(names: &CommitCopy) -> Result<CommitSource, S3Error> {
+    Ok(CommitSource {
+        key: object_key(names.from.clone())?,
+        alternatives: Vec::new(),
+        conditions: ReadConditions {
+            if_match: etags(names.from_if_match.as_ref())?,
+            ..ReadConditions::default()
+        },
+    })
 }
 
-impl Put {
-    fn action(&self) -> Result<CommitAction, S3Error> {
-        let bytes = STANDARD.decode(&self.base64);
-        let bytes =
-            bytes.map_err(|error| invalid(format!("The member base64 is not valid: {error}")))?;
-        let tags = self.tags.clone().into_iter().flatten();
-        let content_type = self.content_type.as_deref().map(header_value).transpose()?;
-        let headers = ObjectHeaders {
-            content_type: content_type.filter(|text| !text.is_empty()),
-            metadata: self.user_metadata()?,
-            tags: ObjectTags::new(tags.map(|(key, value)| Tag { key, value }).collect())?,
-            ..ObjectHeaders::default()
+fn put_action(put: &CommitPut) -> Result<CommitAction, S3Error> {
+    let bytes = STANDARD.decode(&put.base64);
+    let bytes =
+        bytes.map_err(|error| invalid(format!("The member base64 is not valid: {error}")))?;
+    let tags = put.tags.clone().into_iter().flatten();
+    let content_type = put.content_type.as_deref().map(header_value).transpose()?;
+    let headers = ObjectHeaders {
+        content_type: content_type.filter(|text| !text.is_empty()),
+        metadata: user_metadata(put)?,
+        tags: ObjectTags::new(tags.map(|(key, value)| Tag { key, value }).collect())?,
+        ..ObjectHeaders::default()
+    };
+    Ok(CommitAction::Put {
+        bytes: bytes.into(),
+        headers: Box::new(headers),
+    })
+}
+
+fn user_metadata(put: &CommitPut) -> Result<Vec<(String, String)>, S3Error> {
+    let mut metadata = BTreeMap::new();
+    for (name, value) in put.metadata.iter().flatten() {
+        let Ok(lower) = HeaderName::try_from(name) else {
+            return Err(invalid(format!("{name:?} cannot be the name of a header.")));
         };
-        Ok(CommitAction::Put {
-            bytes: bytes.into(),
-            headers: Box::new(headers),
-        })
-    }
-
-    fn user_metadata(&self) -> Result<Vec<(String, String)>, S3Error> {
-        let mut metadata = BTreeMap::new();
-        for (name, value) in self.metadata.iter().flatten() {
-            let Ok(lower) = HeaderName::try_from(name) else {
-                return Err(invalid(format!("{name:?} cannot be the name of a header.")));
-            };
-            if metadata
-                .insert(lower.to_string(), header_value(value)?)
-                .is_some()
-            {
-                return Err(invalid(format!("The metadata has the name {lower} twice.")));
-            }
+        if metadata
+            .insert(lower.to_string(), header_value(value)?)
+            .is_some()
+        {
+            return Err(invalid(format!("The metadata has the name {lower} twice.")));
         }
-        Ok(metadata.into_iter().collect())
     }
+    Ok(metadata.into_iter().collect())
 }
 
 /// Checks a text that reads of the object return in a header.
