@@ -1,5 +1,7 @@
 //! Arguments of `cairn snapshot`.
 
+use cairn_model::typed;
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
 use super::setting;
@@ -13,9 +15,6 @@ pub(crate) enum BucketSnapshotCommand {
         /// Bucket name
         #[arg(value_parser = bucket)]
         bucket: String,
-        /// Print the snapshots and the schedule as JSON
-        #[arg(long)]
-        json: bool,
     },
     /// List the objects that were added, changed or deleted since a snapshot
     Diff {
@@ -27,9 +26,6 @@ pub(crate) enum BucketSnapshotCommand {
         /// Compare only keys with this prefix
         #[arg(long, default_value = "")]
         prefix: String,
-        /// Print one JSON line per object, with both versions
-        #[arg(long)]
-        json: bool,
     },
     /// Restore a bucket to a snapshot. This only adds versions and delete markers
     Restore {
@@ -55,7 +51,7 @@ pub(crate) enum BucketSnapshotCommand {
     },
     /// Delete a snapshot, which allows the versions that it protects to be deleted
     Delete(BucketSnapshotArgs),
-    /// Show, set or remove a bucket's snapshot schedule
+    /// Show, set or remove a bucket's snapshot schedules
     Schedule(ScheduleArgs),
 }
 
@@ -74,10 +70,14 @@ pub(crate) struct ScheduleArgs {
     /// Bucket name
     #[arg(value_parser = bucket)]
     pub(crate) bucket: String,
-    /// Interval between snapshots, such as 15m, 1h or 7d
-    #[arg(long, value_name = "TIME", requires = "keep")]
-    pub(crate) every: Option<String>,
-    /// Number of scheduled snapshots to keep. Older scheduled snapshots are deleted
+    /// Name of the schedule, such as weekly. Without a name, the default schedule is set or removed, and all schedules are
+    /// shown
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) name: Option<String>,
+    /// Interval between snapshots, such as 15m, 1h or 7d. If it changes, the earlier snapshots are kept
+    #[arg(long, value_name = "TIME", requires = "keep", value_parser = typed::interval)]
+    pub(crate) every: Option<u64>,
+    /// Number of snapshots to keep. The schedule deletes its older snapshots, unless a job is reading them
     #[arg(long, value_name = "N", requires = "every")]
     pub(crate) keep: Option<u32>,
     /// Remove the schedule. Existing snapshots are kept
