@@ -4,6 +4,7 @@
 //! goes to an address that was accepted.
 
 mod client;
+mod no_proxy;
 mod proxy;
 
 use std::io::ErrorKind;
@@ -17,6 +18,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 pub(crate) use self::client::{HttpClient, HttpServer};
+pub use self::no_proxy::ProxyExceptions;
 pub use self::proxy::OutboundProxy;
 use crate::trust::{ServerName, TrustedCertificates};
 

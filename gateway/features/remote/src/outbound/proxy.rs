@@ -15,12 +15,17 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tower::{ServiceExt as _, service_fn};
 
+use super::ProxyExceptions;
+
 /// Like the trusted authorities, the proxy belongs to the machine, and so to all requests of the process.
 static INSTALLED: OnceLock<OutboundProxy> = OnceLock::new();
 
 /// Which requests take which proxy.
 #[derive(Clone, Debug)]
-pub struct OutboundProxy(Arc<Matcher>);
+pub struct OutboundProxy {
+    proxies: Arc<Matcher>,
+    exceptions: ProxyExceptions,
+}
 
 impl OutboundProxy {
     /// Reads the URL of a proxy, or `env` for the usual environment variables, whose values `variable` returns.
@@ -34,7 +39,10 @@ impl OutboundProxy {
         let text = typed::trim(text);
         if !text.eq_ignore_ascii_case("env") {
             check_url(text)?;
-            return Ok(Self(Arc::new(Matcher::builder().all(text).build())));
+            return Ok(Self {
+                proxies: Arc::new(Matcher::builder().all(text).build()),
+                exceptions: ProxyExceptions::default(),
+            });
         }
         let first = |names: &[&str], check: fn(&str) -> Result<(), String>| {
             for name in names {
@@ -46,16 +54,14 @@ impl OutboundProxy {
             Ok::<_, String>(String::new())
         };
         let url = |lower, upper| first(&[lower, upper, "all_proxy", "ALL_PROXY"], check_url);
-        let mut exceptions = first(&["no_proxy", "NO_PROXY"], |_| Ok(()))?;
-        if exceptions.split(',').any(|entry| entry.trim() == "*") {
-            // The matcher applies the star only to names.
-            exceptions.push_str(",0.0.0.0/0,::/0");
-        }
-        let matcher = Matcher::builder()
+        let exceptions = first(&["no_proxy", "NO_PROXY"], |_| Ok(()))?;
+        let proxies = Matcher::builder()
             .http(url("http_proxy", "HTTP_PROXY")?)
-            .https(url("https_proxy", "HTTPS_PROXY")?)
-            .no(exceptions);
-        Ok(Self(Arc::new(matcher.build())))
+            .https(url("https_proxy", "HTTPS_PROXY")?);
+        Ok(Self {
+            proxies: Arc::new(proxies.build()),
+            exceptions: ProxyExceptions::parse(&exceptions),
+        })
     }
 
     /// Makes this the proxy of the process. This must happen before its services start.
@@ -77,10 +83,13 @@ impl OutboundProxy {
         if ip.is_loopback() || ip.is_unspecified() {
             return None;
         }
-        self.0.intercept(server)?;
         let address = SocketAddr::new(ip, address.port());
         let by_address = format!("{}://{address}", server.scheme_str()?);
-        self.0.intercept(&by_address.parse().ok()?)
+        let by_address: Uri = by_address.parse().ok()?;
+        if self.exceptions.contains(server) || self.exceptions.contains(&by_address) {
+            return None;
+        }
+        self.proxies.intercept(server)
     }
 }
 
