@@ -1,6 +1,10 @@
 //! Prints the notices that a starting process has for its operator.
+//!
+//! The notices of a start arise between its log lines. They are held back and printed as one block when the process is
+//! ready, when it has to wait for others, or when its start fails.
 
 use std::net::SocketAddr;
+use std::sync::Mutex;
 
 use cairn_model::Coding;
 use cairn_node::certificate::Certificate;
@@ -8,25 +12,64 @@ use cairn_node::credentials::{Credentials, Origin};
 use cairn_node::endpoint;
 use cairn_node::{ConsoleState, Notice};
 use cairn_placement::{DomainLevel, Survival, founding};
+use cairn_world::lock;
 
 use crate::{console, systemd};
 
+struct StartMessage {
+    held: Vec<String>,
+    is_ready: bool,
+}
+
+static START: Mutex<StartMessage> = Mutex::new(StartMessage {
+    held: Vec::new(),
+    is_ready: false,
+});
+
+fn hold(line: impl std::fmt::Display) {
+    lock(&START).held.push(line.to_string());
+}
+
+/// Prints the lines that are held back, with one write.
+pub(crate) fn release() {
+    let held = std::mem::take(&mut lock(&START).held);
+    if !held.is_empty() {
+        console::line(held.join("\n"));
+    }
+}
+
+fn become_ready() {
+    lock(&START).is_ready = true;
+    release();
+    systemd::ready();
+}
+
 /// Prints one notice. systemd learns when the process is ready.
 pub(crate) fn show(notice: &Notice<'_>) {
-    print(notice);
-    if let Notice::ServerReady { .. }
-    | Notice::GatewayReady { .. }
-    | Notice::StorageNodeReady { .. } = notice
-    {
-        systemd::ready();
+    hold_notice(notice);
+    match notice {
+        Notice::ServerReady { .. }
+        | Notice::GatewayReady { .. }
+        | Notice::StorageNodeReady { .. } => become_ready(),
+        // A founder may now wait for other members, and no later start shows its credentials.
+        Notice::RootGenerated(_) | Notice::ClusterFounded { .. } => release(),
+        Notice::StoreCreated(_)
+        | Notice::Survival(_)
+        | Notice::DiskAdded(_)
+        | Notice::WithoutEffect(_) => {
+            let is_ready = lock(&START).is_ready;
+            if is_ready {
+                release();
+            }
+        }
     }
 }
 
 /// Like [`show`], without the addresses of a server. Generated credentials are printed, because no later start does it.
 pub(crate) fn show_quietly(notice: &Notice<'_>) {
     match notice {
-        Notice::ServerReady { origin, .. } if *origin != Origin::Generated => systemd::ready(),
-        Notice::StorageNodeReady { .. } => {}
+        Notice::ServerReady { origin, .. } if *origin != Origin::Generated => become_ready(),
+        Notice::StorageNodeReady { .. } => release(),
         _ => show(notice),
     }
 }
@@ -40,7 +83,7 @@ pub(crate) fn witness(address: SocketAddr, key: &cairn_tlog::Verifier) {
     systemd::ready();
 }
 
-fn print(notice: &Notice<'_>) {
+fn hold_notice(notice: &Notice<'_>) {
     match *notice {
         Notice::ServerReady {
             address,
@@ -56,7 +99,7 @@ fn print(notice: &Notice<'_>) {
             web_console(console, is_tls);
             match root {
                 Some(root) => root_credentials(address, certificate, (root, origin)),
-                None => console::line("root credentials: those of the cluster"),
+                None => hold("root credentials: those of the cluster"),
             }
         }
         Notice::GatewayReady {
@@ -65,36 +108,39 @@ fn print(notice: &Notice<'_>) {
             console,
         } => {
             let scheme = scheme(is_tls);
-            console::line(format_args!("cairn gateway is on {scheme}://{address}"));
+            hold(format_args!("cairn gateway is on {scheme}://{address}"));
             web_console(console, is_tls);
         }
         Notice::StorageNodeReady {
             node,
             address,
             advertised,
-        } => console::line(format_args!(
+        } => hold(format_args!(
             "cairn storage node {:016x} is ready on {address} (UDP), known as {advertised}",
             node.0
         )),
         Notice::StoreCreated(dirs) => {
             let names: Vec<_> = dirs.iter().map(|dir| dir.to_string_lossy()).collect();
-            console::line(format_args!(
+            hold(format_args!(
                 "created a new store in {}. If you expected data there, stop now and mount the disks; --no-new-store refuses such a start",
                 names.join(", ")
             ));
         }
         Notice::ClusterFounded { coding, domain } => {
-            advice(coding, domain).iter().for_each(console::line);
+            advice(coding, domain).iter().for_each(hold);
         }
-        Notice::RootGenerated(root) => console::line(format_args!(
+        Notice::RootGenerated(root) => hold(format_args!(
             "root credentials, generated and shown this once:\n  access key {}\n  secret key {}",
             root.access_key, root.secret_key
         )),
-        Notice::Survival(survival) => survives(survival).iter().for_each(console::line),
-        Notice::DiskAdded(disk) => console::line(format_args!(
+        Notice::Survival(survival) => {
+            hold(explanation(survival.coding));
+            survives(survival).iter().for_each(hold);
+        }
+        Notice::DiskAdded(disk) => hold(format_args!(
             "disk {disk} is new: its share of the data is being moved to it"
         )),
-        Notice::WithoutEffect(keys) => console::line(format_args!(
+        Notice::WithoutEffect(keys) => hold(format_args!(
             "bootstrap: stored, without effect yet: {}",
             keys.join(", ")
         )),
@@ -105,23 +151,23 @@ fn scheme(is_tls: bool) -> &'static str {
     if is_tls { "https" } else { "http" }
 }
 
-/// Prints how to reach the web console, or why there is none.
+/// Says how to reach the web console, or why there is none.
 fn web_console(state: ConsoleState<'_>, is_tls: bool) {
     match state {
         ConsoleState::Off => {}
         ConsoleState::On(address) => {
-            console::line(format_args!(
+            hold(format_args!(
                 "the console is on {}://{address}",
                 scheme(is_tls)
             ));
         }
-        ConsoleState::Missing(address, reason) => console::line(format_args!(
+        ConsoleState::Missing(address, reason) => hold(format_args!(
             "there is no console, because {address} cannot be used ({reason}): choose another address with --console"
         )),
     }
 }
 
-/// Prints how to reach the server.
+/// Says how to reach the server.
 fn server_ready(
     address: SocketAddr,
     (domains, websites): (&[String], &[String]),
@@ -129,20 +175,20 @@ fn server_ready(
 ) {
     let scheme = scheme(certificate.is_some());
     let endpoint = format!("{scheme}://{address}");
-    console::line(format_args!("cairn is ready on {endpoint}"));
+    hold(format_args!("cairn is ready on {endpoint}"));
     let port = address.port();
     for domain in domains {
-        console::line(format_args!(
+        hold(format_args!(
             "buckets are also at {scheme}://BUCKET.{domain}:{port}"
         ));
     }
     for domain in websites {
-        console::line(format_args!(
+        hold(format_args!(
             "websites are at {scheme}://BUCKET.{domain}:{port}"
         ));
     }
     if let Some(certificate) = certificate {
-        console::line(format_args!(
+        hold(format_args!(
             "certificate: {}\n  SHA-256 {}",
             certificate.certificate.display(),
             certificate.tls.fingerprint()
@@ -150,19 +196,19 @@ fn server_ready(
     }
 }
 
-/// Prints where the credentials of root come from. Generated ones are shown only here.
+/// Says where the credentials of root come from. Generated ones are shown only here.
 fn root_credentials(
     address: SocketAddr,
     certificate: Option<&Certificate>,
     (root, origin): (&Credentials, Origin),
 ) {
     match origin {
-        Origin::Environment => console::line("root credentials: from the environment"),
-        Origin::MinioVariables => console::line("root credentials: from the variables of MinIO"),
+        Origin::Environment => hold("root credentials: from the environment"),
+        Origin::MinioVariables => hold("root credentials: from the variables of MinIO"),
         Origin::Kept => {
-            console::line("root credentials: as before (root-credentials in the first directory)");
+            hold("root credentials: as before (root-credentials in the first directory)");
         }
-        Origin::Edited => console::line(
+        Origin::Edited => hold(
             "root credentials: CHANGED to those in root-credentials (the old keys are in root-credentials.replaced)",
         ),
         Origin::Generated => {
@@ -201,9 +247,9 @@ fn first_steps(
         _ => String::new(),
     };
     if let Some(advice) = others(address) {
-        console::line(advice);
+        hold(advice);
     }
-    console::line(format_args!(
+    hold(format_args!(
         "\nroot credentials, generated and shown this once:\n\
          \n  export AWS_ACCESS_KEY_ID={access_key} AWS_SECRET_ACCESS_KEY={secret_key} AWS_DEFAULT_REGION=us-east-1{trust}\n\
          \n  aws --endpoint-url {endpoint} s3 mb s3://first && aws --endpoint-url {endpoint} s3 cp README.md s3://first/\
@@ -225,6 +271,16 @@ pub(crate) fn survives(store: &Survival) -> Vec<String> {
                 .map(|advice| format!("hint: {advice}")),
         )
         .collect()
+}
+
+/// Explains the name of an erasure-coding scheme, with which the next line begins.
+fn explanation(coding: Coding) -> String {
+    let meaning = match (coding.data(), coding.parity()) {
+        (1, 0) => "one copy of the data, without redundancy".to_owned(),
+        (1, _) => format!("{} copies of the data", coding.shards()),
+        (data, parity) => format!("{data} data shards and {parity} for parity"),
+    };
+    format!("the erasure-coding scheme is {coding} ({meaning})")
 }
 
 /// What the operator needs to know about an erasure code before data is stored with it.
@@ -255,6 +311,14 @@ mod tests {
         let said = |address: &str| others(address.parse().unwrap());
         assert!(said("127.0.0.1:9311").unwrap().contains("--listen :9311"));
         assert_eq!(said("0.0.0.0:9311"), None);
+    }
+
+    #[test]
+    fn a_scheme_is_explained() {
+        let of = |data, parity| explanation(Coding::new(data, parity).unwrap());
+        assert!(of(1, 0).ends_with("1+0 (one copy of the data, without redundancy)"));
+        assert!(of(1, 2).ends_with("1+2 (3 copies of the data)"));
+        assert!(of(4, 2).ends_with("4+2 (4 data shards and 2 for parity)"));
     }
 
     #[test]
