@@ -29,6 +29,7 @@ mod repair;
 mod replication;
 mod setting;
 mod sites;
+mod tools;
 mod usage;
 mod waiting;
 
@@ -44,7 +45,7 @@ use cairn_node::settings::{
 };
 use cairn_objects::digest::EtagKind;
 use cairn_placement::DomainLevel;
-use cairn_rpc::quic::{Roles, TcpPort};
+use cairn_rpc::quic::TcpPort;
 use clap::{ArgAction, Parser, Subcommand};
 use clap_complete::Shell;
 
@@ -89,6 +90,7 @@ pub(crate) use replication::{
 };
 use setting::Setting;
 pub(crate) use sites::{ConflictPolicy, FirstBuckets, SiteCommand, SiteJoinArgs, SiteOptionsArgs};
+pub(crate) use tools::{DoctorArgs, HealthArgs, ProfileArgs, RestoreArgs, RootKeysArgs, TokenArgs};
 pub(crate) use usage::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
 pub(crate) use waiting::{WaitArgs, Waiting};
 
@@ -115,7 +117,8 @@ pub(crate) enum Command {
     /// Manage complete backups, with all objects and users, in a directory or in a bucket of any S3 store
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Recover a cluster from a metadata backup, or from one surviving voter after losing quorum
+    /// Recover a cluster from a metadata backup, or from one surviving voter after losing quorum. To restore
+    /// objects, use `cairn snapshot restore` or `cairn admin bucket restore`
     Restore(RestoreArgs),
     /// Write the objects of a stopped or damaged store, or of a backup, to plain files without a server. Exits with 1
     /// if any object is missing or renamed
@@ -717,128 +720,6 @@ impl GatewayArgs {
             notify: notices::show,
         }
     }
-}
-
-#[derive(Debug, Parser)]
-pub(crate) struct TokenArgs {
-    /// Data directory of a cluster server, or first data directory of a metadata node, running on this machine
-    pub(crate) dir: PathBuf,
-    /// Roles of the new node: server (all three roles), storage, storage+metadata or gateway. Defaults to server if DIR
-    /// belongs to a server, otherwise to storage
-    #[arg(long, value_parser = parse::roles)]
-    pub(crate) roles: Option<Roles>,
-    /// Lifetime of the token in hours
-    #[arg(long, default_value = "1", value_parser = parse::token_hours)]
-    pub(crate) hours: u64,
-    /// Write the token to this file, readable only by its owner, instead of printing it
-    #[arg(long, short, value_name = "FILE")]
-    pub(crate) output: Option<PathBuf>,
-}
-
-#[derive(Debug, Parser)]
-pub(crate) struct RootKeysArgs {
-    /// First data directory of a metadata node running on this machine. If `CAIRN_ROOT_ACCESS_KEY` and
-    /// `CAIRN_ROOT_SECRET_KEY` (or their `_FILE` variants) are set, they become the new root credentials
-    pub(crate) dir: PathBuf,
-}
-
-#[derive(Debug, Parser)]
-pub(crate) struct RestoreArgs {
-    /// First data directory of a stopped voter, or a copy of it. All other voters must be stopped permanently: two
-    /// clusters running on the same data would destroy each other's writes
-    pub(crate) dir: PathBuf,
-    /// Minimum generation number of the restored cluster. Defaults to one above those of the metadata and of this
-    /// server's disks. If other disks have seen a later restore, choose a number higher than every generation used since
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub(crate) generation: u16,
-    /// Restore the metadata from this file or directory, written by `cairn admin backup`, instead of using the voter's
-    /// own copy. For the backup of a single server, the data directory may be empty
-    #[arg(long, value_name = "PATH", conflicts_with_all = ["look", "disks_only"])]
-    pub(crate) backup: Option<PathBuf>,
-    /// Restore even if this machine's clock is behind the metadata. The store's time then stands still until the clock
-    /// catches up
-    #[arg(long, conflicts_with_all = ["look", "disks_only"])]
-    pub(crate) clock_is_behind: bool,
-    /// Show where the voter's log ends, without changing anything
-    #[arg(long, conflicts_with_all = ["generation", "disks_only"])]
-    pub(crate) look: bool,
-    #[command(flatten)]
-    pub(crate) master_key: MasterKeyArgs,
-    /// Prepare another voter of the old cluster. It keeps its shards and sets its metadata aside. At its next start it
-    /// rebuilds its metadata from the restored voter, and votes again
-    #[arg(long, conflicts_with_all = ["generation", "backup", "clock_is_behind", "look", "disks_only", "join_again"])]
-    pub(crate) rejoin: bool,
-    /// Convert another voter of the old cluster into a plain storage node. Its shards are kept and its metadata is
-    /// moved aside
-    #[arg(long, conflicts_with = "generation")]
-    pub(crate) disks_only: bool,
-    /// Prepare a member that joined after the backup was taken. At its next start it rejoins with a new token, keeping its
-    /// identity and shards. A voter needs --rejoin first
-    #[arg(long, conflicts_with_all = ["generation", "backup", "clock_is_behind", "look", "disks_only"])]
-    pub(crate) join_again: bool,
-}
-
-#[derive(Debug, Parser)]
-pub(crate) struct HealthArgs {
-    /// URL of a server or gateway. Defaults to the address stored in --dir, or http://127.0.0.1:9000
-    #[arg(long, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
-    pub(crate) endpoint: Option<String>,
-    /// Check only that the process responds, ignoring its metadata and disks
-    #[arg(long)]
-    pub(crate) live: bool,
-    /// Also check that the process accepts writes; by default, serving reads is enough. This check can pass while a
-    /// node is offline, so use `cairn admin node ok-to-stop` to decide whether another node can be stopped
-    #[arg(long, conflicts_with = "live")]
-    pub(crate) writes: bool,
-    /// CA certificates for HTTPS (PEM). Defaults to the system's trusted certificates
-    #[arg(long, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
-    pub(crate) cacert: Option<PathBuf>,
-    /// Skip certificate verification. The health check sends no secrets
-    #[arg(long)]
-    pub(crate) insecure: bool,
-    /// Data directory of a local server or gateway, from which its address and self-signed certificate are read.
-    /// Defaults to `CAIRN_DIR` or the current directory
-    #[arg(long)]
-    pub(crate) dir: Option<PathBuf>,
-    /// Check a storage node over QUIC, given its first data directory
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["live", "writes", "insecure", "dir"])]
-    pub(crate) node: Option<PathBuf>,
-}
-
-#[derive(Debug, Parser)]
-pub(crate) struct DoctorArgs {
-    /// Data directories that you plan to pass to `server` or `storage-node`
-    pub(crate) dirs: Vec<PathBuf>,
-    #[command(flatten)]
-    pub(crate) store: StoreArgs,
-    #[command(flatten)]
-    pub(crate) master_key: MasterKeyArgs,
-    /// Listen address for the S3 API
-    #[arg(long, default_value = "127.0.0.1:9000", env = "CAIRN_LISTEN", value_parser = Setting(typed::listen_address))]
-    pub(crate) listen: SocketAddr,
-    /// UDP listen address to check, if this machine will run a storage node
-    #[arg(long, env = "CAIRN_NODE_LISTEN", value_parser = Setting(typed::listen_address))]
-    pub(crate) node_listen: Option<SocketAddr>,
-    /// URL of a running store to compare this machine's clock with
-    #[arg(long, value_name = "URL")]
-    pub(crate) endpoint: Option<String>,
-}
-
-#[derive(Debug, Parser)]
-pub(crate) struct ProfileArgs {
-    /// Profile name, as in aws --profile NAME
-    #[arg(long, default_value = "cairn", value_parser = parse::profile)]
-    pub(crate) name: String,
-    /// URL at which clients reach the store. Defaults to the address stored in --dir, or http://127.0.0.1:9000
-    #[arg(long, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
-    pub(crate) endpoint: Option<String>,
-    /// CA certificates that clients need for HTTPS (PEM). Defaults to the self-signed certificate in --dir
-    #[arg(long, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
-    pub(crate) cacert: Option<PathBuf>,
-    /// Server data directory from which the address and credentials are read. By default, the credentials come from
-    /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or their `_FILE` variants)
-    #[arg(long, env = "CAIRN_DIR", value_parser = setting::path())]
-    pub(crate) dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -22,8 +22,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cairn_node::credentials::Credentials;
-use cairn_node::endpoint::Endpoint;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use tokio::sync::Notify;
@@ -35,17 +33,18 @@ use self::processes::Usage;
 use self::report::{Measured, Report};
 use self::sizes::ObjectSizes;
 use crate::args::{BenchArgs, Work};
+use crate::client::{AwsUse, StoreSettings};
 use crate::{Fatal, console};
 
 /// Runs the chosen kinds of work one after another.
 pub(crate) fn run(args: &BenchArgs) -> Result<(), Fatal> {
+    let bench = Bench::new(args)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|error| Fatal::new("runtime", error))?;
     let tasks = tokio::task::LocalSet::new();
     tasks.block_on(&runtime, async {
-        let bench = Bench::new(args)?;
         bench.bucket().await?;
         if !args.json {
             console::line(Report::header());
@@ -70,18 +69,23 @@ struct Bench<'a> {
 
 impl<'a> Bench<'a> {
     fn new(args: &'a BenchArgs) -> Result<Self, Fatal> {
-        let found = Credentials::kept(args.dir.as_deref())?;
-        let missing = "none found: set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY, or --dir";
-        let keys = found.ok_or_else(|| Fatal::new("credentials", missing))?;
-        let endpoint = Endpoint::find(args.endpoint.as_deref(), args.dir.as_deref())?;
-        let address = |url| StoreAddress::new(url, args.cacert.as_deref(), args.dir.as_deref());
-        let addresses = endpoint.url.split(',').map(address);
+        let mut settings = StoreSettings::of_command(&args.store, AwsUse::WithoutCredentials)?;
+        let urls = settings.endpoint.url.clone();
+        // A role is assumed at the first address.
+        settings
+            .endpoint
+            .url
+            .truncate(urls.find(',').unwrap_or(urls.len()));
+        let keys = settings.keys()?;
+        let addresses = urls
+            .split(',')
+            .map(|url| StoreAddress::new(url, settings.trust(url)?));
         Ok(Self {
             args,
             sizes: ObjectSizes::new(args)?,
             target: Target {
                 addresses: addresses.collect::<Result<_, _>>()?,
-                region: args.region.clone(),
+                region: args.region.as_ref().unwrap_or(&settings.region).clone(),
                 keys,
                 clients: args.clients,
                 signed: args.signed,

@@ -1,32 +1,47 @@
-//! Signs requests and sends them to a store.
+//! The client through which every command finds its store, signs its requests and sends them.
+//!
+//! ```text
+//!   options, variables ─> sources ─> settings ─┬─> keys        directory, variables, profiles, STS
+//!                                              └─> connection  trust, proxy
+//! ```
+
+mod connection;
+mod keys;
+mod profiles;
+mod proxy;
+mod settings;
+mod sources;
+mod trust;
 
 use std::io::Read;
 use std::path::Path;
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
-use aws_credential_types::Credentials as SigningCredentials;
+use aws_credential_types::Credentials as SigningKeys;
 use aws_sigv4::http_request::{
     PayloadChecksumKind, PercentEncodingMode, SignableBody, SignableRequest, SigningSettings,
     UriPathNormalizationMode, sign,
 };
 use aws_sigv4::sign::v4;
 use aws_smithy_runtime_api::client::identity::Identity;
-use cairn_node::credentials::Credentials;
 use cairn_node::endpoint::Endpoint;
-use cairn_node::text;
-use cairn_world::Clock as _;
+use cairn_transfer::{LineFault, StoreAnswer, StoreLine, StoreRequest};
 use cairn_world::real::RealClock;
+use cairn_world::{Clock as _, lock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use ureq::config::ConfigBuilder;
 use ureq::http;
-use ureq::typestate::AgentScope;
 
+use self::connection::{StoreConnection, lasting};
+use self::keys::KeySource;
+pub(crate) use self::settings::StoreSettings;
+pub(crate) use self::sources::AwsUse;
+pub(crate) use self::trust::{StoreStream, StoreTrust};
 use crate::Fatal;
 use crate::args::ConnectArgs;
-use crate::trust::StoreTrust;
 
-pub(crate) const USUAL_REGION: &str = "us-east-1";
+const USUAL_REGION: &str = "us-east-1";
 /// Timeout of a call.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -41,41 +56,74 @@ struct RefusalBody {
     message: String,
 }
 
-/// The address of a store, and the credentials for it.
+struct CurrentKeys {
+    keys: SigningKeys,
+    renewal: Option<SystemTime>,
+}
+
+/// A connection to a store, and the credentials for it.
 pub(crate) struct Client {
     pub(crate) endpoint: Endpoint,
-    pub(crate) credentials: Credentials,
-    /// The session token, if the credentials are temporary.
-    session_token: Option<String>,
-    /// The trusted certificates for an https endpoint.
-    pub(crate) trust: StoreTrust,
+    connection: StoreConnection,
+    source: KeySource,
+    current: Mutex<Option<CurrentKeys>>,
 }
 
 impl Client {
+    /// The client of an administrative command.
     pub(crate) fn new(args: &ConnectArgs) -> Result<Self, Fatal> {
-        let found = Credentials::kept(args.dir.as_deref())?;
-        let missing = "none found: name the data directory of the server with --dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY. A named administrator sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-        let credentials = found.ok_or_else(|| Fatal::new("root credentials", missing))?;
-        let endpoint = Endpoint::find(args.endpoint.as_deref(), args.dir.as_deref())?;
-        let trust = StoreTrust::find(&endpoint.url, args.cacert.as_deref(), args.dir.as_deref())?;
-        Ok(Self {
-            endpoint,
-            session_token: session_token_of(&credentials)?,
-            credentials,
-            trust,
-        })
+        let settings = StoreSettings::of_command(args, AwsUse::WithoutCredentials)?;
+        Self::with(&settings, TIMEOUT)
     }
 
     /// A client of the server with the data in `dir`.
     pub(crate) fn of_server(dir: &Path) -> Result<Self, Fatal> {
-        let missing = || Fatal::new(dir.display(), "it has no root credentials");
-        let endpoint = Endpoint::find(None, Some(dir))?;
+        let args = ConnectArgs {
+            dir: Some(dir.to_owned()),
+            ..ConnectArgs::default()
+        };
+        Self::with(&StoreSettings::find(&args, AwsUse::OnRequest)?, TIMEOUT)
+    }
+
+    /// A client whose requests fail if their connection is idle for the time `silence`.
+    pub(crate) fn with(settings: &StoreSettings, silence: Duration) -> Result<Self, Fatal> {
         Ok(Self {
-            credentials: Credentials::read(dir)?.ok_or_else(missing)?,
-            session_token: None,
-            trust: StoreTrust::find(&endpoint.url, None, Some(dir))?,
-            endpoint,
+            endpoint: settings.endpoint.clone(),
+            source: settings.key_source()?,
+            connection: StoreConnection::new(settings, silence)?,
+            current: Mutex::new(None),
         })
+    }
+
+    /// Returns keys that are valid now.
+    pub(crate) fn keys(&self) -> Result<SigningKeys, Fatal> {
+        self.current_keys()
+            .map_err(|fault| Fatal::new("credentials", fault.why))
+    }
+
+    /// Temporary keys are renewed after half of their time.
+    fn current_keys(&self) -> Result<SigningKeys, LineFault> {
+        let mut current = lock(&self.current);
+        let now = SystemTime::UNIX_EPOCH + Duration::from_millis(RealClock::new().wall());
+        if let Some(current) = &*current
+            && current.renewal.is_none_or(|renewal| now < renewal)
+        {
+            return Ok(current.keys.clone());
+        }
+        let keys = self.source.keys(&self.connection)?;
+        let renewal = keys
+            .expiry()
+            .map(|end| now + end.duration_since(now).unwrap_or_default() / 2);
+        *current = Some(CurrentKeys {
+            keys: keys.clone(),
+            renewal,
+        });
+        Ok(keys)
+    }
+
+    /// Returns the signer of S3 requests and of the JSON API.
+    pub(crate) fn signer(&self) -> Result<RequestSigner<'_>, Fatal> {
+        Ok(self.connection.signer(self.keys()?, "s3"))
     }
 
     /// Sends a request that needs no credentials and returns the body of the answer, whatever its status.
@@ -137,22 +185,10 @@ impl Client {
         request: http::Request<Vec<u8>>,
         whole: Option<Duration>,
     ) -> Result<http::Response<ureq::Body>, Fatal> {
-        let agent = self.trust.agent(
-            connection_settings(TIMEOUT)
-                .proxy(self.proxy())
-                .timeout_global(whole)
-                .build(),
-        );
-        agent.run(request).map_err(|error| self.unreached(&error))
-    }
-
-    /// Returns the proxy that the environment names for the store.
-    fn proxy(&self) -> Option<ureq::Proxy> {
-        let uri: http::Uri = self.endpoint.url.parse().ok()?;
-        if self.endpoint.is_local(uri.host()?) {
-            return None;
-        }
-        ureq::Proxy::try_from_env().filter(|proxy| !proxy.is_no_proxy(&uri))
+        let (head, body) = request.into_parts();
+        let request = http::Request::from_parts(head, body.as_slice());
+        let response = self.connection.send(request, whole);
+        response.map_err(|error| self.connection.unreached(&error))
     }
 
     /// Returns the error of an answer without success.
@@ -165,10 +201,6 @@ impl Client {
             Ok(Refusal { error }) => Fatal::new(error.code, error.message),
             Err(_) => self.endpoint.unreached(status),
         }
-    }
-
-    pub(crate) fn unreached(&self, error: &ureq::Error) -> Fatal {
-        unreached(&self.endpoint, self.proxy().as_ref(), error)
     }
 
     pub(crate) fn sign(
@@ -187,68 +219,32 @@ impl Client {
         headers: &[(&str, &str)],
         body: Vec<u8>,
     ) -> Result<http::Request<Vec<u8>>, Fatal> {
-        let Credentials {
-            access_key,
-            secret_key,
-        } = &self.credentials;
-        let token = self.session_token.clone();
-        let signer = RequestSigner {
-            endpoint: &self.endpoint,
-            keys: SigningCredentials::new(access_key, secret_key, token, None, "cairn"),
-            region: USUAL_REGION,
-            service: "s3",
-        };
+        let signer = self.signer()?;
         let head = signer.signed_head(method, path, headers, SignableBody::Bytes(&body))?;
         Ok(head.map(|()| body))
     }
 }
 
-/// Returns the session token in the environment, if these are the credentials in the variables of AWS.
-pub(crate) fn session_token_of(keys: &Credentials) -> Result<Option<String>, Fatal> {
-    let of_aws = text::variable("AWS_ACCESS_KEY_ID")?;
-    if !of_aws.is_some_and(|key| key.contains(&keys.access_key)) {
-        return Ok(None);
+impl StoreLine for Client {
+    fn exchange(&self, request: &StoreRequest<'_>) -> Result<StoreAnswer, LineFault> {
+        let headers: Vec<_> = request
+            .headers
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()))
+            .collect();
+        let digest = SignableBody::Precomputed(request.sha256.to_owned());
+        let signer = self.connection.signer(self.current_keys()?, "s3");
+        let head = signer
+            .signed_head(request.method, request.path, &headers, digest)
+            .map_err(lasting)?;
+        self.connection.exchange(head, request.body)
     }
-    match text::setting("AWS_SESSION_TOKEN")? {
-        Some(token) => Ok(Some(token)),
-        None => text::setting("AWS_SECURITY_TOKEN"),
-    }
-}
-
-/// Returns the settings of connections that are given up when they are silent for a time.
-pub(crate) fn connection_settings(silence: Duration) -> ConfigBuilder<AgentScope> {
-    ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .timeout_connect(Some(silence))
-        .timeout_per_read(Some(silence))
-        .allow_non_standard_methods(false)
-}
-
-/// Explains why a request got no answer.
-pub(crate) fn unreached(
-    endpoint: &Endpoint,
-    proxy: Option<&ureq::Proxy>,
-    error: &ureq::Error,
-) -> Fatal {
-    let why = error.to_string();
-    if why.contains("certificate") {
-        let hint = "trust the certificate with --cacert FILE, or use a name from the certificate in --endpoint";
-        return Fatal::new(&endpoint.url, format_args!("{why}; {hint}"));
-    }
-    let Some(proxy) = proxy else {
-        return endpoint.unreached(why);
-    };
-    endpoint.unreached(format_args!(
-            "{why}; the request went to the proxy {}:{} of the environment. To call the store directly, add its host to NO_PROXY",
-            proxy.host(),
-            proxy.port()
-        ))
 }
 
 /// What a signature depends on besides the request.
 pub(crate) struct RequestSigner<'a> {
     pub(crate) endpoint: &'a Endpoint,
-    pub(crate) keys: SigningCredentials,
+    pub(crate) keys: SigningKeys,
     pub(crate) region: &'a str,
     pub(crate) service: &'a str,
 }

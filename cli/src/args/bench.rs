@@ -1,11 +1,10 @@
 //! Arguments of `cairn bench`.
 
-use std::path::PathBuf;
-
 use cairn_model::typed;
 use clap::{Parser, ValueEnum};
 
-use super::setting::{self, Setting};
+use super::setting::Setting;
+use super::{ConnectArgs, parse};
 
 /// The kinds of work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -43,27 +42,21 @@ impl Work {
     }
 }
 
+const ENDPOINTS: &str = "URL of the store. Defaults to the address stored in --dir, or http://127.0.0.1:9000. With a comma-separated list, the clients are spread across the URLs";
+
 /// Options of a benchmark.
 #[derive(Clone, Debug, Parser)]
+// A benchmark of another store must not get the credentials of the local server from `CAIRN_DIR`.
+#[command(mut_arg("data_dir", |option| option.env(None)), mut_arg("endpoint", |option| option.help(ENDPOINTS)))]
 pub(crate) struct BenchArgs {
     /// Workloads to run, in order
     #[arg(value_enum, required = true)]
     pub(crate) work: Vec<Work>,
-    /// URL of the store. Defaults to the address stored in --dir, or http://127.0.0.1:9000. With a comma-separated
-    /// list, the clients are spread across the URLs
-    #[arg(long, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
-    pub(crate) endpoint: Option<String>,
-    /// CA certificates for HTTPS (PEM). Defaults to the self-signed certificate in --dir, or the system's trusted
-    /// certificates
-    #[arg(long, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
-    pub(crate) cacert: Option<PathBuf>,
-    /// Region used to sign requests
-    #[arg(long, default_value = "us-east-1")]
-    pub(crate) region: String,
-    /// Server data directory from which the root credentials are read. By default, they come from
-    /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or their `_FILE` variants)
+    #[command(flatten)]
+    pub(crate) store: ConnectArgs,
+    /// Region used to sign requests. Defaults to the region of the profile, or us-east-1
     #[arg(long)]
-    pub(crate) dir: Option<PathBuf>,
+    pub(crate) region: Option<String>,
     /// Bucket to use, created if it does not exist
     #[arg(long, default_value = "cairn-bench")]
     pub(crate) bucket: String,
@@ -83,10 +76,10 @@ pub(crate) struct BenchArgs {
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     pub(crate) objects: u64,
     /// Duration of the measurement in seconds
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, default_value_t = 10, value_parser = |text: &str| parse::whole(text, 1, "seconds", 1..=86_400))]
     pub(crate) seconds: u64,
     /// Duration of the warm-up in seconds
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(0..=3_600))]
+    #[arg(long, default_value_t = 1, value_parser = |text: &str| parse::whole(text, 1, "seconds", 0..=3_600))]
     pub(crate) warm_up: u64,
     /// Sign the hash of every request body, as clients do over plain HTTP, instead of sending `UNSIGNED-PAYLOAD`
     #[arg(long)]

@@ -7,7 +7,7 @@ use clap::{Args, Parser};
 use super::parse;
 use super::setting::{self, Setting};
 
-#[derive(Debug, Parser)]
+#[derive(Clone, Debug, Default, Parser)]
 pub(crate) struct ConnectArgs {
     /// URL of the store. Defaults to the address stored in --dir, or http://127.0.0.1:9000
     #[arg(long, alias = "endpoint-url", global = true, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
@@ -28,6 +28,9 @@ pub(crate) struct ConnectArgs {
         value_parser = setting::path()
     )]
     pub(crate) dir: Option<PathBuf>,
+    /// aws-cli profile to take the credentials, endpoint and CA certificates from
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(crate) profile: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -37,10 +40,6 @@ pub(crate) struct AccessArgs {
     pub(crate) as_of: Option<String>,
     #[command(flatten)]
     pub(crate) store: ConnectArgs,
-    /// aws-cli profile to take the credentials, endpoint and CA certificates from. Defaults to `AWS_PROFILE`, or
-    /// `default`
-    #[arg(long, value_name = "NAME")]
-    pub(crate) profile: Option<String>,
     /// Retry a request if its connection is idle for this long
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = Setting(parse::duration))]
     pub(crate) timeout: u64,

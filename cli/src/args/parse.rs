@@ -68,7 +68,12 @@ pub(super) fn issue(text: &str) -> Result<TokenRequest, String> {
 }
 
 /// Parses a duration in whole units of `unit` seconds. `name` is the plural of the unit, for messages.
-fn whole(text: &str, unit: u64, name: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
+pub(super) fn whole(
+    text: &str,
+    unit: u64,
+    name: &str,
+    range: RangeInclusive<u64>,
+) -> Result<u64, String> {
     let seconds = duration_in(text, unit)?;
     let count = seconds / unit;
     if seconds % unit != 0 || !range.contains(&count) {

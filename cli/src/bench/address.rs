@@ -1,11 +1,9 @@
 //! An address of the store under load.
 
-use std::path::Path;
-
 use tokio::net::TcpStream;
 
 use crate::Fatal;
-use crate::trust::{StoreStream, StoreTrust};
+use crate::client::{StoreStream, StoreTrust};
 
 /// Where a client connects to, and which certificates it accepts there.
 #[derive(Clone, Debug)]
@@ -16,17 +14,17 @@ pub(super) struct StoreAddress {
 }
 
 impl StoreAddress {
-    pub(super) fn new(url: &str, cacert: Option<&Path>, dir: Option<&Path>) -> Result<Self, Fatal> {
+    pub(super) fn new(url: &str, trust: StoreTrust) -> Result<Self, Fatal> {
         Ok(Self {
             authority: authority(url)?,
-            trust: StoreTrust::find(url, cacert, dir)?,
+            trust,
         })
     }
 
     #[cfg(test)]
     pub(super) fn of(listener: &tokio::net::TcpListener) -> Self {
         let url = format!("http://{}", listener.local_addr().unwrap());
-        Self::new(&url, None, None).unwrap()
+        Self::new(&url, StoreTrust::find(&url, None).unwrap()).unwrap()
     }
 
     pub(super) async fn connect(&self) -> std::io::Result<Box<dyn StoreStream>> {

@@ -8,7 +8,7 @@ use cairn_world::real::OsEntropy;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::address::StoreAddress;
-use crate::trust::StoreStream;
+use crate::client::StoreStream;
 
 /// Size of one read.
 const BUFFER: usize = 256 << 10;

@@ -15,7 +15,7 @@ use std::io::Error;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cairn_node::credentials::Credentials;
+use aws_credential_types::Credentials;
 use cairn_objects::Timestamp;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
@@ -283,10 +283,7 @@ mod tests {
     /// Sends one request to a server that gives these answers, each on another connection.
     async fn sent(answers: &[&str], patience: Duration) -> Tally {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let keys = Credentials {
-            access_key: "AK".to_owned(),
-            secret_key: "SK".to_owned(),
-        };
+        let keys = Credentials::new("AK", "SK", None, None, "test");
         let target = Target {
             addresses: vec![StoreAddress::of(&listener)],
             region: "us-east-1".to_owned(),

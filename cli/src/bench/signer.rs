@@ -1,9 +1,9 @@
-//! Signs the requests of the load. To keep the load cheap, it derives the signing key once a day and signs three
-//! headers.
+//! Signs the requests of the load. To keep the load cheap, it derives the signing key once a day and signs only
+//! the required headers.
 
+use aws_credential_types::Credentials;
 use aws_sigv4::sign::v4::{calculate_signature, generate_signing_key};
 use cairn_digest::Sha256;
-use cairn_node::credentials::Credentials;
 use cairn_objects::Timestamp;
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
@@ -34,6 +34,8 @@ pub(super) struct Signer {
     host: String,
     access_key: String,
     secret_key: String,
+    /// The header line with the session token of temporary keys, without its line end.
+    token: Option<String>,
     region: String,
     day: String,
     key: Vec<u8>,
@@ -49,8 +51,11 @@ impl Signer {
     pub(super) fn new(host: &str, region: &str, keys: &Credentials) -> Self {
         Self {
             host: host.to_owned(),
-            access_key: keys.access_key.clone(),
-            secret_key: keys.secret_key.clone(),
+            access_key: keys.access_key_id().to_owned(),
+            secret_key: keys.secret_access_key().to_owned(),
+            token: keys
+                .session_token()
+                .map(|token| format!("x-amz-security-token:{token}")),
             region: region.to_owned(),
             day: String::new(),
             key: Vec::new(),
@@ -81,9 +86,17 @@ impl Signer {
             region,
             ..
         } = self;
-        let signed = "host;x-amz-content-sha256;x-amz-date";
+        let (signed, token, token_end, token_line_end) = match &self.token {
+            Some(token) => (
+                "host;x-amz-content-sha256;x-amz-date;x-amz-security-token",
+                token.as_str(),
+                "\n",
+                "\r\n",
+            ),
+            None => ("host;x-amz-content-sha256;x-amz-date", "", "", ""),
+        };
         let canonical = format!(
-            "{method}\n{path}\n{query}\nhost:{host}\nx-amz-content-sha256:{digest}\nx-amz-date:{time}\n\n{signed}\n{digest}"
+            "{method}\n{path}\n{query}\nhost:{host}\nx-amz-content-sha256:{digest}\nx-amz-date:{time}\n{token}{token_end}\n{signed}\n{digest}"
         );
         let scope = format!("{day}/{region}/s3/aws4_request");
         let hash = hex::encode(Sha256::of(canonical.as_bytes()));
@@ -98,7 +111,7 @@ impl Signer {
             format!("range: bytes={}-{}\r\n", range.start, range.end - 1)
         });
         format!(
-            "{method} {path}{mark}{query} HTTP/1.1\r\nhost: {host}\r\nx-amz-content-sha256: {digest}\r\nx-amz-date: {time}\r\n{length}{range}\
+            "{method} {path}{mark}{query} HTTP/1.1\r\nhost: {host}\r\nx-amz-content-sha256: {digest}\r\nx-amz-date: {time}\r\n{token}{token_line_end}{length}{range}\
              authorization: AWS4-HMAC-SHA256 Credential={access_key}/{scope}, SignedHeaders={signed}, Signature={signature}\r\n\r\n"
         )
         .into_bytes()
@@ -107,7 +120,6 @@ impl Signer {
 
 #[cfg(test)]
 mod tests {
-    use aws_credential_types::Credentials as SigningCredentials;
     use aws_sigv4::http_request::{
         PayloadChecksumKind, SignableBody, SignableRequest, SigningSettings, sign,
     };
@@ -117,8 +129,14 @@ mod tests {
     use super::*;
 
     /// The signature of the official signer for the same request.
-    fn official(method: &str, uri: &str, digest: &str, at: Timestamp) -> String {
-        let identity: Identity = SigningCredentials::new("AK", "SK", None, None, "test").into();
+    fn official(
+        keys: &Credentials,
+        method: &str,
+        uri: &str,
+        digest: &str,
+        at: Timestamp,
+    ) -> String {
+        let identity: Identity = keys.clone().into();
         let mut settings = SigningSettings::default();
         settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
         let params = v4::SigningParams::builder()
@@ -138,10 +156,12 @@ mod tests {
 
     #[test]
     fn it_signs_as_the_official_signer_does() {
-        let keys = Credentials {
-            access_key: "AK".to_owned(),
-            secret_key: "SK".to_owned(),
-        };
+        assert_official_signatures(None);
+        assert_official_signatures(Some("token"));
+    }
+
+    fn assert_official_signatures(token: Option<&str>) {
+        let keys = Credentials::new("AK", "SK", token.map(str::to_owned), None, "test");
         let mut signer = Signer::new("127.0.0.1:9000", "garage", &keys);
         // The second request is a day later and needs another key.
         for (millis, method, query) in [
@@ -164,8 +184,15 @@ mod tests {
             let head = String::from_utf8(signer.head(&asked, at)).unwrap();
             let mark = if query.is_empty() { "" } else { "?" };
             let uri = format!("http://127.0.0.1:9000/bucket/a/key{mark}{query}");
-            let wanted = format!("Signature={}\r\n", official(method, &uri, UNSIGNED, at));
+            let wanted = format!(
+                "Signature={}\r\n",
+                official(&keys, method, &uri, UNSIGNED, at)
+            );
             assert!(head.contains(&wanted), "{head} {wanted}");
+            assert_eq!(
+                head.contains("\r\nx-amz-security-token:token\r\n"),
+                token.is_some()
+            );
             assert_eq!(head.contains("content-length: 7\r\n"), method == "PUT");
             assert_eq!(head.contains("range: bytes=2-4\r\n"), method == "GET");
             assert!(head.ends_with("\r\n\r\n"));

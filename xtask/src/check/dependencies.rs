@@ -33,7 +33,7 @@ const ONLY: [(&str, &[&str]); 16] = [
             "cairn-s3",
         ],
     ),
-    ("hyper", &["cairn-gateway", "cairn-remote"]),
+    ("hyper", &["cairn", "cairn-gateway", "cairn-remote"]),
     (
         "rustls",
         &[

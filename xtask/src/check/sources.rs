@@ -39,7 +39,7 @@ const RESERVED: [(&str, &[&str], &str); 5] = [
     (
         "rustls::",
         &[
-            "cli/src/trust.rs",
+            "cli/src/client/trust.rs",
             "compat-suite/",
             "gateway/features/remote/src/trust.rs",
             "gateway/src/tls",

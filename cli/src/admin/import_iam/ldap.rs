@@ -35,7 +35,8 @@ impl Import<'_> {
         let client = self.account.client;
         let mut random = [0; DOCUMENT_RANDOM_LEN];
         OsEntropy.fill(&mut random);
-        let secret = client.credentials.secret_key.as_bytes();
+        let keys = client.keys()?;
+        let secret = keys.secret_access_key().as_bytes();
         let sealed = seal_document(secret, &random, document.to_string().as_bytes());
         let sealed = sealed.ok_or_else(|| Fatal::new(operation, "it cannot be encrypted"))?;
         let path = format!("/minio/admin/v3/idp/ldap/{operation}");
