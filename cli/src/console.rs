@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::log_lines::LogLines;
 use crate::output_queue::OutputQueue;
-use crate::{Fatal, log_filter};
+use crate::{Fatal, advice, log_filter};
 
 /// The outputs of a process that serves requests. Other commands wait for their readers.
 static QUEUES: OnceLock<Queues> = OnceLock::new();
@@ -172,7 +172,9 @@ pub(crate) fn line(text: impl std::fmt::Display) {
     if is_json() {
         notice(text);
     } else {
-        write_line(&text.to_string());
+        let text = text.to_string();
+        advice::observe(&text);
+        write_line(&text);
     }
 }
 
@@ -203,7 +205,9 @@ pub(crate) fn output() -> std::io::StdoutLock<'static> {
 
 /// Prints what the user should know besides the results.
 pub(crate) fn notice(text: impl std::fmt::Display) {
-    let _ = Errors.write_all(harmless(&format!("{text}\n")).as_bytes());
+    let text = format!("{text}\n");
+    advice::observe(&text);
+    let _ = Errors.write_all(harmless(&text).as_bytes());
     flush();
 }
 

@@ -2,12 +2,9 @@
 
 mod connection;
 mod find;
-mod keys;
 mod ls;
 mod mv;
 mod output;
-mod profiles;
-mod proxy;
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
