@@ -10,13 +10,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cairn_model::NodeId;
-use cairn_node::endpoint::{self, Endpoint};
+use cairn_node::endpoint;
 use cairn_node::{borrowed_identity, text};
 use cairn_objects::Timestamp;
+use serde::Serialize;
 use ureq::tls::{TlsConfig, TlsProvider};
 
-use crate::args::HealthArgs;
-use crate::trust::StoreTrust;
+use crate::args::{ConnectArgs, HealthArgs};
+use crate::client::{AwsUse, StoreSettings, StoreTrust};
 use crate::{Fatal, console};
 
 /// Timeout of a check. A gateway needs at most three seconds to check itself.
@@ -24,37 +25,72 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Longest answer that is read.
 const ANSWER_LEN_MAX: u64 = 4 << 10;
 
-/// Runs one check.
-pub(crate) fn run(args: &HealthArgs) -> Result<(), Fatal> {
-    match &args.node {
-        Some(first) => crate::block_on(async { beat(first).await.map(console::line) }),
-        None => ask(args).map(console::line),
-    }
+#[derive(Serialize)]
+struct HealthReport {
+    healthy: bool,
+    message: String,
 }
 
-/// Asks a server or a gateway.
-fn ask(args: &HealthArgs) -> Result<String, Fatal> {
-    // The variable is no option, because it would conflict with --node.
-    let named = text::setting("CAIRN_DIR")?.map(PathBuf::from);
+/// Runs one check.
+pub(crate) fn run(args: &HealthArgs) -> Result<(), Fatal> {
+    args.format.select();
+    let outcome = match &args.node {
+        Some(first) => crate::block_on(async { beat(first).await.map(print_healthy) }),
+        None => ask(args).map(print_healthy),
+    };
+    if let Err(error) = &outcome {
+        let report = HealthReport {
+            healthy: false,
+            message: error.to_string(),
+        };
+        console::report(&report, |_| {});
+    }
+    outcome
+}
+
+fn print_healthy(message: String) {
+    let report = HealthReport {
+        healthy: true,
+        message,
+    };
+    console::report(&report, |report| console::line(&report.message));
+}
+
+/// Finds the process that is checked.
+fn find_store(args: &ConnectArgs) -> Result<StoreSettings, Fatal> {
+    let is_named = args.endpoint.is_some() || args.profile.is_some();
+    let of_variable = text::setting("CAIRN_DIR")?.map(PathBuf::from);
     // The check of a container runs in its data directory, and does not know the options of the server.
-    let is_here = args.endpoint.is_none() && endpoint::is_noted(Path::new("."));
+    let is_here = !is_named && endpoint::is_noted(Path::new("."));
     let here = is_here.then(|| PathBuf::from("."));
-    let dir = args.dir.clone().or(named).or(here);
-    let endpoint = Endpoint::find(args.endpoint.as_deref(), dir.as_deref())?;
+    let dir = args.dir.clone().or(of_variable).or(here);
     // Another store may answer at the default address.
-    if let (None, Some(dir)) = (&args.endpoint, &dir)
+    if let Some(dir) = &dir
+        && !is_named
         && !endpoint::is_noted(dir)
     {
         let why = "not ready: no server has written its address to this directory yet. Wait for its start, or name the address with --endpoint";
         return Err(Fatal::new(dir.display(), why));
     }
+    let args = ConnectArgs {
+        dir,
+        ..args.clone()
+    };
+    StoreSettings::of_command(&args, AwsUse::OnRequest)
+}
+
+/// Asks a server or a gateway.
+fn ask(args: &HealthArgs) -> Result<String, Fatal> {
+    let settings = find_store(&args.store)?;
+    let endpoint = &settings.endpoint;
+    let trust = (!args.insecure).then(|| settings.trust(&endpoint.url));
     let fail = |error: &dyn std::fmt::Display| endpoint.unreached(error);
     let path = match (args.live, args.writes) {
         (true, _) => "live",
         (false, true) => "writes",
         (false, false) => "ready",
     };
-    let mut response = agent(args, dir.as_deref(), &endpoint.url)?
+    let mut response = agent(trust.transpose()?)
         .get(format!("{}/health/{path}", endpoint.url))
         .call()
         .map_err(|error| fail(&error))?;
@@ -77,16 +113,7 @@ fn ask(args: &HealthArgs) -> Result<String, Fatal> {
 pub(crate) fn date(endpoint: &str) -> Result<u64, Fatal> {
     let endpoint = endpoint.trim_end_matches('/');
     let fail = |why: &dyn std::fmt::Display| Fatal::new(endpoint, why);
-    let args = HealthArgs {
-        endpoint: None,
-        dir: None,
-        live: true,
-        writes: false,
-        cacert: None,
-        insecure: true,
-        node: None,
-    };
-    let response = agent(&args, None, endpoint)?
+    let response = agent(None)
         .get(format!("{endpoint}/health/live"))
         .call()
         .map_err(|error| fail(&error))?;
@@ -96,22 +123,22 @@ pub(crate) fn date(endpoint: &str) -> Result<u64, Fatal> {
         .ok_or_else(|| fail(&"its answer has no date"))
 }
 
-fn agent(args: &HealthArgs, dir: Option<&Path>, endpoint: &str) -> Result<ureq::Agent, Fatal> {
+/// Returns a client that accepts any certificate if `trust` is `None`.
+fn agent(trust: Option<StoreTrust>) -> ureq::Agent {
     let config = ureq::Agent::config_builder()
         .http_status_as_error(false)
         .max_redirects(0)
         // The check must reach the port itself, not a proxy that the environment names.
         .proxy(None)
         .timeout_global(Some(PATIENCE));
-    if !args.insecure {
-        let trust = StoreTrust::find(endpoint, args.cacert.as_deref(), dir)?;
-        return Ok(trust.agent(config.build()));
+    if let Some(trust) = trust {
+        return trust.agent(config.build());
     }
     let tls = TlsConfig::builder()
         .provider(TlsProvider::Rustls)
         .disable_verification(true)
         .unversioned_rustls_crypto_provider(cairn_gateway::tls::provider());
-    Ok(config.tls_config(tls.build()).build().into())
+    config.tls_config(tls.build()).build().into()
 }
 
 /// Sends a heartbeat to the storage node whose first data directory is `first`.

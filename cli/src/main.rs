@@ -3,6 +3,7 @@
 //! This crate reads the command line and prints. The runtime of a process is the library `cairn-node`.
 
 mod admin;
+mod advice;
 mod args;
 mod backup;
 mod bench;
@@ -15,6 +16,7 @@ mod directories;
 mod doctor;
 mod export;
 mod health;
+mod help;
 mod log_files;
 mod log_filter;
 mod log_lines;
@@ -30,7 +32,6 @@ mod repeated_lines;
 mod restore;
 mod systemd;
 mod token;
-mod trust;
 mod variables;
 mod verify;
 mod version;
@@ -101,14 +102,15 @@ fn main() -> ExitCode {
             block_on(witness::run(arguments.settings(), notices::witness))
         }
     };
+    notices::release();
     console::flush();
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            console::error(&error);
-            ExitCode::FAILURE
-        }
+    if let Err(error) = &outcome {
+        console::error(error);
     }
+    if let Some(hint) = advice::hint() {
+        console::notice(hint);
+    }
+    outcome.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
 /// Prepares the outputs of the process, and ties it to a parent that asks for that.

@@ -1,36 +1,42 @@
 //! `cairn profile`: prints a profile for `~/.aws/config`, which aws-cli and the SDKs read.
 
-use cairn_node::certificate;
-use cairn_node::credentials::Credentials;
-use cairn_node::endpoint::Endpoint;
+use serde::Serialize;
 
 use crate::args::ProfileArgs;
+use crate::client::{AwsUse, StoreSettings};
 use crate::{Fatal, console};
+
+/// The settings of a profile, under their names in the files of aws-cli.
+#[derive(Serialize)]
+struct Profile<'a> {
+    name: &'a str,
+    region: &'a str,
+    endpoint_url: &'a str,
+    ca_bundle: Option<String>,
+    aws_access_key_id: &'a str,
+    aws_secret_access_key: &'a str,
+    aws_session_token: Option<&'a str>,
+}
 
 /// Prints the profile, which includes the secret key.
 pub(crate) fn run(args: &ProfileArgs) -> Result<(), Fatal> {
-    let kept = Credentials::kept(args.dir.as_deref())?;
-    let keys = kept.ok_or_else(|| {
-        let why = "no keys: name the server's directory with --dir, or set \
-                   CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY";
-        Fatal::new("profile", why)
-    })?;
-    let found = Endpoint::find(args.endpoint.as_deref(), args.dir.as_deref())?;
-    let endpoint = endpoint(&found.url)?;
-    let own = || {
-        let dir = args
-            .dir
-            .as_deref()
-            .filter(|_| endpoint.starts_with("https://"))?;
-        certificate::self_signed_below(dir)
-    };
-    let bundle = args.cacert.clone().or_else(own).map(|path| {
-        let real = std::fs::canonicalize(&path);
+    args.format.select();
+    let settings = StoreSettings::of_command(&args.store, AwsUse::OnRequest)?;
+    let keys = settings.keys()?;
+    let bundle = settings.cacert.as_ref().map(|path| {
+        let real = std::fs::canonicalize(path);
         real.map_err(|error| Fatal::new(path.display(), error))
     });
-    let bundle = bundle.transpose()?;
-    let bundle = bundle.map(|path| path.display().to_string());
-    console::line(text(&args.name, endpoint, bundle.as_deref(), &keys));
+    let profile = Profile {
+        name: &args.name,
+        region: &settings.region,
+        endpoint_url: endpoint(&settings.endpoint.url)?,
+        ca_bundle: bundle.transpose()?.map(|path| path.display().to_string()),
+        aws_access_key_id: keys.access_key_id(),
+        aws_secret_access_key: keys.secret_access_key(),
+        aws_session_token: keys.session_token(),
+    };
+    console::report(&profile, |profile| console::line(text(profile)));
     Ok(())
 }
 
@@ -53,21 +59,32 @@ fn endpoint(text: &str) -> Result<&str, Fatal> {
 
 /// The text of the profile. It selects Signature Version 4, because aws-cli 1 creates presigned URLs with Version 2 for
 /// endpoints outside AWS. It selects path-style addressing, because buckets have host names only with `--domain`.
-fn text(name: &str, endpoint: &str, bundle: Option<&str>, keys: &Credentials) -> String {
-    let Credentials {
-        access_key,
-        secret_key,
-    } = keys;
-    let bundle = bundle.map_or_else(String::new, |path| format!("ca_bundle = {path}\n"));
+fn text(profile: &Profile<'_>) -> String {
+    let Profile {
+        name,
+        region,
+        endpoint_url: endpoint,
+        ca_bundle,
+        aws_access_key_id: access_key,
+        aws_secret_access_key: secret_key,
+        aws_session_token,
+    } = profile;
+    let bundle = ca_bundle
+        .as_ref()
+        .map_or_else(String::new, |path| format!("ca_bundle = {path}\n"));
+    let token = aws_session_token.map_or_else(String::new, |token| {
+        format!("aws_session_token = {token}\n")
+    });
     format!(
         "# cairn profile >> ~/.aws/config; then: aws --profile {name} s3 ls\n\
          # aws-cli before 1.29 and 2.13 does not know endpoint_url: aws --profile {name} --endpoint-url {endpoint}\n\
          [profile {name}]\n\
-         region = us-east-1\n\
+         region = {region}\n\
          endpoint_url = {endpoint}\n\
          {bundle}\
          aws_access_key_id = {access_key}\n\
          aws_secret_access_key = {secret_key}\n\
+         {token}\
          s3 =\n    \
              addressing_style = path\n    \
              signature_version = s3v4"
@@ -76,18 +93,26 @@ fn text(name: &str, endpoint: &str, bundle: Option<&str>, keys: &Credentials) ->
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use cairn_node::credentials::Credentials;
 
-    fn keys() -> Credentials {
-        Credentials {
-            access_key: "AK".to_owned(),
-            secret_key: "SK".to_owned(),
+    use super::*;
+    use crate::args::{ConnectArgs, FormatArgs};
+
+    fn profile() -> Profile<'static> {
+        Profile {
+            name: "one",
+            region: "us-east-1",
+            endpoint_url: "http://h:1",
+            ca_bundle: None,
+            aws_access_key_id: "AK",
+            aws_secret_access_key: "SK",
+            aws_session_token: None,
         }
     }
 
     #[test]
     fn a_profile_is_what_configparser_reads() {
-        let shown = text("one", "http://h:1", None, &keys());
+        let shown = text(&profile());
         let lines: Vec<&str> = shown
             .lines()
             .filter(|line| !line.starts_with('#'))
@@ -105,7 +130,12 @@ mod tests {
                 "    signature_version = s3v4",
             ]
         );
-        let trusting = text("one", "https://h", Some("/a.pem"), &keys());
+        let trusting = text(&Profile {
+            ca_bundle: Some("/a.pem".to_owned()),
+            aws_session_token: Some("T"),
+            ..profile()
+        });
+        assert!(trusting.contains("\naws_session_token = T\n"), "{trusting}");
         assert!(trusting.contains("\nca_bundle = /a.pem\n"), "{trusting}");
     }
 
@@ -137,22 +167,23 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let args = |dir: &std::path::Path| ProfileArgs {
             name: "one".to_owned(),
-            endpoint: Some("http://h:1".to_owned()),
-            cacert: None,
-            dir: Some(dir.to_owned()),
+            store: ConnectArgs {
+                endpoint: Some("http://h:1".to_owned()),
+                dir: Some(dir.to_owned()),
+                ..ConnectArgs::default()
+            },
+            format: FormatArgs { json: false },
         };
         let refused = run(&args(dir.path())).unwrap_err().to_string();
-        assert!(refused.starts_with("profile: no keys"), "{refused}");
+        assert!(refused.contains("no root credentials"), "{refused}");
         let keys = Credentials {
             access_key: "AKIAEXAMPLE".to_owned(),
             secret_key: "secret-of-the-example".to_owned(),
         };
         keys.write(dir.path()).unwrap();
         run(&args(dir.path())).unwrap();
-        let missing = ProfileArgs {
-            cacert: Some(dir.path().join("none.pem")),
-            ..args(dir.path())
-        };
+        let mut missing = args(dir.path());
+        missing.store.cacert = Some(dir.path().join("none.pem"));
         assert!(run(&missing).unwrap_err().to_string().contains("none.pem"));
     }
 }
