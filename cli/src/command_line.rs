@@ -9,6 +9,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _};
 
 use crate::args::Args;
+use crate::help;
 use crate::minio::{self, Invocation};
 
 /// Returns the arguments of this process, or ends it with the reason.
@@ -19,7 +20,7 @@ pub(crate) fn read() -> Args {
 fn parse() -> Result<Args, clap::Error> {
     let refusal = |why| clap::Error::raw(ErrorKind::InvalidValue, format!("{why}\n"));
     let invocation = Invocation::new(std::env::args_os().collect()).map_err(refusal)?;
-    let command = minio::with_variables(Args::command()).map_err(refusal)?;
+    let command = minio::with_variables(help::grouped(Args::command())).map_err(refusal)?;
     let mut command = without_empty_variables(command);
     if !advertises(&invocation.words) {
         command = command.mut_subcommands(without_empty_tokens);

@@ -35,7 +35,7 @@ fn collect_help(words: &[&str], offered: &mut BTreeSet<String>) {
         }
         let (what, _) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
         match section {
-            "Commands:" => commands.push(what),
+            _ if section.to_ascii_lowercase().ends_with("commands:") => commands.push(what),
             "Arguments:" => offered.extend([below_words(&without_name(what))]),
             _ if what.starts_with('-') => {
                 let options = what.split([' ', ',']).filter(|word| word.starts_with('-'));
