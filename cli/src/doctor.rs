@@ -13,25 +13,31 @@ mod start_files;
 use std::fmt;
 
 use cairn_node::damaged_metadata::StoredFacts;
+use serde::Serialize;
 
 use crate::args::DoctorArgs;
 use crate::{Fatal, console};
 
 /// The result of one check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
 enum Verdict {
+    #[serde(rename = "ok")]
     Fine,
     /// Cairn works, but more slowly or less safely than possible.
     Warning,
     /// Cairn would not start, or could lose data.
+    #[serde(rename = "failed")]
     Failure,
 }
 
 /// The subject of a check, its result, and advice if there is a problem.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Finding {
     verdict: Verdict,
+    #[serde(rename = "subject")]
     what: String,
+    #[serde(rename = "message")]
     says: String,
 }
 
@@ -59,12 +65,15 @@ impl fmt::Display for Finding {
 
 /// Runs all checks and prints their results.
 pub(crate) fn run(args: &DoctorArgs) -> Result<(), Fatal> {
+    args.format.select();
     let facts = look::look(args)?;
     let mut findings = judge::judge(&facts);
     let mut stored = StoredFacts::default();
     findings.extend(metadata::finding(args, &facts, &mut stored));
     findings.extend(start_files::findings(args, &facts, &stored));
-    findings.iter().for_each(console::line);
+    for finding in &findings {
+        console::report(finding, |finding| console::line(finding));
+    }
     let count = |verdict| findings.iter().filter(|one| one.verdict == verdict).count();
     match count(Verdict::Failure) {
         0 => {

@@ -57,6 +57,7 @@ fn complete_backup(
 
 /// Runs the export. The first signal lets it remove its temporary files, and the second one ends the process.
 pub(crate) async fn run(args: ExportArgs) -> Result<(), Fatal> {
+    args.format.select();
     let master_key = master_key::given(args.master_key.file.as_deref())?;
     let settings = ExportSettings {
         complete_backup: complete_backup(&args, master_key.as_ref())?,
@@ -75,9 +76,11 @@ pub(crate) async fn run(args: ExportArgs) -> Result<(), Fatal> {
         let summary = cairn_export::export(&settings, &output, &flag);
         output.clear_status();
         let summary = summary?;
-        if !args.output.quiet {
-            console::line(&summary);
-        }
+        console::report(&summary, |summary| {
+            if !args.output.quiet {
+                console::line(summary);
+            }
+        });
         match summary.shortfall() {
             Some(shortfall) => Err(Fatal::new("export", printable(&shortfall))),
             None => Ok(()),

@@ -4,12 +4,40 @@ mod absent;
 
 use cairn_node::restore::{Clock, LogPosition, Restored};
 use cairn_node::{damaged_metadata, master_key, restore};
+use serde::Serialize;
 
 use crate::args::RestoreArgs;
 use crate::{Fatal, console};
 
+/// The result for `--json`. The next steps are text, which goes to standard error.
+#[derive(Serialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
+enum Outcome {
+    Rejoin,
+    DisksOnly,
+    JoinAgain,
+    Look {
+        term: u64,
+        index: u64,
+    },
+    Restore {
+        term: u64,
+        index: u64,
+        /// Whether a salvage has lost acknowledged changes.
+        salvage_lost_changes: bool,
+        /// `None` if the other directories were not looked at.
+        absent_disks: Option<Vec<String>>,
+    },
+}
+
 /// Runs the command on a directory that no process uses.
 pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
+    args.format.select();
+    console::report(&carry_out(args)?, |_| {});
+    Ok(())
+}
+
+fn carry_out(args: &RestoreArgs) -> Result<Outcome, Fatal> {
     let dir = &args.dir;
     if args.rejoin {
         restore::rejoin(dir)?;
@@ -17,7 +45,7 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
             "{} gives up its metadata, and keeps its shards. Start it as before: it waits for the restored voter, rebuilds its metadata from there, and votes again.",
             dir.display()
         ));
-        return Ok(());
+        return Ok(Outcome::Rejoin);
     }
     if args.disks_only {
         restore::keep_disks_only(dir)?;
@@ -26,7 +54,7 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
             dir.display(),
             restore::PUT_ASIDE
         ));
-        return Ok(());
+        return Ok(Outcome::DisksOnly);
     }
     if args.join_again {
         restore::join_again(dir)?;
@@ -34,7 +62,7 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
             "{} joins again at its next start, with the data that it has. Give it a new token: `cairn token` on the restored voter makes one.",
             dir.display()
         ));
-        return Ok(());
+        return Ok(Outcome::JoinAgain);
     }
     if args.look {
         let last = restore::look(dir)?;
@@ -42,8 +70,13 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
         console::line(format_args!(
             "the log ends at term {term}, index {index}: of several voters take the highest term, then the highest index"
         ));
-        return Ok(());
+        return Ok(Outcome::Look { term, index });
     }
+    restore_metadata(args)
+}
+
+fn restore_metadata(args: &RestoreArgs) -> Result<Outcome, Fatal> {
+    let dir = &args.dir;
     let key = master_key::given(args.master_key.file.as_deref())?;
     let clock = if args.clock_is_behind {
         Clock::MayBeBehind
@@ -52,19 +85,26 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     };
     crate::block_on(restore::refuse_beside_majority(dir))?;
     let (generation, key) = (args.generation, key.as_ref());
-    let (end, absent_disks) = match &args.backup {
+    let (end, absent_disks, salvage_lost_changes) = match &args.backup {
         Some(backup) => {
             let restored = restore::from_backup(dir, backup, generation, key, clock)?;
-            (restored.end, restored.absent_disks)
+            (restored.end, restored.absent_disks, false)
         }
-        None => (
-            told(restore::restore_cluster(dir, generation, key, clock)?),
-            Some(Vec::new()),
-        ),
+        None => {
+            let restored = restore::restore_cluster(dir, generation, key, clock)?;
+            let salvaged = restored.salvaged.as_ref();
+            let has_loss = salvaged.is_some_and(|salvaged| salvaged.loss.is_some());
+            (told(restored), Some(Vec::new()), has_loss)
+        }
     };
     tell_next_steps(args, end, key.is_some());
     absent::tell(dir, absent_disks.as_deref());
-    Ok(())
+    Ok(Outcome::Restore {
+        term: end.term,
+        index: end.index,
+        salvage_lost_changes,
+        absent_disks: absent_disks.map(|disks| disks.iter().map(ToString::to_string).collect()),
+    })
 }
 
 fn tell_next_steps(args: &RestoreArgs, end: LogPosition, has_key: bool) {

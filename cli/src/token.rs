@@ -1,36 +1,66 @@
 //! `cairn token` and `cairn root-keys`: credentials that a running metadata node hands out.
 
+use std::path::Path;
 use std::time::Duration;
 
 use cairn_node::credentials::Credentials;
 use cairn_node::{borrowed_identity, files};
+use serde::Serialize;
 
 use crate::args::{RootKeysArgs, TokenArgs};
 use crate::{Fatal, console};
 
+#[derive(Serialize)]
+struct TokenReport<'a> {
+    /// The token is left out if it was written to a file.
+    token: Option<&'a str>,
+    file: Option<&'a Path>,
+    valid_seconds: u64,
+}
+
+#[derive(Serialize)]
+struct RootKeysReport<'a> {
+    access_key: &'a str,
+    /// A secret key of the environment is not repeated.
+    secret_key: Option<&'a str>,
+}
+
 /// Creates a join token and prints it, or writes it to a file.
 pub(crate) async fn run(args: TokenArgs) -> Result<(), Fatal> {
+    args.format.select();
     let lifetime = Duration::from_secs(args.hours * 3_600);
     let roles = args
         .roles
         .map_or_else(|| borrowed_identity::usual_roles(&args.dir), Ok)?;
     let text = borrowed_identity::join_token(&args.dir, roles, lifetime).await?;
-    match &args.output {
-        Some(path) => files::replace(path, text.as_bytes(), files::SECRET)
-            .map_err(|error| Fatal::new(path.display(), error)),
-        None => {
-            console::line(text.as_str());
-            Ok(())
-        }
+    let file = args.output.as_deref();
+    if let Some(path) = file {
+        files::replace(path, text.as_bytes(), files::SECRET)
+            .map_err(|error| Fatal::new(path.display(), error))?;
     }
+    let report = TokenReport {
+        token: file.is_none().then_some(text.as_str()),
+        file,
+        valid_seconds: lifetime.as_secs(),
+    };
+    console::report(&report, |report| {
+        report.token.iter().for_each(console::line)
+    });
+    Ok(())
 }
 
 /// Gives the root user the credentials of the environment, or new ones, which are printed only here.
 pub(crate) async fn root_keys(args: RootKeysArgs) -> Result<(), Fatal> {
+    args.format.select();
     let given = Credentials::new_from_environment()?;
     let is_given = given.is_some();
     let root = borrowed_identity::replace_root_keys(&args.dir, given).await?;
-    if is_given {
+    if console::is_json() {
+        console::json(&RootKeysReport {
+            access_key: &root.access_key,
+            secret_key: (!is_given).then_some(root.secret_key.as_str()),
+        });
+    } else if is_given {
         console::line(
             "root has the keys of the environment now. The previous keys no longer work.",
         );

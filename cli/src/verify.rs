@@ -1,6 +1,7 @@
 //! `cairn verify`. It needs no store.
 
 mod digests;
+mod facts;
 mod folders;
 
 use std::fs::File;
@@ -13,6 +14,7 @@ use cairn_tlog::conflict::{Evidence, Statement};
 use cairn_tlog::content::{Cut, Digest, is_as_long_as_its_hashes, likely_cuts};
 use cairn_tlog::{Checkpoint, Entry, Policy, Purpose, Receipt, Verifier};
 
+use self::facts::Fact;
 use crate::admin::printable;
 use crate::args::VerifyArgs;
 use crate::log_files::{LogFolder, read_statement, read_text};
@@ -22,13 +24,16 @@ const READ_AT_ONCE: usize = 1 << 20;
 
 /// Prints what is proven. Nothing is printed unless all checks pass.
 pub(crate) fn run(args: &VerifyArgs) -> Result<(), Fatal> {
+    args.format.select();
     let policy = policy(args)?;
-    let lines = match &args.receipt {
+    let facts = match &args.receipt {
         Some(path) if path.is_dir() => folders::verify(path, &policy, args)?,
         Some(path) => verify(path, &policy, args)?,
         None => conflict(&args.conflict, &policy, args.evidence.as_deref())?,
     };
-    lines.iter().for_each(console::line);
+    for fact in &facts {
+        console::report(fact, |fact| console::line(fact));
+    }
     Ok(())
 }
 
@@ -51,48 +56,53 @@ fn policy(args: &VerifyArgs) -> Result<Policy, Fatal> {
 }
 
 /// Verifies the signatures of a checkpoint, and describes it.
-fn signed_lines(
-    path: &Path,
-    checkpoint: &Checkpoint,
-    policy: &Policy,
-) -> Result<Vec<String>, Fatal> {
+fn signed_facts(path: &Path, checkpoint: &Checkpoint, policy: &Policy) -> Result<Vec<Fact>, Fatal> {
     let head = checkpoint.head();
     let witnesses = policy
         .verify(checkpoint)
         .map_err(|why| Fatal::new(path.display(), why))?;
-    let mut lines = vec![
-        format!("log\t{}", head.origin),
-        format!("entries\t{}", head.size),
+    let mut facts = vec![
+        Fact::Log {
+            origin: head.origin.clone(),
+        },
+        Fact::Entries { count: head.size },
     ];
     for (witness, seconds) in witnesses {
         let time = Timestamp::from_millis(seconds.saturating_mul(1_000)).to_iso8601();
-        lines.push(format!("witness\t{}\t{time}", printable(&witness.name)));
+        facts.push(Fact::Witness {
+            name: witness.name.clone(),
+            time,
+        });
     }
-    Ok(lines)
+    Ok(facts)
 }
 
 /// Verifies a receipt or a checkpoint.
-fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<String>, Fatal> {
+fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<Fact>, Fatal> {
     let statement = read_statement(path)?;
     if args.allow_removed || args.allow_lost || args.allow_newer_files {
         let why =
             "it is no folder, which --allow-removed, --allow-lost and --allow-newer-files are for";
         return Err(Fatal::new(path.display(), why));
     }
-    let mut lines = signed_lines(path, statement.checkpoint(), policy)?;
+    let mut facts = signed_facts(path, statement.checkpoint(), policy)?;
     if let Some(earlier) = &args.extends {
         let earlier = read_statement(earlier)?;
         check_extends(path, &statement, earlier.checkpoint(), policy)?;
-        lines.push(format!("extends\t{}", earlier.checkpoint().head().size));
+        facts.push(Fact::Extends {
+            entries: earlier.checkpoint().head().size,
+        });
     }
     let entry = match &statement {
         Statement::Receipt(receipt) => receipt.entry().map(|entry| (receipt.index(), entry)),
         Statement::Checkpoint(_) => None,
     };
     if let Some((index, entry)) = entry {
-        lines.extend([
-            format!("index\t{index}"),
-            format!("entry\t{}", printable(&String::from_utf8_lossy(entry))),
+        facts.extend([
+            Fact::Index { index },
+            Fact::Entry {
+                entry: String::from_utf8_lossy(entry).into_owned(),
+            },
         ]);
     }
     if let Some(file) = &args.file {
@@ -100,22 +110,21 @@ fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<String>
             .ok_or_else(|| Fatal::new(path.display(), "it has no entry that a file could fit"))?;
         let entry = Entry::parse(entry).map_err(|why| Fatal::new(path.display(), why))?;
         check_file(file, &entry, args)?;
-        lines.push(file_line(file, &entry));
+        facts.push(file_fact(file, &entry));
     }
-    Ok(lines)
+    Ok(facts)
 }
 
 /// Says what it means that a file fits an entry. The receipt of a deletion must not read like that of an upload.
-fn file_line(file: &Path, entry: &Entry) -> String {
-    let file = file.to_string_lossy();
-    let file = printable(&file);
+fn file_fact(file: &Path, entry: &Entry) -> Fact {
+    let path = file.to_string_lossy().into_owned();
     if matches!(
         entry.event.as_str(),
         "ObjectRemoved:Delete" | "LifecycleExpiration:Delete" | "ObjectAnnotation:Delete"
     ) {
-        format!("deleted\t{file} is the content that this change has deleted")
+        Fact::Deleted { path }
     } else {
-        format!("file\t{file} has this content")
+        Fact::File { path }
     }
 }
 
@@ -219,11 +228,7 @@ fn compared(paths: [&Path; 2]) -> Result<Evidence, Fatal> {
     Ok(Evidence([shorter, longer]))
 }
 
-fn conflict(
-    paths: &[PathBuf],
-    policy: &Policy,
-    saved: Option<&Path>,
-) -> Result<Vec<String>, Fatal> {
+fn conflict(paths: &[PathBuf], policy: &Policy, saved: Option<&Path>) -> Result<Vec<Fact>, Fatal> {
     let evidence = match paths {
         [one, other] => compared([one, other])?,
         [file] => {
@@ -245,14 +250,16 @@ fn conflict(
     }
     let first = conflict.entries.start;
     let last = conflict.entries.end.saturating_sub(1);
-    let mut lines = vec![format!(
-        "conflict\tthe log {} has signed two histories of its entries {first} to {last}",
-        conflict.origin
-    )];
+    let origin = conflict.origin.clone();
+    let mut facts = vec![Fact::Conflict {
+        origin,
+        first,
+        last,
+    }];
     let names = conflict
         .witnesses
         .iter()
-        .map(|witness| printable(&witness.name));
-    lines.extend(names.map(|name| format!("witness\t{name} has signed both")));
-    Ok(lines)
+        .map(|witness| witness.name.clone());
+    facts.extend(names.map(|name| Fact::WitnessOfBoth { name }));
+    Ok(facts)
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 use super::proxy::ProxyArgs;
-use super::{BucketArgs, MasterKeyArgs, OutputArgs};
+use super::{BucketArgs, FormatArgs, MasterKeyArgs, OutputArgs};
 
 #[derive(Debug, Parser)]
 pub(crate) struct ExportArgs {
@@ -42,4 +42,6 @@ pub(crate) struct ExportArgs {
     pub(crate) proxy: ProxyArgs,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
 }

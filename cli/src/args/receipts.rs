@@ -184,6 +184,8 @@ pub(crate) struct VerifyArgs {
     /// Save the evidence of the conflict to this file
     #[arg(long, value_name = "FILE", requires = "conflict", conflicts_with = "receipt", value_parser = setting::path())]
     pub(crate) evidence: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) format: super::FormatArgs,
 }
 
 #[derive(Debug, Parser)]

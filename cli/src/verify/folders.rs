@@ -10,17 +10,13 @@ use cairn_tlog::tile::CHECKPOINT;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 
-use super::{check_extends, signed_lines};
+use super::{Fact, check_extends, signed_facts};
 use crate::Fatal;
 use crate::admin::printable;
 use crate::args::VerifyArgs;
 use crate::log_files::{LogFolder, read_statement};
 
-pub(super) fn verify(
-    path: &Path,
-    policy: &Policy,
-    args: &VerifyArgs,
-) -> Result<Vec<String>, Fatal> {
+pub(super) fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<Fact>, Fatal> {
     if args.file.is_some() {
         let why = "it has no entry that a file could fit. To check several logs, name the folder that contains them";
         return Err(Fatal::new(path.display(), why));
@@ -29,7 +25,7 @@ pub(super) fn verify(
     let mut descriptions = Vec::new();
     for folder in log_folders(path)? {
         let checkpoint = read_statement(&folder)?.checkpoint().clone();
-        descriptions.push(signed_lines(&folder, &checkpoint, policy)?);
+        descriptions.push(signed_facts(&folder, &checkpoint, policy)?);
         let files = LogFolder(folder);
         let paths = files.tile_paths()?;
         copies.push(SignedCopy {
@@ -51,21 +47,25 @@ pub(super) fn verify(
     if !refusals.is_empty() {
         return Err(Fatal::new(path.display(), refusals.join("\n")));
     }
-    let mut lines = Vec::new();
+    let mut facts = Vec::new();
     for ((description, log), copy) in descriptions.into_iter().zip(&audit.logs).zip(&copies) {
-        lines.extend(description);
+        facts.extend(description);
         if log.head != *copy.checkpoint.head() {
-            lines.push(format!("checked\t{}", log.head.size));
+            facts.push(Fact::Checked {
+                entries: log.head.size,
+            });
         }
-        lines.extend(summary_lines(log, &audit.logs));
+        facts.extend(summary_facts(log, &audit.logs));
     }
     for finding in &audit.findings {
-        lines.push(format!("allowed\t{}", printable(&finding.text)));
+        facts.push(Fact::Allowed {
+            finding: finding.text.clone(),
+        });
     }
     if let Some(earlier) = &args.extends {
-        lines.push(extends_line(&copies, earlier, policy)?);
+        facts.push(extends_fact(&copies, earlier, policy)?);
     }
-    Ok(lines)
+    Ok(facts)
 }
 
 fn is_log(folder: &Path) -> bool {
@@ -109,7 +109,7 @@ fn refusal(finding: &AuditFinding, args: &VerifyArgs) -> Option<String> {
     Some(format!("{}. {advice}", printable(&finding.text)))
 }
 
-fn summary_lines(log: &AuditedLog, all: &[AuditedLog]) -> Vec<String> {
+fn summary_facts(log: &AuditedLog, all: &[AuditedLog]) -> Vec<Fact> {
     let summary = &log.summary;
     let mut named = all.iter().filter_map(|one| one.summary.previous.as_ref());
     let state = if summary.is_closed {
@@ -119,28 +119,34 @@ fn summary_lines(log: &AuditedLog, all: &[AuditedLog]) -> Vec<String> {
     } else {
         "open"
     };
-    let mut lines = vec![
-        format!("removed\t{}", summary.lacks.removed),
-        format!("gaps\t{}", summary.lacks.gaps),
-        format!("state\t{state}"),
+    let mut facts = vec![
+        Fact::Removed {
+            count: summary.lacks.removed,
+        },
+        Fact::Gaps {
+            count: summary.lacks.gaps,
+        },
+        Fact::State { state },
     ];
     if let Some(days) = summary.keep_days {
-        lines.push(format!("keep\t{days}d"));
+        facts.push(Fact::Keep { days });
     }
     if let Some(previous) = &summary.previous {
-        let origin = printable(&previous.origin);
-        let source = printable(&previous.source);
-        lines.push(format!("previous\t{origin}\t{}\t{source}", previous.size));
+        facts.push(Fact::Previous {
+            origin: previous.origin.clone(),
+            entries: previous.size,
+            source: previous.source.clone(),
+        });
     }
-    lines
+    facts
 }
 
 /// Checks that the log of an earlier checkpoint still has its entries.
-fn extends_line(
+fn extends_fact(
     copies: &[SignedCopy<LogFolder>],
     earlier: &Path,
     policy: &Policy,
-) -> Result<String, Fatal> {
+) -> Result<Fact, Fatal> {
     let earlier = read_statement(earlier)?;
     let head = earlier.checkpoint().head();
     let Some(copy) = copies
@@ -152,5 +158,5 @@ fn extends_line(
     };
     let later = Statement::Checkpoint(copy.checkpoint.clone());
     check_extends(&copy.files.0, &later, earlier.checkpoint(), policy)?;
-    Ok(format!("extends\t{}", head.size))
+    Ok(Fact::Extends { entries: head.size })
 }

@@ -36,7 +36,7 @@ pub fn interruption() -> Fatal {
 }
 
 /// The result of an export.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, serde::Serialize)]
 pub struct Summary {
     /// The objects that have a file, and their length.
     exported: u64,
