@@ -16,9 +16,10 @@ use crate::admin::printable;
 use crate::args::{BackupCommand, OpenTargetArgs, ReadBackupsArgs};
 use crate::{Fatal, block_on};
 
-pub(crate) use self::status::BackupStatus;
+pub(crate) use self::status::status_lines;
 
 pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
+    command.format().select();
     match command {
         BackupCommand::Create(args) => create::create(&args),
         BackupCommand::Schedule(args) => schedule::schedule(&args),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use cairn_node::backup_dir::{BackupDir, newest_state};
 use cairn_node::backup_file::BackupFile;
 use cairn_node::files::SECRET;
+use serde_json::json;
 
 use super::Client;
 use crate::{Fatal, console};
@@ -49,6 +50,12 @@ fn copy(from: impl Read, to: impl Write) -> Result<u64, Fatal> {
 /// Writes a backup to `file`, or to standard output if that is `-`. A file gets its name when it is complete.
 pub(super) fn run(client: &Client, file: &Path) -> Result<(), Fatal> {
     if file == Path::new("-") {
+        if console::is_json() {
+            return Err(Fatal::new(
+                "--json",
+                "the backup takes standard output: name a file",
+            ));
+        }
         let received = client.download("/v1/backup")?;
         return copy(received, console::output()).map(drop);
     }
@@ -73,10 +80,10 @@ pub(super) fn run(client: &Client, file: &Path) -> Result<(), Fatal> {
         let _ = std::fs::remove_file(&part);
     }
     let len = done?;
-    console::line(format_args!(
-        "{}: {len} bytes. {KEY_ADVICE}",
-        file.display()
-    ));
+    let path = file.display().to_string();
+    console::report(&json!({ "path": path, "bytes": len }), |_| {
+        console::line(format_args!("{path}: {len} bytes. {KEY_ADVICE}"));
+    });
     Ok(())
 }
 
@@ -102,11 +109,13 @@ pub(super) fn update(client: &Client, dir: &Path) -> Result<(), Fatal> {
             "warning: the server lacks the free space for a checkpoint, so all of its metadata was transferred",
         );
     }
-    let transferred = backup.transferred();
-    console::line(format_args!(
-        "{}: {len} bytes, {transferred} transferred. {KEY_ADVICE}",
-        dir.display()
-    ));
+    let (path, transferred) = (dir.display().to_string(), backup.transferred());
+    let result = json!({ "path": path, "bytes": len, "transferred_bytes": transferred });
+    console::report(&result, |_| {
+        console::line(format_args!(
+            "{path}: {len} bytes, {transferred} transferred. {KEY_ADVICE}"
+        ));
+    });
     Ok(())
 }
 

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use cairn_api::backups::BackupStatus;
 use cairn_placement::amounts::size;
 use serde::Deserialize;
 
 use super::repair::RepairState;
 use super::{Client, printable};
 use crate::args::DiskCommand;
-use crate::backup::BackupStatus;
+use crate::backup::status_lines;
 use crate::{Fatal, console};
 
 #[derive(Debug, Deserialize)]
@@ -317,7 +318,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
     lines.extend(cluster.nodes.iter().filter_map(not_heard_yet));
     lines.extend(cluster.repair.iter().flat_map(RepairState::summary));
     lines.extend(cluster.capacity.iter().flat_map(capacity_lines));
-    lines.extend(cluster.backups.iter().flat_map(BackupStatus::lines));
+    lines.extend(cluster.backups.iter().flat_map(status_lines));
     if cluster.nodes.is_empty() && !cluster.disks.is_empty() {
         let build = cluster.server_build.as_ref();
         let shown = build.map_or_else(|| UNREPORTED.to_owned(), |build| version(Some(build)));

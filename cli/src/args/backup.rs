@@ -14,17 +14,17 @@ use super::backup_jobs::{
 };
 use super::backup_restore::{ReleaseArgs, RestoreBackupArgs};
 use super::proxy::ProxyArgs;
-use super::{OutputArgs, setting};
+use super::{FormatArgs, OutputArgs, setting};
 use crate::Fatal;
 use crate::backup::fatal;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Take a backup of the running store. Only new data is transferred. Exits with 1 if the backup fails or has gaps
+    /// Take a backup of the running store, and wait for it. Only new data is transferred. Exits with 1 if the backup fails or has gaps
     Create(CreateBackupArgs),
     /// Set or remove the schedule of a target, or list all targets with their last results
     Schedule(ScheduleBackupsArgs),
-    /// Have the running store delete old backups, and the data that only they need
+    /// Have the running store delete old backups, and the data that only they need, and wait for the result
     Prune(PruneBackupsArgs),
     /// Remove a target from the store's status and alerts, with its schedule and credentials. Its backups are kept
     Forget(ForgetTargetArgs),
@@ -36,6 +36,21 @@ pub(crate) enum BackupCommand {
     Restore(RestoreBackupArgs),
     /// Let a restored store contact sites and targets, run jobs and delete by age. The original store must be gone
     Release(ReleaseArgs),
+}
+
+impl BackupCommand {
+    pub(crate) fn format(&self) -> FormatArgs {
+        match self {
+            Self::Create(CreateBackupArgs { client, .. })
+            | Self::Schedule(ScheduleBackupsArgs { client, .. })
+            | Self::Prune(PruneBackupsArgs { client, .. })
+            | Self::Forget(ForgetTargetArgs { client, .. })
+            | Self::Release(ReleaseArgs { client, .. }) => client.format,
+            Self::List(ListBackupsArgs { format, .. })
+            | Self::Verify(VerifyBackupArgs { format, .. })
+            | Self::Restore(RestoreBackupArgs { format, .. }) => *format,
+        }
+    }
 }
 
 // The options for a target that is a bucket.
@@ -137,9 +152,8 @@ pub(crate) struct ReadBackupsArgs {
 pub(crate) struct ListBackupsArgs {
     #[command(flatten)]
     pub(crate) source: ReadBackupsArgs,
-    /// Print one JSON object for each backup
-    #[arg(long)]
-    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
 }
 
 #[derive(Debug, Args)]
@@ -151,4 +165,6 @@ pub(crate) struct VerifyBackupArgs {
     pub(crate) backup: Option<String>,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
 }

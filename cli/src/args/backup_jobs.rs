@@ -3,16 +3,15 @@
 use cairn_model::typed;
 use clap::{ArgGroup, Args};
 
-use super::{BucketArgs, ConnectArgs};
+use super::{BucketArgs, ConnectArgs, FormatArgs, WaitArgs};
 
 // The store, and the form of the output.
 #[derive(Debug, Args)]
 pub(crate) struct BackupClientArgs {
     #[command(flatten)]
     pub(crate) store: ConnectArgs,
-    /// Print the JSON API response
-    #[arg(long)]
-    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
 }
 
 #[derive(Debug, Args)]
@@ -26,9 +25,8 @@ pub(crate) struct CreateBackupArgs {
     /// Limit the transfer to this many bytes per second, for example 50MB
     #[arg(long, value_name = "SIZE", value_parser = rate)]
     pub(crate) rate: Option<u64>,
-    /// Return without waiting. Follow the progress with `cairn admin job show`
-    #[arg(long)]
-    pub(crate) detach: bool,
+    #[command(flatten)]
+    pub(crate) waiting: WaitArgs,
     #[command(flatten)]
     pub(crate) client: BackupClientArgs,
 }
@@ -43,6 +41,8 @@ pub(crate) struct PruneBackupsArgs {
     /// Show what would be deleted, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) waiting: WaitArgs,
     #[command(flatten)]
     pub(crate) client: BackupClientArgs,
 }

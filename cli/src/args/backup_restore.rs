@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::backup::OpenTargetArgs;
+use super::backup_jobs::BackupClientArgs;
 use super::setting::{self, Setting};
-use super::{ConnectArgs, OutputArgs, parse};
+use super::{FormatArgs, OutputArgs, parse};
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreBackupArgs {
@@ -30,6 +31,8 @@ pub(crate) struct RestoreBackupArgs {
     pub(crate) clock_is_behind: bool,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
 }
 
 #[derive(Debug, Args)]
@@ -38,5 +41,5 @@ pub(crate) struct ReleaseArgs {
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
-    pub(crate) store: ConnectArgs,
+    pub(crate) client: BackupClientArgs,
 }

@@ -15,16 +15,16 @@ pub(super) async fn run(args: &ListBackupsArgs) -> Result<(), Fatal> {
     let backups = archive.list().await.map_err(fatal)?;
     if backups.is_empty() {
         console::notice(format_args!("{} has no finished backup.", archive.target()));
-    } else if !args.json {
+    } else {
         console::columns(&["backup", "time", "objects", "size", "sent", "state"]);
     }
     let mut unreadable = Vec::new();
     for ListedBackup { id, info } in backups {
         match info {
-            Ok(info) => show(&info, args),
+            Ok(info) => show(&info),
             Err(error) => {
-                if args.json {
-                    console::line(json!({"id": id, "error": error.to_string()}));
+                if console::is_json() {
+                    console::json(&json!({"id": id, "error": error.to_string()}));
                 } else {
                     console::line(format_args!("{id}\t-\t-\t-\t-\tunreadable"));
                 }
@@ -39,11 +39,11 @@ pub(super) async fn run(args: &ListBackupsArgs) -> Result<(), Fatal> {
     }
 }
 
-fn show(info: &BackupInfo, args: &ListBackupsArgs) {
+fn show(info: &BackupInfo) {
     let (id, counts) = (info.id, info.counts);
     let time = Timestamp::from_millis(info.time_ms).to_iso8601();
-    if args.json {
-        return console::line(json!({
+    if console::is_json() {
+        return console::json(&json!({
             "id": id,
             "time": time,
             "cluster": hex::encode(info.history.cluster),

@@ -1,31 +1,27 @@
 //! `cairn backup release`: lets a restored store take the place of the original.
 
-use serde::Deserialize;
+use cairn_api::backups::RestoreRelease;
 
 use crate::admin::printable;
 use crate::args::ReleaseArgs;
-use crate::client::Client;
+use crate::client::{self, Client};
 use crate::{Fatal, console};
 
 const PATH: &str = "/v1/restore/release";
 
-#[derive(Debug, Deserialize)]
-struct HeldBack {
-    unreleased: bool,
-    time: String,
-    jobs: Vec<String>,
-    sites: Vec<String>,
-    replication_targets: Vec<String>,
-    notification_targets: Vec<String>,
-}
-
 /// Says what will start, asks a person at the terminal, and releases the store.
 pub(super) fn run(args: &ReleaseArgs) -> Result<(), Fatal> {
-    let client = Client::new(&args.store)?;
-    let held: HeldBack = client.fetch(PATH)?;
+    let client = Client::new(&args.client.store)?;
+    let state = release(&client, args)?;
+    console::report(&state, |_| {});
+    Ok(())
+}
+
+fn release(client: &Client, args: &ReleaseArgs) -> Result<RestoreRelease, Fatal> {
+    let held: RestoreRelease = client.fetch(PATH)?;
     if !held.unreleased {
         console::line("This store is not waiting for a release, so nothing was changed.");
-        return Ok(());
+        return Ok(held);
     }
     console::line("The release starts:");
     console::line(format_args!(
@@ -47,14 +43,14 @@ pub(super) fn run(args: &ReleaseArgs) -> Result<(), Fatal> {
         "WARNING: the original store must be gone for good. Otherwise two stores act under one identity, and can undo each other's changes at sites and targets. A release cannot be undone.",
     );
     if args.dry_run {
-        return Ok(());
+        return Ok(held);
     }
     if console::agrees("Release this store?") == Some(false) {
         return Err(Fatal::new("release", "cancelled, and nothing was changed"));
     }
-    client.call("POST", PATH, Vec::new())?;
+    let released = client.call("POST", PATH, Vec::new())?;
     console::line(
         "The store is released. The targets of the original take no backups of this store, so back it up to a new directory or prefix with `cairn backup create`.",
     );
-    Ok(())
+    client::read(&released)
 }

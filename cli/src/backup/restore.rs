@@ -8,6 +8,7 @@ use cairn_node::restore::Clock;
 use cairn_node::restore::complete::{self, RestoreOutput, RestoreSettings, RestoredStore};
 use cairn_placement::amounts::size;
 use cairn_transfer::TransferOutput;
+use serde_json::json;
 
 use crate::admin::printable;
 use crate::args::RestoreBackupArgs;
@@ -60,6 +61,17 @@ pub(super) async fn run(args: RestoreBackupArgs) -> Result<(), Fatal> {
     let restored =
         restored.map_err(|error| Fatal::new("restore", printable(&error.to_string())))?;
     let dir = args.dirs.first().map(absolute).unwrap_or_default();
+    if console::is_json() {
+        console::json(&json!({
+            "id": restored.backup.id,
+            "counts": restored.backup.counts,
+            "coding": restored.coding.to_string(),
+            "is_site": restored.is_site,
+            "lost_chunks": restored.lost_chunks,
+            "lost_bytes": restored.lost_bytes,
+            "has_discrepancies": restored.has_discrepancies,
+        }));
+    }
     if !args.output.quiet {
         tell(&args, &restored, &dir);
     }

@@ -1,57 +1,13 @@
 //! The lines about backups in `cairn admin cluster` and `cairn backup schedule`.
 
-use cairn_backup_jobs::{Details, Phase};
+use cairn_api::backups::{
+    BackupFailure, BackupSchedule, BackupStatus, BackupTargetStatus, Details, Phase, RunningBackup,
+};
 use cairn_placement::amounts::{duration, rate, size};
-use serde::Deserialize;
 
 use crate::Fatal;
 use crate::admin::printable;
 use crate::client::Client;
-
-/// The status, as the server describes it.
-#[derive(Debug, Deserialize)]
-pub(crate) struct BackupStatus {
-    pub(super) targets: Vec<TargetStatus>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(super) struct TargetStatus {
-    pub(super) target: String,
-    last_backup: Option<LastBackup>,
-    age_seconds: u64,
-    overdue: bool,
-    failure: Option<Failure>,
-    schedule: Option<Schedule>,
-    running: Option<Running>,
-}
-
-#[derive(Debug, Deserialize)]
-struct LastBackup {
-    id: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Failure {
-    time: Option<String>,
-    message: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Schedule {
-    every_seconds: u64,
-    keep: u64,
-    rate: Option<u64>,
-    next: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Running {
-    job: String,
-    status: String,
-    details: Details,
-    hold_seconds: Option<u64>,
-    problem: Option<String>,
-}
 
 pub(super) fn is_known(client: &Client, name: &str) -> Result<bool, Fatal> {
     let status: BackupStatus = client.fetch("/v1/backups")?;
@@ -76,64 +32,67 @@ pub(super) fn doing(details: &Details) -> String {
     }
 }
 
-impl BackupStatus {
-    pub(crate) fn lines(&self) -> Vec<String> {
-        if self.targets.is_empty() {
-            let advice = "take one with `cairn backup create TARGET`";
-            return vec![format!(
-                "backup\tnone: this store has no complete backup; {advice}"
-            )];
-        }
-        self.targets.iter().flat_map(TargetStatus::lines).collect()
+pub(crate) fn status_lines(status: &BackupStatus) -> Vec<String> {
+    if status.targets.is_empty() {
+        let advice = "take one with `cairn backup create TARGET`";
+        return vec![format!(
+            "backup\tnone: this store has no complete backup; {advice}"
+        )];
     }
+    status.targets.iter().flat_map(target_lines).collect()
 }
 
-impl TargetStatus {
-    fn lines(&self) -> Vec<String> {
-        let name = printable(&self.target);
-        let age = duration(self.age_seconds);
-        let last = match &self.last_backup {
-            Some(last) => format!("last good backup {}, {age} ago", last.id),
-            None => "no good backup of this store is known".to_owned(),
-        };
-        let overdue = if self.overdue { " (OVERDUE)" } else { "" };
-        let schedule = self.schedule.as_ref();
-        let schedule = schedule.map_or_else(|| "no schedule".to_owned(), Schedule::text);
-        let mut lines = vec![format!("backup {name}\t{last}{overdue}\t{schedule}")];
-        let running = self.running.iter().map(Running::text);
-        lines.extend(running.map(|running| format!("backup {name}\t{running}")));
-        lines.extend(self.failure.iter().map(|Failure { time, message }| {
-            let message = printable(message);
-            match time {
-                Some(time) => format!("WARNING: the backup to {name} failed at {time}: {message}"),
-                None => format!("WARNING: {message}"),
-            }
-        }));
-        lines
-    }
+fn target_lines(target: &BackupTargetStatus) -> Vec<String> {
+    let name = printable(&target.target);
+    let age = duration(target.age_seconds);
+    let last = match &target.last_backup {
+        Some(last) => format!("last good backup {}, {age} ago", last.id),
+        None => "no good backup of this store is known".to_owned(),
+    };
+    let overdue = if target.overdue { " (OVERDUE)" } else { "" };
+    let schedule = target.schedule.as_ref();
+    let schedule = schedule.map_or_else(|| "no schedule".to_owned(), schedule_text);
+    let mut lines = vec![format!("backup {name}\t{last}{overdue}\t{schedule}")];
+    let running = target.running.iter().map(running_text);
+    lines.extend(running.map(|running| format!("backup {name}\t{running}")));
+    lines.extend(
+        target
+            .failure
+            .iter()
+            .map(|BackupFailure { time, message }| {
+                let message = printable(message);
+                match time {
+                    Some(time) => {
+                        format!("WARNING: the backup to {name} failed at {time}: {message}")
+                    }
+                    None => format!("WARNING: {message}"),
+                }
+            }),
+    );
+    lines
 }
 
-impl Schedule {
-    fn text(&self) -> String {
-        let every = duration(self.every_seconds);
-        let mut parts = vec![format!("every {every}, keep {}", self.keep)];
-        parts.extend(self.rate.map(|limit| format!("at most {}", rate(limit))));
-        parts.extend(self.next.iter().map(|next| format!("next at {next}")));
-        parts.join(", ")
-    }
+fn schedule_text(schedule: &BackupSchedule) -> String {
+    let every = duration(schedule.every_seconds);
+    let mut parts = vec![format!("every {every}, keep {}", schedule.keep)];
+    parts.extend(
+        schedule
+            .rate
+            .map(|limit| format!("at most {}", rate(limit))),
+    );
+    parts.extend(schedule.next.iter().map(|next| format!("next at {next}")));
+    parts.join(", ")
 }
 
-impl Running {
-    fn text(&self) -> String {
-        let mut parts = vec![format!("job {} {}", self.job, self.status)];
-        if self.status == "running" {
-            parts.push(doing(&self.details));
-        }
-        let held = self.hold_seconds.map(duration);
-        parts.extend(held.map(|held| format!("has delayed deletions for {held}")));
-        parts.extend(self.problem.as_deref().map(printable));
-        parts.join("\t")
+fn running_text(running: &RunningBackup) -> String {
+    let mut parts = vec![format!("job {} {}", running.job, running.status)];
+    if running.status == "running" {
+        parts.push(doing(&running.details));
     }
+    let held = running.hold_seconds.map(duration);
+    parts.extend(held.map(|held| format!("has delayed deletions for {held}")));
+    parts.extend(running.problem.as_deref().map(printable));
+    parts.join("\t")
 }
 
 #[cfg(test)]
@@ -143,20 +102,18 @@ mod tests {
     use super::*;
 
     fn lines(targets: &serde_json::Value) -> Vec<String> {
-        BackupStatus::deserialize(json!({ "targets": targets }))
-            .unwrap()
-            .lines()
+        status_lines(&serde_json::from_value(json!({ "targets": targets })).unwrap())
     }
 
     #[test]
     fn the_status_has_the_age_the_hold_and_the_failure() {
         assert!(lines(&json!([]))[0].starts_with("backup\tnone: "));
         let target = json!({
-            "target": "/backup", "last_backup": { "id": "3-ab" }, "age_seconds": 259_200, "overdue": true,
+            "target": "/backup", "last_backup": { "id": "3-ab", "time": "T" }, "age_seconds": 259_200, "overdue": true,
             "failure": { "time": "2030-01-31T12:00:00.000Z", "message": "it is full" },
             "schedule": { "every_seconds": 86_400, "keep": 7, "rate": 5_000_000, "next": null },
             "running": {
-                "job": "backup-1", "status": "running", "hold_seconds": 90, "problem": null,
+                "job": "backup-1", "status": "running", "bytes": 0, "hold_seconds": 90, "problem": null,
                 "details": { "phase": "chunks", "chunks": { "done_bytes": 1_024, "total_bytes": 4_096 } },
             },
         });

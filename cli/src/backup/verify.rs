@@ -3,12 +3,13 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use cairn_archive::{Fault, Target, Verified};
+use cairn_archive::{BackupInfo, Fault, Target, Verified};
 use cairn_objects::Timestamp;
 use cairn_placement::amounts::size;
 use cairn_transfer::TransferOutput as _;
 use cairn_world::real::RealClock;
 use cairn_world::{Clock as _, lock};
+use serde_json::{Value, json};
 
 use super::counted;
 use super::fatal;
@@ -39,6 +40,9 @@ pub(super) async fn run(args: &VerifyBackupArgs) -> Result<(), Fatal> {
     let verified = verified.map_err(fatal)?;
     let time = Timestamp::from_millis(info.time_ms).to_iso8601();
     let name = format!("backup {} of {time}", info.id);
+    if console::is_json() {
+        console::json(&document(info, &time, &verified));
+    }
     if verified.is_intact() {
         if !args.output.quiet {
             let objects = counted(info.counts.objects, "object");
@@ -55,6 +59,24 @@ pub(super) async fn run(args: &VerifyBackupArgs) -> Result<(), Fatal> {
         remedies(&verified, archive.target()),
     ];
     Err(Fatal::new(name, sentences.concat().join(". ")))
+}
+
+fn document(info: &BackupInfo, time: &str, verified: &Verified) -> Value {
+    let files = verified.files.iter();
+    let files = files.map(|(file, fault)| json!({ "file": file, "fault": fault.to_string() }));
+    json!({
+        "id": info.id,
+        "time": time,
+        "counts": info.counts,
+        "intact": verified.is_intact(),
+        "restorable": verified.is_restorable(),
+        "gaps": verified.gaps,
+        "lost_chunks": verified.lost_chunks,
+        "lost_pieces": verified.lost_pieces,
+        "unindexed_chunks": verified.unindexed_chunks,
+        "faulty_files": files.collect::<Vec<_>>(),
+        "has_more_files": verified.has_more_files,
+    })
 }
 
 fn consequences(verified: &Verified) -> Vec<String> {

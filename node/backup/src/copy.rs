@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use cairn_api::backups::ChunkProgress;
 use cairn_archive::{Archive, ArchiveError, BackupPlan, Row, WantedChunk, Writer};
-use cairn_backup_jobs::{BackupError, ChunkProgress, MadeBackup, Run};
+use cairn_backup_jobs::{BackupError, MadeBackup, Run};
 use cairn_model::limits::MIB;
 use cairn_service::Service;
 use tokio::task::JoinSet;

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_api::backups::Pruned;
 use cairn_archive::{
     Archive, ArchiveError, BackupId, ChunkFinder, Connection, ErrorKind, PruneMode, Secret, Target,
 };
 use cairn_backup_jobs::{
-    Archiver, BackupError, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder,
-    Pruned, Run, TargetAccess,
+    Archiver, BackupError, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder, Run,
+    TargetAccess,
 };
 use cairn_model::ChunkId;
 use cairn_objects::SecretKey;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_api::backups::{Pruned, WrittenBackup};
 use cairn_model::ChunkId;
 use cairn_objects::{S3Error, SecretKey};
 use cairn_service::Service;
@@ -123,6 +124,32 @@ pub struct MadeBackup {
     pub gaps: u64,
 }
 
+impl From<MadeBackup> for WrittenBackup {
+    fn from(made: MadeBackup) -> Self {
+        Self {
+            sequence: made.name.sequence,
+            id: made.name.id,
+            time_ms: made.time_ms,
+            objects: made.objects,
+            chunks: made.chunks,
+            gaps: made.gaps,
+        }
+    }
+}
+
+impl From<WrittenBackup> for MadeBackup {
+    fn from(written: WrittenBackup) -> Self {
+        let WrittenBackup { sequence, id, .. } = written;
+        Self {
+            name: BackupName { sequence, id },
+            time_ms: written.time_ms,
+            objects: written.objects,
+            chunks: written.chunks,
+            gaps: written.gaps,
+        }
+    }
+}
+
 /// Which backups are deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PruneOrder {
@@ -131,27 +158,4 @@ pub struct PruneOrder {
     /// Whether the target stays as it is, and only the result is computed.
     #[serde(default)]
     pub dry_run: bool,
-}
-
-/// What was deleted, or would be.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pruned {
-    /// The number of backups that are left.
-    pub kept: u64,
-    /// The number of deleted backups.
-    pub deleted: u64,
-    /// The IDs of the first [`Pruned::NAMED_MAX`] of them.
-    pub deleted_ids: Vec<String>,
-    /// By how many bytes the target has shrunk.
-    pub freed_bytes: u64,
-    /// The unused bytes that stay, because the target lacks the free space to separate them from the used data.
-    #[serde(default)]
-    pub unreclaimed_bytes: u64,
-    /// Some of the files that were kept because they are damaged.
-    pub damaged_files: Vec<String>,
-}
-
-impl Pruned {
-    /// The most backups that the result names, so that it fits into the row of a job.
-    pub const NAMED_MAX: usize = 200;
 }

@@ -32,15 +32,13 @@ use cairn_service::Service;
 use tokio::sync::Semaphore;
 
 pub use archiver::{
-    Archiver, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder, Pruned,
-    TargetAccess,
+    Archiver, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder, TargetAccess,
 };
 pub use error::BackupError;
 pub use hold::HOLDS;
-pub use requests::{NewSchedule, TargetChoice};
-pub use run::{ChunkProgress, Details, Phase, Run};
+pub use requests::NewSchedule;
+pub use run::Run;
 pub use schedule::parse_interval;
-pub use status::{BackupStatus, TargetStatus};
 
 /// The complete backups of a store, as one gateway manages them. Callers check that the operator of the cluster asks.
 #[derive(Debug)]

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use cairn_api::backups::{BackupStatus, BackupTargetStatus};
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 
-use crate::{BackupStatus, TargetStatus};
-
 /// A gauge, and how to read its value. Without a value there is no series.
-type Series = (Metric<Gauge, 1>, fn(&TargetStatus) -> Option<u64>);
+type Series = (Metric<Gauge, 1>, fn(&BackupTargetStatus) -> Option<u64>);
 
 const OF_TARGETS: [Series; 3] = [
     (catalog::BACKUP_AGE_SECONDS, |target| {

@@ -1,5 +1,6 @@
 //! What the operator can ask for: a backup, pruning, a schedule, and that a target is forgotten.
 
+use cairn_api::backups::TargetChoice;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
@@ -7,8 +8,7 @@ use cairn_job_runner::{JobInfo, Jobs};
 use cairn_model::format_version::LEVEL_OF_COMPLETE_BACKUPS;
 use cairn_objects::S3Error;
 use cairn_service::Service;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::job::{self, Specification, Task};
 use crate::schedule::Schedule;
@@ -17,25 +17,6 @@ use crate::{
     BackupError, BackupName, Backups, History, OpenTarget, Opening, PruneOrder, TargetAccess, hold,
     tuning,
 };
-
-/// How a request names a target.
-#[derive(Clone, Deserialize)]
-#[serde(untagged)]
-pub enum TargetChoice {
-    /// The name of a target that the store knows.
-    Known(String),
-    /// A description for the archiver, with the credentials. It replaces the stored description.
-    Described(Value),
-}
-
-impl std::fmt::Debug for TargetChoice {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Known(name) => f.debug_tuple("Known").field(name).finish(),
-            Self::Described(_) => f.write_str("Described(..)"),
-        }
-    }
-}
 
 /// A schedule that is being set.
 #[derive(Clone, Copy, Debug)]

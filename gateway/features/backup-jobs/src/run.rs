@@ -6,58 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 use std::time::Duration;
 
+use cairn_api::backups::{ChunkProgress, Details, Phase};
 use cairn_boxed::boxed;
 use cairn_job_runner::Interim;
 use cairn_service::Service;
 use cairn_world::lock;
-use serde::{Deserialize, Serialize};
 
 use crate::target::{self, Target};
-use crate::{BackupError, BackupName, MadeBackup, Pruned};
-
-/// What a job is doing.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Phase {
-    /// It waits for another job, or for its next attempt.
-    #[default]
-    Waiting,
-    /// It copies the rows of the metadata.
-    Rows,
-    /// It copies the chunks that the target lacks.
-    Chunks,
-    /// It deletes old backups.
-    Pruning,
-}
-
-/// How much of the data a backup has dealt with.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChunkProgress {
-    /// The length of the chunks that are in the target, or have turned out to be unreadable.
-    pub done_bytes: u64,
-    /// The length of all chunks.
-    pub total_bytes: u64,
-}
-
-/// The `details` in the description of a job.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Details {
-    /// What the job is doing.
-    pub phase: Phase,
-    /// The job that has the target.
-    pub waits_for: Option<String>,
-    /// The rows that the current attempt has copied.
-    pub rows: u64,
-    /// Its progress with the chunks.
-    pub chunks: ChunkProgress,
-    /// Since when the job delays the deletion of chunks, if it does.
-    pub hold_since_ms: Option<u64>,
-    /// The backup that the job has written.
-    pub backup: Option<MadeBackup>,
-    /// What the job has pruned.
-    pub pruned: Option<Pruned>,
-}
+use crate::{BackupError, BackupName};
 
 #[derive(Debug, Default)]
 pub(crate) struct RunState {

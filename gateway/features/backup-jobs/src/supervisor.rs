@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_api::backups::Phase;
 use cairn_job_runner::{Work, describe_unchecked};
 use cairn_service::cluster::SpaceWatch;
 use tokio::sync::SemaphorePermit;
@@ -17,9 +18,7 @@ use tokio::task::JoinSet;
 use crate::hold;
 use crate::job::Specification;
 use crate::target::{self, Target, quoted};
-use crate::{
-    BackupError, Backups, History, MadeBackup, OpenTarget, Phase, PruneOrder, Run, tuning,
-};
+use crate::{BackupError, Backups, History, MadeBackup, OpenTarget, PruneOrder, Run, tuning};
 
 /// The step of a job.
 pub(crate) struct Supervisor<'a> {
@@ -255,7 +254,7 @@ impl Attempt {
         // An earlier attempt may have failed only after its backup.
         let earlier = run.state().details.backup.clone();
         let made = match earlier {
-            Some(made) => made,
+            Some(written) => written.into(),
             None => self.back_up(open.as_ref()).await?,
         };
         let record = |target: &mut Target| {
@@ -298,7 +297,7 @@ impl Attempt {
             gaps = made.gaps,
             "a backup is written"
         );
-        run.state().details.backup = Some(made.clone());
+        run.state().details.backup = Some(made.clone().into());
         Ok(made)
     }
 

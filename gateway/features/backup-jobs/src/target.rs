@@ -1,5 +1,6 @@
 //! What the store remembers about a target, in one shared document.
 
+use cairn_api::backups::Pruned;
 use cairn_data::documents::StoredDocument;
 use cairn_digest::Sha256;
 use cairn_objects::{Code, S3Error};
@@ -8,9 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::schedule::Schedule;
-use crate::{
-    BackupError, BackupName, History, MadeBackup, PruneOrder, Pruned, TargetAccess, tuning,
-};
+use crate::{BackupError, BackupName, History, MadeBackup, PruneOrder, TargetAccess, tuning};
 
 /// What the names of the documents begin with. A digest of the target's name follows.
 const TARGETS: &str = "backups/targets/";

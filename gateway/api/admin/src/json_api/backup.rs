@@ -14,10 +14,15 @@ use cairn_wire::backup::Encoder;
 use futures_util::stream;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use http::{Request, Response};
+use utoipa::OpenApi;
 
 use super::admit;
 use crate::api_error::ApiError;
 use crate::state::AdminState;
+
+#[derive(OpenApi)]
+#[openapi(paths(read, read_checkpoint))]
+pub(super) struct Description;
 
 /// The name by which filters in `CAIRN_LOG` select the lines of this module.
 const LOG_TARGET: &str = "cairn_gateway::admin::backup";
@@ -54,7 +59,13 @@ impl Copying {
     }
 }
 
-/// `GET /v1/backup`
+/// Copies the metadata of the running cluster
+///
+/// `cairn restore --backup` reads the result.
+#[utoipa::path(
+    get, path = "/v1/backup", operation_id = "backup", tag = "cluster",
+    responses((status = 200, content_type = "application/octet-stream", body = String))
+)]
 pub(crate) async fn read(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -66,7 +77,19 @@ pub(crate) async fn read(
     Ok(send(gateway, backup))
 }
 
-/// `GET /v1/backup/checkpoint`
+/// Reads a part of a checkpoint of the metadata: its manifest, and then its tables
+///
+/// `cairn admin backup --incremental` reads the result.
+#[utoipa::path(
+    get, path = "/v1/backup/checkpoint", operation_id = "backupCheckpoint", tag = "cluster",
+    params(
+        ("id" = Option<u64>, Query, description = "A random number that names the checkpoint. A new number, or none, makes a new checkpoint."),
+        ("voter" = Option<u64>, Query, description = "The voter that should respond if it can be reached."),
+        ("offset" = Option<u64>, Query, description = "The first byte. A new checkpoint is read from 0 on."),
+        ("length" = Option<u64>, Query, description = "The maximum number of bytes."),
+    ),
+    responses((status = 200, content_type = "application/octet-stream", body = String))
+)]
 pub(crate) async fn read_checkpoint(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,

@@ -4,47 +4,21 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use cairn_backup_jobs::{BackupError, NewSchedule, PruneOrder, TargetChoice, parse_interval};
+use cairn_api::backups::{BackupStatus, NewBackup, NewBackupSchedule, PruneRequest};
+use cairn_api::jobs::Job;
+use cairn_backup_jobs::{BackupError, NewSchedule, PruneOrder, parse_interval};
 use cairn_requests::{json, trail};
 use cairn_s3::Query;
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::json;
+use utoipa::OpenApi;
 
-use super::{admit, admit_caller, jobs};
+use super::{admit, admit_caller, jobs, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
-use crate::typed;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct BackupDocument {
-    target: TargetChoice,
-    #[serde(default, deserialize_with = "typed::size")]
-    rate: Option<u64>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct PruneDocument {
-    target: String,
-    #[serde(deserialize_with = "typed::count")]
-    keep: Option<u64>,
-    #[serde(default)]
-    dry_run: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ScheduleDocument {
-    target: TargetChoice,
-    #[serde(deserialize_with = "typed::text")]
-    every: Option<String>,
-    #[serde(deserialize_with = "typed::count")]
-    keep: Option<u64>,
-    #[serde(default, deserialize_with = "typed::size")]
-    rate: Option<u64>,
-}
+#[derive(OpenApi)]
+#[openapi(paths(show, create, prune, put_schedule, remove_schedule, forget))]
+pub(super) struct Description;
 
 impl From<BackupError> for ApiError {
     fn from(error: BackupError) -> Self {
@@ -64,8 +38,7 @@ impl From<BackupError> for ApiError {
 }
 
 async fn status(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
-    let status = gateway.backups.status().await?;
-    Ok(json::answer(StatusCode::OK, &json!(status)))
+    reply(StatusCode::OK, &gateway.backups.status().await?)
 }
 
 /// Admits a request that names a target in its query.
@@ -82,7 +55,11 @@ async fn admit_for_target(
     name.ok_or_else(|| ApiError::invalid("target: this parameter is required"))
 }
 
-/// `GET /v1/backups`
+/// Shows the targets of complete backups, with their schedules and last results
+#[utoipa::path(
+    get, path = "/v1/backups", operation_id = "backups", tag = "backups",
+    responses((status = 200, body = BackupStatus))
+)]
 pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -91,28 +68,40 @@ pub(crate) async fn show(
     status(&gateway).await
 }
 
-/// `POST /v1/backups`
+/// Submits a job that takes a complete backup
+///
+/// The job waits for earlier jobs on the same target. Its `details` are `BackupDetails`, its `bytes` count what was written
+/// to the target, and its `objects` are an estimate. A backup with gaps ends with the status `failed`.
+#[utoipa::path(
+    post, path = "/v1/backups", operation_id = "createBackup", tag = "backups",
+    request_body(content = NewBackup, example = json!({"target": "/mnt/backup", "rate": "50MB"})),
+    responses((status = 201, body = Job))
+)]
 pub(crate) async fn create(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit_caller(&gateway, request).await?;
-    let BackupDocument { target, rate } =
+    let NewBackup { target, rate } =
         json::read(&document, "a backup").map_err(ApiError::invalid)?;
     let job = gateway.backups.create(&gateway.jobs, &origin, target, rate);
-    Ok(json::answer(
-        StatusCode::CREATED,
-        &jobs::render(&job.await?),
-    ))
+    reply(StatusCode::CREATED, &jobs::render(&job.await?))
 }
 
-/// `POST /v1/backups/prune`
+/// Submits a job that deletes old backups
+///
+/// The job's `details.pruned` has the result.
+#[utoipa::path(
+    post, path = "/v1/backups/prune", operation_id = "pruneBackups", tag = "backups",
+    request_body(content = PruneRequest, example = json!({"target": "/mnt/backup", "keep": 7})),
+    responses((status = 201, body = Job))
+)]
 pub(crate) async fn prune(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit_caller(&gateway, request).await?;
-    let document: PruneDocument =
+    let document: PruneRequest =
         json::read(&document, "a request to prune").map_err(ApiError::invalid)?;
     let order = PruneOrder {
         keep: document.keep.unwrap_or_default(),
@@ -120,19 +109,23 @@ pub(crate) async fn prune(
     };
     let backups = &gateway.backups;
     let job = backups.prune(&gateway.jobs, &origin, &document.target, order);
-    Ok(json::answer(
-        StatusCode::CREATED,
-        &jobs::render(&job.await?),
-    ))
+    reply(StatusCode::CREATED, &jobs::render(&job.await?))
 }
 
-/// `PUT /v1/backups/schedule`
+/// Sets the schedule of a target
+///
+/// With a new interval, the first backup starts at once.
+#[utoipa::path(
+    put, path = "/v1/backups/schedule", operation_id = "putBackupSchedule", tag = "backups",
+    request_body(content = NewBackupSchedule, example = json!({"target": "/mnt/backup", "every": "1d", "keep": 7})),
+    responses((status = 200, body = BackupStatus))
+)]
 pub(crate) async fn put_schedule(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let document: ScheduleDocument =
+    let document: NewBackupSchedule =
         json::read(&document, "a schedule").map_err(ApiError::invalid)?;
     let every = parse_interval(&document.every.unwrap_or_default());
     let schedule = NewSchedule {
@@ -147,7 +140,12 @@ pub(crate) async fn put_schedule(
     status(&gateway).await
 }
 
-/// `DELETE /v1/backups/schedule`
+/// Ends the schedule of a target, and keeps its backups
+#[utoipa::path(
+    delete, path = "/v1/backups/schedule", operation_id = "deleteBackupSchedule", tag = "backups",
+    params(("target" = String, Query, example = "/mnt/backup")),
+    responses((status = 200, body = BackupStatus))
+)]
 pub(crate) async fn remove_schedule(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -157,7 +155,12 @@ pub(crate) async fn remove_schedule(
     status(&gateway).await
 }
 
-/// `DELETE /v1/backups/target`
+/// Forgets a target with its schedule and credentials, and keeps its backups
+#[utoipa::path(
+    delete, path = "/v1/backups/target", operation_id = "forgetBackupTarget", tag = "backups",
+    params(("target" = String, Query, example = "/mnt/backup")),
+    responses((status = 200, body = BackupStatus))
+)]
 pub(crate) async fn forget(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,

@@ -4,28 +4,24 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
+use cairn_api::backups::RestoreRelease;
 use cairn_jobs::JobStatus;
-use cairn_requests::json;
 use http::{Request, Response, StatusCode};
-use serde::Serialize;
+use utoipa::OpenApi;
 
-use super::admit;
+use super::{admit, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// What the release starts. The lists are empty in a store that is not waiting for it.
-#[derive(Debug, Default, Serialize)]
-struct HeldBack {
-    unreleased: bool,
-    /// The time by which ages are measured.
-    time: String,
-    jobs: Vec<String>,
-    sites: Vec<String>,
-    replication_targets: Vec<String>,
-    notification_targets: Vec<String>,
-}
+#[derive(OpenApi)]
+#[openapi(paths(show, release))]
+pub(super) struct Description;
 
-/// `GET /v1/restore/release`
+/// Shows what a restored store holds back until its release
+#[utoipa::path(
+    get, path = "/v1/restore/release", operation_id = "getRestoreRelease", tag = "cluster",
+    responses((status = 200, body = RestoreRelease))
+)]
 pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -34,7 +30,13 @@ pub(crate) async fn show(
     answer(&gateway).await
 }
 
-/// `POST /v1/restore/release`
+/// Releases a store that was restored from a complete backup
+///
+/// The original store must be gone. Repeating the request changes nothing.
+#[utoipa::path(
+    post, path = "/v1/restore/release", operation_id = "releaseRestore", tag = "cluster",
+    responses((status = 200, body = RestoreRelease))
+)]
 pub(crate) async fn release(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -51,10 +53,10 @@ pub(crate) async fn release(
 
 async fn answer(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
     let clock = gateway.service.cluster().cluster_clock().await?;
-    let mut held = HeldBack {
+    let mut held = RestoreRelease {
         unreleased: gateway.service.path.views.is_unreleased().await?,
         time: clock.time.to_iso8601(),
-        ..HeldBack::default()
+        ..RestoreRelease::default()
     };
     if held.unreleased {
         let jobs = gateway.jobs.list_all().await?.into_iter();
@@ -67,5 +69,5 @@ async fn answer(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
         held.replication_targets = named.collect();
         held.notification_targets = gateway.notifications.arns();
     }
-    Ok(json::answer(StatusCode::OK, &serde_json::json!(held)))
+    reply(StatusCode::OK, &held)
 }

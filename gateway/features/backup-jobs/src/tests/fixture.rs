@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use cairn_api::backups::{BackupTargetStatus, Pruned, TargetChoice};
 use cairn_job_runner::{JobInfo, Jobs, describe_unchecked};
 use cairn_objects::SecretKey;
 use cairn_service::Service;
@@ -17,7 +18,7 @@ use tokio::time::sleep;
 
 use crate::{
     Archiver, BackupError, BackupName, Backups, HOLDS, History, MadeBackup, NewSchedule,
-    OpenTarget, Opening, PruneOrder, Pruned, Run, TargetAccess, TargetChoice, TargetStatus,
+    OpenTarget, Opening, PruneOrder, Run, TargetAccess,
 };
 
 pub(super) const TARGET: &str = "/backup";
@@ -242,7 +243,7 @@ impl Store {
         set.await.unwrap();
     }
 
-    pub(super) async fn status(&self) -> TargetStatus {
+    pub(super) async fn status(&self) -> BackupTargetStatus {
         self.backups.status().await.unwrap().targets.remove(0)
     }
 
