@@ -24,5 +24,6 @@ pub mod notifications;
 pub mod providers;
 pub mod receipts;
 pub mod replication;
+pub mod sites;
 pub mod typed;
 pub mod usage;

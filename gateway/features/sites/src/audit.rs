@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_api::sites::State;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_sites::Vector;
@@ -17,7 +18,7 @@ use crate::error::ExchangeFault;
 use crate::line::PeerLine;
 use crate::position::vector;
 use crate::puller::OwnedBucket;
-use crate::{State, orders, repair, tuning};
+use crate::{orders, repair, tuning};
 
 /// The name under which sites ask each other for the sum of all accounts.
 const ACCOUNTS: OwnedBucket = OwnedBucket {

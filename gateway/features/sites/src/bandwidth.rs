@@ -1,5 +1,6 @@
 //! How many bytes a second a site receives from all others, at which times.
 
+use cairn_api::sites::Bandwidth;
 use cairn_model::typed;
 use serde::{Deserialize, Serialize};
 
@@ -10,14 +11,24 @@ const PERIOD_LEN_MAX: usize = 64;
 const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const DAY_MINUTES: u64 = 24 * 60;
 
-/// The limits of a site, as an operator has typed them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The document with the [`Bandwidth`] of a site.
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Bandwidth {
-    /// The limit outside of all periods, such as `10MB`. There is none without it.
-    pub limit: Option<String>,
-    /// Periods with another limit, such as `mon-fri 08:00-18:00 1MB`, in UTC. The first one that contains a time applies.
-    pub schedule: Vec<String>,
+pub(crate) struct StoredBandwidth {
+    limit: Option<String>,
+    schedule: Vec<String>,
+}
+
+impl From<Bandwidth> for StoredBandwidth {
+    fn from(Bandwidth { limit, schedule }: Bandwidth) -> Self {
+        Self { limit, schedule }
+    }
+}
+
+impl From<StoredBandwidth> for Bandwidth {
+    fn from(StoredBandwidth { limit, schedule }: StoredBandwidth) -> Self {
+        Self { limit, schedule }
+    }
 }
 
 /// A part of the week.
@@ -36,7 +47,7 @@ struct Bounds {
     last: u64,
 }
 
-impl Bandwidth {
+impl StoredBandwidth {
     /// Returns why the limits cannot be stored, if they cannot.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.schedule.len() > PERIODS_MAX {
@@ -152,8 +163,8 @@ mod tests {
 
     use super::*;
 
-    fn with(limit: &str, schedule: &[&str]) -> Bandwidth {
-        Bandwidth {
+    fn with(limit: &str, schedule: &[&str]) -> StoredBandwidth {
+        StoredBandwidth {
             limit: Some(limit.to_owned()),
             schedule: schedule.iter().map(|text| (*text).to_owned()).collect(),
         }

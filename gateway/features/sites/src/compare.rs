@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_api::sites::{Comparison, Difference, Digest};
 use cairn_boxed::boxed;
 use cairn_objects::VersionId;
 use cairn_rpc::sites::SiteAddress;
@@ -14,7 +15,6 @@ use cairn_wire::metadata::{
 };
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
-use serde::{Deserialize, Serialize};
 
 use crate::exchange::{PeerAnswer, UNEXPECTED};
 use crate::faults::DataPosition;
@@ -22,72 +22,6 @@ use crate::{Exchange, SiteError, members, tuning};
 
 /// The longest cursor: a key in which every byte is escaped, and a version.
 const CURSOR_LEN_MAX: usize = 2 * cairn_model::limits::KEY_LEN_MAX + 16;
-
-/// What is equal at two sites if they have the same bucket.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Digest {
-    /// The sum of all versions with their attributes, or `None` while older versions are still being added.
-    pub versions: Option<String>,
-    /// The hash of the settings.
-    pub settings: String,
-    /// The number of versions and delete markers.
-    pub count: u64,
-    /// Their length, with their annotations.
-    pub bytes: u64,
-}
-
-/// A part of the comparison of a bucket.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Comparison {
-    /// Whether the bucket is local, so that nothing was compared.
-    #[serde(default)]
-    pub local: bool,
-    /// The digest at this site.
-    pub here: Option<Digest>,
-    /// The digest at the other site, if it has the bucket.
-    pub there: Option<Digest>,
-    /// Whether each site had all changes of the other one. If not, differences can be changes that are on their way.
-    pub in_step: bool,
-    /// The next versions that differ.
-    pub differences: Vec<Difference>,
-    /// Whether this site cannot read further data now, which may belong to the bucket.
-    #[serde(default)]
-    pub unavailable_here: bool,
-    /// The same for the other site.
-    #[serde(default)]
-    pub unavailable_there: bool,
-    /// In the last part: whether both sites have named the damage that they know of. Older releases do not.
-    #[serde(default)]
-    pub covers_data: bool,
-    /// Where the comparison goes on, or `None` at its end.
-    pub next: Option<String>,
-}
-
-/// A version in which two sites differ.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Difference {
-    /// The key.
-    pub key: String,
-    /// The version.
-    pub version_id: String,
-    /// Whether this site has it.
-    pub here: bool,
-    /// Whether the other site has it. If both have, its attributes differ.
-    pub there: bool,
-    /// Why one site lacks its data. `here` and `there` then only tell which site that is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fault: Option<DataFault>,
-}
-
-/// Why a site lacks the data of a version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum DataFault {
-    /// The site has lost its bytes, or those of an annotation.
-    Unreadable,
-    /// It is the first version of the bucket that other sites owe to the site.
-    Owed,
-}
 
 fn digest_of(answer: &DigestAnswer) -> Option<Digest> {
     if !answer.exists {

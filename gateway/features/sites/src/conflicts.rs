@@ -6,6 +6,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_api::sites::{
+    BucketOptions, ConflictPage, ListedConflict, OptionsChange, Policy, SiteVersion,
+};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{Timestamp, VersionId};
@@ -14,88 +17,10 @@ use cairn_wire::metadata::{
     Bucket, Conflict, ConflictPolicy, ListConflicts, ListedVersion, PutSiteOptions, SiteOptions,
     Versioning,
 };
-use serde::{Deserialize, Serialize};
 
 use crate::error::ExchangeFault;
 use crate::members::{self, SiteMembers};
 use crate::{Exchange, SiteError, compare, documents, tuning};
-
-/// Which of two conflicting versions becomes the current one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Policy {
-    /// The newer one.
-    LastWriter,
-    /// The one of the preferred site.
-    PreferredSite,
-    /// The newer one, until the owner of the bucket has decided.
-    Manual,
-}
-
-/// How sites treat the changes of a bucket.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BucketOptions {
-    /// Always true, because every bucket keeps the order of a site's changes.
-    pub ordered: bool,
-    /// Who decides conflicts.
-    pub conflicts: Policy,
-    /// The name of the preferred site, if that is the policy.
-    pub preferred_site: Option<String>,
-}
-
-/// A change of [`BucketOptions`]. What it leaves out stays as it is.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct OptionsChange {
-    /// Accepted for older clients. Every bucket is ordered.
-    pub ordered: Option<bool>,
-    /// As in [`BucketOptions`].
-    pub conflicts: Option<Policy>,
-    /// As in [`BucketOptions`]. It implies its policy.
-    pub preferred_site: Option<String>,
-}
-
-/// Some conflicts of a bucket, in the order of their keys.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ConflictPage {
-    /// The conflicts.
-    pub conflicts: Vec<ListedConflict>,
-    /// Where the next page begins, or `None` after the last one.
-    pub next: Option<String>,
-}
-
-/// A conflict. It is listed for as long as its older version exists.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ListedConflict {
-    /// The key.
-    pub key: String,
-    /// The older version.
-    pub older: SiteVersion,
-    /// The ID of the newer one.
-    pub newer_version_id: String,
-    /// The current version now.
-    pub current: SiteVersion,
-    /// Whether no site has written the key since it knew both.
-    pub open: bool,
-    /// Whether both are null versions with the same ETag. Such a conflict is not open.
-    #[serde(default)]
-    pub same_content: bool,
-}
-
-/// A version with the site that has written it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SiteVersion {
-    /// Its ID.
-    pub version_id: String,
-    /// The name of the site, unless that was removed.
-    pub site: Option<String>,
-    /// When it was written.
-    pub time: String,
-    /// Its length.
-    pub size: u64,
-    /// Whether it is a delete marker.
-    pub delete_marker: bool,
-}
 
 fn described(members: &SiteMembers, version: &ListedVersion) -> SiteVersion {
     SiteVersion {

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 /// The gateway that pulls.
 pub(crate) const HOLDER: &str = "sites/holder";
-/// The [bandwidth](crate::Bandwidth).
+/// The [bandwidth](crate::bandwidth::StoredBandwidth).
 pub(crate) const BANDWIDTH: &str = "sites/bandwidth";
 /// The number of conflicts that wait for a decision.
 pub(crate) const UNDECIDED: &str = "sites/undecided";

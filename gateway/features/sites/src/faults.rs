@@ -2,6 +2,7 @@
 //!
 //! A site knows only the damage that a read, a scrub or a repair has found.
 
+use cairn_api::sites::{Comparison, DataFault, Difference};
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::limits;
@@ -15,7 +16,7 @@ use cairn_wire::sites::{FaultPage, FaultyVersion, ListFaults};
 
 use crate::exchange::{PeerAnswer, UNEXPECTED, printable};
 use crate::line::LineState;
-use crate::{Comparison, DataFault, Difference, Exchange, SiteError, documents, members, tuning};
+use crate::{Exchange, SiteError, documents, members, tuning};
 
 /// Where the comparison of data goes on. The text is the position of that site.
 pub(crate) enum DataPosition {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_api::sites::{Joining, NewSite, OptionsChange, PeerReport, Report};
 use cairn_fakes::FakeMetadata;
 use cairn_fakes::keyspace::cluster::ClusterKey;
 use cairn_objects::VersionId;
@@ -23,7 +24,7 @@ use cairn_world::lock;
 use prost::Message as _;
 use tokio::task::JoinSet;
 
-use crate::{Exchange, Joining, NewSite, OptionsChange, PeerReport, Report};
+use crate::Exchange;
 
 const BUCKET: &str = "bucket";
 

@@ -12,14 +12,14 @@ use cairn_model::planted::{Bug, planted};
 use cairn_service::document_lease::DocumentLease;
 use tokio::task::{AbortHandle, JoinSet};
 
+use crate::bandwidth::StoredBandwidth;
 use crate::error::ExchangeFault;
 use crate::healing::Healer;
 use crate::line::{LineState, PeerLine, SharedLines};
 use crate::members::{SiteMembers, address_of};
 use crate::secrets::SiteKeys;
 use crate::{
-    Bandwidth, Exchange, audit, conflicts, documents, holds, namesakes, owed, puller, queues,
-    tuning,
+    Exchange, audit, conflicts, documents, holds, namesakes, owed, puller, queues, tuning,
 };
 
 /// The work of the gateway that pulls. It ends when this is dropped.
@@ -105,7 +105,7 @@ async fn step(
             SiteKeys::open(service, &members.answer.sealed_key).await?,
         )),
     };
-    let bandwidth: Bandwidth = documents::read(service, documents::BANDWIDTH).await?;
+    let bandwidth: StoredBandwidth = documents::read(service, documents::BANDWIDTH).await?;
     holder.all.pacer.limit(bandwidth.at(service.clock.wall()));
     holder.follow(&members).await
 }

@@ -11,6 +11,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use cairn_api::sites::{JoinCheck, JoinKind, Joining};
 use cairn_identity::iam::documents::{ProviderDocument, Record};
 use cairn_identity::users::ROOT;
 use cairn_model::limits;
@@ -21,114 +22,70 @@ use cairn_wire::metadata::{
 };
 use cairn_wire::sites::{LocalOption, MappedProvider};
 use prost::Message as _;
-use serde::{Deserialize, Serialize};
 
 pub(crate) use self::access::name_grantees;
-pub use self::numbers::NumberChange;
+pub(crate) use self::former_member::of_former_member;
 pub(crate) use self::persons::mapped_provider;
-use crate::{Joining, SiteError, local_options};
+use crate::{SiteError, local_options};
 
-/// How a cluster joins.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum JoinKind {
-    /// It has nothing to share.
-    #[default]
-    Empty,
-    /// It brings buckets, accounts or keys.
-    WithData,
-    /// It was one of these sites, and was removed.
-    Return,
-}
-
-/// What a join would meet.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct JoinCheck {
-    /// How the cluster joins.
-    pub kind: JoinKind,
-    /// The first names that both stores use, each with its remedy.
-    pub collisions: Vec<String>,
-    /// The first cases in which somebody of one store may get access to the other one.
-    pub new_access: Vec<String>,
-    /// Whether the other sites have forgotten deletions that a returning site lacks.
-    pub has_forgotten: bool,
-    /// What the join would delete here because the other sites have deleted it. For a return, this is about one page of the
-    /// rows of this site.
-    pub dropped: Vec<String>,
-    /// The first buckets that a former member has in common with the sites. They are merged.
-    #[serde(default)]
-    pub merged_buckets: Vec<String>,
-    /// The value of [`Joining::after`] for the next page, unless this is the last one.
-    pub next: Option<String>,
-    /// The accounts that need a new number.
-    pub renumbered: Vec<NumberChange>,
-    /// The closed accounts that give way to their namesakes.
-    #[serde(skip)]
-    pub(crate) given_up: Vec<String>,
-    /// Why the join would be refused.
-    pub refusal: Option<String>,
-}
-
-impl JoinCheck {
-    pub(crate) fn of_stores(mut here: StoreContents, there: &StoreContents) -> Self {
-        let given_up = here.give_up_accounts(there);
-        let renumbered = here.renumber(there);
-        let mut new_access = here.outdated_policies(&renumbered);
-        new_access.extend(given_up.iter().map(|id| {
+pub(crate) fn of_stores(mut here: StoreContents, there: &StoreContents) -> JoinCheck {
+    let given_up = here.give_up_accounts(there);
+    let renumbered = here.renumber(there);
+    let mut new_access = here.outdated_policies(&renumbered);
+    new_access.extend(given_up.iter().map(|id| {
             format!("the account {id} of the other store gets the objects that its removed namesake owns or may read here")
         }));
-        new_access.extend(access::find(&here, there));
-        let mut collisions = collisions::find(&here, there);
-        collisions.extend(persons::collisions(&here, there));
-        for difference in local_options::differences(&here.defaults, &there.defaults) {
-            collisions.push(format!(
-                "the stores differ in {difference}; write one value into both bootstrap files"
-            ));
-        }
-        let mut check = Self {
-            kind: JoinKind::WithData,
-            collisions,
-            new_access,
-            renumbered,
-            given_up,
-            ..Self::default()
-        };
-        check.collisions.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
-        check.new_access.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
-        check
+    new_access.extend(access::find(&here, there));
+    let mut collisions = collisions::find(&here, there);
+    collisions.extend(persons::collisions(&here, there));
+    for difference in local_options::differences(&here.defaults, &there.defaults) {
+        collisions.push(format!(
+            "the stores differ in {difference}; write one value into both bootstrap files"
+        ));
     }
+    let mut check = JoinCheck {
+        kind: JoinKind::WithData,
+        collisions,
+        new_access,
+        renumbered,
+        given_up,
+        ..JoinCheck::default()
+    };
+    check.collisions.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
+    check.new_access.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
+    check
+}
 
-    /// Checks a cluster without data. The variables of its gateway can still admit persons to the other store.
-    pub(crate) fn of_empty(here: &StoreContents, there: &StoreContents) -> Self {
-        let [here, there] = access::sides(here, there);
-        Self {
-            new_access: here.lone_providers(there),
-            ..Self::default()
-        }
+/// Checks a cluster without data. The variables of its gateway can still admit persons to the other store.
+pub(crate) fn of_empty(here: &StoreContents, there: &StoreContents) -> JoinCheck {
+    let [here, there] = access::sides(here, there);
+    JoinCheck {
+        new_access: here.lone_providers(there),
+        ..JoinCheck::default()
     }
+}
 
-    /// Adds the refusal of what a request does not accept.
-    pub(crate) fn judged(mut self, joining: &Joining) -> Self {
-        let allows_access = joining.allow_access || planted(Bug::ExchangeJoinGrantsAccess);
-        if let Some(first) = self.collisions.first() {
-            self.refusal = Some(format!(
-                "names collide, and --dry-run lists all of them. The first: {first}"
-            ));
-        } else if let Some(first) = self.renumbered.first().filter(|_| !joining.renumber) {
-            self.refusal = Some(format!(
-                "the other store uses the number of the account {}. With --renumber, its ARNs get {} instead of {}; --dry-run lists all such accounts",
-                first.account, first.new, first.old
-            ));
-        } else if let Some(first) = self.new_access.first().filter(|_| !allows_access) {
-            self.refusal = Some(format!(
-                "the join may give access, and --dry-run lists all cases. Narrow the policies, or accept that with --allow-access. The first: {first}"
-            ));
-        } else if self.has_forgotten && !joining.drop_forgotten {
-            let why = "the other sites have forgotten deletions since this one was removed. With --drop-forgotten, it deletes what they once had and no longer have, and keeps what it never sent; --dry-run lists the deletions";
-            self.refusal = Some(why.to_owned());
-        }
-        self
+/// Adds the refusal of what a request does not accept.
+pub(crate) fn judged(mut check: JoinCheck, joining: &Joining) -> JoinCheck {
+    let allows_access = joining.allow_access || planted(Bug::ExchangeJoinGrantsAccess);
+    if let Some(first) = check.collisions.first() {
+        check.refusal = Some(format!(
+            "names collide, and --dry-run lists all of them. The first: {first}"
+        ));
+    } else if let Some(first) = check.renumbered.first().filter(|_| !joining.renumber) {
+        check.refusal = Some(format!(
+            "the other store uses the number of the account {}. With --renumber, its ARNs get {} instead of {}; --dry-run lists all such accounts",
+            first.account, first.new, first.old
+        ));
+    } else if let Some(first) = check.new_access.first().filter(|_| !allows_access) {
+        check.refusal = Some(format!(
+            "the join may give access, and --dry-run lists all cases. Narrow the policies, or accept that with --allow-access. The first: {first}"
+        ));
+    } else if check.has_forgotten && !joining.drop_forgotten {
+        let why = "the other sites have forgotten deletions since this one was removed. With --drop-forgotten, it deletes what they once had and no longer have, and keeps what it never sent; --dry-run lists the deletions";
+        check.refusal = Some(why.to_owned());
     }
+    check
 }
 
 /// The buckets, accounts, records and keys of one store, by their names.

@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_api::sites::{JoinCheck, JoinKind, Joining, NewSite, NumberChange};
 use cairn_boxed::boxed;
 use cairn_identity::tuning::CACHED_FOR;
 use cairn_model::format_version::{
@@ -27,49 +28,13 @@ use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Inspect, Inspected, Join};
 use prost::Message as _;
-use serde::Deserialize;
 
 use crate::error::ExchangeFault;
 use crate::exchange::{PeerAnswer, UNEXPECTED};
-use crate::join_check::{JoinCheck, JoinKind, NumberChange, StoreContents};
+use crate::join_check::{self, StoreContents};
 use crate::members::{self, SiteMembers};
 use crate::position::vector;
-use crate::{
-    Exchange, NewSite, SiteError, local_options, membership, returning, secrets, token, tuning,
-};
-
-/// A request to join the site that has made a token.
-#[derive(Clone, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Joining {
-    /// The token.
-    pub token: String,
-    /// The name of the joining site.
-    pub name: String,
-    /// As in [`NewSite`](crate::NewSite).
-    #[serde(default)]
-    pub addresses: Vec<String>,
-    /// The buckets of this store that it does not share.
-    #[serde(default)]
-    pub local: Vec<String>,
-    /// Whether the operator accepts the [access](JoinCheck::new_access) that the join gives.
-    #[serde(default)]
-    pub allow_access: bool,
-    /// Whether a returning site may drop what the others have [forgotten](JoinCheck::has_forgotten).
-    #[serde(default)]
-    pub drop_forgotten: bool,
-    /// Whether accounts may get [new numbers](JoinCheck::renumbered).
-    #[serde(default)]
-    pub renumber: bool,
-    /// Only for a check: where its [list of deletions](JoinCheck::dropped) continues.
-    pub after: Option<String>,
-}
-
-impl std::fmt::Debug for Joining {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Joining({}, {:?}, ..)", self.name, self.addresses)
-    }
-}
+use crate::{Exchange, SiteError, local_options, membership, returning, secrets, token, tuning};
 
 /// A join before anything is changed.
 struct Candidacy {
@@ -93,7 +58,7 @@ impl Exchange {
             self.list_dropped(&mut candidacy, joining.after.as_deref())
                 .await?;
         }
-        Ok(candidacy.check.judged(joining))
+        Ok(join_check::judged(candidacy.check, joining))
     }
 
     /// Makes this cluster a peer of the site that has made the token. Returns the warnings for the operator.
@@ -114,7 +79,7 @@ impl Exchange {
         if candidacy.check.kind != JoinKind::Empty || admits_persons {
             self.examine_sponsor(&mut candidacy).await?;
         }
-        if let Some(why) = candidacy.check.clone().judged(&joining).refusal {
+        if let Some(why) = join_check::judged(candidacy.check.clone(), &joining).refusal {
             return Err(SiteError::Conflict(why));
         }
         let call = Call::Join(candidacy.call.clone());
@@ -284,7 +249,7 @@ impl Exchange {
         let mut there = StoreContents::new(first.defaults, first.mapped_providers);
         if !candidacy.call.has_data {
             if candidacy.check.kind == JoinKind::Empty {
-                candidacy.check = JoinCheck::of_empty(&here, &there);
+                candidacy.check = join_check::of_empty(&here, &there);
             }
             return Ok(());
         }
@@ -313,11 +278,11 @@ impl Exchange {
         here.keep_local(&candidacy.local_buckets);
         let mut again = None;
         if first.was_member {
-            let (check, mut former) = JoinCheck::of_former_member(here, &there, &head.vector)?;
+            let (check, mut former) = join_check::of_former_member(here, &there, &head.vector)?;
             former.foreign_numbers = first.foreign_numbers;
             (candidacy.check, again) = (check, Some(Box::new(former)));
         } else {
-            candidacy.check = JoinCheck::of_stores(here, &there);
+            candidacy.check = join_check::of_stores(here, &there);
         }
         candidacy.data = Some(BroughtData {
             sponsor_ms,

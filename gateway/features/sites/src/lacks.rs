@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use cairn_api::sites::{IncompleteBucket, MissingChanges, OwedChange, OwedReason};
 use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::limits;
 use cairn_objects::{Timestamp, VersionId};
 use cairn_service::Service;
 use cairn_wire::metadata::{self as wire, OwedKind, OwedVersion, QueuesAnswer};
-use serde::{Deserialize, Serialize};
 
 use crate::SiteError;
 use crate::line::LineState;
@@ -15,74 +15,6 @@ use crate::members::SiteMembers;
 
 /// The pages of owed versions that a report reads. Long rows make short pages.
 const PAGES_MAX: usize = 8;
-
-/// The changes of another site that this one lacks.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MissingChanges {
-    /// The time up to which all buckets that are not listed have its changes, if there is one.
-    pub complete_until: Option<String>,
-    /// The length of its versions that are known to be missing. It may have made further changes since.
-    pub bytes: u64,
-    /// Its unreadable versions and the changes that wait for them, of the first 1,000 of all sites.
-    pub owed_versions: u64,
-    /// The buckets that are behind or incomplete.
-    pub buckets: Vec<IncompleteBucket>,
-    /// Whether there are more buckets or owed versions than these. The numbers are too small then.
-    pub is_truncated: bool,
-}
-
-/// A bucket that lacks changes of another site.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IncompleteBucket {
-    /// Its name. It is empty for the users, groups, roles and policies of the account.
-    pub name: String,
-    /// Its account.
-    pub owner: String,
-    /// The time up to which it has all changes, if there is one.
-    pub complete_until: Option<String>,
-    /// The changes that wait for their round.
-    pub waiting_changes: u64,
-    /// The length of the versions that are missing.
-    pub missing_bytes: u64,
-    /// Whether a round is being merged. That needs no other site, and leads to a later time.
-    #[serde(default)]
-    pub is_merging: bool,
-    /// Its owed versions. With any of them, the bucket is in no state that the other site has had.
-    pub owed: Vec<OwedChange>,
-}
-
-/// A change that the rest of its bucket has passed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwedChange {
-    /// The key.
-    pub key: String,
-    /// The version.
-    pub version_id: String,
-    /// Why it is missing.
-    pub reason: OwedReason,
-}
-
-/// Why a change is owed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum OwedReason {
-    /// The other site cannot read the version.
-    Unreadable,
-    /// The version would replace an object, and waits for the unreadable versions of its bucket.
-    Overwrite,
-    /// The same for a deletion.
-    Deletion,
-}
-
-impl MissingChanges {
-    /// Returns the time up to which all buckets are complete, if there is one.
-    #[must_use]
-    pub fn all_complete_until(&self) -> Option<&str> {
-        let of_buckets = self.buckets.iter().map(|bucket| &bucket.complete_until);
-        // These texts sort like their times, and a missing one comes first.
-        of_buckets.chain([&self.complete_until]).min()?.as_deref()
-    }
-}
 
 fn time(millis: u64) -> Option<String> {
     (millis != 0).then(|| Timestamp::from_millis(millis).to_iso8601())

@@ -1,5 +1,6 @@
 //! Makes a site an ordinary store, after it has exchanged the last changes and told the others.
 
+use cairn_api::sites::{LeaveRequest, SiteDeparture, State};
 use cairn_boxed::boxed;
 use cairn_model::TimedVersion;
 use cairn_model::format_version::LEVEL_OF_UNITED_STORES;
@@ -11,30 +12,12 @@ use cairn_wire::sites::Leave;
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use futures_util::future::join_all;
-use serde::{Deserialize, Serialize};
 
 use crate::error::ExchangeFault;
 use crate::exchange::{PeerAnswer, UNEXPECTED};
 use crate::members::{SiteMembers, address_of};
 use crate::position::vector;
-use crate::{Exchange, SiteError, State, documents, tuning};
-
-/// Asks a site to leave the others.
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct LeaveRequest {
-    /// Whether it leaves although changes are still on their way.
-    pub force: bool,
-}
-
-/// The result of leaving.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SiteDeparture {
-    /// The name that the site had.
-    pub name: String,
-    /// Whether no other site has heard of it, so that an operator must remove it there.
-    pub needs_removal: bool,
-}
+use crate::{Exchange, SiteError, documents, tuning};
 
 fn unfinished(why: &str) -> SiteError {
     SiteError::Conflict(format!(

@@ -72,20 +72,6 @@ mod token;
 mod transfer;
 mod tuning;
 
-pub use bandwidth::Bandwidth;
-pub use compare::{Comparison, DataFault, Difference, Digest};
-pub use conflicts::{
-    BucketOptions, ConflictPage, ListedConflict, OptionsChange, Policy, SiteVersion,
-};
 pub use error::SiteError;
 pub use exchange::Exchange;
-pub use join_check::{JoinCheck, JoinKind, NumberChange};
-pub use joining::Joining;
-pub use lacks::{IncompleteBucket, MissingChanges, OwedChange, OwedReason};
-pub use leaving::{LeaveRequest, SiteDeparture};
-pub use membership::NewSite;
-pub use orders::RepairRequest;
-pub use report::{LostChanges, PeerReport, Report, ShadowedBucket, SiteName, State};
-pub use restrictions::MergeRestriction;
-pub use sharing::{DefaultsChange, LocalBucket, NewBuckets, ShareRequest};
 pub use standing::SiteStanding;

@@ -1,6 +1,7 @@
 //! Makes a cluster the first site, and changes and removes members.
 
 use bytes::Bytes;
+use cairn_api::sites::{Bandwidth, NewSite};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
@@ -13,31 +14,13 @@ use cairn_wire::metadata::{
     BeginSite, BucketDefaults, ChangeSites, GetSites, Refusal, SharedMember,
 };
 use cairn_wire::sites::Token;
-use serde::Deserialize;
 
 use crate::addresses::checked_addresses;
-use crate::{
-    Bandwidth, Exchange, SiteError, documents, invitation, members, secrets, token, tuning,
-};
+use crate::bandwidth::StoredBandwidth;
+use crate::{Exchange, SiteError, documents, invitation, members, secrets, token, tuning};
 
 /// Why a member cannot join once more.
 pub(crate) const WAS_A_SITE: &str = "this cluster, or the one whose directory it is a copy of, is a site already; join with a new, empty directory";
-
-/// The name and the addresses of a site.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct NewSite {
-    /// The name.
-    pub name: Option<String>,
-    /// Where the other sites reach its gateways, as `HOST:PORT` or as a URL. A site without any calls the others.
-    pub addresses: Vec<String>,
-    /// For the token of a site without an address: where it calls the joining cluster.
-    pub call: Vec<String>,
-    /// The buckets that the first site does not share.
-    pub local: Vec<String>,
-    /// Whether the new buckets of the first site get versioning. By default they do not.
-    pub versioning: Option<bool>,
-}
 
 fn checked_name(name: &str) -> Result<String, SiteError> {
     let name = typed::unquoted(name).to_ascii_lowercase();
@@ -279,8 +262,9 @@ impl Exchange {
             .views
             .require_level(LEVEL_OF_SITES, "Sites", "a bandwidth limit")
             .await?;
-        bandwidth.check().map_err(SiteError::Invalid)?;
-        documents::write(&self.service, documents::BANDWIDTH, bandwidth).await?;
+        let stored = StoredBandwidth::from(bandwidth.clone());
+        stored.check().map_err(SiteError::Invalid)?;
+        documents::write(&self.service, documents::BANDWIDTH, &stored).await?;
         self.news.notify_one();
         Ok(())
     }

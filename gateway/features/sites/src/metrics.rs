@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use cairn_api::sites::{MissingChanges, PeerReport, Report, State};
 use cairn_objects::Timestamp;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_world::StepOutcome;
 
-use crate::{Exchange, MissingChanges, PeerReport, Report, State, tuning};
+use crate::{Exchange, tuning};
 
 /// A metric, and how to read its value. Without a value there is no series.
 struct Series<T, const LABELS: usize> {

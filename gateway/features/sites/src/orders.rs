@@ -1,5 +1,6 @@
 //! The orders that make two sites repair each other. A site stores its last one for each peer, and sends it with every batch.
 
+use cairn_api::sites::RepairRequest;
 use cairn_boxed::boxed;
 use cairn_objects::{BucketName, S3Error};
 use cairn_service::Service;
@@ -9,20 +10,18 @@ use serde::{Deserialize, Serialize};
 use crate::line::LineState;
 use crate::{Exchange, SiteError, documents, tuning};
 
-/// What an operator wants repaired.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct RepairRequest {
-    /// The buckets. Without any, all are meant.
-    pub buckets: Vec<String>,
-}
-
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct StoredOrder {
     id: u64,
     /// `None` for an automatic repair.
-    request: Option<RepairRequest>,
+    request: Option<StoredRequest>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StoredRequest {
+    buckets: Vec<String>,
 }
 
 /// Returns the last order for a peer. Its ID is 0 if there was none.
@@ -57,6 +56,7 @@ pub(crate) async fn give(
         .max(line.repaired_there.unwrap_or_default())
         .saturating_add(1)
         .max(service.clock.wall());
+    let request = request.map(|RepairRequest { buckets }| StoredRequest { buckets });
     documents::write(
         service,
         &documents::of_repair(member),

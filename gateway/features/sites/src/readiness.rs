@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use cairn_api::sites::State;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_SITES;
@@ -10,28 +11,7 @@ use cairn_wire::metadata::{GetSiteProgress, SiteProgress};
 use cairn_world::lock;
 
 use crate::line::LineState;
-use crate::{Exchange, SiteStanding, State, documents};
-
-impl State {
-    /// Returns why a site in this state accepts no writes, if it does not.
-    #[must_use]
-    pub fn refusal(self) -> Option<&'static str> {
-        match self {
-            Self::Alone | Self::Uniting | Self::Ready => None,
-            Self::Joining => Some("this site is joining, and has not caught up with the others"),
-            Self::CatchingUp => {
-                Some("this site was restored, and has not caught up with the others")
-            }
-            Self::Removed => Some("this site was removed, and exchanges nothing with the others"),
-        }
-    }
-
-    /// Returns whether load balancers should send clients elsewhere.
-    #[must_use]
-    pub fn is_closed(self) -> bool {
-        matches!(self, Self::Joining | Self::Removed)
-    }
-}
+use crate::{Exchange, SiteStanding, documents};
 
 impl Exchange {
     /// Reads the state of this cluster among the sites.

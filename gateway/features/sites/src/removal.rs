@@ -4,11 +4,12 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
+use cairn_api::sites::State;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::WriteGate;
 use cairn_wire::metadata::Refusal;
 
-use crate::{Exchange, State};
+use crate::Exchange;
 
 const REMOVED: &str = "Use another site: this site was removed, and accepts no changes until it has joined again or left.";
 
@@ -44,8 +45,8 @@ mod tests {
     use cairn_service::Service;
     use cairn_service::testing::plain_bucket;
 
-    use crate::LeaveRequest;
     use crate::fixture::{TwoSites, pass};
+    use cairn_api::sites::LeaveRequest;
 
     async fn add_account(service: &Service) -> bool {
         let user = cairn_identity::users::NewUser {

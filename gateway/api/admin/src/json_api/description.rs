@@ -54,6 +54,7 @@ const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     super::release::Description::openapi,
     super::replication::Description::openapi,
     super::replication_targets::Description::openapi,
+    super::sites::Description::openapi,
     super::targets::Description::openapi,
     super::usage::Description::openapi,
     super::users::Description::openapi,

@@ -3,7 +3,7 @@
 //! Three sources know them: the memory of the metadata leader, the memory of this gateway, and the rows in which
 //! replication and the exchange between sites store their progress.
 
-use cairn_exchange::PeerReport;
+use cairn_api::sites::PeerReport;
 use cairn_replication::RuleReport;
 use cairn_s3::Timestamp;
 use cairn_wire::metadata as wire;

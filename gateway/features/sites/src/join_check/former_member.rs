@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use cairn_api::sites::JoinCheck;
 use cairn_identity::iam::documents::UserDocument;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::Vector;
@@ -17,7 +18,7 @@ use cairn_wire::metadata::{
 };
 use prost::Message as _;
 
-use super::{JoinCheck, StoreContents, access};
+use super::{StoreContents, access, of_stores};
 use crate::SiteError;
 use crate::position::vector;
 
@@ -79,63 +80,61 @@ struct Separation<'a> {
     former: FormerMembership,
 }
 
-impl JoinCheck {
-    /// `known` is the vector of the other store.
-    pub(crate) fn of_former_member(
-        whole: StoreContents,
-        there: &StoreContents,
-        known: &Bytes,
-    ) -> Result<(Self, FormerMembership), SiteError> {
-        let mut separation = Separation {
-            there,
-            known: vector(known),
-            found: Self::default(),
-            former: FormerMembership {
-                known: known.clone(),
-                ..FormerMembership::default()
-            },
-        };
-        let mut here = whole.clone();
-        here.buckets.retain(|_, own| !separation.merges_bucket(own));
-        let accounts = separation.take_accounts(&mut here);
-        separation.take_records(&mut here, &accounts);
-        separation.take_access_keys(&mut here, &accounts);
-        separation.take_kms_keys(&mut here);
-        let Separation {
-            found, mut former, ..
-        } = separation;
-        former.own_buckets = here.buckets.keys().cloned().collect();
-        if former.encoded_len() > LEN_MAX {
-            return Err(SiteError::Conflict(format!(
-                "this store has {} buckets, users and keys that the other sites lack, which is too many for one join; delete those that are no longer needed",
-                former.own_buckets.len() + former.deleted.len()
-            )));
-        }
-        let brings_more = !here.buckets.is_empty() || !here.accounts.is_empty();
-        let mut check = Self::of_stores(here, there);
-        if brings_more {
-            let listed: BTreeSet<String> = check.new_access.iter().cloned().collect();
-            let all = access::find(&whole, there).into_iter();
-            check
-                .new_access
-                .extend(all.filter(|one| !listed.contains(one)));
-        } else {
-            // The policies of the sites have always applied to the rest, but either store can have mapped a provider since.
-            let [own, other] = access::sides(&whole, there);
-            check.new_access = [own.lone_providers(other), other.lone_providers(own)].concat();
-        }
-        check.collisions.extend(found.collisions);
-        check.new_access.splice(..0, found.new_access);
-        (check.dropped, check.merged_buckets) = (found.dropped, found.merged_buckets);
-        for list in [
-            &mut check.collisions,
-            &mut check.new_access,
-            &mut check.merged_buckets,
-        ] {
-            list.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
-        }
-        Ok((check, former))
+/// `known` is the vector of the other store.
+pub(crate) fn of_former_member(
+    whole: StoreContents,
+    there: &StoreContents,
+    known: &Bytes,
+) -> Result<(JoinCheck, FormerMembership), SiteError> {
+    let mut separation = Separation {
+        there,
+        known: vector(known),
+        found: JoinCheck::default(),
+        former: FormerMembership {
+            known: known.clone(),
+            ..FormerMembership::default()
+        },
+    };
+    let mut here = whole.clone();
+    here.buckets.retain(|_, own| !separation.merges_bucket(own));
+    let accounts = separation.take_accounts(&mut here);
+    separation.take_records(&mut here, &accounts);
+    separation.take_access_keys(&mut here, &accounts);
+    separation.take_kms_keys(&mut here);
+    let Separation {
+        found, mut former, ..
+    } = separation;
+    former.own_buckets = here.buckets.keys().cloned().collect();
+    if former.encoded_len() > LEN_MAX {
+        return Err(SiteError::Conflict(format!(
+            "this store has {} buckets, users and keys that the other sites lack, which is too many for one join; delete those that are no longer needed",
+            former.own_buckets.len() + former.deleted.len()
+        )));
     }
+    let brings_more = !here.buckets.is_empty() || !here.accounts.is_empty();
+    let mut check = of_stores(here, there);
+    if brings_more {
+        let listed: BTreeSet<String> = check.new_access.iter().cloned().collect();
+        let all = access::find(&whole, there).into_iter();
+        check
+            .new_access
+            .extend(all.filter(|one| !listed.contains(one)));
+    } else {
+        // The policies of the sites have always applied to the rest, but either store can have mapped a provider since.
+        let [own, other] = access::sides(&whole, there);
+        check.new_access = [own.lone_providers(other), other.lone_providers(own)].concat();
+    }
+    check.collisions.extend(found.collisions);
+    check.new_access.splice(..0, found.new_access);
+    (check.dropped, check.merged_buckets) = (found.dropped, found.merged_buckets);
+    for list in [
+        &mut check.collisions,
+        &mut check.new_access,
+        &mut check.merged_buckets,
+    ] {
+        list.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
+    }
+    Ok((check, former))
 }
 
 impl Separation<'_> {

@@ -2,21 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use cairn_api::sites::NumberChange;
 use cairn_sites::parts;
-use serde::{Deserialize, Serialize};
 
 use super::StoreContents;
-
-/// An account that needs a new number.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct NumberChange {
-    /// Its ID.
-    pub account: String,
-    /// The 12 digits in its ARNs so far.
-    pub old: String,
-    /// Those after the join.
-    pub new: String,
-}
 
 impl StoreContents {
     /// Gives accounts the numbers that they will have after the join, and returns the changes.
