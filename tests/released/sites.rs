@@ -14,8 +14,8 @@ mod upgrade;
 
 use std::path::Path;
 
+use cairn_api::sites::{Report, State};
 use cairn_compat_suite::{Call, Client};
-use cairn_exchange::{Report, State};
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tests::server::{Server, Site, free_port};

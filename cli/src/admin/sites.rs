@@ -5,15 +5,18 @@ mod joining;
 mod lacks;
 mod unreadable;
 
-use cairn_exchange::{
-    Bandwidth, BucketOptions, ConflictPage, OptionsChange, PeerReport, Policy, Report, State,
-};
-use serde_json::{Value, json};
+use std::ops::ControlFlow;
 
-use super::Client;
+use cairn_api::sites::{
+    Bandwidth, BucketOptions, ConflictPage, DefaultsChange, ListedConflict, NewSite, OptionsChange,
+    PeerReport, Policy, Report, ShareRequest, SiteToken, State,
+};
+use cairn_placement::amounts::size;
+
 use super::replication::printable;
 use super::usage::{encoded, read};
-use crate::args::{AdminArgs, ConflictPolicy, FirstBuckets, SiteCommand, SiteOptionsArgs};
+use super::{Client, jobs};
+use crate::args::{AdminArgs, ConflictPolicy, SiteCommand, SiteOptionsArgs, WaitArgs, Waiting};
 use crate::{Fatal, console};
 
 fn of_bucket(bucket: &str, rest: &str) -> String {
@@ -31,10 +34,18 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
             addresses,
             call,
             buckets,
-        } => return print_token(&client, name, addresses, &call, buckets),
-        SiteCommand::Share { bucket } => {
-            show(&client.submit("POST", "/v1/site/share", &json!({ "bucket": bucket }))?)
+        } => {
+            let site = NewSite {
+                name,
+                addresses,
+                call,
+                local: buckets.local,
+                versioning: buckets.versioning,
+            };
+            let token: SiteToken = client.submit("POST", "/v1/site/token", &site)?;
+            console::report(&token, |token| console::line(&token.token));
         }
+        SiteCommand::Share { bucket, waiting } => show(&share(&client, bucket, waiting)?),
         SiteCommand::Defaults { versioning, local } => return defaults(&client, versioning, local),
         SiteCommand::Join(args) => return joining::join(&client, args),
         SiteCommand::Leave { force } => return joining::leave(&client, force),
@@ -49,61 +60,83 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
             unreadable::warn_of_parting(&before, Some(&site));
         }
         SiteCommand::Address { site, addresses } => {
-            show(&client.submit("PUT", &of_site(&site), &json!({ "addresses": addresses }))?)
+            let request = NewSite {
+                addresses,
+                ..NewSite::default()
+            };
+            show(&client.submit("PUT", &of_site(&site), &request)?);
         }
         SiteCommand::Compare {
             buckets,
             with,
             repair,
-        } => return compare::run(&client, buckets, with, repair),
+            waiting,
+        } => return compare::run(&client, buckets, with, repair.then_some(waiting)),
         SiteCommand::Conflicts { bucket } => return conflicts(&client, &bucket),
         SiteCommand::Options(args) => return options(&client, args),
         SiteCommand::Bandwidth { limit, schedule } => {
-            let Bandwidth { limit, schedule } = match limit {
-                Some(_) => client.submit(
-                    "PUT",
-                    "/v1/site/bandwidth",
-                    &json!(Bandwidth { limit, schedule }),
-                )?,
+            let bandwidth = match limit {
+                Some(_) => {
+                    client.submit("PUT", "/v1/site/bandwidth", &Bandwidth { limit, schedule })?
+                }
                 None => client.fetch::<Report>("/v1/sites")?.bandwidth,
             };
-            schedule
-                .iter()
-                .for_each(|period| console::line(printable(period.trim())));
-            console::line(printable(limit.as_deref().map_or("none", str::trim)));
+            console::report(&bandwidth, print_bandwidth);
         }
     }
     Ok(())
 }
 
-fn print_token(
-    client: &Client,
-    name: Option<String>,
-    addresses: Vec<String>,
-    call: &[String],
-    buckets: FirstBuckets,
-) -> Result<(), Fatal> {
-    let mut site = serde_json::Map::new();
-    site.insert("name".to_owned(), name.into());
-    site.insert("addresses".to_owned(), addresses.into());
-    // Older servers refuse fields that they do not know.
-    if !call.is_empty() {
-        site.insert("call".to_owned(), call.into());
+fn print_bandwidth(bandwidth: &Bandwidth) {
+    for period in &bandwidth.schedule {
+        console::line(printable(period.trim()));
     }
-    if !buckets.local.is_empty() {
-        site.insert("local".to_owned(), buckets.local.into());
+    console::line(printable(
+        bandwidth.limit.as_deref().map_or("none", str::trim),
+    ));
+}
+
+fn share(client: &Client, bucket: String, waiting: WaitArgs) -> Result<Report, Fatal> {
+    let request = ShareRequest { bucket };
+    let report = client.submit("POST", "/v1/site/share", &request)?;
+    if !waiting.waits(Waiting::NoWait) {
+        return Ok(report);
     }
-    if let Some(versioning) = buckets.versioning {
-        site.insert("versioning".to_owned(), versioning.into());
-    }
-    let answer: Value = client.submit("POST", "/v1/site/token", &Value::Object(site))?;
-    console::line(
-        answer
-            .get("token")
-            .and_then(Value::as_str)
-            .unwrap_or_default(),
-    );
-    Ok(())
+    wait_while(client, |report| {
+        report.sharing_buckets.contains(&request.bucket)
+    })
+}
+
+/// Shows the transfers from the other sites for as long as `is_busy` holds, and returns the last status.
+fn wait_while(client: &Client, is_busy: impl Fn(&Report) -> bool) -> Result<Report, Fatal> {
+    jobs::poll(|| {
+        let report: Report = client.fetch("/v1/sites")?;
+        Ok(if is_busy(&report) {
+            ControlFlow::Continue(progress(&report))
+        } else {
+            ControlFlow::Break(report)
+        })
+    })
+}
+
+fn progress(report: &Report) -> String {
+    let of_peer = |peer: &PeerReport| match &peer.problem {
+        Some(problem) => format!("{}: {problem}", peer.site.name),
+        None => format!(
+            "{}: {} received, {} versions in transit",
+            peer.site.name,
+            size(peer.received_bytes),
+            peer.waiting_versions
+        ),
+    };
+    printable(
+        &report
+            .peers
+            .iter()
+            .map(of_peer)
+            .collect::<Vec<_>>()
+            .join("; "),
+    )
 }
 
 fn defaults(client: &Client, versioning: Option<bool>, local: Option<bool>) -> Result<(), Fatal> {
@@ -111,7 +144,7 @@ fn defaults(client: &Client, versioning: Option<bool>, local: Option<bool>) -> R
         client.submit(
             "PUT",
             "/v1/site/defaults",
-            &json!({ "versioning": versioning, "local": local }),
+            &DefaultsChange { versioning, local },
         )?
     } else {
         client.fetch("/v1/sites")?
@@ -122,16 +155,19 @@ fn defaults(client: &Client, versioning: Option<bool>, local: Option<bool>) -> R
             "this cluster is no site, or runs an older release",
         )
     })?;
-    console::columns(&["versioning", "local"]);
-    console::line(
-        [new.versioning, new.local]
-            .map(|is_on| if is_on { "on" } else { "off" })
-            .join("\t"),
-    );
+    console::report(&new, |new| {
+        console::columns(&["versioning", "local"]);
+        let switches = [new.versioning, new.local].map(|is_on| if is_on { "on" } else { "off" });
+        console::line(switches.join("\t"));
+    });
     Ok(())
 }
 
 fn show(report: &Report) {
+    console::report(report, print_sites);
+}
+
+fn print_sites(report: &Report) {
     if let Some(why) = &report.cut_off {
         console::notice(format_args!("WARNING: {}.", printable(why)));
     }
@@ -286,24 +322,26 @@ fn conflicts(client: &Client, bucket: &str) -> Result<(), Fatal> {
                 "state",
             ]);
         }
-        for one in page.conflicts {
-            let [older, current] = [one.older, one.current]
-                .map(|one| format!("{}\t{}", one.version_id, one.site.as_deref().unwrap_or("-")));
-            let state = if one.open {
-                "open"
-            } else if one.same_content {
-                "same content"
-            } else {
-                "written since"
-            };
-            console::line(format_args!(
-                "{}\t{older}\t{current}\t{state}",
-                printable(&one.key)
-            ));
+        for conflict in &page.conflicts {
+            console::report(conflict, print_conflict);
         }
         next = page.next;
     }
     Ok(())
+}
+
+fn print_conflict(conflict: &ListedConflict) {
+    let [older, current] = [&conflict.older, &conflict.current]
+        .map(|one| format!("{}\t{}", one.version_id, one.site.as_deref().unwrap_or("-")));
+    let state = if conflict.open {
+        "open"
+    } else if conflict.same_content {
+        "same content"
+    } else {
+        "written since"
+    };
+    let key = printable(&conflict.key);
+    console::line(format_args!("{key}\t{older}\t{current}\t{state}"));
 }
 
 fn options(client: &Client, args: SiteOptionsArgs) -> Result<(), Fatal> {
@@ -317,23 +355,22 @@ fn options(client: &Client, args: SiteOptionsArgs) -> Result<(), Fatal> {
         (ordered, conflicts, preferred_site) => client.submit(
             "PUT",
             &path,
-            &json!(OptionsChange {
+            &OptionsChange {
                 ordered,
                 conflicts,
-                preferred_site
-            }),
+                preferred_site,
+            },
         )?,
     };
-    let conflicts = match (options.conflicts, options.preferred_site) {
+    let conflicts = match (options.conflicts, &options.preferred_site) {
         (_, Some(site)) => format!("prefer {site}"),
         (Policy::Manual, None) => "manual".to_owned(),
         (Policy::LastWriter | Policy::PreferredSite, None) => "last-writer".to_owned(),
     };
-    console::columns(&["bucket", "ordered", "conflicts"]);
-    console::line(format_args!(
-        "{}\t{}\t{conflicts}",
-        args.bucket,
-        if options.ordered { "on" } else { "off" }
-    ));
+    console::report(&options, |options| {
+        let ordered = if options.ordered { "on" } else { "off" };
+        console::columns(&["bucket", "ordered", "conflicts"]);
+        console::line(format_args!("{}\t{ordered}\t{conflicts}", args.bucket));
+    });
     Ok(())
 }

@@ -3,6 +3,7 @@
 use cairn_model::typed;
 use clap::{Parser, Subcommand, ValueEnum};
 
+use super::WaitArgs;
 use super::setting::{self, Setting};
 
 #[derive(Debug, Subcommand)]
@@ -57,6 +58,7 @@ pub(crate) enum SiteCommand {
     },
     /// Compare buckets across sites and list the differences, including data that is known to be unreadable. Exits with
     /// 1 if there are differences
+    #[command(mut_arg("wait", |arg| arg.requires("repair")), mut_arg("no_wait", |arg| arg.requires("repair")))]
     Compare {
         /// Buckets to compare. Defaults to all buckets at this site
         #[arg(value_name = "BUCKET", value_parser = setting::word())]
@@ -68,6 +70,8 @@ pub(crate) enum SiteCommand {
         /// reappears if one site missed the deletion and the other site's tombstone has expired
         #[arg(long)]
         repair: bool,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// List the keys in a bucket that were written concurrently at two sites
     Conflicts {
@@ -80,6 +84,8 @@ pub(crate) enum SiteCommand {
         /// Bucket name
         #[arg(value_parser = setting::word())]
         bucket: String,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Show or change the defaults for buckets created at this site
     Defaults {
@@ -130,6 +136,8 @@ pub(crate) struct SiteJoinArgs {
     /// other store's
     #[arg(long)]
     pub(crate) renumber: bool,
+    #[command(flatten)]
+    pub(crate) waiting: WaitArgs,
 }
 
 #[derive(Debug, Parser)]

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
+use cairn_api::sites::State;
 use cairn_compat_suite::Call;
-use cairn_exchange::State;
 use cairn_tests::tools::{must_fail, must_run};
 
 use super::accounts::{AccessKey, add_reader, admin};

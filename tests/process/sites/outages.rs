@@ -1,8 +1,8 @@
 use std::process::Command;
 use std::time::Duration;
 
+use cairn_api::sites::State;
 use cairn_compat_suite::{Call, Client};
-use cairn_exchange::State;
 use cairn_tests::binary;
 use cairn_tests::tools::must_run;
 

@@ -3,8 +3,8 @@
 use std::process::Command;
 use std::sync::Arc;
 
+use cairn_api::sites::{PeerReport, Report, State};
 use cairn_compat_suite::{Call, Client};
-use cairn_exchange::{PeerReport, Report, State};
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random::Random;
 use cairn_tests::server::{Server, Site};

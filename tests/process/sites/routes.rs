@@ -1,7 +1,7 @@
 //! Sites without an address, and sites that are reached on their S3 port.
 
+use cairn_api::sites::State;
 use cairn_compat_suite::Call;
-use cairn_exchange::State;
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 

@@ -37,7 +37,7 @@ fn must_have_buckets(clients: &[Client; 2]) {
         assert!(rules.text().contains("far/replicas"));
         assert_eq!(get(client, "later/key"), "before");
         assert_eq!(get(client, "plain/both"), "west");
-        let listed: cairn_exchange::ConflictPage =
+        let listed: cairn_api::sites::ConflictPage =
             serde_json::from_str(&get(client, "v1/buckets/plain/conflicts")).expect("a page");
         let loser = &listed
             .conflicts

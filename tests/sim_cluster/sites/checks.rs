@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_api::sites::Comparison;
 use cairn_compat_suite::Call;
-use cairn_exchange::Comparison;
 use cairn_model::RowVersion;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_api::sites::{Report, State};
 use cairn_compat_suite::Call;
-use cairn_exchange::{Report, State};
 use cairn_wire::metadata::AcceptClock;
 use cairn_wire::metadata::entry::Command;
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_api::sites::Report;
 use cairn_compat_suite::Call;
-use cairn_exchange::Report;
 use cairn_fakes::key_states;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::round::{OwedKey, QueueKey};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_api::sites::Report;
 use cairn_compat_suite::Call;
-use cairn_exchange::Report;
 use cairn_tests::sites::iam;
 use serde_json::{Value, json};
 

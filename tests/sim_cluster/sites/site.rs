@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use cairn_api::sites::{Report, State};
 use cairn_compat_suite::Call;
-use cairn_exchange::{Report, State};
 use cairn_tests::simulated::transport::{Answer, Received, Transport};
 use cairn_tests::sites::SiteClient;
 use serde::de::DeserializeOwned;

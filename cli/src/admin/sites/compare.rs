@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use cairn_exchange::{Comparison, DataFault, Difference, Report};
+use cairn_api::sites::{Comparison, DataFault, Difference, RepairRequest, Report};
 use serde_json::json;
 
 use super::of_bucket;
 use crate::admin::Client;
 use crate::admin::replication::printable;
 use crate::admin::usage::{self, encoded};
+use crate::args::{WaitArgs, Waiting};
 use crate::{Fatal, console};
 
 /// How often the end of a repair is looked for.
@@ -33,7 +34,7 @@ pub(super) fn run(
     client: &Client,
     mut buckets: Vec<String>,
     with: Option<String>,
-    repairs: bool,
+    repair: Option<WaitArgs>,
 ) -> Result<(), Fatal> {
     let sites: Vec<String> = match with {
         Some(site) => vec![site],
@@ -47,8 +48,13 @@ pub(super) fn run(
     if sites.is_empty() {
         return Err(Fatal::new("compare", "there is no other site"));
     }
-    if repairs {
-        repair(client, &sites, &buckets)?;
+    if let Some(waiting) = repair {
+        let report = order_repair(client, &sites, &buckets)?;
+        if !waiting.waits(Waiting::Wait) {
+            console::report(&report, |_| {});
+            return Ok(());
+        }
+        await_repair(client)?;
         await_healing(client)?;
     }
     if buckets.is_empty() {
@@ -94,16 +100,25 @@ pub(super) fn run(
     Err(Fatal::new("compare", why))
 }
 
-/// Orders a repair with each site, and waits for their ends.
-fn repair(client: &Client, sites: &[String], buckets: &[String]) -> Result<(), Fatal> {
+/// Orders a repair with each site.
+fn order_repair(client: &Client, sites: &[String], buckets: &[String]) -> Result<Report, Fatal> {
+    let (buckets, mut report) = (buckets.to_vec(), Report::default());
+    let request = RepairRequest { buckets };
     for site in sites {
         let path = format!("/v1/sites/{}/repair", encoded(site));
-        client.submit::<Report>("POST", &path, &json!({ "buckets": buckets }))?;
+        report = client.submit("POST", &path, &request)?;
     }
     console::notice("The sites read all rows of each other. They go on if this command ends.");
+    Ok(report)
+}
+
+fn await_repair(client: &Client) -> Result<(), Fatal> {
     let mut failed_looks = 0;
     loop {
-        let mut peers = client.fetch::<Report>("/v1/sites")?.peers;
+        let report: Report = client.fetch("/v1/sites")?;
+        let progress = super::progress(&report);
+        let mut peers = report.peers;
+        console::status("");
         peers.retain(|peer| peer.repairing);
         if peers.is_empty() {
             return Ok(());
@@ -124,6 +139,7 @@ fn repair(client: &Client, sites: &[String], buckets: &[String]) -> Result<(), F
             );
             return Err(Fatal::new("repair", why));
         }
+        console::status(progress);
         std::thread::sleep(LOOK_EVERY);
     }
 }
@@ -162,9 +178,24 @@ fn result_of(one: &Difference) -> &'static str {
     }
 }
 
+/// Prints a result for a whole bucket, or for one version.
+fn print_row(bucket: &str, site: &str, result: &str, version: Option<&Difference>) {
+    let row = json!({
+        "bucket": bucket, "site": site, "result": result,
+        "key": version.map(|one| &one.key), "version_id": version.map(|one| &one.version_id),
+    });
+    console::report(&row, |_| {
+        let rest = version.map(|one| format!("\t{}\t{}", printable(&one.key), one.version_id));
+        console::line(format_args!(
+            "{bucket}\t{site}\t{result}{}",
+            rest.unwrap_or_default()
+        ));
+    });
+}
+
 /// Lists the differences of a bucket.
 fn compare_one(client: &Client, bucket: &str, site: &str) -> Result<Finding, Fatal> {
-    let show = |result: &str| console::line(format_args!("{bucket}\t{site}\t{result}"));
+    let show = |result: &str| print_row(bucket, site, result, None);
     let path = of_bucket(bucket, &format!("differences/{}", encoded(site)));
     let mut page: Comparison = client.fetch(&path)?;
     if page.local {
@@ -189,8 +220,7 @@ fn compare_one(client: &Client, bucket: &str, site: &str) -> Result<Finding, Fat
         for one in &page.differences {
             is_owed |= one.fault == Some(DataFault::Owed);
             is_unreadable |= one.fault == Some(DataFault::Unreadable);
-            let key = printable(&one.key);
-            show(&format!("{}\t{key}\t{}", result_of(one), one.version_id));
+            print_row(bucket, site, result_of(one), Some(one));
         }
         let Some(next) = &page.next else { break };
         page = client.fetch(&format!("{path}?after={}", encoded(next)))?;

@@ -2,42 +2,30 @@
 
 use std::io::Read as _;
 
-use cairn_exchange::{JoinCheck, JoinKind, Report, SiteDeparture, State};
-use serde_json::{Map, Value, json};
+use cairn_api::sites::{JoinCheck, JoinKind, Joining, LeaveRequest, Report, SiteDeparture, State};
 
 use super::{Client, printable};
-use crate::args::SiteJoinArgs;
+use crate::args::{SiteJoinArgs, Waiting};
 use crate::{Fatal, console};
 
 /// A token is much shorter than this.
 const TOKEN_LEN_MAX: u64 = 16 << 10;
 
 pub(super) fn join(client: &Client, args: SiteJoinArgs) -> Result<(), Fatal> {
-    let mut request = Map::new();
-    request.insert(
-        "token".to_owned(),
-        args.token.map_or_else(token_from_input, Ok)?.into(),
-    );
-    request.insert("name".to_owned(), args.name.into());
-    request.insert("addresses".to_owned(), args.addresses.into());
-    // Older servers refuse fields that they do not know.
-    if !args.local.is_empty() {
-        request.insert("local".to_owned(), args.local.into());
-    }
-    if args.allow_access {
-        request.insert("allow_access".to_owned(), true.into());
-    }
-    if args.drop_forgotten {
-        request.insert("drop_forgotten".to_owned(), true.into());
-    }
-    if args.renumber {
-        request.insert("renumber".to_owned(), true.into());
-    }
+    let request = Joining {
+        token: args.token.map_or_else(token_from_input, Ok)?,
+        name: args.name,
+        addresses: args.addresses,
+        local: args.local,
+        allow_access: args.allow_access,
+        drop_forgotten: args.drop_forgotten,
+        renumber: args.renumber,
+        after: None,
+    };
     if args.dry_run {
         return dry_run(client, request);
     }
-    let request = Value::Object(request);
-    let report: Report = client.submit("POST", "/v1/site/join", &request)?;
+    let mut report: Report = client.submit("POST", "/v1/site/join", &request)?;
     console::notice(if report.state == State::Uniting {
         "This store has joined, and goes on serving the buckets that only it has. Use them at other sites when `cairn site list` here shows it as ready, with a lag of 0."
     } else {
@@ -46,19 +34,44 @@ pub(super) fn join(client: &Client, args: SiteJoinArgs) -> Result<(), Fatal> {
     for warning in &report.join_warnings {
         console::notice(printable(warning));
     }
+    if args.waiting.waits(Waiting::NoWait) {
+        report = Report {
+            join_warnings: report.join_warnings,
+            ..await_readiness(client)?
+        };
+    }
+    console::report(&report, |_| {});
     Ok(())
 }
 
-fn dry_run(client: &Client, mut request: Map<String, Value>) -> Result<(), Fatal> {
+fn await_readiness(client: &Client) -> Result<Report, Fatal> {
+    let report = super::wait_while(client, |report| match report.state {
+        State::Joining | State::Uniting | State::CatchingUp => true,
+        State::Ready => report.unready.is_some(),
+        State::Alone | State::Removed => false,
+    })?;
+    if report.state != State::Ready {
+        return Err(Fatal::new(
+            "join",
+            "this site was removed or has left before it was ready",
+        ));
+    }
+    console::notice("This site is ready.");
+    Ok(report)
+}
+
+fn dry_run(client: &Client, mut request: Joining) -> Result<(), Fatal> {
     loop {
-        let check: JoinCheck = client.submit("POST", "/v1/site/join-check", &json!(request))?;
-        for row in &check.dropped {
-            console::line(format_args!("drop\t{}", printable(row)));
-        }
-        let Some(next) = check.next else {
+        let check: JoinCheck = client.submit("POST", "/v1/site/join-check", &request)?;
+        console::report(&check, |check| {
+            for row in &check.dropped {
+                console::line(format_args!("drop\t{}", printable(row)));
+            }
+        });
+        if check.next.is_none() {
             return show_check(check);
-        };
-        request.insert("after".to_owned(), next.into());
+        }
+        request.after = check.next;
     }
 }
 
@@ -105,7 +118,8 @@ fn token_from_input() -> Result<String, Fatal> {
 pub(super) fn leave(client: &Client, force: bool) -> Result<(), Fatal> {
     let before: Report = client.fetch("/v1/sites")?;
     let departure: SiteDeparture =
-        client.submit("POST", "/v1/site/leave", &json!({ "force": force }))?;
+        client.submit("POST", "/v1/site/leave", &LeaveRequest { force })?;
+    console::report(&departure, |_| {});
     console::notice(
         "This cluster is an ordinary store again. It keeps its buckets, and all access keys go on working here.",
     );

@@ -1,6 +1,6 @@
 //! What this site lacks of the others.
 
-use cairn_exchange::{IncompleteBucket, MissingChanges, OwedReason, PeerReport, Report};
+use cairn_api::sites::{IncompleteBucket, MissingChanges, OwedReason, PeerReport, Report};
 
 use super::printable;
 use crate::console;
@@ -178,7 +178,7 @@ pub(super) fn show_parted(before: &Report, remaining: &[PeerReport]) {
 
 #[cfg(test)]
 mod tests {
-    use cairn_exchange::OwedChange;
+    use cairn_api::sites::OwedChange;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! What `cairn site` says about chunks that a site cannot read.
 
-use cairn_exchange::{PeerReport, Report};
+use cairn_api::sites::{PeerReport, Report};
 
 use crate::admin::replication::printable;
 use crate::console;

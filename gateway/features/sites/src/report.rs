@@ -1,172 +1,16 @@
 //! What operators see of the sites. Any gateway can tell it, also while all lines are down.
 
+use cairn_api::sites::{Bandwidth, LostChanges, PeerReport, Report, ShadowedBucket, SiteName};
 use cairn_boxed::boxed;
 use cairn_objects::Timestamp;
 use cairn_wire::metadata::{QueuesAnswer, SharedMember, SiteBacklog};
 use cairn_wire::sites::RepairOrder;
-use serde::{Deserialize, Serialize};
 
+use crate::bandwidth::StoredBandwidth;
 use crate::lacks::{self, OwedList};
 use crate::line::LineState;
 use crate::members::{self, SiteMembers};
-use crate::{
-    Bandwidth, Exchange, LocalBucket, MergeRestriction, MissingChanges, NewBuckets, SiteError,
-    documents, orders, restrictions, tuning,
-};
-
-/// The sites as one of them sees them.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Report {
-    /// Whether this cluster is a site, and accepts writes.
-    pub state: State,
-    /// Why `/health/ready` fails at this gateway, although it answers requests.
-    #[serde(default)]
-    pub unready: Option<String>,
-    /// Why the state or the options of this cluster keep it from replicating, with the remedy.
-    #[serde(default)]
-    pub cut_off: Option<String>,
-    /// The removed sites whose owed versions have never arrived.
-    #[serde(default)]
-    pub lost: Vec<LostChanges>,
-    /// This site.
-    pub site: Option<SiteName>,
-    /// The other sites.
-    pub peers: Vec<PeerReport>,
-    /// The deletions that this site remembers for the others.
-    pub tombstones: u64,
-    /// The open conflicts in buckets whose owners decide them.
-    pub undecided_conflicts: u64,
-    /// The chunks that this site cannot read, if it can tell that now.
-    #[serde(default)]
-    pub unreadable_chunks: Option<u64>,
-    /// Buckets of other sites that clients cannot reach here, because a local bucket or one of another owner has their name.
-    pub shadowed_buckets: Vec<ShadowedBucket>,
-    /// What merges at this site have made stricter in the last week, and claim mappings in conflict, oldest first.
-    #[serde(default)]
-    pub restrictions: Vec<MergeRestriction>,
-    /// The limits for what this site receives.
-    pub bandwidth: Bandwidth,
-    /// What the new buckets of this site are like.
-    #[serde(default)]
-    pub new_buckets: Option<NewBuckets>,
-    /// The first local buckets of all sites.
-    #[serde(default)]
-    pub local_buckets: Vec<LocalBucket>,
-    /// The buckets of this site whose sharing is unfinished. What the other sites lack is unknown meanwhile.
-    #[serde(default)]
-    pub sharing_buckets: Vec<String>,
-    /// What the operator must know about a join. Only its response has this field.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub join_warnings: Vec<String>,
-}
-
-/// The owed versions of a site that was removed.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LostChanges {
-    /// The name that the site had.
-    pub site: String,
-    /// Its buckets with owed versions.
-    pub buckets: Vec<crate::IncompleteBucket>,
-}
-
-/// The state of a cluster among the sites.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum State {
-    /// The cluster is no site.
-    #[default]
-    Alone,
-    /// The site does not have everything of the others yet, and answers no clients.
-    Joining,
-    /// The site has joined with data. It serves its own buckets, and the sites do not have everything of each other yet.
-    Uniting,
-    /// The site was restored from a backup, and accepts no writes until it has heard from all others.
-    CatchingUp,
-    /// The site accepts writes.
-    Ready,
-    /// Another site has removed this one. It accepts no writes.
-    Removed,
-}
-
-/// A site.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct SiteName {
-    /// Its name.
-    pub name: String,
-    /// Its ID, which no other site has had.
-    pub id: String,
-    /// The addresses of its gateways.
-    pub addresses: Vec<String>,
-}
-
-/// Another site.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct PeerReport {
-    /// Which one it is.
-    #[serde(flatten)]
-    pub site: SiteName,
-    /// The changes of this site that it has not reported to have. This and the next two are `None` while it has to compare
-    /// all rows.
-    pub pending_changes: Option<u64>,
-    /// The bytes that these changes have written.
-    pub pending_bytes: Option<u64>,
-    /// The age of the oldest of them, or 0.
-    pub lag_seconds: Option<u64>,
-    /// When its last batch has arrived.
-    pub last_contact: Option<String>,
-    /// Whether that is longer ago than on a working line, or a call has failed since.
-    #[serde(default)]
-    pub is_silent: bool,
-    /// How far its clock was ahead of that of this site then.
-    pub clock_offset_ms: Option<i64>,
-    /// The bytes of batches and chunks that have arrived from it.
-    pub received_bytes: u64,
-    /// Its versions that are being transferred.
-    pub waiting_versions: u64,
-    /// Their length.
-    pub waiting_bytes: u64,
-    /// What this site lacks of it. Older releases do not tell that.
-    #[serde(default)]
-    pub missing: Option<MissingChanges>,
-    /// The deleted and overwritten versions that this site keeps until the peer has fetched them.
-    #[serde(default)]
-    pub held_versions: u64,
-    /// Their length.
-    #[serde(default)]
-    pub held_bytes: u64,
-    /// Why its changes, or one of them, do not arrive.
-    pub problem: Option<String>,
-    /// The site through which it is reached, if neither it nor this one has an address.
-    #[serde(default)]
-    pub relay: Option<String>,
-    /// The options in which its gateways differ from those of this site.
-    #[serde(default)]
-    pub different_options: Vec<String>,
-    /// The buckets that differed at the last comparison of the sums, apart from changes on their way.
-    #[serde(default)]
-    pub different_buckets: u64,
-    /// Whether accounts, their records or access keys differ, apart from changes on their way.
-    #[serde(default)]
-    pub accounts_differ: bool,
-    /// The chunks that it could not read at the last contact, unless its release does not tell that.
-    #[serde(default)]
-    pub unreadable_chunks: Option<u64>,
-    /// The unreadable chunks of this site that were replaced by its copies.
-    #[serde(default)]
-    pub healed_chunks: u64,
-    /// Whether a repair that this site has ordered is unfinished.
-    #[serde(default)]
-    pub repairing: bool,
-}
-
-/// A bucket whose name another one has.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ShadowedBucket {
-    /// The name.
-    pub name: String,
-    /// The account that owns it.
-    pub owner: String,
-}
+use crate::{Exchange, SiteError, documents, orders, restrictions, tuning};
 
 fn name_of(row: &SharedMember) -> SiteName {
     SiteName {
@@ -279,7 +123,8 @@ impl Exchange {
     #[boxed]
     pub async fn report(&self) -> Result<Report, SiteError> {
         let service = &self.service;
-        let bandwidth = documents::read(service, documents::BANDWIDTH).await?;
+        let stored: StoredBandwidth = documents::read(service, documents::BANDWIDTH).await?;
+        let bandwidth = Bandwidth::from(stored);
         let members = self.read_members().await?;
         let standing = self.standing().await?;
         let Some(members) = members else {

@@ -1,5 +1,6 @@
 //! Tells operators what merges have made stricter, and what to do about it.
 
+use cairn_api::sites::MergeRestriction;
 use cairn_identity::iam::Directory;
 use cairn_identity::iam::documents::ProviderDocument;
 use cairn_identity::users::ROOT;
@@ -7,23 +8,9 @@ use cairn_objects::Timestamp;
 use cairn_objects::settings::Kind;
 use cairn_sites::settings::SHARED_REPLICATION;
 use cairn_wire::metadata::{RestrictionKind, SiteRestriction};
-use serde::{Deserialize, Serialize};
 
 /// How long a restriction is reported: a week.
 const REPORTED_MS: u64 = 7 * 24 * 3_600_000;
-
-/// Something that a merge at this site has made stricter than a client had left it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct MergeRestriction {
-    /// When it happened.
-    pub time: String,
-    /// The account.
-    pub account: String,
-    /// The bucket, user, group, role, policy or provider. It is empty if the account itself is meant.
-    pub name: String,
-    /// What has happened, and what an operator can do.
-    pub message: String,
-}
 
 /// Describes the restrictions that are recent enough.
 pub(crate) fn recent(rows: &[SiteRestriction], now_ms: u64) -> Vec<MergeRestriction> {

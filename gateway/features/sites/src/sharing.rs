@@ -1,5 +1,6 @@
 //! Which buckets a site shares, and what its new buckets are like.
 
+use cairn_api::sites::{DefaultsChange, LocalBucket, NewBuckets, NewSite, ShareRequest};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
@@ -8,46 +9,9 @@ use cairn_model::{limits, typed};
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Bucket, BucketDefaults, ChangeSites, GetBucket, Refusal};
-use serde::{Deserialize, Serialize};
 
 use crate::members::SiteMembers;
-use crate::{Exchange, NewSite, SiteError};
-
-/// What the buckets are like that clients create at this site.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NewBuckets {
-    /// Whether they have versioning.
-    pub versioning: bool,
-    /// Whether they stay at this site.
-    pub local: bool,
-}
-
-/// A change of [`NewBuckets`]. What it leaves out stays as it is.
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct DefaultsChange {
-    /// As in [`NewBuckets`].
-    pub versioning: Option<bool>,
-    /// As in [`NewBuckets`].
-    pub local: Option<bool>,
-}
-
-/// Asks to share a local bucket.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShareRequest {
-    /// Its name.
-    pub bucket: String,
-}
-
-/// A bucket that stays at its site.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LocalBucket {
-    /// Its name.
-    pub name: String,
-    /// The name of the site.
-    pub site: String,
-}
+use crate::{Exchange, SiteError};
 
 impl SiteMembers {
     pub(crate) fn defaults(&self) -> BucketDefaults {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_api::sites::State;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::S3Error;
@@ -11,7 +12,7 @@ use cairn_world::lock;
 
 use crate::absence::{Comeback, Moment, Obstacle, STANDSTILL_MS};
 use crate::line::LineState;
-use crate::{Exchange, State, documents, members, tuning};
+use crate::{Exchange, documents, members, tuning};
 
 /// How often a site looks at its lines just after its return, so that a restart does not cost seconds.
 const LOOK_SOON: Duration = Duration::from_millis(250);

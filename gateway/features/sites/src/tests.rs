@@ -7,6 +7,7 @@ mod rounds;
 mod sessions;
 mod status;
 
+use cairn_api::sites::{Bandwidth, LeaveRequest, RepairRequest, State};
 use cairn_fakes::DiskFault;
 use cairn_fakes::keyspace::site::ProgressKey;
 use cairn_wire::sites::Relay;
@@ -16,7 +17,6 @@ use serde_json::json;
 use crate::error::ExchangeFault;
 use crate::fixture::{NetworkState, TestSite, TwoSites, long_body, pass};
 use crate::members::address_of;
-use crate::{Bandwidth, LeaveRequest, RepairRequest, State};
 
 #[tokio::test(start_paused = true)]
 async fn a_site_joins_only_when_it_has_all_chunks() {

@@ -1,4 +1,5 @@
 use bytes::Bytes;
+use cairn_api::sites::{Bandwidth, Comparison, DataFault, DefaultsChange};
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::compression;
 use cairn_fakes::keyspace::chunk::ChunkKey;
@@ -11,7 +12,6 @@ use cairn_wire::metadata::{Chunk, MarkSuspect};
 
 use super::id_of;
 use crate::fixture::{NetworkState, TestSite, TwoSites, long_body, pass};
-use crate::{Bandwidth, Comparison, DataFault, DefaultsChange};
 
 /// Removes all shards of a site, which does not notice it.
 fn lose_shards(site: &TestSite) {

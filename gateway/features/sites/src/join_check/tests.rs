@@ -72,7 +72,10 @@ fn equal_names_refuse_a_join_whatever_it_accepts() {
         allow_access: true,
         ..Joining::default()
     };
-    let check = JoinCheck::of_stores(with_user("Backup"), &with_user("backup")).judged(&joining);
+    let check = judged(
+        of_stores(with_user("Backup"), &with_user("backup")),
+        &joining,
+    );
     assert_eq!(check.collisions.len(), 3);
     assert!(check.refusal.unwrap().contains("photos"));
 }
@@ -88,7 +91,7 @@ fn only_a_closed_account_without_buckets_is_given_up() {
         .account("closed", "")
         .account("owner", "")
         .bucket("photos", "owner", None);
-    let check = JoinCheck::of_stores(here, &there);
+    let check = of_stores(here, &there);
     assert_eq!(check.given_up, ["closed"]);
     assert_eq!(check.collisions.len(), 2);
     assert!(check.new_access[0].contains("removed namesake"));
@@ -106,10 +109,7 @@ fn kms_keys_with_one_id_collide_if_a_state_would_spread() {
             kms_keys: [("key".to_owned(), state)].into(),
             ..store()
         });
-        assert_eq!(
-            JoinCheck::of_stores(here, &there).collisions.len(),
-            collisions
-        );
+        assert_eq!(of_stores(here, &there).collisions.len(), collisions);
     }
 }
 
@@ -140,8 +140,8 @@ fn access_to_the_other_store_is_found_in_both_directions() {
         let users = store().user("backup", policies);
         let buckets = store().bucket("photos", owner, principal);
         for check in [
-            JoinCheck::of_stores(users.clone(), &buckets),
-            JoinCheck::of_stores(buckets.clone(), &users),
+            of_stores(users.clone(), &buckets),
+            of_stores(buckets.clone(), &users),
         ] {
             assert_eq!(
                 check.new_access.len(),
@@ -149,7 +149,7 @@ fn access_to_the_other_store_is_found_in_both_directions() {
                 "{policies} {owner} {principal:?}"
             );
             assert_eq!(
-                check.judged(&Joining::default()).refusal.is_some(),
+                judged(check, &Joining::default()).refusal.is_some(),
                 cases > 0
             );
         }
@@ -175,7 +175,7 @@ fn access_through_a_denial_an_administrator_or_a_replication_rule_is_found() {
         name: "admin".into(),
         value: "true".into(),
     }];
-    assert_eq!(JoinCheck::of_stores(here, &there).new_access.len(), 3);
+    assert_eq!(of_stores(here, &there).new_access.len(), 3);
 }
 
 #[test]
@@ -189,9 +189,7 @@ fn an_account_gets_a_new_number_only_on_request_and_when_no_policy_has_the_old_o
             renumber,
             ..Joining::default()
         };
-        JoinCheck::of_stores(here.clone(), &there)
-            .judged(&joining)
-            .refusal
+        judged(of_stores(here.clone(), &there), &joining).refusal
     };
     assert!(refusal(&here, false).unwrap().contains("--renumber"));
     assert_eq!(refusal(&here, true), None);
@@ -229,7 +227,7 @@ fn a_bucket_whose_objects_can_have_grants_may_give_access() {
         let bucket = here.buckets.get_mut("photos").unwrap();
         bucket.ownership = ownership.into();
         name_grantees(bucket, default);
-        let check = JoinCheck::of_stores(here, &store().account("shop", "key"));
+        let check = of_stores(here, &store().account("shop", "key"));
         assert_eq!(check.new_access.len(), cases);
     }
 }
@@ -245,11 +243,10 @@ fn a_former_member_has_names_in_common_and_loses_only_what_the_others_have_revok
         Bytes::from(cairn_sites::Vector::from_iter([stamp]).to_bytes())
     };
     let common = || store().bucket("photos", ROOT, None).account("shop", "key");
-    let check =
-        |here, there: &StoreContents| JoinCheck::of_former_member(here, there, &stamp(10)).unwrap();
+    let check = |here, there: &StoreContents| of_former_member(here, there, &stamp(10)).unwrap();
     let (same, former) = check(common(), &common());
     assert_eq!(same.merged_buckets, ["photos"]);
-    assert_eq!(same.judged(&Joining::default()).refusal, None);
+    assert_eq!(judged(same, &Joining::default()).refusal, None);
     assert!(former.own_buckets.is_empty() && former.united_buckets == 1);
 
     let mut here = common();
@@ -318,10 +315,10 @@ fn a_mapping_that_a_join_would_change_or_end_is_a_collision() {
         (Some("a-"), None, 0, 1),
     ] {
         let (here, there) = (store().provider(here), store().provider(there));
-        let check = JoinCheck::of_stores(here.clone(), &there);
+        let check = of_stores(here.clone(), &there);
         let found = (check.collisions.len(), check.new_access.len());
         assert_eq!(found, (collisions, cases), "{check:?}");
-        let (again, _) = JoinCheck::of_former_member(here, &there, &Bytes::new()).unwrap();
+        let (again, _) = of_former_member(here, &there, &Bytes::new()).unwrap();
         assert_eq!(again.new_access.len(), cases, "{again:?}");
     }
 }
@@ -336,7 +333,7 @@ fn a_common_mapping_opens_a_store_to_the_policies_that_claims_can_name_at_the_ot
     let there = mapped()
         .broad_policy("s3-common")
         .bucket("photos", ROOT, None);
-    let found = JoinCheck::of_stores(here, &there).new_access;
+    let found = of_stores(here, &there).new_access;
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(found[0].contains(ISSUER) && found[0].contains("s3-dev"));
 }
@@ -372,7 +369,7 @@ fn keys_that_act_for_somebody_else_are_found() {
         ),
     ] {
         key["name"] = "key".into();
-        let found = JoinCheck::of_stores(store().record(1, &key), &there).new_access;
+        let found = of_stores(store().record(1, &key), &there).new_access;
         assert_eq!(found.len(), cases, "{key} {found:?}");
     }
 }
@@ -384,7 +381,7 @@ fn an_ldap_entry_collides_only_if_its_policies_differ() {
         let mapping = json!({ "id": "LDAP1", "name": "group:cn=dev", "policies": policies });
         store().record(2, &mapping)
     };
-    let collisions = |here, there| JoinCheck::of_stores(here, &there).collisions.len();
+    let collisions = |here, there| of_stores(here, &there).collisions.len();
     assert_eq!(collisions(with(&[]), with(&[])), 0);
     assert_eq!(collisions(with(&["a", "b"]), with(&["b", "a"])), 0);
     assert_eq!(collisions(with(&[]), with(&["a"])), 1);
@@ -397,7 +394,7 @@ fn a_former_member_does_not_bring_back_an_earlier_sign_in_unnoticed() {
         store().record(1, &key)
     };
     for (own_ms, cases) in [(1, 1), (2, 0), (3, 0)] {
-        let (check, _) = JoinCheck::of_former_member(key(own_ms), &key(2), &Bytes::new()).unwrap();
+        let (check, _) = of_former_member(key(own_ms), &key(2), &Bytes::new()).unwrap();
         assert_eq!(check.new_access.len(), cases);
     }
 }
@@ -425,7 +422,7 @@ fn a_former_member_does_not_drop_a_denial_unnoticed() {
         (with(&[], &[]), with(&["G"], &[]), 1),
         (with(&["G"], &["ALLOW"]), with(&["G"], &[]), 0),
     ] {
-        let (check, _) = JoinCheck::of_former_member(here, &there, &Bytes::new()).unwrap();
+        let (check, _) = of_former_member(here, &there, &Bytes::new()).unwrap();
         assert_eq!(check.new_access.len(), cases, "{check:?}");
     }
 }

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use cairn_api::sites::NewSite;
 use cairn_fakes::keyspace::site::ProgressKey;
 use cairn_identity::iam::documents::{GroupDocument, UserDocument};
 use cairn_identity::iam::{Account, Directory, IamError, Kept as _, Request, Target};
 use cairn_wire::sites::{Inspect, Join};
 
 use crate::fixture::{NetworkState, TestSite, TwoSites, long_body, pass};
-use crate::{NewSite, membership, token};
+use crate::{membership, token};
 
 const ADMINISTRATOR: &str = "arn:aws:iam::aws:policy/CairnAdministrator";
 

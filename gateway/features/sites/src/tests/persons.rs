@@ -1,9 +1,9 @@
 //! What joins and merges mean for the persons of an identity provider.
 
+use cairn_api::sites::{Joining, NewSite};
 use cairn_identity::person::{ClaimMapping, Person};
 
 use crate::fixture::{NetworkState, TestSite, TwoSites, pass};
-use crate::{Joining, NewSite};
 
 const ISSUER: &str = "https://id.example.com";
 

@@ -1,6 +1,7 @@
 //! What does not wait for a round, what is owed, and what is left when a round cannot end.
 
 use bytes::Bytes;
+use cairn_api::sites::{Bandwidth, Joining, NewSite, State};
 use cairn_fakes::keyspace::bucket::BucketSettingKey;
 use cairn_fakes::keyspace::cluster::{ClusterKey, CountersKey};
 use cairn_fakes::keyspace::round::{HoldsKey, InboxKey, KeptKey, OwedKey, QueueKey, QueuedKey};
@@ -14,7 +15,6 @@ use cairn_wire::metadata::{
 };
 
 use crate::fixture::{NetworkState, TestSite, TwoSites, pass};
-use crate::{Bandwidth, Joining, NewSite, State};
 
 const POLICY: u8 = 5;
 const USER: u8 = 1;

@@ -1,9 +1,9 @@
 //! What a join means to the temporary credentials of root.
 
+use cairn_api::sites::{Joining, NewSite};
 use cairn_identity::sts::Credentials;
 
 use crate::fixture::{TestSite, TwoSites, pass};
-use crate::{Joining, NewSite};
 
 async fn session(site: &TestSite) -> Credentials {
     let root = site.gateway.root().await;

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use cairn_api::sites::{Bandwidth, Joining, LeaveRequest, NewSite, State};
 use cairn_telemetry::Registry;
 use tokio::task::JoinSet;
 
+use crate::Exchange;
 use crate::fixture::{FakeNetwork, NetworkState, TestSite, TwoSites, long_body, pass};
-use crate::{Bandwidth, Exchange, Joining, LeaveRequest, NewSite, State};
 
 /// The gateway of a site after a restart.
 struct Restarted {

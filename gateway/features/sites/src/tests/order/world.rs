@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cairn_api::sites::{Bandwidth, Joining, NewSite};
 use cairn_fakes::keyspace::change::ChangeKey;
 use cairn_fakes::keyspace::round::{
     HoldsKey, InboxKey, KeptKey, OwedKey, QueueKey, QueuedKey, QueuedNameKey,
@@ -20,7 +21,6 @@ use super::lines::LineConditions;
 use super::observer::{BUCKETS, Observer, PLAIN, VERSIONED};
 use super::site::{Site, new_cluster};
 use super::writer::Writer;
-use crate::{Bandwidth, Joining, NewSite};
 
 /// The steps in which the clocks advance.
 const TICK: Duration = Duration::from_millis(200);
