@@ -7,14 +7,14 @@
 //! the command line also talks to servers of earlier releases. Only requests refuse unknown fields.
 
 pub mod accounts;
-pub mod bucket_snapshots;
-pub mod caller;
-pub mod catalog;
-pub mod commits;
 pub mod backups;
 pub mod bucket_snapshots;
 pub mod caller;
 pub mod catalog;
+pub mod changes;
+pub mod cluster;
+pub mod codings;
+pub mod commits;
 pub mod compression;
 pub mod error;
 pub mod imports;
@@ -23,6 +23,7 @@ pub mod kms_keys;
 pub mod notifications;
 pub mod providers;
 pub mod receipts;
+pub mod repair;
 pub mod replication;
 pub mod sites;
 pub mod typed;

@@ -4,39 +4,53 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use cairn_requests::json;
+use cairn_api::cluster::{
+    Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, MetadataAudit, Node, Survival,
+    UnusableSpace,
+};
 use cairn_service::cluster::{
     AuditInfo, BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, FaultInfo, Leaving,
-    NodeInfo, ReportInfo, Survival,
+    NodeInfo, ReportInfo, Survival as SurvivalInfo,
 };
 use cairn_wire::metadata::{DiskCondition, Rollback};
 use http::{Request, Response, StatusCode};
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::{admit, repair};
+use super::{admit, repair, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// `GET /v1/cluster`
+#[derive(OpenApi)]
+#[openapi(paths(show))]
+pub(super) struct Description;
+
+/// Shows the nodes, the disks, the fault tolerance and the capacity
+#[utoipa::path(
+    get, path = "/v1/cluster", operation_id = "cluster", tag = "cluster",
+    responses((status = 200, body = ClusterOverview))
+)]
 pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let mut shown = render(&gateway.service.cluster().cluster_info().await?);
-    if let Some(fields) = shown.as_object_mut() {
+    let overview = ClusterOverview {
+        cluster: render(&gateway.service.cluster().cluster_info().await?),
         // The state of the disks must be shown even if that of the backups cannot be read.
-        let backups = gateway.backups.status().await.ok();
-        fields.insert("backups".to_owned(), json!(backups));
-        let site = gateway.exchange.standing().await.unwrap_or_default();
-        fields.insert("site_warning".to_owned(), json!(site.cut_off));
-    }
-    Ok(json::answer(StatusCode::OK, &shown))
+        backups: gateway.backups.status().await.ok(),
+        site_warning: gateway
+            .exchange
+            .standing()
+            .await
+            .unwrap_or_default()
+            .cut_off,
+    };
+    reply(StatusCode::OK, &overview)
 }
 
 /// Creates the response to a request that changes the cluster.
-pub(super) fn answer(cluster: &ClusterInfo) -> Response<Body> {
-    json::answer(StatusCode::OK, &render(cluster))
+pub(super) fn answer(cluster: &ClusterInfo) -> Result<Response<Body>, ApiError> {
+    reply(StatusCode::OK, &render(cluster))
 }
 
 impl From<ClusterError> for ApiError {
@@ -50,145 +64,158 @@ impl From<ClusterError> for ApiError {
     }
 }
 
-fn render(cluster: &ClusterInfo) -> Value {
+fn render(cluster: &ClusterInfo) -> Cluster {
     let coding = cluster.coding;
-    json!({
-        "cluster": hex::encode(&cluster.id),
-        "coding": coding.map(|(data, parity)| format!("{data}+{parity}")),
-        "failure_domain": cluster.failure_domain,
-        "feature_level": cluster.feature_level,
-        "partitions": cluster.partitions,
-        "moving": cluster.moving,
-        "frozen_since": cluster.frozen_since,
-        "restore_unreleased": cluster.is_unreleased,
-        "clock_notice": cluster.clock_notice,
-        "faults": cluster.faults.iter().map(render_fault).collect::<Vec<_>>(),
-        "mark": cluster.audit.as_ref().map(render_audit),
-        "server_build": cluster.server_build.as_ref().map(render_build),
-        "nodes": cluster.nodes.iter().map(render_node).collect::<Vec<_>>(),
-        "disks": cluster.disks.iter().map(render_disk).collect::<Vec<_>>(),
-        "survival": cluster.survival.as_ref().map(render_survival),
-        "repair": cluster.repair.as_ref().map(repair::render),
-        "capacity": cluster.capacity.as_ref().map(render_capacity),
-    })
+    Cluster {
+        cluster: hex::encode(&cluster.id),
+        coding: coding.map(|(data, parity)| format!("{data}+{parity}")),
+        failure_domain: cluster.failure_domain.clone(),
+        feature_level: cluster.feature_level,
+        partitions: cluster.partitions,
+        moving: cluster.moving,
+        frozen_since: cluster.frozen_since,
+        restore_unreleased: cluster.is_unreleased,
+        clock_notice: cluster.clock_notice.clone(),
+        faults: cluster.faults.iter().map(render_fault).collect(),
+        mark: cluster.audit.as_ref().map(render_audit),
+        server_build: cluster.server_build.as_ref().map(render_build),
+        nodes: cluster.nodes.iter().map(render_node).collect(),
+        disks: cluster.disks.iter().map(render_disk).collect(),
+        survival: cluster.survival.as_ref().map(render_survival),
+        repair: cluster.repair.as_ref().map(repair::render),
+        capacity: cluster.capacity.as_ref().map(render_capacity),
+    }
 }
 
-fn render_fault(fault: &FaultInfo) -> Value {
-    json!({
-        "node": format!("{:016x}", fault.node),
-        "address": fault.address,
-        "kind": fault.kind,
-        "part": fault.part,
-        "problem": fault.problem,
-        "remedy": fault.remedy,
-        "warning": fault.warning,
-    })
+fn render_fault(fault: &FaultInfo) -> ClusterFault {
+    ClusterFault {
+        node: format!("{:016x}", fault.node),
+        address: fault.address.clone(),
+        kind: fault.kind.clone(),
+        part: fault.part.clone(),
+        problem: fault.problem.clone(),
+        remedy: fault.remedy.clone(),
+        warning: fault.warning.clone(),
+    }
 }
 
-fn render_capacity(capacity: &CapacityInfo) -> Value {
-    let unusable = capacity.room.unusable.iter().map(|room| {
-        json!({ "reason": room.reason.name(), "bytes": room.bytes, "explanation": room.explanation })
+fn render_capacity(capacity: &CapacityInfo) -> Capacity {
+    let unusable = capacity.room.unusable.iter().map(|room| UnusableSpace {
+        reason: room.reason.name().to_owned(),
+        bytes: room.bytes,
+        explanation: room.explanation.clone(),
     });
-    json!({
-        "disk_bytes": capacity.room.disks,
-        "object_bytes": capacity.room.objects,
-        "free_bytes": capacity.room.free,
-        "estimated": capacity.is_estimate,
-        "unusable": unusable.collect::<Vec<_>>(),
-    })
+    Capacity {
+        disk_bytes: capacity.room.disks,
+        object_bytes: capacity.room.objects,
+        free_bytes: capacity.room.free,
+        estimated: capacity.is_estimate,
+        unusable: unusable.collect(),
+    }
 }
 
-fn render_survival(survival: &Survival) -> Value {
-    json!({
-        "data": survival.data(),
-        "metadata": survival.metadata(),
-        "losses": survival.losses(),
-        "losses_now": survival.losses_now(),
-        "missing": survival.missing,
-        "shares_device": !survival.shared.is_empty(),
-        "advice": survival.codings.advice,
-        "warnings": survival.warnings(),
-    })
+fn render_survival(survival: &SurvivalInfo) -> Survival {
+    Survival {
+        data: survival.data(),
+        metadata: survival.metadata(),
+        losses: survival.losses(),
+        losses_now: survival.losses_now(),
+        missing: survival.missing.clone(),
+        shares_device: !survival.shared.is_empty(),
+        advice: survival.codings.advice.clone(),
+        warnings: survival.warnings(),
+    }
 }
 
-fn render_audit(audit: &AuditInfo) -> Value {
-    json!({
-        "finished_ms": audit.finished_ms,
-        "took_ms": audit.took_ms,
-        "rows": audit.rows,
-        "discrepancies": audit.discrepancies,
-    })
+fn render_audit(audit: &AuditInfo) -> MetadataAudit {
+    MetadataAudit {
+        finished_ms: audit.finished_ms,
+        took_ms: audit.took_ms,
+        rows: audit.rows,
+        discrepancies: audit.discrepancies,
+    }
 }
 
-fn render_node(node: &NodeInfo) -> Value {
-    json!({
-        "id": format!("{:016x}", node.id),
-        "address": node.address,
-        "zone": node.zone,
-        "roles": node.roles,
-        "votes": node.votes,
-        "leads": node.leads,
-        "silent_ms": node.silent_ms,
-        "build": render_build(&node.build),
-    })
+fn render_node(node: &NodeInfo) -> Node {
+    Node {
+        id: format!("{:016x}", node.id),
+        address: node.address.clone(),
+        zone: node.zone.clone(),
+        roles: node.roles.iter().map(ToString::to_string).collect(),
+        votes: node.votes,
+        leads: node.leads,
+        silent_ms: node.silent_ms,
+        build: Some(render_build(&node.build)),
+    }
 }
 
-fn render_build(build: &BuildInfo) -> Value {
-    let state = match build {
+fn render_build(build: &BuildInfo) -> Build {
+    let (state, version, commit) = match build {
         BuildInfo::Reported { version, commit } => {
-            return json!({ "state": "reported", "version": version, "commit": commit });
+            ("reported", Some(version.clone()), commit.clone())
         }
-        BuildInfo::Unreported => "unreported",
-        BuildInfo::Away => "away",
-        BuildInfo::Unknown => "unknown",
+        BuildInfo::Unreported => ("unreported", None, None),
+        BuildInfo::Away => ("away", None, None),
+        BuildInfo::Unknown => ("unknown", None, None),
     };
-    json!({ "state": state, "version": null, "commit": null })
+    let state = state.to_owned();
+    Build {
+        state,
+        version,
+        commit,
+    }
 }
 
-fn render_disk(disk: &DiskInfo) -> Value {
+fn render_disk(disk: &DiskInfo) -> Disk {
     let report = disk.report.as_ref();
-    let text = |field: fn(&ReportInfo) -> &str| report.map(field).filter(|text| !text.is_empty());
-    json!({
-        "id": hex::encode(&disk.id),
-        "node": format!("{:016x}", disk.node),
-        "zone": disk.zone,
-        "kind": disk.kind.name(),
-        "partitions": disk.partitions,
-        "leaving": disk.leaving.map(|leaving| match leaving {
-            Leaving::Moving => "leaving",
-            Leaving::Emptied => "emptied",
-            Leaving::Lost => "lost",
+    let text = |field: fn(&ReportInfo) -> &str| {
+        report
+            .map(field)
+            .filter(|text| !text.is_empty())
+            .map(str::to_owned)
+    };
+    Disk {
+        id: hex::encode(&disk.id),
+        node: format!("{:016x}", disk.node),
+        zone: disk.zone.clone(),
+        kind: Some(disk.kind.name().to_owned()),
+        partitions: disk.partitions,
+        leaving: disk.leaving.map(|leaving| match leaving {
+            Leaving::Moving => "leaving".to_owned(),
+            Leaving::Emptied => "emptied".to_owned(),
+            Leaving::Lost => "lost".to_owned(),
         }),
-        "ready": disk.is_ready,
-        "condition": report.and_then(|report| match report.condition {
-            DiskCondition::Unresponsive => Some("unresponsive"),
-            DiskCondition::Filled => Some("filled"),
-            DiskCondition::LeftOut => Some("left-out"),
+        ready: disk.is_ready,
+        condition: report.and_then(|report| match report.condition {
+            DiskCondition::Unresponsive => Some("unresponsive".to_owned()),
+            DiskCondition::Filled => Some("filled".to_owned()),
+            DiskCondition::LeftOut => Some("left-out".to_owned()),
             DiskCondition::Normal => None,
         }),
-        "rollback": match disk.rollback {
-            Rollback::Stale => Some("stale"),
-            Rollback::Ahead => Some("ahead"),
+        rollback: match disk.rollback {
+            Rollback::Stale => Some("stale".to_owned()),
+            Rollback::Ahead => Some("ahead".to_owned()),
             Rollback::None | Rollback::Rechecked => None,
         },
-        "free": report.map(|report| report.free),
-        "total": report.map(|report| report.total),
-        "usable": report.and_then(|report| report.usable),
-        "used": report.and_then(|report| report.usable.map(|_| report.used)),
-        "directory": text(|report| &report.directory),
-        "detail": text(|report| &report.detail),
-    })
+        free: report.map(|report| report.free),
+        total: report.map(|report| report.total),
+        usable: report.and_then(|report| report.usable),
+        used: report.and_then(|report| report.usable.map(|_| report.used)),
+        directory: text(|report| &report.directory),
+        detail: text(|report| &report.detail),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
     use cairn_wire::metadata as wire;
+    use serde_json::{Value, json};
 
     use super::*;
 
     fn describe(cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Value {
-        render(&ClusterInfo::new(cluster, status))
+        json!(render(&ClusterInfo::new(cluster, status)))
     }
 
     fn cluster() -> wire::ClusterAnswer {

@@ -4,33 +4,27 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
-use cairn_model::{Coding, typed};
+use cairn_api::codings::{Coding, CodingPlan, Codings, NewCoding};
+use cairn_model::typed;
 use cairn_requests::json;
 use cairn_service::cluster::CodingChange;
 use cairn_wire::metadata::{self as wire, DiskKind};
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::admit;
+use super::{admit, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// A new coding. What is absent stays as it is.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct CodingDocument {
-    coding: String,
-    failure_domain: Option<String>,
-    shards_per_domain: Option<std::num::NonZeroU8>,
-    disk_kind: Option<String>,
-    #[serde(default)]
-    allow_no_parity: bool,
-    #[serde(default)]
-    dry_run: bool,
-}
+#[derive(OpenApi)]
+#[openapi(paths(list, set))]
+pub(super) struct Description;
 
-/// `GET /v1/codings`
+/// Lists the erasure-coding schemes, and those that are being phased out
+#[utoipa::path(
+    get, path = "/v1/codings", operation_id = "codings", tag = "cluster",
+    responses((status = 200, body = Codings))
+)]
 pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -49,19 +43,24 @@ pub(crate) async fn list(
             }
         }
     }
-    let document = json!({ "codings": codings, "given_up": given_up });
-    Ok(json::answer(StatusCode::OK, &document))
+    reply(StatusCode::OK, &Codings { codings, given_up })
 }
 
-/// `PUT /v1/codings/{class}`
+/// Changes the erasure-coding scheme of a storage class, and re-encodes its data
+#[utoipa::path(
+    put, path = "/v1/codings/{class}", operation_id = "setCoding", tag = "cluster",
+    params(("class" = String, Path, example = "STANDARD")),
+    request_body(content = NewCoding, example = json!({"coding": "4+2", "dry_run": true})),
+    responses((status = 200, body = CodingPlan))
+)]
 pub(crate) async fn set(
     State(gateway): State<Arc<AdminState>>,
     Path(class): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let document: CodingDocument = json::read(&document, "a coding").map_err(ApiError::invalid)?;
-    let coding = Coding::parse(&document.coding.replace(' ', ""));
+    let document: NewCoding = json::read(&document, "a coding").map_err(ApiError::invalid)?;
+    let coding = cairn_model::Coding::parse(&document.coding.replace(' ', ""));
     let kinds = [DiskKind::Ssd, DiskKind::Hdd, DiskKind::Any];
     let change = CodingChange {
         class,
@@ -79,17 +78,17 @@ pub(crate) async fn set(
     };
     let planned = gateway.service.cluster().change_coding(&change).await?;
     let command = planned.plan.command.unwrap_or_default();
-    let document = json!({
-        "coding": render(&command.storage_class, command.coding, command.rule),
-        "survives": planned.survives,
-        "writes_during_loss": planned.writes_during_loss,
-        "object_bytes": planned.plan.capacity,
-        "free_bytes": planned.plan.free,
-        "recoded_bytes": planned.plan.recoded_bytes,
-        "written_bytes": planned.plan.written_bytes,
-        "dry_run": change.is_dry_run,
-    });
-    Ok(json::answer(StatusCode::OK, &document))
+    let plan = CodingPlan {
+        coding: render(&command.storage_class, command.coding, command.rule),
+        survives: planned.survives,
+        writes_during_loss: planned.writes_during_loss,
+        object_bytes: planned.plan.capacity,
+        free_bytes: planned.plan.free,
+        recoded_bytes: planned.plan.recoded_bytes,
+        written_bytes: planned.plan.written_bytes,
+        dry_run: change.is_dry_run,
+    };
+    reply(StatusCode::OK, &plan)
 }
 
 /// Reads the name of one of some kinds of disks.
@@ -112,13 +111,13 @@ pub(super) fn text(coding: Option<wire::Coding>) -> String {
     format!("{}+{}", coding.data, coding.parity)
 }
 
-fn render(class: &str, coding: Option<wire::Coding>, rule: Option<wire::PoolRule>) -> Value {
+fn render(class: &str, coding: Option<wire::Coding>, rule: Option<wire::PoolRule>) -> Coding {
     let rule = rule.unwrap_or_default();
-    json!({
-        "storage_class": class,
-        "coding": text(coding),
-        "failure_domain": rule.domain,
-        "shards_per_domain": rule.most_shards(),
-        "disk_kind": rule.kind().name(),
-    })
+    Coding {
+        storage_class: class.to_owned(),
+        coding: text(coding),
+        failure_domain: rule.domain.clone(),
+        shards_per_domain: rule.most_shards(),
+        disk_kind: rule.kind().name().to_owned(),
+    }
 }

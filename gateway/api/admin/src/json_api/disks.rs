@@ -4,41 +4,36 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::cluster::{Cluster, DiskDeparture, DiskKindSetting};
 use cairn_model::DiskId;
 use cairn_requests::json;
 use cairn_service::cluster::LeaveDisk;
 use cairn_wire::metadata::DiskKind;
 use http::{Request, Response};
-use serde::Deserialize;
+use utoipa::OpenApi;
 
 use super::{admit, cluster, codings};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// The document that says how a disk leaves.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct LeaveDocument {
-    lost: bool,
-    #[serde(default)]
-    force: bool,
-}
+#[derive(OpenApi)]
+#[openapi(paths(set_kind, leave, stay, remove))]
+pub(super) struct Description;
 
-/// The document that sets the kind of a disk.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct KindDocument {
-    kind: String,
-}
-
-/// `PUT /v1/disks/{id}/kind`
+/// Sets the type of a disk
+#[utoipa::path(
+    put, path = "/v1/disks/{id}/kind", operation_id = "setDiskKind", tag = "cluster",
+    params(("id" = String, Path, example = "01010101010101010101010101010101")),
+    request_body(content = DiskKindSetting, example = json!({"kind": "ssd"})),
+    responses((status = 200, body = Cluster))
+)]
 pub(crate) async fn set_kind(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let document: KindDocument =
+    let document: DiskKindSetting =
         json::read(&document, "the kind of a disk").map_err(ApiError::invalid)?;
     let kind = codings::kind(&document.kind, &[DiskKind::Ssd, DiskKind::Hdd])?;
     let cluster = gateway
@@ -46,10 +41,16 @@ pub(crate) async fn set_kind(
         .cluster()
         .set_disk_kind(parse(&id)?, kind)
         .await?;
-    Ok(cluster::answer(&cluster))
+    cluster::answer(&cluster)
 }
 
-/// `POST /v1/disks/{id}/leave`
+/// Drains a disk, or declares it lost
+#[utoipa::path(
+    post, path = "/v1/disks/{id}/leave", operation_id = "leaveDisk", tag = "cluster",
+    params(("id" = String, Path, example = "01010101010101010101010101010101")),
+    request_body(content = DiskDeparture, example = json!({"lost": false})),
+    responses((status = 200, body = Cluster))
+)]
 pub(crate) async fn leave(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -57,7 +58,7 @@ pub(crate) async fn leave(
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
     let document = json::read(&document, "how it leaves").map_err(ApiError::invalid)?;
-    let LeaveDocument { lost, force } = document;
+    let DiskDeparture { lost, force } = document;
     let leave = LeaveDisk {
         is_lost: lost,
         force,
@@ -67,10 +68,15 @@ pub(crate) async fn leave(
         .cluster()
         .leave_disk(parse(&id)?, leave)
         .await?;
-    Ok(cluster::answer(&cluster))
+    cluster::answer(&cluster)
 }
 
-/// `POST /v1/disks/{id}/stay`
+/// Cancels the drain of a disk
+#[utoipa::path(
+    post, path = "/v1/disks/{id}/stay", operation_id = "keepDisk", tag = "cluster",
+    params(("id" = String, Path, example = "01010101010101010101010101010101")),
+    responses((status = 200, body = Cluster))
+)]
 pub(crate) async fn stay(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -78,10 +84,15 @@ pub(crate) async fn stay(
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let cluster = gateway.service.cluster().keep_disk(parse(&id)?).await?;
-    Ok(cluster::answer(&cluster))
+    cluster::answer(&cluster)
 }
 
-/// `DELETE /v1/disks/{id}`
+/// Removes a drained disk
+#[utoipa::path(
+    delete, path = "/v1/disks/{id}", operation_id = "removeDisk", tag = "cluster",
+    params(("id" = String, Path, example = "01010101010101010101010101010101")),
+    responses((status = 200, body = Cluster))
+)]
 pub(crate) async fn remove(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -89,7 +100,7 @@ pub(crate) async fn remove(
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let cluster = gateway.service.cluster().remove_disk(parse(&id)?).await?;
-    Ok(cluster::answer(&cluster))
+    cluster::answer(&cluster)
 }
 
 fn parse(id: &str) -> Result<DiskId, ApiError> {

@@ -4,16 +4,25 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use cairn_requests::json;
-use cairn_service::lost_objects::{LostContent, LostObject};
+use cairn_api::repair::{LostObject, LostPage};
+use cairn_service::lost_objects::{self, LostContent};
 use http::{Request, Response, StatusCode};
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::admit;
+use super::{admit, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// `GET /v1/lost?after=POSITION`
+#[derive(OpenApi)]
+#[openapi(paths(list))]
+pub(super) struct Description;
+
+/// Lists the objects whose data is lost
+#[utoipa::path(
+    get, path = "/v1/lost", operation_id = "lostObjects", tag = "cluster",
+    params(("after" = Option<String>, Query, description = "The `next` of the previous page.")),
+    responses((status = 200, body = LostPage))
+)]
 pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -22,26 +31,27 @@ pub(crate) async fn list(
     admit(&gateway, request).await?;
     let after = query.get("after").filter(|after| !after.is_empty());
     let page = gateway.service.lost_objects(after).await?;
-    let page = json!({
-        "objects": page.objects.iter().map(render).collect::<Vec<_>>(),
-        "checked": page.checked,
-        "unavailable": page.unavailable,
-        "next": page.next,
-    });
-    Ok(json::answer(StatusCode::OK, &page))
+    let page = LostPage {
+        objects: page.objects.into_iter().map(render).collect(),
+        checked: page.checked,
+        unavailable: page.unavailable,
+        next: page.next,
+    };
+    reply(StatusCode::OK, &page)
 }
 
-fn render(object: &LostObject) -> Value {
-    let (kind, id) = match &object.content {
-        LostContent::Current(version) => ("current", version.to_string()),
-        LostContent::Noncurrent(version) => ("noncurrent", version.to_string()),
-        LostContent::Annotation(version, name) => {
-            return json!({
-                "bucket": object.bucket, "key": object.key, "kind": "annotation", "id": version.to_string(),
-                "annotation": name,
-            });
-        }
-        LostContent::Upload(upload) => ("upload", upload.clone()),
+fn render(object: lost_objects::LostObject) -> LostObject {
+    let (kind, id, annotation) = match object.content {
+        LostContent::Current(version) => ("current", version.to_string(), None),
+        LostContent::Noncurrent(version) => ("noncurrent", version.to_string(), None),
+        LostContent::Annotation(version, name) => ("annotation", version.to_string(), Some(name)),
+        LostContent::Upload(upload) => ("upload", upload, None),
     };
-    json!({ "bucket": object.bucket, "key": object.key, "kind": kind, "id": id })
+    LostObject {
+        bucket: object.bucket,
+        key: object.key,
+        kind: kind.to_owned(),
+        id,
+        annotation,
+    }
 }

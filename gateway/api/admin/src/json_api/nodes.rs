@@ -4,39 +4,48 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::cluster::{Cluster, NodeLoss, StopCheck, StopVerdict};
 use cairn_requests::json;
 use cairn_service::cluster::LoseNode;
-use cairn_wire::metadata::StopVerdict;
+use cairn_wire::metadata as wire;
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
+use utoipa::OpenApi;
 
-use super::{admit, cluster};
+use super::{admit, cluster, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// The document that says how a node is declared lost.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct LoseDocument {
-    #[serde(default)]
-    force: bool,
-}
+#[derive(OpenApi)]
+#[openapi(paths(lose, remove, check_stop))]
+pub(super) struct Description;
 
-/// `POST /v1/nodes/{id}/lost`
+/// Declares a stopped node and all its disks lost
+///
+/// This needs feature level 21, and cannot be undone. The node has no roles until it is removed with its last disk.
+#[utoipa::path(
+    post, path = "/v1/nodes/{id}/lost", operation_id = "loseNode", tag = "cluster",
+    params(("id" = String, Path, example = "000000000000002a")),
+    request_body(content = NodeLoss, example = json!({"force": false})),
+    responses((status = 200, body = Cluster))
+)]
 pub(crate) async fn lose(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let LoseDocument { force } =
-        json::read(&document, "how it is lost").map_err(ApiError::invalid)?;
+    let NodeLoss { force } = json::read(&document, "how it is lost").map_err(ApiError::invalid)?;
     let control = gateway.service.cluster();
     let cluster = control.lose_node(parse(&id)?, LoseNode { force }).await?;
-    Ok(cluster::answer(&cluster))
+    cluster::answer(&cluster)
 }
 
-/// `DELETE /v1/nodes/{id}`
+/// Removes a node without disks
+#[utoipa::path(
+    delete, path = "/v1/nodes/{id}", operation_id = "removeNode", tag = "cluster",
+    params(("id" = String, Path, example = "000000000000002a")),
+    responses((status = 200, body = Cluster))
+)]
 pub(crate) async fn remove(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -44,10 +53,17 @@ pub(crate) async fn remove(
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let cluster = gateway.service.cluster().remove_node(parse(&id)?).await?;
-    Ok(cluster::answer(&cluster))
+    cluster::answer(&cluster)
 }
 
-/// `GET /v1/nodes/{id}/ok-to-stop`
+/// Says whether the quorum, writes and all readable data survive without a node
+///
+/// The response takes a few seconds, because it waits for new reports of the nodes.
+#[utoipa::path(
+    get, path = "/v1/nodes/{id}/ok-to-stop", operation_id = "checkNodeStop", tag = "cluster",
+    params(("id" = String, Path, description = "The ID of the node, or `self` for the server that responds.", example = "self")),
+    responses((status = 200, body = StopCheck))
+)]
 pub(crate) async fn check_stop(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -60,16 +76,16 @@ pub(crate) async fn check_stop(
     };
     let answer = gateway.service.cluster().check_stop(node).await?;
     let verdict = match answer.verdict() {
-        StopVerdict::Yes => "yes",
-        StopVerdict::NotYet => "not-yet",
-        StopVerdict::No => "no",
+        wire::StopVerdict::Yes => StopVerdict::Yes,
+        wire::StopVerdict::NotYet => StopVerdict::NotYet,
+        wire::StopVerdict::No => StopVerdict::No,
     };
-    let document = serde_json::json!({
-        "node": format!("{node:016x}"),
-        "verdict": verdict,
-        "reasons": answer.reasons,
-    });
-    Ok(json::answer(StatusCode::OK, &document))
+    let check = StopCheck {
+        node: format!("{node:016x}"),
+        verdict,
+        reasons: answer.reasons,
+    };
+    reply(StatusCode::OK, &check)
 }
 
 pub(super) fn parse(id: &str) -> Result<u64, ApiError> {

@@ -1,0 +1,309 @@
+//! The nodes and disks of a store, its load and its clock.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::backups::BackupStatus;
+use crate::repair::Repair;
+
+/// The cluster, with the state of its backups and sites.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ClusterOverview {
+    /// The cluster.
+    #[serde(flatten)]
+    pub cluster: Cluster,
+    /// The complete backups. Null if their status cannot be read.
+    pub backups: Option<BackupStatus>,
+    /// Why the state or the options of the store keep it from replicating with its sites.
+    pub site_warning: Option<String>,
+}
+
+/// The nodes, the disks and the fault tolerance of a store.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Cluster {
+    /// The ID.
+    pub cluster: String,
+    /// The data and parity shards of a chunk, such as `4+2`.
+    pub coding: Option<String>,
+    /// `disk`, `node` or `zone`.
+    pub failure_domain: Option<String>,
+    /// The feature level that all members support.
+    #[serde(default)]
+    pub feature_level: u32,
+    /// The number of partitions.
+    pub partitions: usize,
+    /// The slots that move to another disk.
+    pub moving: usize,
+    /// The generation since which deletion is frozen.
+    pub frozen_since: Option<u32>,
+    /// Whether the store was restored from a complete backup, and waits for its release.
+    #[serde(default)]
+    pub restore_unreleased: bool,
+    /// What waits because of the clock, and the remedy.
+    pub clock_notice: Option<String>,
+    /// The faulty parts that the running processes report, for as long as the cause lasts.
+    #[serde(default)]
+    pub faults: Vec<ClusterFault>,
+    /// The last metadata audit.
+    pub mark: Option<MetadataAudit>,
+    /// The program of a single server, which has no nodes. Null in a cluster.
+    pub server_build: Option<Build>,
+    /// The nodes.
+    pub nodes: Vec<Node>,
+    /// The disks.
+    pub disks: Vec<Disk>,
+    /// What the store survives. Null before the store is founded.
+    pub survival: Option<Survival>,
+    /// Null if the leader runs 0.1.0 or older.
+    pub repair: Option<Repair>,
+    /// Null before the store is founded.
+    pub capacity: Option<Capacity>,
+}
+
+/// A faulty part.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ClusterFault {
+    /// The ID of the process.
+    pub node: String,
+    /// Its address. It is empty for a gateway and for a single server.
+    pub address: String,
+    /// Such as `shard-disk`, `metadata-disk`, `link`, `clock` or `resource`. Later releases may add kinds.
+    pub kind: String,
+    /// The directory, the peer or the resource.
+    pub part: String,
+    /// What was observed.
+    pub problem: String,
+    /// What the operator can do.
+    pub remedy: String,
+    /// All of this in one line that names the machine.
+    pub warning: String,
+}
+
+/// The result of a metadata audit, which the leader runs once a day.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct MetadataAudit {
+    /// When the audit ended, in milliseconds since 1970.
+    pub finished_ms: u64,
+    /// How long it took.
+    pub took_ms: u64,
+    /// The rows that it read.
+    pub rows: u64,
+    /// The references and counters that do not agree.
+    pub discrepancies: u64,
+}
+
+/// A process of a cluster.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Node {
+    /// The ID, in 16 hexadecimal digits.
+    pub id: String,
+    /// Where the other nodes reach this node.
+    pub address: String,
+    /// The zone.
+    pub zone: String,
+    /// `gateway`, `storage` and `metadata`. A lost node has none.
+    pub roles: Vec<String>,
+    /// Whether the node is a voter.
+    pub votes: bool,
+    /// Whether the node is the leader.
+    pub leads: bool,
+    /// The time since its last report.
+    pub silent_ms: Option<u64>,
+    /// Its program. Only gateways of 0.1.0 and older omit this field.
+    pub build: Option<Build>,
+}
+
+/// The program that a process runs.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Build {
+    /// `reported` if there is a version. Otherwise `unreported` if the process runs 0.1.0 or older, `away` if it has been
+    /// unresponsive for 10 seconds, or `unknown` if the responding metadata node runs 0.1.0 or older.
+    pub state: String,
+    /// The version.
+    pub version: Option<String>,
+    /// The commit, if the program knows it.
+    pub commit: Option<String>,
+}
+
+/// A disk with shards.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Disk {
+    /// The ID, in 32 hexadecimal digits.
+    pub id: String,
+    /// The ID of its node.
+    pub node: String,
+    /// The zone.
+    pub zone: String,
+    /// `ssd`, `hdd` or `unknown`. Only gateways of 0.1.0 and older omit this field.
+    pub kind: Option<String>,
+    /// The partitions that have a slot on the disk, or that move one there.
+    pub partitions: usize,
+    /// `leaving` while the disk drains, then `emptied`; or `lost`.
+    pub leaving: Option<String>,
+    /// Whether the disk is in use. Null if its node is unresponsive.
+    pub ready: Option<bool>,
+    /// `unresponsive` if the disk hangs or is slow, `filled` if other files have taken its space, and `left-out` if its
+    /// directory could not be opened.
+    pub condition: Option<String>,
+    /// `stale` while a disk is rechecked after a rollback, and `ahead` if the metadata is older than the disk.
+    pub rollback: Option<String>,
+    /// The free bytes of its file system.
+    pub free: Option<u64>,
+    /// The size of its file system.
+    pub total: Option<u64>,
+    /// The bytes that shards can use. Nodes of 0.1.0 and older do not report them.
+    pub usable: Option<u64>,
+    /// What shards use of these bytes.
+    pub used: Option<u64>,
+    /// The directory on its node.
+    pub directory: Option<String>,
+    /// Why the disk is not ready.
+    pub detail: Option<String>,
+}
+
+/// The fault tolerance of a store.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Survival {
+    /// A sentence such as: 2+2: survives the loss of any 2 of 4 directories.
+    pub data: String,
+    /// The same for the voters of a cluster. Null for a single server.
+    pub metadata: Option<String>,
+    /// The directories, disks, nodes or zones whose loss is survived while none is missing.
+    pub losses: usize,
+    /// The same now. Null if data cannot be read.
+    pub losses_now: Option<usize>,
+    /// The names of the missing directories, disks and nodes.
+    pub missing: Vec<String>,
+    /// Whether several directories are on one device.
+    pub shares_device: bool,
+    /// A better erasure-coding scheme that the disks allow, with its command.
+    pub advice: Option<String>,
+    /// Sentences that say what is missing and what to do.
+    pub warnings: Vec<String>,
+}
+
+/// How much a store can hold.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Capacity {
+    /// The size of all disks.
+    pub disk_bytes: u64,
+    /// The length of the objects that fit, including the stored ones.
+    pub object_bytes: u64,
+    /// The length of the objects that can be added until the first disk is full.
+    pub free_bytes: u64,
+    /// Whether a disk has not reported its usable space.
+    pub estimated: bool,
+    /// The space that shards cannot use.
+    pub unusable: Vec<UnusableSpace>,
+}
+
+/// Space of the disks that shards cannot use.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct UnusableSpace {
+    /// `reserved`, `leaving`, `away`, `too_few_domains`, `large_domain`, `balancing` or `uneven`.
+    pub reason: String,
+    /// The amount.
+    pub bytes: u64,
+    /// The reason in words.
+    pub explanation: String,
+}
+
+/// Drains a disk, or declares it lost.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DiskDeparture {
+    /// Whether the disk is lost. This cannot be undone.
+    pub lost: bool,
+    /// Whether the disk is declared lost although its node reports it as ready.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+}
+
+/// Sets the type of a disk.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DiskKindSetting {
+    /// `ssd` or `hdd`.
+    pub kind: String,
+}
+
+/// Declares a node lost.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NodeLoss {
+    /// Whether that is done although some data cannot be read now.
+    #[serde(default)]
+    pub force: bool,
+}
+
+/// Whether the cluster can do without a node.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct StopCheck {
+    /// The ID of the node.
+    pub node: String,
+    /// The result.
+    pub verdict: StopVerdict,
+    /// Why the node may not be stopped.
+    pub reasons: Vec<String>,
+}
+
+/// Whether a node may be stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum StopVerdict {
+    /// The quorum, writes and all readable data survive without the node.
+    Yes,
+    /// Waiting can change the verdict.
+    NotYet,
+    /// Only an operator can change the verdict.
+    No,
+}
+
+/// The requests of the last hour to one gateway.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Load {
+    /// The name of the gateway.
+    pub gateway: String,
+    /// One sample every 15 seconds, the oldest first.
+    pub samples: Vec<LoadSample>,
+    /// When no shards will be missing any more, at the present rate.
+    #[schema(format = DateTime)]
+    pub repair_ends: Option<String>,
+}
+
+/// The requests since the previous sample.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct LoadSample {
+    /// When the sample was taken.
+    #[schema(format = DateTime)]
+    pub time: String,
+    /// The number of requests.
+    pub requests: u64,
+    /// The requests that failed because of the server.
+    pub errors: u64,
+    /// The object bytes in uploads.
+    pub received: u64,
+    /// The object bytes in responses.
+    pub sent: u64,
+    /// The microseconds within which half of the responses began.
+    pub median_us: Option<u64>,
+    /// The same for 99 % of the responses.
+    pub p99_us: Option<u64>,
+    /// The chunks with missing or suspect shards, counted up to 10,000.
+    pub chunks_owed: Option<u64>,
+}
+
+/// The time of a store.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Clock {
+    /// The time of the state machine.
+    #[schema(format = DateTime)]
+    pub time: String,
+    /// Whether deletions that depend on time are suspended.
+    pub suspended: bool,
+    /// Whether writes are refused, because they could get a wrong date.
+    #[serde(default)]
+    pub refuses_writes: bool,
+    /// What waits because of the clock, and the remedy.
+    pub notice: Option<String>,
+}
