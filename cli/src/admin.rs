@@ -27,20 +27,13 @@ mod targets;
 mod usage;
 mod users;
 
-use serde::Deserialize;
+use cairn_api::cluster::Clock;
 
-use crate::args::{AdminArgs, AdminCommand, ClockCommand, NodeCommand};
+use crate::args::{AdminArgs, AdminCommand, ClockCommand, NodeCommand, Waiting};
 use crate::client::Client;
 use crate::{Fatal, console};
 
 pub(crate) use self::replication::printable;
-
-#[derive(Debug, Deserialize)]
-struct Clock {
-    time: String,
-    suspended: bool,
-    notice: Option<String>,
-}
 
 /// Runs one command.
 pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
@@ -74,17 +67,16 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
             file,
             incremental: true,
         } => backup::update(&client, &file),
-        AdminCommand::Cluster { json: false } => cluster::show(&client),
-        AdminCommand::Cluster { json: true } => cluster::show_json(&client),
+        AdminCommand::Cluster => cluster::show(&client),
         AdminCommand::Repair(args) => repair::run(&client, &args),
         AdminCommand::Lost(args) => lost::run(&client, &args),
         AdminCommand::Disk(command) => cluster::disk(&client, &command),
         AdminCommand::Node(NodeCommand::Maintenance(args)) => repair::maintenance(&client, &args),
-        AdminCommand::Node(NodeCommand::OkToStop { id, wait }) => {
-            stopping::check(&client, id.as_deref(), wait)
+        AdminCommand::Node(NodeCommand::OkToStop { id, waiting }) => {
+            stopping::check(&client, id.as_deref(), waiting.waits(Waiting::NoWait))
         }
-        AdminCommand::Node(NodeCommand::Lost { id, force }) => {
-            cluster::lose_node(&client, &id, force)
+        AdminCommand::Node(NodeCommand::Lost { id, force, waiting }) => {
+            cluster::lose_node(&client, &id, force, waiting)
         }
         AdminCommand::Node(NodeCommand::Remove { id }) => cluster::remove_node(&client, &id),
         AdminCommand::Clock(ClockCommand::Show) => clock(&client, "GET", "/v1/clock"),
@@ -93,16 +85,11 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
 }
 
 fn clock(client: &Client, method: &str, path: &str) -> Result<(), Fatal> {
-    let body = client.call(method, path, Vec::new())?;
-    let Clock {
-        time,
-        suspended,
-        notice,
-    } = serde_json::from_str(&body).map_err(|error| Fatal::new("the answer", error))?;
-    let state = if suspended { "suspended" } else { "runs" };
-    console::line(format_args!("{time}\t{state}"));
-    if let Some(notice) = notice {
-        console::line(format_args!("{notice}"));
-    }
+    let clock: Clock = crate::client::read(&client.call(method, path, Vec::new())?)?;
+    console::report(&clock, |clock| {
+        let state = if clock.suspended { "suspended" } else { "runs" };
+        console::line(format_args!("{}\t{state}", clock.time));
+        clock.notice.iter().for_each(console::line);
+    });
     Ok(())
 }

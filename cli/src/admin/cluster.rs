@@ -1,127 +1,22 @@
 //! `cairn admin cluster`, `disk` and `node`.
 
+use std::ops::ControlFlow;
 use std::path::Path;
 
-use cairn_api::backups::BackupStatus;
+use cairn_api::cluster::{
+    Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, DiskDeparture, DiskKindSetting,
+    Node, NodeLoss,
+};
 use cairn_placement::amounts::size;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
-use super::repair::RepairState;
-use super::{Client, printable};
-use crate::args::DiskCommand;
+use super::{Client, jobs, printable, repair};
+use crate::args::{DiskCommand, WaitArgs, Waiting};
 use crate::backup::status_lines;
+use crate::client::read;
 use crate::{Fatal, console};
-
-#[derive(Debug, Deserialize)]
-struct Cluster {
-    cluster: String,
-    coding: Option<String>,
-    failure_domain: Option<String>,
-    /// The feature level that all members support. Older gateways do not report it.
-    feature_level: Option<u32>,
-    partitions: u64,
-    moving: u64,
-    /// The generation that was restored, if deletion has been suspended since then.
-    frozen_since: Option<u32>,
-    /// Whether the store was restored from a complete backup, and waits for its release.
-    #[serde(default)]
-    restore_unreleased: bool,
-    /// Why the store does not replicate with its sites.
-    site_warning: Option<String>,
-    /// What waits because of the clock.
-    clock_notice: Option<String>,
-    /// The faulty parts. Older gateways do not report them.
-    #[serde(default)]
-    faults: Vec<Fault>,
-    /// The last metadata audit. There is none until the leader has finished one.
-    mark: Option<Mark>,
-    /// The program of a server, which has no nodes. Older servers do not report it.
-    server_build: Option<Build>,
-    nodes: Vec<Node>,
-    disks: Vec<Disk>,
-    /// What the store survives. Older gateways do not report it.
-    survival: Option<Survival>,
-    /// The work that is left. Older gateways and leaders do not report it.
-    repair: Option<RepairState>,
-    /// The room for objects. Older gateways do not report it.
-    capacity: Option<Capacity>,
-    /// The complete backups. Older gateways do not report them.
-    backups: Option<BackupStatus>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Fault {
-    warning: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Capacity {
-    disk_bytes: u64,
-    object_bytes: u64,
-    free_bytes: u64,
-    estimated: bool,
-    unusable: Vec<UnusableRoom>,
-}
-
-#[derive(Debug, Deserialize)]
-struct UnusableRoom {
-    bytes: u64,
-    explanation: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Survival {
-    data: String,
-    metadata: Option<String>,
-    advice: Option<String>,
-    warnings: Vec<String>,
-}
-
-/// The result of a metadata audit, which the leader runs once a day.
-#[derive(Debug, Deserialize)]
-struct Mark {
-    rows: u64,
-    discrepancies: u64,
-}
-
-#[derive(Debug, Deserialize)]
-struct Node {
-    id: String,
-    address: String,
-    zone: String,
-    roles: Vec<String>,
-    votes: bool,
-    leads: bool,
-    silent_ms: Option<u64>,
-    /// The program of the process. Older gateways do not report it.
-    build: Option<Build>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Build {
-    state: String,
-    version: Option<String>,
-    commit: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Disk {
-    id: String,
-    node: String,
-    partitions: u64,
-    leaving: Option<String>,
-    ready: Option<bool>,
-    /// `unresponsive` if the disk hangs or is slow.
-    condition: Option<String>,
-    /// `stale` if the disk has gone back in time, and `ahead` if the metadata has.
-    rollback: Option<String>,
-    free: Option<u64>,
-    total: Option<u64>,
-    /// The directory of the disk on its node. Older gateways do not report it.
-    directory: Option<String>,
-    detail: Option<String>,
-    kind: Option<String>,
-}
 
 /// The state of a gateway, as its health check shows it.
 #[derive(Debug, Default, Deserialize)]
@@ -145,7 +40,7 @@ struct Member {
 /// Shows the cluster. Without a majority of the voters only the health check answers, so it comes first.
 pub(super) fn show(client: &Client) -> Result<(), Fatal> {
     let health = health(client);
-    if !health.members.is_empty() {
+    if !health.members.is_empty() && !console::is_json() {
         health.members.iter().map(member).for_each(console::line);
         return Err(without_majority(&health.members));
     }
@@ -181,12 +76,6 @@ fn without_majority(members: &[Member]) -> Fatal {
     }
 }
 
-/// Prints the answer of the JSON API. Without a majority of the voters there is none, and the command fails.
-pub(super) fn show_json(client: &Client) -> Result<(), Fatal> {
-    console::line(describe(client)?.trim_end());
-    Ok(())
-}
-
 /// What to do if the other voters may have a majority.
 const CUT_OFF: &str = "it can neither read nor write. The other servers may still work, so ask each of them. Start the \
                        voters that are down, or repair the network. If the addresses of the members have changed, restart \
@@ -211,43 +100,92 @@ fn member(member: &Member) -> String {
 /// Asks the server what the store in `dir` survives. Returns `None` if it does not run.
 pub(crate) fn survival(dir: &Path) -> Option<(String, Vec<String>)> {
     let client = Client::of_server(dir).ok()?;
-    let answer = client.call("GET", "/v1/cluster", Vec::new()).ok()?;
-    let survival = serde_json::from_str::<Cluster>(&answer).ok()?.survival?;
+    let survival = client.fetch::<Cluster>("/v1/cluster").ok()?.survival?;
     Some((survival.data, survival.warnings))
 }
 
 /// Changes the state of a disk.
 pub(super) fn disk(client: &Client, command: &DiskCommand) -> Result<(), Fatal> {
-    let leave = |id: &str, how: &str| {
-        let path = format!("/v1/disks/{id}/leave");
-        client.call("POST", &path, how.as_bytes().to_vec())
+    let leave = |id: &str, departure: DiskDeparture, waiting: WaitArgs| {
+        let answer: Value = client.submit("POST", &format!("/v1/disks/{id}/leave"), &departure)?;
+        drained(client, &answer, waiting, |disk| {
+            disk.id.eq_ignore_ascii_case(id)
+        })
     };
-    let answer = match command {
-        DiskCommand::Leave { id } => leave(id, r#"{"lost":false}"#)?,
-        DiskCommand::Lost { id, force: false } => leave(id, r#"{"lost":true}"#)?,
-        DiskCommand::Lost { id, force: true } => leave(id, r#"{"lost":true,"force":true}"#)?,
-        DiskCommand::Kind { id, kind } => {
-            let document = serde_json::json!({ "kind": kind }).to_string();
-            client.call(
-                "PUT",
-                &format!("/v1/disks/{id}/kind"),
-                document.into_bytes(),
-            )?
+    let answer = match *command {
+        DiskCommand::Leave { ref id, waiting } => leave(
+            id,
+            DiskDeparture {
+                lost: false,
+                force: false,
+            },
+            waiting,
+        )?,
+        DiskCommand::Lost {
+            ref id,
+            force,
+            waiting,
+        } => leave(id, DiskDeparture { lost: true, force }, waiting)?,
+        DiskCommand::Kind { ref id, ref kind } => {
+            let (path, kind) = (format!("/v1/disks/{id}/kind"), kind.clone());
+            client
+                .submit::<Value>("PUT", &path, &DiskKindSetting { kind })?
+                .to_string()
         }
-        DiskCommand::Stay { id } => client.call("POST", &format!("/v1/disks/{id}/stay"), vec![])?,
-        DiskCommand::Remove { id } => client.call("DELETE", &format!("/v1/disks/{id}"), vec![])?,
+        DiskCommand::Stay { ref id } => {
+            client.call("POST", &format!("/v1/disks/{id}/stay"), vec![])?
+        }
+        DiskCommand::Remove { ref id } => {
+            client.call("DELETE", &format!("/v1/disks/{id}"), vec![])?
+        }
     };
     print(&answer)
 }
 
 /// Declares a node lost.
-pub(super) fn lose_node(client: &Client, id: &str, force: bool) -> Result<(), Fatal> {
-    let document = serde_json::json!({ "force": force }).to_string();
-    print(&client.call(
-        "POST",
-        &format!("/v1/nodes/{id}/lost"),
-        document.into_bytes(),
-    )?)
+pub(super) fn lose_node(
+    client: &Client,
+    id: &str,
+    force: bool,
+    waiting: WaitArgs,
+) -> Result<(), Fatal> {
+    let answer = client.submit("POST", &format!("/v1/nodes/{id}/lost"), &NodeLoss { force })?;
+    print(&drained(client, &answer, waiting, |disk| {
+        disk.node.eq_ignore_ascii_case(id)
+    })?)
+}
+
+/// Returns `answer`, or with `--wait` the cluster once the selected disks have no partitions.
+fn drained(
+    client: &Client,
+    answer: &Value,
+    waiting: WaitArgs,
+    is_selected: impl Fn(&&Disk) -> bool,
+) -> Result<String, Fatal> {
+    if !waiting.waits(Waiting::NoWait) {
+        return Ok(answer.to_string());
+    }
+    jobs::poll(|| {
+        let answer = client.call("GET", "/v1/cluster", Vec::new())?;
+        let cluster: Cluster = read(&answer)?;
+        let disks = || cluster.disks.iter().filter(&is_selected);
+        if disks().any(|disk| disk.leaving.is_none()) {
+            return Ok(ControlFlow::Break(Err(Fatal::new(
+                "disk",
+                "its drain was cancelled",
+            ))));
+        }
+        Ok(match disks().map(|disk| disk.partitions).sum::<usize>() {
+            0 => ControlFlow::Break(Ok(answer)),
+            left => {
+                let work = cluster.repair.as_ref().map(repair::progress);
+                ControlFlow::Continue(format!(
+                    "{left} partitions to move; {}",
+                    work.unwrap_or_default()
+                ))
+            }
+        })
+    })?
 }
 
 /// Removes a node.
@@ -256,10 +194,18 @@ pub(super) fn remove_node(client: &Client, id: &str) -> Result<(), Fatal> {
 }
 
 fn print(answer: &str) -> Result<(), Fatal> {
-    let cluster: Cluster =
-        serde_json::from_str(answer).map_err(|error| Fatal::new("the answer", error))?;
-    for line in lines(&cluster) {
-        console::line(line);
+    print_status(answer, lines)
+}
+
+/// Prints a response as lines, or with `--json` unchanged, so that it keeps the fields of a newer server.
+pub(super) fn print_status<T: DeserializeOwned>(
+    answer: &str,
+    lines: fn(&T) -> Vec<String>,
+) -> Result<(), Fatal> {
+    if console::is_json() {
+        console::json(&read::<Value>(answer)?);
+    } else {
+        lines(&read(answer)?).into_iter().for_each(console::line);
     }
     Ok(())
 }
@@ -277,7 +223,8 @@ fn restore_lines(cluster: &Cluster) -> Vec<String> {
 }
 
 /// The lines of the table.
-fn lines(cluster: &Cluster) -> Vec<String> {
+fn lines(overview: &ClusterOverview) -> Vec<String> {
+    let cluster = &overview.cluster;
     let mut lines = vec![format!(
         "cluster {}  coding {}  failure domain {}  partitions {} ({} slots moving)  feature level {}",
         cluster.cluster,
@@ -285,7 +232,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         word(&cluster.failure_domain),
         cluster.partitions,
         cluster.moving,
-        cluster.feature_level.unwrap_or_default(),
+        cluster.feature_level,
     )];
     lines.extend(restore_lines(cluster));
     if let Some(notice) = &cluster.clock_notice {
@@ -313,12 +260,12 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         );
     }
     lines.extend(cluster.faults.iter().map(fault_line));
-    let cut_off = cluster.site_warning.iter();
+    let cut_off = overview.site_warning.iter();
     lines.extend(cut_off.map(|why| format!("WARNING: {why}")));
     lines.extend(cluster.nodes.iter().filter_map(not_heard_yet));
-    lines.extend(cluster.repair.iter().flat_map(RepairState::summary));
+    lines.extend(cluster.repair.iter().flat_map(repair::summary));
     lines.extend(cluster.capacity.iter().flat_map(capacity_lines));
-    lines.extend(cluster.backups.iter().flat_map(status_lines));
+    lines.extend(overview.backups.iter().flat_map(status_lines));
     if cluster.nodes.is_empty() && !cluster.disks.is_empty() {
         let build = cluster.server_build.as_ref();
         let shown = build.map_or_else(|| UNREPORTED.to_owned(), |build| version(Some(build)));
@@ -347,7 +294,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
     lines
 }
 
-fn fault_line(fault: &Fault) -> String {
+fn fault_line(fault: &ClusterFault) -> String {
     format!("WARNING: {}", printable(&fault.warning))
 }
 
@@ -469,14 +416,34 @@ fn or_dash(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    /// Reads a response, with default values for the members that it lacks.
+    fn overview(answer: &str) -> ClusterOverview {
+        let complete = |value: &mut Value, defaults: Value| {
+            for (name, default) in defaults.as_object().unwrap() {
+                let members = value.as_object_mut().unwrap();
+                members.entry(name).or_insert_with(|| default.clone());
+            }
+        };
+        let mut value: Value = read(answer).unwrap();
+        for disk in value["disks"].as_array_mut().unwrap() {
+            complete(disk, json!(Disk::default()));
+        }
+        if let Some(survival) = value.get_mut("survival") {
+            complete(survival, json!(cairn_api::cluster::Survival::default()));
+        }
+        serde_json::from_value(value).unwrap()
+    }
 
     #[test]
     fn a_disk_that_hangs_has_not_failed() {
         let answer = r#"{"cluster":"c1","coding":"4+2","failure_domain":"node","feature_level":2,"partitions":1024,"moving":0,"nodes":[],
             "disks":[{"id":"d1","node":"5e","partitions":7,"ready":false,"condition":"unresponsive"},
                      {"id":"d2","node":"5e","partitions":7,"ready":false}]}"#;
-        let cluster: Cluster = serde_json::from_str(answer).unwrap();
+        let cluster = overview(answer).cluster;
         assert!(disk_line(&cluster, &cluster.disks[0]).contains("\tunresponsive\t"));
         assert!(disk_line(&cluster, &cluster.disks[1]).contains("\tfailed\t"));
     }
@@ -487,7 +454,7 @@ mod tests {
             "nodes":[{"id":"5e","address":"","zone":"","roles":["gateway"],"votes":false,"leads":false,"silent_ms":null}],
             "disks":[{"id":"d1","node":"5e","zone":"","partitions":7,"leaving":"lost","ready":null,"free":null,"total":null,"detail":null},
                      {"id":"d2","node":"5e","zone":"","partitions":7,"leaving":null,"ready":true,"free":2097152,"total":4194304,"directory":"/mnt/d2","detail":null}]}"#;
-        let lines = lines(&serde_json::from_str(answer).unwrap());
+        let lines = lines(&overview(answer));
         assert!(lines[0].contains("4+2") && lines[0].contains("2 slots moving"));
         assert!(lines[0].ends_with("feature level 2"), "{}", lines[0]);
         assert!(
@@ -509,7 +476,7 @@ mod tests {
             {"id":"1","address":"n1:1","zone":"","roles":["storage"],"votes":true,"leads":true,"silent_ms":100},
             {"id":"2","address":"n2:1","zone":"","roles":["storage"],"votes":true,"leads":false,"silent_ms":null},
             {"id":"3","address":"","zone":"","roles":["gateway"],"votes":false,"leads":false,"silent_ms":null}]}"#;
-        let mut lines = lines(&serde_json::from_str(answer).unwrap());
+        let mut lines = lines(&overview(answer));
         lines.retain(|line| line.starts_with("WARNING"));
         assert_eq!(
             lines,
@@ -520,9 +487,9 @@ mod tests {
     #[test]
     fn a_fault_is_a_warning_whose_text_cannot_steer_the_terminal() {
         let answer = r#"{"cluster":"c1","partitions":1,"moving":0,"disks":[],"nodes":[],
-            "faults":[{"warning":"m2:9100: shard disk /d\u001b[2J: it hangs"}]}"#;
+            "faults":[{"node":"","address":"","kind":"","part":"","problem":"","remedy":"","warning":"m2:9100: shard disk /d\u001b[2J: it hangs"}]}"#;
         assert_eq!(
-            lines(&serde_json::from_str(answer).unwrap())[1..],
+            lines(&overview(answer))[1..],
             [r"WARNING: m2:9100: shard disk /d\u{1b}[2J: it hangs"]
         );
     }
@@ -550,7 +517,7 @@ mod tests {
             "nodes":[{"id":"5e","address":"n1:1","zone":"","roles":["storage"],"votes":false,"leads":false,"silent_ms":12400}],
             "disks":[{"id":"d1","node":"5e","zone":"","partitions":7,"leaving":null,"ready":null,"free":1,"total":1,"detail":null}],
             "survival":{"data":"1+1: survives","metadata":"metadata: fine","warnings":["missing: n1:1"]}}"#;
-        let lines = lines(&serde_json::from_str(answer).unwrap());
+        let lines = lines(&overview(answer));
         assert_eq!(
             lines[1..4],
             ["1+1: survives", "metadata: fine", "WARNING: missing: n1:1"]
@@ -578,12 +545,12 @@ mod tests {
     fn the_capacity_is_shown_with_the_room_that_cannot_be_used() {
         let answer = r#"{"cluster":"c1","partitions":1,"moving":0,"nodes":[],"disks":[],"capacity":{
             "disk_bytes":4096,"object_bytes":2048,"free_bytes":512,"estimated":true,
-            "unusable":[{"bytes":1024,"explanation":"the reserve"},{"bytes":3,"explanation":"rounding"}]}}"#;
+            "unusable":[{"reason":"reserved","bytes":1024,"explanation":"the reserve"},{"reason":"uneven","bytes":3,"explanation":"rounding"}]}}"#;
         let expected = [
             "capacity\tabout 2 KiB for objects, 512 B free\ton disks of 4 KiB",
             "not usable\t1 KiB\tthe reserve",
         ];
-        assert_eq!(lines(&serde_json::from_str(answer).unwrap())[1..], expected);
+        assert_eq!(lines(&overview(answer))[1..], expected);
     }
 
     #[test]
@@ -592,7 +559,7 @@ mod tests {
             let answer = format!(
                 r#"{{"cluster":"c1","coding":null,"failure_domain":null,"partitions":0,"moving":0,"frozen_since":{since},"mark":null,"nodes":[],"disks":[]}}"#
             );
-            lines(&serde_json::from_str(&answer).unwrap()).split_off(1)
+            lines(&overview(&answer)).split_off(1)
         };
         assert!(told("null").is_empty());
         let frozen = told("2");
@@ -608,7 +575,7 @@ mod tests {
             let answer = format!(
                 r#"{{"cluster":"c1","coding":null,"failure_domain":null,"partitions":0,"moving":0,"mark":{mark},"nodes":[],"disks":[]}}"#
             );
-            lines(&serde_json::from_str(&answer).unwrap()).split_off(1)
+            lines(&overview(&answer)).split_off(1)
         };
         assert!(told("null").is_empty());
         assert_eq!(

@@ -1,7 +1,7 @@
 //! `cairn admin lost`.
 
+use cairn_api::repair::{LostObject, LostPage};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::{Deserialize, Serialize};
 
 use super::{Client, printable};
 use crate::args::LostArgs;
@@ -10,53 +10,29 @@ use crate::{Fatal, console};
 /// A page takes up to five seconds, so a long search prints its position about once a minute.
 const PAGES_PER_NOTICE: u64 = 12;
 
-#[derive(Debug, Deserialize)]
-struct Page {
-    objects: Vec<LostObject>,
-    checked: u64,
-    unavailable: u64,
-    next: Option<String>,
-}
-
-#[derive(Debug, Deserialize, Serialize)]
-struct LostObject {
-    bucket: String,
-    key: String,
-    kind: String,
-    id: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    annotation: Option<String>,
-}
-
-impl LostObject {
-    fn line(&self) -> String {
-        let kind = match &self.annotation {
-            Some(name) => format!("{} {name}", self.kind),
-            None => self.kind.clone(),
-        };
-        let columns = [&self.bucket, &self.key, &kind, &self.id];
-        columns.map(|text| printable(text)).join("\t")
-    }
+fn line(object: &LostObject) -> String {
+    let kind = match &object.annotation {
+        Some(name) => format!("{} {name}", object.kind),
+        None => object.kind.clone(),
+    };
+    let columns = [&object.bucket, &object.key, &kind, &object.id];
+    columns.map(|text| printable(text)).join("\t")
 }
 
 /// Prints the objects page by page.
 pub(super) fn run(client: &Client, args: &LostArgs) -> Result<(), Fatal> {
     let fetch = |after: &str| {
         let after = utf8_percent_encode(after, NON_ALPHANUMERIC);
-        client.fetch::<Page>(&format!("/v1/lost?after={after}"))
+        client.fetch::<LostPage>(&format!("/v1/lost?after={after}"))
     };
     let (mut lost, mut checked, mut unavailable) = (0_u64, 0, 0);
     let mut page = fetch(args.after.as_deref().unwrap_or_default())?;
     for pages in 1_u64.. {
         for object in &page.objects {
-            if args.json {
-                console::line(serde_json::json!(object));
-            } else {
-                if lost == 0 {
-                    console::columns(&["bucket", "key", "kind", "id"]);
-                }
-                console::line(object.line());
+            if lost == 0 {
+                console::columns(&["bucket", "key", "kind", "id"]);
             }
+            console::report(object, |object| console::line(line(object)));
             lost += 1;
         }
         checked += page.checked;
@@ -108,6 +84,6 @@ mod tests {
             id: "null".to_owned(),
             annotation: None,
         };
-        assert_eq!(object.line(), "photos\ta\\tb\\n\\u{1b}[2J\tcurrent\tnull");
+        assert_eq!(line(&object), "photos\ta\\tb\\n\\u{1b}[2J\tcurrent\tnull");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use cairn_api::cluster::{StopCheck, StopVerdict};
 
 use super::{Client, printable};
 use crate::{Fatal, console};
@@ -10,29 +10,25 @@ use crate::{Fatal, console};
 /// The pause between two checks.
 const PAUSE: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Deserialize)]
-struct StopCheck {
-    node: String,
-    verdict: String,
-    reasons: Vec<String>,
-}
-
 /// Succeeds if the cluster can do without the node `id`, or without the server that is asked.
 pub(super) fn check(client: &Client, id: Option<&str>, waits: bool) -> Result<(), Fatal> {
     let path = format!("/v1/nodes/{}/ok-to-stop", id.unwrap_or("self"));
     let mut shown = String::new();
     loop {
         let why = match client.fetch::<StopCheck>(&path) {
-            Ok(check) if check.verdict == "yes" => {
-                console::line(format_args!(
-                    "node {} may be stopped",
-                    printable(&check.node)
-                ));
+            Ok(check) if check.verdict == StopVerdict::Yes => {
+                let node = printable(&check.node);
+                console::report(&check, |_| {
+                    console::line(format_args!("node {node} may be stopped"))
+                });
                 return Ok(());
             }
             Ok(check) => {
                 let reasons = printable(&check.reasons.join(" "));
-                if check.verdict != "not-yet" {
+                if check.verdict == StopVerdict::No || !waits {
+                    console::report(&check, |_| {});
+                }
+                if check.verdict == StopVerdict::No {
                     return Err(Fatal::new("not ok to stop", reasons));
                 }
                 if !waits {

@@ -1,41 +1,38 @@
 //! `cairn admin storage-class`.
 
+use cairn_api::codings::{StorageClass, StorageClassCoding, StorageClasses};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
-use serde_json::json;
 
-use super::Client;
+use super::{Client, repair};
 use crate::args::StorageClassCommand;
+use crate::client::read;
 use crate::{Fatal, console};
 
-#[derive(Debug, Deserialize)]
-struct Classes {
-    storage_classes: Vec<Class>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Class {
-    name: String,
-    coding: String,
-}
-
 pub(super) fn run(client: &Client, command: StorageClassCommand) -> Result<(), Fatal> {
-    match command {
+    let (class, waiting) = match command {
         StorageClassCommand::List => {
-            let found = client.call("GET", "/v1/storage-classes", Vec::new())?;
-            let found: Classes = read(&found)?;
-            found.storage_classes.iter().for_each(print);
+            let found: StorageClasses = client.fetch("/v1/storage-classes")?;
+            console::report(&found, |found| found.storage_classes.iter().for_each(print));
+            return Ok(());
         }
-        StorageClassCommand::Set { name, coding } => {
-            let document = json!({ "coding": coding.to_string() });
-            let document = document.to_string().into_bytes();
-            print(&read(&client.call("PUT", &path(&name), document)?)?);
+        StorageClassCommand::Set {
+            name,
+            coding,
+            waiting,
+        } => {
+            let coding = coding.to_string();
+            (
+                client.submit("PUT", &path(&name), &StorageClassCoding { coding })?,
+                waiting,
+            )
         }
-        StorageClassCommand::Reset { name } => {
-            print(&read(&client.call("DELETE", &path(&name), Vec::new())?)?);
-        }
-    }
-    Ok(())
+        StorageClassCommand::Reset { name, waiting } => (
+            read(&client.call("DELETE", &path(&name), Vec::new())?)?,
+            waiting,
+        ),
+    };
+    console::report(&class, print);
+    repair::await_recoding(client, waiting)
 }
 
 fn path(name: &str) -> String {
@@ -43,10 +40,6 @@ fn path(name: &str) -> String {
     format!("/v1/storage-classes/{name}")
 }
 
-pub(super) fn read<'a, T: Deserialize<'a>>(answer: &'a str) -> Result<T, Fatal> {
-    serde_json::from_str(answer).map_err(|error| Fatal::new("the answer", error))
-}
-
-fn print(class: &Class) {
+fn print(class: &StorageClass) {
     console::line(format_args!("{}\t{}", class.name, class.coding));
 }

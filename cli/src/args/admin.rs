@@ -95,11 +95,7 @@ pub(crate) enum AdminCommand {
         incremental: bool,
     },
     /// Show cluster status: fault tolerance, capacity, and the state and version of nodes and disks
-    Cluster {
-        /// Print the JSON API response
-        #[arg(long)]
-        json: bool,
-    },
+    Cluster,
     /// Show data redundancy and the progress of repair and rebalancing, or throttle them
     Repair(RepairArgs),
     /// List the objects whose data is lost, in all buckets. Exits with 1 if there are any
@@ -203,11 +199,15 @@ pub(crate) enum StorageClassCommand {
         /// Erasure-coding scheme as data+parity shards, with no more shards than the scheme of STANDARD
         #[arg(long, value_name = "K+M", value_parser = parse::coding)]
         coding: Coding,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Use the scheme of STANDARD again for a storage class
     Reset {
         /// Storage class name
         name: String,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
 }
 
@@ -217,6 +217,8 @@ pub(crate) enum DiskCommand {
     Leave {
         /// Disk ID, as shown by `cairn admin cluster`
         id: String,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Declare a disk lost and rebuild its data on other disks. This cannot be undone
     Lost {
@@ -225,6 +227,8 @@ pub(crate) enum DiskCommand {
         /// Declare the disk lost even if its node reports it as ready
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Set a disk's type, if it was not detected correctly
     Kind {
@@ -253,12 +257,15 @@ pub(crate) enum NodeCommand {
     Maintenance(MaintenanceArgs),
     /// Check whether a node can be stopped. Exits with 0 only if the quorum, writes and all readable data survive without
     /// the node. The answer holds for one node at a time
+    #[command(
+        mut_arg("wait", |arg| arg.help("Wait until the node can be stopped. The command still fails at once if waiting cannot help")),
+        mut_arg("no_wait", |arg| arg.help("Check only once. This is the default"))
+    )]
     OkToStop {
         /// Node ID, as shown by `cairn admin cluster`. Defaults to the server that the command connects to
         id: Option<String>,
-        /// Wait until the node can be stopped. The command still fails at once if waiting cannot help
-        #[arg(long)]
-        wait: bool,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Declare a node that does not run and all its disks permanently lost. The node loses its vote at once, and is removed
     /// when its shards have been rebuilt. This cannot be undone
@@ -268,6 +275,8 @@ pub(crate) enum NodeCommand {
         /// Declare the node lost even if some data cannot be read now, and may need its disks
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Remove a node that has no disks left. The node can no longer connect to the cluster
     Remove {

@@ -4,7 +4,7 @@ use cairn_model::Coding;
 use cairn_placement::DomainLevel;
 use clap::{Parser, Subcommand};
 
-use super::parse;
+use super::{WaitArgs, parse};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CodingCommand {
@@ -38,4 +38,6 @@ pub(crate) struct SetCodingArgs {
     /// Show the resulting fault tolerance, capacity and amount of data to re-encode, without changing anything
     #[arg(long)]
     pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) waiting: WaitArgs,
 }

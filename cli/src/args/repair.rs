@@ -19,9 +19,6 @@ pub(crate) struct RepairArgs {
     /// `default` (1h)
     #[arg(long, value_name = "TIME", value_parser = wait)]
     pub(crate) begin_after: Option<String>,
-    /// Print the JSON API response
-    #[arg(long)]
-    pub(crate) json: bool,
 }
 
 #[derive(Debug, Parser)]
@@ -29,9 +26,6 @@ pub(crate) struct LostArgs {
     /// Resume an interrupted search at the position that it printed
     #[arg(long, value_name = "POSITION")]
     pub(crate) after: Option<String>,
-    /// Print each object as a line of JSON
-    #[arg(long)]
-    pub(crate) json: bool,
 }
 
 #[derive(Debug, Parser)]

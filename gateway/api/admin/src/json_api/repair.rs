@@ -4,85 +4,98 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::repair::{
+    Maintenance, NewMaintenance, NewRepairSettings, OfflineDisk, OldCoding, Protection, Repair,
+    RepairSettings,
+};
 use cairn_model::typed;
 use cairn_requests::json;
 use cairn_s3::Timestamp;
 use cairn_service::cluster::{
     AwayInfo, BeginAfter, MaintenanceInfo, RepairChange, RepairDeadline, RepairInfo, RepairRate,
 };
-use cairn_wire::metadata::{Protection, Remedy};
+use cairn_wire::metadata::{self as wire, Remedy};
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::{admit, codings, nodes};
+use super::{admit, codings, nodes, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// New settings. An absent one stays as it is.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SettingsDocument {
-    #[serde(default, deserialize_with = "crate::typed::text")]
-    rate: Option<String>,
-    #[serde(default, deserialize_with = "crate::typed::text")]
-    deadline: Option<String>,
-    #[serde(default, deserialize_with = "crate::typed::text")]
-    begin_after: Option<String>,
-}
+#[derive(OpenApi)]
+#[openapi(paths(show, change, begin_maintenance, end_maintenance))]
+pub(super) struct Description;
 
-/// The announcement of a maintenance.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct MaintenanceDocument {
-    #[serde(deserialize_with = "crate::typed::text")]
-    duration: Option<String>,
-}
-
-/// `GET /v1/repair`
+/// Shows the redundancy of the data and the work that is left
+///
+/// A leader of 0.1.0 or older causes the status 501.
+#[utoipa::path(
+    get, path = "/v1/repair", operation_id = "repair", tag = "cluster",
+    responses((status = 200, body = Repair))
+)]
 pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    Ok(answer(&gateway.service.cluster().repair_info().await?))
+    answer(&gateway.service.cluster().repair_info().await?)
 }
 
-/// `PUT /v1/repair`
+/// Changes the settings of repair and rebalancing
+///
+/// This needs feature level 12.
+#[utoipa::path(
+    put, path = "/v1/repair", operation_id = "changeRepair", tag = "cluster",
+    request_body(content = NewRepairSettings, example = json!({"rate": "200MB"})),
+    responses((status = 200, body = Repair))
+)]
 pub(crate) async fn change(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let document: SettingsDocument =
+    let document: NewRepairSettings =
         json::read(&document, "settings of the repair").map_err(ApiError::invalid)?;
     let change = RepairChange {
         rate: member("rate", document.rate, read_rate)?,
         deadline: member("deadline", document.deadline, read_deadline)?,
         begin_after: member("begin_after", document.begin_after, read_wait)?,
     };
-    Ok(answer(
-        &gateway.service.cluster().change_repair(change).await?,
-    ))
+    answer(&gateway.service.cluster().change_repair(change).await?)
 }
 
-/// `PUT /v1/nodes/{id}/maintenance`
+/// Lets the disks of a node be offline without being rebuilt
+///
+/// This needs feature level 12.
+#[utoipa::path(
+    put, path = "/v1/nodes/{id}/maintenance", operation_id = "beginMaintenance", tag = "cluster",
+    params(("id" = String, Path, example = "0000000000000001")),
+    request_body(content = NewMaintenance, example = json!({"duration": "4h"})),
+    responses((status = 200, body = Repair))
+)]
 pub(crate) async fn begin_maintenance(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    let document: MaintenanceDocument =
+    let document: NewMaintenance =
         json::read(&document, "a maintenance").map_err(ApiError::invalid)?;
     let seconds = typed::seconds(&document.duration.unwrap_or_default(), 1);
     let seconds = seconds.map_err(ApiError::invalid)?;
     let cluster = gateway.service.cluster();
     let announced = cluster.announce_maintenance(nodes::parse(&id)?, Some(seconds));
-    Ok(answer(&announced.await?))
+    answer(&announced.await?)
 }
 
-/// `DELETE /v1/nodes/{id}/maintenance`
+/// Ends the maintenance of a node
+///
+/// This needs feature level 12.
+#[utoipa::path(
+    delete, path = "/v1/nodes/{id}/maintenance", operation_id = "endMaintenance", tag = "cluster",
+    params(("id" = String, Path, example = "0000000000000001")),
+    responses((status = 200, body = Repair))
+)]
 pub(crate) async fn end_maintenance(
     State(gateway): State<Arc<AdminState>>,
     Path(id): Path<String>,
@@ -91,7 +104,7 @@ pub(crate) async fn end_maintenance(
     admit(&gateway, request).await?;
     let cluster = gateway.service.cluster();
     let ended = cluster.announce_maintenance(nodes::parse(&id)?, None);
-    Ok(answer(&ended.await?))
+    answer(&ended.await?)
 }
 
 /// Reads a member of a document, if it is present.
@@ -126,8 +139,8 @@ fn read_wait(text: &str) -> Result<BeginAfter, String> {
     }
 }
 
-fn answer(repair: &RepairInfo) -> Response<Body> {
-    json::answer(StatusCode::OK, &render(repair))
+fn answer(repair: &RepairInfo) -> Result<Response<Body>, ApiError> {
+    reply(StatusCode::OK, &render(repair))
 }
 
 fn seconds(millis: u64) -> u64 {
@@ -135,7 +148,7 @@ fn seconds(millis: u64) -> u64 {
 }
 
 /// Returns the JSON form of the repair.
-pub(super) fn render(repair: &RepairInfo) -> Value {
+pub(super) fn render(repair: &RepairInfo) -> Repair {
     let state = &repair.state;
     // While the chunks are being counted, a 0 would claim that there is no work.
     let counted = |number: u64| (!state.counting).then_some(number);
@@ -145,81 +158,89 @@ pub(super) fn render(repair: &RepairInfo) -> Value {
         .recoding
         .iter()
         .flat_map(|recoding| &recoding.outdated);
-    let outdated = outdated.map(|old| {
-        json!({ "coding": codings::text(old.coding), "chunks": old.chunks, "bytes": old.bytes, "spare": old.spare })
+    let outdated = outdated.map(|old| OldCoding {
+        coding: codings::text(old.coding),
+        chunks: old.chunks,
+        bytes: old.bytes,
+        spare: old.spare,
     });
-    json!({
-        "counting": state.counting,
-        "protection": state.protection.iter().map(render_protection).collect::<Vec<_>>(),
-        "least_spare": state.least_spare,
-        "degraded_chunks": counted(state.degraded_chunks),
-        "lost_bytes": RepairInfo::lost_bytes(state),
-        "repair_bytes": counted(state.repair_bytes),
-        "waiting_bytes": counted(state.waiting_bytes),
-        "balance_bytes": counted(state.balance_bytes),
-        "recoding_bytes": counted(RepairInfo::recoding_bytes(state)),
-        "old_codings": outdated.collect::<Vec<_>>(),
-        "bytes_per_second": state.rate,
-        "limit": (state.limit != 0).then_some(state.limit),
-        "repair_seconds_left": state.repair_ends_in_ms.map(seconds),
-        "seconds_left": state.all_ends_in_ms.map(seconds),
-        "misses_deadline": state.misses_deadline,
-        "paused": state.paused,
-        "moving_slots": state.moving_slots,
-        "planned_slots": state.planned_slots,
-        "releasing_slots": state.releasing_slots,
-        "away": repair.away.iter().map(render_away).collect::<Vec<_>>(),
-        "maintenance": maintenance.collect::<Vec<_>>(),
-        "settings": render_settings(repair),
-        "progress": repair.progress(),
-        "warnings": repair.warnings(),
-    })
+    Repair {
+        counting: state.counting,
+        protection: state.protection.iter().map(render_protection).collect(),
+        least_spare: state.least_spare,
+        degraded_chunks: counted(state.degraded_chunks),
+        lost_bytes: RepairInfo::lost_bytes(state),
+        repair_bytes: counted(state.repair_bytes),
+        waiting_bytes: counted(state.waiting_bytes),
+        balance_bytes: counted(state.balance_bytes),
+        recoding_bytes: counted(RepairInfo::recoding_bytes(state)),
+        recoding: state.recoding.as_ref().is_some_and(|work| {
+            work.is_searching || work.due_chunks > 0 || !work.outdated.is_empty()
+        }),
+        old_codings: outdated.collect(),
+        bytes_per_second: state.rate,
+        limit: (state.limit != 0).then_some(state.limit),
+        repair_seconds_left: state.repair_ends_in_ms.map(seconds),
+        seconds_left: state.all_ends_in_ms.map(seconds),
+        misses_deadline: state.misses_deadline,
+        paused: state.paused,
+        moving_slots: state.moving_slots,
+        planned_slots: state.planned_slots,
+        releasing_slots: state.releasing_slots,
+        away: repair.away.iter().map(render_away).collect(),
+        maintenance: maintenance.collect(),
+        settings: render_settings(repair),
+        progress: repair.progress(),
+        warnings: repair.warnings(),
+    }
 }
 
-fn render_protection(protection: &Protection) -> Value {
-    json!({
-        "spare": protection.spare,
-        "parity": protection.parity,
-        "spare_disks": protection.spare.saturating_add_unsigned(protection.more_disks),
-        "lacks_shards": RepairInfo::lacks_shards(protection),
-        "lost": protection.is_lost,
-        "chunks": protection.chunks,
-        "bytes": protection.bytes,
-    })
+fn render_protection(protection: &wire::Protection) -> Protection {
+    Protection {
+        spare: protection.spare,
+        parity: protection.parity,
+        spare_disks: protection
+            .spare
+            .saturating_add_unsigned(protection.more_disks),
+        lacks_shards: RepairInfo::lacks_shards(protection),
+        lost: protection.is_lost,
+        chunks: protection.chunks,
+        bytes: protection.bytes,
+    }
 }
 
-fn render_away(away: &AwayInfo) -> Value {
+fn render_away(away: &AwayInfo) -> OfflineDisk {
     let disk = &away.state;
-    json!({
-        "disk": hex::encode(&disk.disk),
-        "node": away.node.map(|node| format!("{node:016x}")),
-        "place": away.place,
-        "lost": disk.lost,
-        "away_seconds": disk.away_ms / 1_000,
-        "remedy": away.remedy(),
-        "begins_in_seconds": (disk.remedy() == Remedy::Waiting).then(|| seconds(disk.begins_in_ms)),
-        "lacking_bytes": (disk.remedy() == Remedy::NoRoom).then_some(disk.lacking),
-        "explanation": away.explanation(),
-    })
+    OfflineDisk {
+        disk: hex::encode(&disk.disk),
+        node: away.node.map(|node| format!("{node:016x}")),
+        place: away.place.clone(),
+        lost: disk.lost,
+        away_seconds: disk.away_ms / 1_000,
+        remedy: away.remedy().to_owned(),
+        begins_in_seconds: (disk.remedy() == Remedy::Waiting).then(|| seconds(disk.begins_in_ms)),
+        lacking_bytes: (disk.remedy() == Remedy::NoRoom).then_some(disk.lacking),
+        explanation: away.explanation(),
+    }
 }
 
-fn render_maintenance(maintenance: &MaintenanceInfo, time_ms: u64) -> Value {
-    json!({
-        "node": format!("{:016x}", maintenance.node),
-        "address": maintenance.address,
-        "until": Timestamp::from_millis(maintenance.until_ms).to_iso8601(),
-        "seconds_left": seconds(maintenance.until_ms.saturating_sub(time_ms)),
-    })
+fn render_maintenance(maintenance: &MaintenanceInfo, time_ms: u64) -> Maintenance {
+    Maintenance {
+        node: format!("{:016x}", maintenance.node),
+        address: maintenance.address.clone(),
+        until: Timestamp::from_millis(maintenance.until_ms).to_iso8601(),
+        seconds_left: seconds(maintenance.until_ms.saturating_sub(time_ms)),
+    }
 }
 
-fn render_settings(repair: &RepairInfo) -> Value {
+fn render_settings(repair: &RepairInfo) -> RepairSettings {
     let settings = repair.settings();
     let deadline = (settings.deadline_ms != 0).then_some(settings.deadline_ms);
     let left = |deadline: u64| seconds(deadline.saturating_sub(repair.state.time_ms));
-    json!({
-        "rate": (settings.rate != 0).then_some(settings.rate),
-        "deadline": deadline.map(|deadline| Timestamp::from_millis(deadline).to_iso8601()),
-        "deadline_in_seconds": deadline.map(left),
-        "begin_after_seconds": repair.begin_after_ms().map(seconds),
-    })
+    RepairSettings {
+        rate: (settings.rate != 0).then_some(settings.rate),
+        deadline: deadline.map(|deadline| Timestamp::from_millis(deadline).to_iso8601()),
+        deadline_in_seconds: deadline.map(left),
+        begin_after_seconds: repair.begin_after_ms().map(seconds),
+    }
 }
