@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use axum::body::Body;
 use axum::response::IntoResponse;
+use cairn_api::error::{ErrorBody, ErrorResponse};
 use cairn_s3::{Code, S3Error};
 use http::header::{HeaderName, HeaderValue, WWW_AUTHENTICATE};
 use http::{Response, StatusCode};
@@ -112,11 +113,13 @@ pub struct ErrorCode(pub &'static str);
 
 impl IntoResponse for JsonError {
     fn into_response(self) -> Response<Body> {
-        let error = json!({
-            "error": { "code": self.code, "message": self.message, "details": self.details }
-        });
         trail::failure(self.code, &self.message);
-        let mut response = super::answer(self.status, &error);
+        let error = ErrorBody {
+            code: self.code.to_owned(),
+            message: self.message.into_owned(),
+            details: *self.details,
+        };
+        let mut response = super::answer(self.status, &json!(ErrorResponse { error }));
         response.headers_mut().extend(self.headers);
         response.extensions_mut().insert(ErrorCode(self.code));
         response
