@@ -492,6 +492,27 @@ def test_mv_moves_a_folder_alike_with_and_without_a_job(on_jobs, command, become
     assert keys() == {"e/", "e/a", "e/d2", "e/e/b c", "e/taken"}
 
 
+@pytest.mark.parametrize("on_jobs", [[], ["s3:CreateJob", "s3:DescribeJob"]])
+def test_the_dry_run_of_mv_names_what_mv_does(on_jobs, command, become_user, s3, bucket, url, keys, stored):
+    def documents(*arguments, **expected):
+        return [json.loads(line) for line in command("mv", "--json", *arguments, **expected).stdout.splitlines()]
+
+    put_names(s3, bucket, *(before := {"p/", "p/a", "p/b", "p/old/", "p/old/a", "p/old/c"}))
+    become_user(["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket", *on_jobs])
+    move = ["-r", f"{url}p", f"{url}p/old"]
+    assert documents(*move, "--dry-run", "--no-clobber", code=1)[-1]["objects"] == 1
+    *plan, planned = documents(*move, "--dry-run")
+    assert keys() == before
+    [moved] = documents(*move)
+    assert (moved["objects"], moved["replaced"]) == (planned["objects"], planned["replaced"]) == (3, 2)
+    assert (moved["job"] is None) == (not on_jobs)
+    for one in plan:
+        source, target = (one[side].removeprefix(url) for side in ["from", "to"])
+        assert (stored(target).decode(), one["replaced"]) == (source, target in before)
+    said = command("mv", f"{url}p/old/a", f"{url}p").stderr + command("mv", f"{url}p/old/b", f"{url}p").stderr
+    assert f"write {url}p/" in said and said.count(f"replaced {url}p") == 1
+
+
 def test_mv_submits_one_job_and_tells_the_truth_about_its_end(command, proxy, s3, bucket, url, keys):
     def write_at_the_end(exchange):
         if "list-type" in exchange.path and statuses:

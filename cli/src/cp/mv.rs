@@ -1,16 +1,18 @@
 //! `cairn mv`.
 
-use cairn_transfer::{MoveOrder, RemoteStore, TransferOutput as _};
+use cairn_transfer::{MoveOrder, MovedFolder, MovedObject, RemoteStore, TransferOutput as _};
+use serde_json::json;
 
 use super::connection::SignedLine;
 use super::output::TerminalOutput;
 use super::{fatal, store_options};
-use crate::Fatal;
 use crate::admin::printable;
-use crate::args::{MvArgs, Place};
+use crate::args::{MvArgs, Place, Waiting};
+use crate::{Fatal, console};
 
 /// Renames an object or moves a folder. It is an error if an object stays behind.
 pub(crate) fn rename(args: &MvArgs) -> Result<(), Fatal> {
+    args.format.select();
     let refuse = |why: &str| Err(Fatal::new("mv", printable(why)));
     let (Place::Stored(from), Place::Stored(to)) = (&args.from, &args.to) else {
         return refuse("both sides must begin with s3://. `cairn cp` uploads and downloads files");
@@ -35,26 +37,105 @@ pub(crate) fn rename(args: &MvArgs) -> Result<(), Fatal> {
         to: to.clone(),
         overwrites: !args.no_clobber,
     };
+    let report = Report {
+        args,
+        output: &output,
+    };
     if !args.recursive {
-        let to = order.rename_object().map_err(|error| fatal(&error))?;
-        output.change("moved", &format!("{from} to {to}"));
+        let moved = if args.dry_run {
+            order.plan_object()
+        } else {
+            order.rename_object()
+        };
+        report.object(&moved.map_err(|error| fatal(&error))?);
         return Ok(());
     }
-    let moved = order.move_folder();
+    let mut job = None;
+    let moved = if args.dry_run {
+        order.plan_folder(&mut |object| report.object(object))
+    } else {
+        let started = order.start_folder().map_err(|error| fatal(&error))?;
+        job.clone_from(&started.job);
+        if let Some(name) = &job {
+            if !args.waiting.waits(Waiting::Wait) {
+                console::report(&json!({ "job": name }), |_| console::line(name));
+                return Ok(());
+            }
+            report.line(&format!(
+                "job: {name}, which goes on if this command is stopped"
+            ));
+        }
+        started.finish()
+    };
     output.clear_status();
     let moved = moved.map_err(|error| fatal(&error))?;
-    let noun = if moved.objects == 1 {
-        "object"
-    } else {
-        "objects"
-    };
-    output.change(
-        "moved",
-        &format!("{} {noun}, {} bytes", moved.objects, moved.bytes),
-    );
+    report.folder(&moved, job.as_deref());
     if moved.problems.is_empty() {
         Ok(())
     } else {
         refuse(&moved.problems.join("; "))
     }
+}
+
+/// Prints what was moved. What was replaced is a warning, so it goes to standard error and ignores `--quiet`.
+struct Report<'a> {
+    args: &'a MvArgs,
+    output: &'a TerminalOutput,
+}
+
+impl Report<'_> {
+    fn line(&self, text: &str) {
+        if !self.args.output.quiet {
+            self.output.clear_status();
+            let mark = if self.args.dry_run { "(dry run) " } else { "" };
+            console::line(format_args!("{mark}{}", printable(text)));
+        }
+    }
+
+    fn object(&self, moved: &MovedObject) {
+        let MovedObject { from, to, replaced } = moved;
+        if console::is_json() {
+            let (from, to) = (from.to_string(), to.to_string());
+            console::json(
+                &json!({ "action": "move", "from": from, "to": to, "replaced": replaced }),
+            );
+            return;
+        }
+        self.line(&format!("moved: {from} to {to}"));
+        match (*replaced, self.args.dry_run) {
+            (Some(true), true) => self.line(&format!("replaced: {to}")),
+            (Some(true), false) => self.output.note(&format!("replaced {to}")),
+            (None, true) => self
+                .output
+                .note(&format!("you may not see whether {to} exists")),
+            (Some(false), _) | (None, false) => {}
+        }
+    }
+
+    fn folder(&self, moved: &MovedFolder, job: Option<&str>) {
+        let bytes = (!self.args.dry_run).then_some(moved.bytes);
+        if console::is_json() {
+            console::json(&json!({
+                "job": job,
+                "objects": moved.objects,
+                "bytes": bytes,
+                "replaced": moved.replaced,
+                "failures": moved.failures,
+                "dry_run": self.args.dry_run,
+            }));
+            return;
+        }
+        let bytes = bytes.map_or_else(String::new, |bytes| format!(", {bytes} bytes"));
+        self.line(&format!("moved: {}{bytes}", objects(moved.objects)));
+        match moved.replaced {
+            None | Some(0) => {}
+            Some(count) if self.args.dry_run => self.line(&format!("replaced: {}", objects(count))),
+            Some(count) => self.output.note(&format!("replaced {}", objects(count))),
+        }
+    }
+}
+
+fn objects(count: u64) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{count} object{plural}")
 }

@@ -41,7 +41,7 @@ pub use filter::{NameFilter, NameRule};
 pub use folder::FolderOptions;
 pub use listing::{ListedBucket, ListedObject, ListingPage};
 pub use progress::TransferOutput;
-pub use rename::{MoveOrder, MovedFolder};
+pub use rename::{MoveOrder, MovedFolder, MovedObject, StartedMove};
 pub use store::{
     FaultKind, HeaderList, LineFault, ObjectName, RemoteStore, StoreAnswer, StoreLine,
     StoreOptions, StoreRequest, escaped,

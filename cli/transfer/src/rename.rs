@@ -1,17 +1,23 @@
 //! Renames objects inside of a bucket, for `cairn mv`.
 
+mod dry_run;
 mod folder;
 mod job;
+#[cfg(test)]
+mod tests;
 
+use cairn_api::commits::{Commit, CommitAction, CommitCopy, CommitOperation, Committed};
 use cairn_world::Entropy as _;
 use cairn_world::real::OsEntropy;
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
-pub use self::folder::MovedFolder;
+pub use self::folder::{MovedFolder, StartedMove};
 use crate::store::NO_HEADERS;
 use crate::{HeaderList, ObjectName, RemoteStore, Result, StoreAnswer, TransferError, escaped};
 
 const NAME_TAKEN: &str = "PreconditionFailed";
+const NO_SOURCE: &str = "NoSuchKey";
 
 /// What `cairn mv` was asked to do. Both names are in one bucket.
 pub struct MoveOrder<'a> {
@@ -25,42 +31,104 @@ pub struct MoveOrder<'a> {
     pub overwrites: bool,
 }
 
+/// An object that was renamed, or that a dry run would rename.
+#[derive(Clone, Debug)]
+pub struct MovedObject {
+    /// The old name.
+    pub from: ObjectName,
+    /// The new name.
+    pub to: ObjectName,
+    /// Whether the new name had an object, if the store tells.
+    pub replaced: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct KeyCount {
+    key_count: u64,
+}
+
+/// Reads a response of the JSON API.
+fn read<T: DeserializeOwned>(answer: StoreAnswer) -> Result<T> {
+    serde_json::from_slice(&answer.success()?.body)
+        .map_err(|error| TransferError::new("the answer", error))
+}
+
 fn random_text() -> String {
     format!("{:016x}", OsEntropy.next_u64())
 }
 
 impl MoveOrder<'_> {
-    /// Renames one object, and returns its new name. A prefix gets the last part of the old one.
+    /// Renames one object. A prefix gets the last part of the old name.
     ///
     /// # Errors
     /// The store has not confirmed the rename.
-    pub fn rename_object(&self) -> Result<ObjectName> {
+    pub fn rename_object(&self) -> Result<MovedObject> {
+        self.move_object(|to| self.rename(&self.from, to))
+    }
+
+    /// `step` renames the object or predicts the outcome, and returns whether an object is replaced.
+    fn move_object(
+        &self,
+        step: impl FnOnce(&ObjectName) -> Result<Option<bool>>,
+    ) -> Result<MovedObject> {
         self.from.check_is_object()?;
         let name = self.from.key.rsplit('/').next().unwrap_or_default();
         let to = self.to.joined(if self.to.is_folder() { name } else { "" });
-        let Err(error) = self.rename(&self.from, &to) else {
-            return Ok(to);
+        self.warn_of_folder();
+        let error = match step(&to) {
+            Ok(replaced) => {
+                let from = self.from.clone();
+                return Ok(MovedObject { from, to, replaced });
+            }
+            Err(error) => error,
         };
         let why = match error.what.as_str() {
             NAME_TAKEN => format!("it was not moved, because {to} exists"),
-            "NoSuchKey" => "there is no such object. A folder needs --recursive".to_owned(),
+            NO_SOURCE => "there is no such object. A folder needs --recursive".to_owned(),
             "InvalidStorageClass" => "this store cannot rename objects".to_owned(),
             _ => error.to_string(),
         };
         Err(TransferError::new(&self.from, why))
     }
 
-    fn rename(&self, from: &ObjectName, to: &ObjectName) -> Result<()> {
+    /// Warns if the new name is also that of a folder, because `mv` of a shell would move the object into the folder.
+    fn warn_of_folder(&self) {
+        if self.to.is_folder() {
+            return;
+        }
+        let (to, folder) = (&self.to, self.to.as_folder());
+        let (bucket, prefix) = (escaped(&folder.bucket), escaped(&folder.key));
+        let path = format!("/{bucket}/?list-type=2&encoding-type=url&max-keys=1&prefix={prefix}");
+        // A rename needs no permission to list, and does not wait for this request to be repeated.
+        let listed = self.store.send_at_most(1, "GET", &path, NO_HEADERS, &[]);
+        let listed = listed.and_then(|answer| answer.document::<KeyCount>("ListBucketResult"));
+        if listed.is_ok_and(|listed| listed.key_count > 0) {
+            self.store.output.note(&format!(
+                "warning: {to} becomes the name of the object, although it is also a folder. To move an object into the \
+                 folder, write {folder}"
+            ));
+        }
+    }
+
+    /// Returns whether an object was replaced. Stores below feature level 24 do not tell.
+    fn rename(&self, from: &ObjectName, to: &ObjectName) -> Result<Option<bool>> {
         let token = random_text() + &random_text();
         // `RenameObject` refuses the object that marks a folder.
         if from.is_folder() {
-            let operation = json!({
-                "rename": { "from": from.key, "key": to.key },
-                "if_none_match": (!self.overwrites).then_some("*"),
-            });
+            let operation = CommitOperation {
+                action: CommitAction::Rename(CommitCopy {
+                    key: to.key.clone(),
+                    from: from.key.clone(),
+                    from_if_match: None,
+                }),
+                if_match: None,
+                if_none_match: (!self.overwrites).then(|| "*".to_owned()),
+            };
             let path = format!("/v1/buckets/{}/commit", escaped(&from.bucket));
-            let commit = json!({ "token": token, "operations": [operation] });
-            return self.post(&path, &commit)?.success().map(drop);
+            let answer = self.post(&path, &Commit::new(Some(token), &[operation]))?;
+            let committed: Committed = read(answer)?;
+            return Ok(committed.results.first().and_then(|one| one.replaced));
         }
         let mut headers = HeaderList::from([
             ("x-amz-rename-source".into(), from.path()),
@@ -83,15 +151,17 @@ impl MoveOrder<'_> {
         }
         // The page of a proxy has a body.
         if answer.body.is_empty() {
-            Ok(())
+            let replaced = answer.headers.get("x-cairn-replaced");
+            Ok(replaced.and_then(|text| text.parse().ok()))
         } else {
             Err(answer.refusal())
         }
     }
 
-    fn post(&self, path: &str, document: &Value) -> Result<StoreAnswer> {
-        self.store
-            .send("POST", path, NO_HEADERS, document.to_string().as_bytes())
+    fn post(&self, path: &str, document: &impl Serialize) -> Result<StoreAnswer> {
+        let body = serde_json::to_vec(document)
+            .map_err(|error| TransferError::new("the request", error))?;
+        self.store.send("POST", path, NO_HEADERS, &body)
     }
 
     fn object(&self, key: &str) -> ObjectName {

@@ -1,8 +1,8 @@
 //! Moves a folder, and finds out what has stayed behind.
 
 use super::job::JobSubmission;
-use super::{MoveOrder, NAME_TAKEN};
-use crate::{ListedObject, REQUESTS_MAX, Result, TransferError, workers};
+use super::{MoveOrder, MovedObject, NAME_TAKEN, NO_SOURCE};
+use crate::{ListedObject, ObjectName, REQUESTS_MAX, Result, TransferError, workers};
 
 /// The search for objects that have stayed behind ends when it has found this many.
 const COUNTED_MAX: usize = 10_000;
@@ -12,11 +12,38 @@ const COUNTED_MAX: usize = 10_000;
 pub struct MovedFolder {
     /// The number of objects that were renamed.
     pub objects: u64,
-    /// Their length.
+    /// Their length. The dry run of a job does not tell it.
     pub bytes: u64,
+    /// The number of objects that were replaced, if the store tells.
+    pub replaced: Option<u64>,
+    /// The number of objects that could not be renamed. Each one was reported.
+    pub failures: u64,
     /// Why the move is incomplete, if it is.
     pub problems: Vec<String>,
-    pub(super) failures: u64,
+    /// The number of objects whose new name is taken. A job does not count them.
+    pub(super) staying: u64,
+}
+
+impl MovedFolder {
+    /// Begins a result that is counted here, and not by a job.
+    pub(super) fn counting() -> Self {
+        Self {
+            replaced: Some(0),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn add(&mut self, object: &MovedObject) {
+        self.objects += 1;
+        let both = self.replaced.zip(object.replaced);
+        self.replaced = both.map(|(count, replaced)| count + u64::from(replaced));
+    }
+
+    pub(super) fn note_failures(&mut self) {
+        if self.failures > 0 {
+            self.problems.push(format!("{} failed", self.failures));
+        }
+    }
 }
 
 /// Returns the new key of an object, or `None` if it is meant to stay. These are the rules of the job `move`.
@@ -27,12 +54,79 @@ fn new_key(key: &str, from: &str, to: &str) -> Option<String> {
     (!has_arrived && !new.is_empty()).then_some(new)
 }
 
-impl MoveOrder<'_> {
-    /// Moves everything below a prefix: with a job, or from here if the user may not run one.
+/// A move of a folder whose job, if the user may run one, has been submitted.
+pub struct StartedMove<'a> {
+    order: MoveOrder<'a>,
+    /// The name of the job. Without a job, nothing is renamed before [`StartedMove::finish`].
+    pub job: Option<String>,
+}
+
+impl StartedMove<'_> {
+    /// Waits for the job, or renames the objects from here.
     ///
     /// # Errors
-    /// The move has not begun, or its end is not known.
-    pub fn move_folder(mut self) -> Result<MovedFolder> {
+    /// The end of the move is not known.
+    pub fn finish(self) -> Result<MovedFolder> {
+        let order = &self.order;
+        let mut moved = match &self.job {
+            Some(name) => order.follow_job(name)?,
+            None => {
+                let mut moved = MovedFolder::counting();
+                let rename = |from: &ObjectName, to: &ObjectName| order.rename(from, to);
+                if let Err(error) = order.move_each(&rename, &mut moved, &mut |_| {}) {
+                    moved
+                        .problems
+                        .push(format!("the move has stopped: {error}"));
+                    return Ok(moved);
+                }
+                moved
+            }
+        };
+        moved.note_failures();
+        let left = order.left_behind().unwrap_or_else(|error| {
+            Some(format!(
+                "it is not known whether objects stayed behind: {error}"
+            ))
+        });
+        moved.problems.extend(left);
+        Ok(moved)
+    }
+}
+
+/// Renames an object or predicts the outcome, and returns whether an object is replaced.
+type Step<'s> = dyn Fn(&ObjectName, &ObjectName) -> Result<Option<bool>> + Sync + 's;
+
+/// What has become of a listed object.
+enum Outcome {
+    Moved(MovedObject),
+    /// Its new name is taken.
+    Stays,
+    /// It is meant to stay, or it is gone.
+    Unaffected,
+}
+
+impl<'a> MoveOrder<'a> {
+    /// Starts to move everything below a prefix: with a job, or from here if the user may not run one.
+    ///
+    /// # Errors
+    /// The move has not begun, or it is not known whether it has.
+    pub fn start_folder(self) -> Result<StartedMove<'a>> {
+        let order = self.for_folders()?;
+        let job = match order.submit_job()? {
+            JobSubmission::Accepted { name } => Some(name),
+            JobSubmission::Denied(why) => {
+                let text = format!(
+                    "this command renames the objects itself, because you may not run a job ({why})"
+                );
+                order.store.output.note(&text);
+                None
+            }
+        };
+        Ok(StartedMove { order, job })
+    }
+
+    /// Takes both names for folders, and checks that there is something to move.
+    pub(super) fn for_folders(mut self) -> Result<Self> {
         self.from = self.from.as_folder();
         self.to = self.to.as_folder();
         if self.from.key == self.to.key {
@@ -44,51 +138,32 @@ impl MoveOrder<'_> {
         if first.objects.is_empty() && first.next.is_none() {
             return Err(TransferError::new(&self.from, "no object has this prefix"));
         }
-        let mut moved = match self.submit_job()? {
-            JobSubmission::Accepted { name } => self.follow_job(&name)?,
-            JobSubmission::Denied(why) => {
-                let text = format!(
-                    "this command renames the objects itself, because you may not run a job ({why})"
-                );
-                self.store.output.note(&text);
-                let mut moved = MovedFolder::default();
-                if let Err(error) = self.rename_each(&mut moved) {
-                    moved
-                        .problems
-                        .push(format!("the move has stopped: {error}"));
-                    return Ok(moved);
-                }
-                moved
-            }
-        };
-        if moved.failures > 0 {
-            moved.problems.push(format!("{} failed", moved.failures));
-        }
-        let left = self.left_behind();
-        let left = left.unwrap_or_else(|error| {
-            Some(format!(
-                "it is not known whether objects stayed behind: {error}"
-            ))
-        });
-        moved.problems.extend(left);
-        Ok(moved)
+        Ok(self)
     }
 
-    fn rename_each(&self, moved: &mut MovedFolder) -> Result<()> {
+    /// Applies `step` to every object of the folder, and passes those that move to `report`.
+    pub(super) fn move_each(
+        &self,
+        step: &Step<'_>,
+        moved: &mut MovedFolder,
+        report: &mut dyn FnMut(&MovedObject),
+    ) -> Result<()> {
         let mut token = None;
         loop {
             let page = self.store.page(&self.from, true, token.as_deref())?;
             let outcomes = workers::map_on(REQUESTS_MAX, page.objects.iter(), |listed| {
-                Ok(self.rename_listed(listed))
+                Ok(self.move_listed(step, listed))
             })?;
             let mut obstacle = None;
             for (listed, outcome) in page.objects.iter().zip(outcomes) {
                 match outcome {
-                    Ok(true) => {
-                        moved.objects += 1;
+                    Ok(Outcome::Moved(object)) => {
+                        moved.add(&object);
                         moved.bytes += listed.size;
+                        report(&object);
                     }
-                    Ok(false) => {}
+                    Ok(Outcome::Stays) => moved.staying += 1,
+                    Ok(Outcome::Unaffected) => {}
                     Err(error) if error.what == "NotImplemented" => obstacle = Some(error),
                     Err(error) => {
                         moved.failures += 1;
@@ -115,22 +190,40 @@ impl MoveOrder<'_> {
         }
     }
 
-    /// Returns whether the object was renamed.
-    fn rename_listed(&self, listed: &ListedObject) -> Result<bool> {
+    fn move_listed(&self, step: &Step<'_>, listed: &ListedObject) -> Result<Outcome> {
         let Some(key) = new_key(&listed.key, &self.from.key, &self.to.key) else {
-            return Ok(false);
+            return Ok(Outcome::Unaffected);
         };
         if self.store.is_given_up() {
-            return Ok(false);
+            return Ok(Outcome::Unaffected);
         }
         // It could replace an object that is not moved yet.
         if key.starts_with(&self.from.key) && !self.to.key.starts_with(&self.from.key) {
             let why = format!("the new name {key} is inside the folder that is being moved");
             return Err(TransferError::new("InvalidArgument", why));
         }
-        match self.rename(&self.object(&listed.key), &self.object(&key)) {
-            Err(error) if matches!(error.what.as_str(), NAME_TAKEN | "NoSuchKey") => Ok(false),
-            outcome => outcome.map(|()| true),
+        let (from, to) = (self.object(&listed.key), self.object(&key));
+        match step(&from, &to) {
+            Ok(replaced) => Ok(Outcome::Moved(MovedObject { from, to, replaced })),
+            Err(error) if error.what == NAME_TAKEN => Ok(Outcome::Stays),
+            Err(error) if error.what == NO_SOURCE => Ok(Outcome::Unaffected),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Counts the objects that are meant to move.
+    pub(super) fn count_affected(&self) -> Result<u64> {
+        let mut count = 0;
+        let mut token = None;
+        loop {
+            let page = self.store.page(&self.from, true, token.as_deref())?;
+            for listed in &page.objects {
+                count += u64::from(new_key(&listed.key, &self.from.key, &self.to.key).is_some());
+            }
+            token = page.next;
+            if token.is_none() {
+                return Ok(count);
+            }
         }
     }
 

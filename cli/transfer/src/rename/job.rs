@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use cairn_api::jobs::{Job, NewJob};
 use percent_encoding::percent_decode_str;
-use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{MoveOrder, MovedFolder, random_text};
+use super::{MoveOrder, MovedFolder, random_text, read};
 use crate::store::NO_HEADERS;
 use crate::{Result, StoreAnswer, TransferError};
 
+pub(super) const KIND: &str = "move";
 /// The pauses between two requests for the state of a job grow, so that a small folder is done soon.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -19,23 +20,14 @@ pub(super) enum JobSubmission {
     Denied(TransferError),
 }
 
-#[derive(Deserialize)]
-struct Job {
-    status: String,
-    ended: Option<String>,
-    objects: u64,
-    bytes: u64,
-    skipped: u64,
-    failures: u64,
-    problem: Option<String>,
+pub(super) fn new_name() -> String {
+    format!("{KIND}-{}", random_text())
 }
 
-impl Job {
-    fn state(&self) -> String {
-        match &self.problem {
-            Some(problem) => format!("{} ({problem})", self.status),
-            None => self.status.clone(),
-        }
+fn state(job: &Job) -> String {
+    match &job.problem {
+        Some(problem) => format!("{} ({problem})", job.status),
+        None => job.status.clone(),
     }
 }
 
@@ -45,20 +37,32 @@ impl MoveOrder<'_> {
             .send("GET", &format!("/v1/jobs/{path}"), NO_HEADERS, &[])
     }
 
-    pub(super) fn submit_job(&self) -> Result<JobSubmission> {
-        // With a name, a request that is repeated cannot submit a second job.
-        let name = format!("move-{}", random_text());
-        // A user who may submit a job but not see it would never learn its result.
-        let described = self.get_job(&name)?;
-        if described.status == 403 {
-            return Ok(JobSubmission::Denied(described.refusal()));
-        }
-        let specification = json!({
+    /// Returns the refusal if the user may not see a job. Such a user would never learn the result.
+    pub(super) fn denial_to_follow(&self, name: &str) -> Result<Option<TransferError>> {
+        let described = self.get_job(name)?;
+        Ok((described.status == 403).then(|| described.refusal()))
+    }
+
+    pub(super) fn specification(&self) -> Value {
+        json!({
             "objects": { "bucket": self.from.bucket, "prefix": self.from.key },
             "to": { "prefix": self.to.key },
             "overwrite": self.overwrites,
-        });
-        let job = json!({ "kind": "move", "name": name, "specification": specification });
+        })
+    }
+
+    pub(super) fn submit_job(&self) -> Result<JobSubmission> {
+        // With a name, a request that is repeated cannot submit a second job.
+        let name = new_name();
+        if let Some(denial) = self.denial_to_follow(&name)? {
+            return Ok(JobSubmission::Denied(denial));
+        }
+        let job = NewJob {
+            kind: KIND.to_owned(),
+            name: Some(name.clone()),
+            specification: self.specification(),
+            ..NewJob::default()
+        };
         let answer = self
             .post("/v1/jobs", &job)
             .map_err(|error| out_of_sight(&name, &error))?;
@@ -73,10 +77,6 @@ impl MoveOrder<'_> {
 
     pub(super) fn follow_job(&self, name: &str) -> Result<MovedFolder> {
         let output = self.store.output;
-        output.change(
-            "job",
-            &format!("{name}, which goes on if this command is stopped"),
-        );
         let job = self
             .wait_for_job(name)
             .map_err(|error| out_of_sight(name, &error))?;
@@ -86,12 +86,14 @@ impl MoveOrder<'_> {
             output.note(&format!("the failures of {name} cannot be read: {error}"));
         }
         let problem =
-            (job.status != "done").then(|| format!("the job {name} has ended as {}", job.state()));
+            (job.status != "done").then(|| format!("the job {name} has ended as {}", state(&job)));
         Ok(MovedFolder {
             objects: job.objects,
             bytes: job.bytes,
+            replaced: job.replaced,
             problems: problem.into_iter().collect(),
             failures: job.failures,
+            staying: 0,
         })
     }
 
@@ -100,11 +102,10 @@ impl MoveOrder<'_> {
         let mut pause = PAUSE_MIN;
         let mut was_paused = false;
         loop {
-            let job: Job = serde_json::from_slice(&self.get_job(name)?.success()?.body)
-                .map_err(|error| TransferError::new("the answer", error))?;
+            let job: Job = read(self.get_job(name)?)?;
             output.status(&format!(
                 "{}: {} moved, {} skipped, {} failed",
-                job.state(),
+                state(&job),
                 job.objects,
                 job.skipped,
                 job.failures
