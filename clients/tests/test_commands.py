@@ -435,6 +435,23 @@ def test_plain_http_goes_through_its_proxy_without_a_tunnel(command, proxy, buck
     command("cp", "-", f"{url}a", stdin=(content := noise(bucket, MIB)), no_proxy="other", **variables)
     assert stored("a") == content and seen == {"Basic " + base64.b64encode(b"a:b").decode()}
     assert all(" http://store.invalid/" in request for request in proxy.requests)
+    command("admin", "user", "list", no_proxy="other", **variables)
+    assert proxy.requests[0].startswith("GET http://store.invalid/v1/")
+
+
+def test_administration_uses_a_profile_on_request_or_without_credentials(command, proxy, bucket, tmp_path):
+    config = command("profile", "--name=p").stdout
+    write(tmp_path / ".aws", {"config": config})
+    listing = ["snapshot", "list", bucket]
+    command(*listing, **NO_SETTINGS, AWS_PROFILE="p")
+    assert proxy.requests
+    wrong = {"CAIRN_ENDPOINT": None, "CAIRN_ROOT_ACCESS_KEY": "nobody", "CAIRN_ROOT_SECRET_KEY": "nobody-at-all"}
+    command(*listing, "--profile=p", **wrong)
+    assert "does not exist" in command(*listing, code=1, **wrong | {"CAIRN_ENDPOINT": proxy.endpoint}).stderr
+    # `cairn profile` shows the endpoint without calling it.
+    done = command("profile", "--json", **wrong, AWS_PROFILE="p")
+    assert json.loads(done.stdout)["endpoint_url"] == "http://127.0.0.1:9000"
+    assert f"the AWS settings name {proxy.endpoint}" in done.stderr
 
 
 def test_a_deletion_needs_a_real_source_and_a_real_answer(command, proxy, s3, bucket, url, keys, tmp_path):
