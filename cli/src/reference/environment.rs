@@ -105,7 +105,7 @@ const GROUPS: [Group; 6] = [
     },
     Group {
         title: "AWS client settings",
-        introduction: "`cp`, `sync`, `mv`, `ls`, `find` and `du` read the same settings as aws-cli. The administrative commands also accept the first two variables.",
+        introduction: "Client commands read the same settings as aws-cli. [Command-line conventions](command-line.md#how-a-command-finds-its-store) explains when each command uses them.",
         variables: &[
             (
                 "AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY",
