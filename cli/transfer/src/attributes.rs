@@ -15,6 +15,8 @@ pub(crate) const CUSTOMER_ALGORITHM: &str = "x-amz-server-side-encryption-custom
 pub(crate) const METADATA: &str = "x-amz-meta-";
 /// The time of the file, in seconds since 1970. rclone has the same name and format.
 pub(crate) const FILE_TIME: &str = "x-amz-meta-mtime";
+/// The MD5 of the content in base64. rclone reads it if the ETag is not an MD5.
+pub(crate) const CONTENT_HASH: &str = "x-amz-meta-md5chksum";
 pub(crate) const TAG_COUNT: &str = "x-amz-tagging-count";
 const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 const STORAGE_CLASS: &str = "x-amz-storage-class";
@@ -43,7 +45,22 @@ fn is_description(name: &str) -> bool {
 }
 
 fn is_metadata_of_user(name: &str) -> bool {
-    name.starts_with(METADATA) && name != FILE_TIME
+    name.starts_with(METADATA) && !is_set_by_uploads(name)
+}
+
+fn is_set_by_uploads(name: &str) -> bool {
+    name == FILE_TIME || name == CONTENT_HASH
+}
+
+/// Sets an entry of the metadata, unless the store would refuse the metadata as too long.
+pub(crate) fn set_if_it_fits(headers: &mut HeaderList, name: &str, value: String) {
+    headers.insert(name.to_owned(), value);
+    let lengths = headers
+        .iter()
+        .filter_map(|(name, value)| Some(name.strip_prefix(METADATA)?.len() + value.len()));
+    if lengths.sum::<usize>() > USER_METADATA_MAX {
+        headers.remove(name);
+    }
 }
 
 /// Returns the id in the alias or the ARN of a KMS key.
@@ -136,6 +153,10 @@ impl WantedAttributes {
             .entry(STORAGE_CLASS.into())
             .or_insert_with(|| "STANDARD".into());
         headers.extend(self.with_encryption_of(old));
+        // Longer metadata in the options can leave no space for the hash.
+        if let Some(hash) = headers.remove(CONTENT_HASH) {
+            set_if_it_fits(&mut headers, CONTENT_HASH, hash);
+        }
         headers
     }
 
@@ -152,14 +173,11 @@ impl WantedAttributes {
                 .entry(CONTENT_TYPE.into())
                 .or_insert_with(|| guessed.into());
         }
-        if let Some(Ok(time)) = time.map(|time| time.duration_since(SystemTime::UNIX_EPOCH)) {
+        if let Some(Ok(time)) = time.map(|time| time.duration_since(SystemTime::UNIX_EPOCH))
+            && !headers.contains_key(FILE_TIME)
+        {
             let text = format!("{}.{:09}", time.as_secs(), time.subsec_nanos());
-            let lengths = headers
-                .iter()
-                .filter_map(|(name, value)| Some(name.strip_prefix(METADATA)?.len() + value.len()));
-            if lengths.sum::<usize>() + FILE_TIME.len() + text.len() <= USER_METADATA_MAX {
-                headers.entry(FILE_TIME.into()).or_insert(text);
-            }
+            set_if_it_fits(&mut headers, FILE_TIME, text);
         }
         headers
     }
@@ -169,7 +187,7 @@ impl WantedAttributes {
         let mut lost = Vec::new();
         for (name, value) in old {
             let is_meant =
-                self.headers.contains_key(name) || self.removes(name) || name == FILE_TIME;
+                self.headers.contains_key(name) || self.removes(name) || is_set_by_uploads(name);
             let is_default = name == CONTENT_TYPE && value.ends_with("/octet-stream");
             if name == TAG_COUNT {
                 lost.push("tags");
@@ -218,6 +236,19 @@ mod tests {
         assert!(!wanted(&[(KMS_KEY, "b")]).are_those_of(&old));
         let other = wanted(&[(ENCRYPTION, "AES256")]);
         assert_eq!(other.for_new_content(&old, None, None), other.headers);
+    }
+
+    #[test]
+    fn the_hash_stays_with_its_content_and_with_no_other() {
+        let old = wanted(&[(CONTENT_HASH, "hash"), ("x-amz-meta-a", "1")]).headers;
+        assert!(wanted(&[("x-amz-meta-a", "1")]).are_those_of(&old));
+        let other = wanted(&[("x-amz-meta-b", "2")]);
+        assert_eq!(other.for_same_content(&old)[CONTENT_HASH], "hash");
+        let new = other.for_new_content(&old, None, None);
+        assert_eq!(new, other.headers);
+        assert!(other.lost(&old, &new).is_empty());
+        let longest = wanted(&[("x-amz-meta-b", &"x".repeat(USER_METADATA_MAX - 1))]);
+        assert!(!longest.for_same_content(&old).contains_key(CONTENT_HASH));
     }
 
     #[test]

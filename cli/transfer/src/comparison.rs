@@ -22,7 +22,7 @@ fn feed(content: impl Read, mut update: impl FnMut(&[u8])) -> io::Result<()> {
     files::blocks(content, |_| MIB).try_for_each(|block| block.map(|block| update(&block)))
 }
 
-fn md5(content: impl Read) -> io::Result<[u8; 16]> {
+pub(crate) fn md5(content: impl Read) -> io::Result<[u8; 16]> {
     let mut md5 = Md5::new();
     feed(content, |block| md5.update(block))?;
     Ok(md5.finish())

@@ -91,7 +91,13 @@ pub struct TransferRun<'a> {
 impl<'a> TransferRun<'a> {
     /// Begins a run. A dry one reports its changes without making them.
     #[must_use]
-    pub fn new(store: &'a RemoteStore<'a>, wanted: WantedAttributes, is_dry: bool) -> Self {
+    pub fn new(store: &'a RemoteStore<'a>, mut wanted: WantedAttributes, is_dry: bool) -> Self {
+        // The value can have been copied from an object with another content.
+        if wanted.headers.remove(attributes::CONTENT_HASH).is_some() {
+            store
+                .output
+                .note("the metadata md5chksum is left out, because uploads compute it");
+        }
         Self {
             store,
             wanted,

@@ -1,5 +1,6 @@
 //! Uploads one file or stream: decides whether it is written, and how it travels.
 
+mod hashing;
 mod healing;
 mod sending;
 mod target;
@@ -93,13 +94,14 @@ pub(crate) fn stream(
         content: start.chain(content.take(if size > PART_LEN { u64::MAX } else { 0 })),
         comparison: upload.comparison(),
     };
-    let sent = if run.is_dry {
+    let (sent, hash) = if run.is_dry {
         run.progress
             .add(io::copy(&mut stream, &mut io::sink()).map_err(failed)?, 0);
-        None
+        (None, None)
     } else {
-        let sent = upload.send(&mut stream, upload.route());
-        Some(sent.inspect_err(|error| upload.give_up(error))?)
+        let sent = upload.send_and_hash(&mut stream, upload.route());
+        let (sent, hash) = sent.inspect_err(|error| upload.give_up(error))?;
+        (Some(sent), hash)
     };
     if stream.comparison.is_some_and(ContentComparison::finish)
         && let Some(old) = &upload.old
@@ -108,6 +110,7 @@ pub(crate) fn stream(
         upload.end_leases();
         return upload.keep(old).map(drop);
     }
+    upload.set_hash(hash);
     upload
         .finish(sent)
         .map(drop)
@@ -247,8 +250,8 @@ impl<'a> ObjectUpload<'a> {
         }
     }
 
-    fn write(&self, file: &OpenFile<'_>, route: UploadRoute) -> Result<Option<String>> {
-        let sent = self.send(file.content()?, route)?;
+    fn write(&mut self, file: &OpenFile<'_>, route: UploadRoute) -> Result<Option<String>> {
+        let sent = self.send_file(file, route)?;
         self.check_unchanged(file, &sent.pieces)?;
         self.finish(Some(sent))
     }
