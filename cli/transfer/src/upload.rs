@@ -2,6 +2,7 @@
 
 mod hashing;
 mod healing;
+mod resets;
 mod sending;
 mod target;
 
@@ -212,6 +213,7 @@ impl<'a> ObjectUpload<'a> {
                 self.run.progress.add(self.size, 0);
                 return Ok(Some(etag));
             }
+            self.warn_of_resets(old);
             self.headers = self.run.wanted.for_same_content(&old.headers);
             if old.headers.contains_key(TAG_COUNT) {
                 self.headers
@@ -266,6 +268,7 @@ impl<'a> ObjectUpload<'a> {
     fn keep(&self, old: &ObjectHead) -> Result<String> {
         let mut etag = old.etag.clone();
         if !self.run.wanted.are_those_of(&old.headers) {
+            self.warn_of_resets(old);
             if !self.run.is_dry {
                 etag = self.run.copy_onto_itself(self.object, old)?;
             }
