@@ -18,9 +18,9 @@ pub(crate) const FILE_TIME: &str = "x-amz-meta-mtime";
 /// The MD5 of the content in base64. rclone reads it if the ETag is not an MD5.
 pub(crate) const CONTENT_HASH: &str = "x-amz-meta-md5chksum";
 pub(crate) const TAG_COUNT: &str = "x-amz-tagging-count";
-const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
-const STORAGE_CLASS: &str = "x-amz-storage-class";
-const DESCRIPTIONS: [&str; 8] = [
+pub(crate) const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
+pub(crate) const STORAGE_CLASS: &str = "x-amz-storage-class";
+pub(crate) const DESCRIPTIONS: [&str; 8] = [
     "cache-control",
     "content-disposition",
     "content-encoding",

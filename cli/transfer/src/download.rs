@@ -68,14 +68,19 @@ pub(crate) fn file(
         return Ok(pretend(run, target, head.size));
     }
     let written = download.replace(target, old)?;
-    run.report("download", target.display());
+    run.report_write("download", target.display(), old.is_some());
     Ok(Some(written))
+}
+
+/// Downloads an object to a new file that does not have its final name yet, so nothing is reported.
+pub(crate) fn staged(run: &TransferRun<'_>, object: &ObjectName, path: &Path) -> Result<()> {
+    Download::begin(run, object)?.replace(path, None).map(drop)
 }
 
 /// Reports a download of a dry run, after which no file is equal.
 pub(crate) fn pretend(run: &TransferRun<'_>, target: &Path, size: u64) -> Option<EqualFile> {
     run.progress.add(size, 0);
-    run.report("download", target.display());
+    run.report_write("download", target.display(), target.is_file());
     None
 }
 

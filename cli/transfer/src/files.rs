@@ -32,6 +32,11 @@ pub(crate) fn name(path: &Path) -> Result<&str> {
     name.ok_or_else(|| about(path)(io::Error::other("its name is not UTF-8")))
 }
 
+/// Whether a destination is a folder, or is to become one.
+pub(crate) fn is_folder(path: &Path) -> bool {
+    path.is_dir() || path.to_string_lossy().ends_with('/')
+}
+
 /// Returns where a download collects its bytes. All downloads that share this file write the same bytes.
 pub(crate) fn partial(target: &Path, etag: &str) -> Result<PathBuf> {
     let digest = Sha256::of(format!("{}/{etag}", name(target)?));

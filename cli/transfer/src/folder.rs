@@ -1,17 +1,19 @@
 //! Copies everything in a folder, or below a prefix.
 
 mod deletion;
+mod obstacles;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use self::obstacles::Obstacles;
 use crate::equal_files::{EqualFile, EqualFiles};
 use crate::files::{self, OpenFile, about};
 use crate::head::data_check;
 use crate::plain::{OldObject, PART_LEN};
 use crate::store::NO_HEADERS;
 use crate::upload::SMALL_LEN_MAX;
-use crate::walk::{LinkRule, LocalTree, folders_of};
+use crate::walk::{LinkRule, LocalTree};
 use crate::workers::{self, REQUESTS_MAX, WORKERS};
 use crate::{
     HeaderList, ListedObject, NameFilter, ObjectName, Result, TransferError, TransferRun,
@@ -22,11 +24,14 @@ use crate::{
 const FILES_PER_PAGE: usize = 20;
 
 /// How a folder is copied.
+#[derive(Default)]
 pub struct FolderOptions {
     /// The names that take part, on both sides.
     pub filter: NameFilter,
     /// Whether to delete what the source lacks.
     pub deletes: bool,
+    /// A run that would delete more than this fails before it changes anything.
+    pub deletions_max: Option<u64>,
     /// Whether an upload leaves out symbolic links.
     pub skips_links: bool,
     /// Where runs remember equal files. Without it, each run reads all files.
@@ -73,6 +78,11 @@ impl TransferRun<'_> {
             Err(error) if error.is_denied() && !options.deletes => false,
             listed => listed.map_err(|error| TransferError::new(to, error))?,
         };
+        let surplus = copy.surplus_objects(&tree);
+        copy.check_deletions(surplus.len())?;
+        if tree.sizes.is_empty() && !surplus.is_empty() {
+            copy.warn_of_empty_source(from.display(), surplus.len());
+        }
         copy.each(&tree.sizes, |name| {
             let path = from.join(name);
             let listed = copy.objects.get(name);
@@ -91,7 +101,7 @@ impl TransferRun<'_> {
             )
         })?;
         if copy.may_delete() {
-            copy.delete_objects(&tree)?;
+            self.delete_all(&surplus)?;
         }
         Ok(())
     }
@@ -110,36 +120,24 @@ impl TransferRun<'_> {
         copy.list(usize::MAX, NO_HEADERS)
             .map_err(|error| TransferError::new(from, error))?;
         let surplus = copy.surplus_files()?;
-        // The empty name is that of the object that marks the folder.
-        if copy.objects.keys().all(String::is_empty) && !from.key.is_empty() {
-            if !surplus.is_empty() {
-                return Err(TransferError::new(
-                    &copy.prefix,
-                    "no object has this prefix, so nothing is deleted",
-                ));
-            }
-            self.store
-                .output
-                .note(&format!("{}: no object has this prefix", copy.prefix));
-        }
-        let (obstacles, surplus): (Vec<_>, Vec<_>) = surplus
+        copy.check_source(surplus.len())?;
+        copy.check_deletions(surplus.len())?;
+        let (in_the_way, surplus): (Vec<_>, Vec<_>) = surplus
             .into_iter()
             .partition(|name| copy.is_in_the_way(name));
-        copy.delete_files(&obstacles);
-        copy.each(&copy.prepare_downloads(), |name| {
+        let sizes = copy.files_to_download();
+        let obstacles = Obstacles::new(&copy, in_the_way, sizes.keys())?;
+        copy.create_folders(|name| !obstacles.block(name));
+        copy.each(&sizes, |name| {
             let path = files::inside(to, name)?;
+            if obstacles.block(name) {
+                return obstacles.stage(name).map(|()| None);
+            }
             let listed = copy.objects.get(name);
-            if let Some(listed) = listed {
-                let is_obstacle = |other: &String| {
-                    folders_of(name).any(|folder| folder == other)
-                        || folders_of(other).any(|folder| folder == name)
-                };
-                if self.is_dry && obstacles.iter().any(is_obstacle) {
-                    return Ok(download::pretend(self, &path, listed.size));
-                }
-                if let Some(equal) = copy.equal_by_listing(&path, listed)? {
-                    return Ok(Some(equal));
-                }
+            if let Some(listed) = listed
+                && let Some(equal) = copy.equal_by_listing(&path, listed)?
+            {
+                return Ok(Some(equal));
             }
             download::file(
                 self,
@@ -149,7 +147,8 @@ impl TransferRun<'_> {
             )
         })?;
         if copy.may_delete() {
-            copy.delete_files(&surplus);
+            obstacles.replace();
+            copy.delete_files(surplus);
         }
         Ok(())
     }
@@ -215,25 +214,19 @@ impl<'a> FolderCopy<'a> {
             .any(|name| self.options.filter.includes(name))
     }
 
-    /// Creates the folders that empty objects stand for, and returns the sizes of the objects that become files.
-    fn prepare_downloads(&self) -> BTreeMap<String, u64> {
+    /// Returns the included objects that become files, as opposed to those that mark folders.
+    fn included_files(&self) -> impl Iterator<Item = (&String, &ListedObject)> {
+        let objects = self.objects.iter();
+        objects.filter(|(name, object)| {
+            !marks_folder(name, object) && self.options.filter.includes(name)
+        })
+    }
+
+    /// Returns the sizes of the objects that can become files.
+    fn files_to_download(&self) -> BTreeMap<String, u64> {
         let mut sizes = BTreeMap::new();
-        for (name, object) in &self.objects {
-            if !self.options.filter.includes(name) || (name.is_empty() && object.size == 0) {
-                continue;
-            }
-            if let Some(folder) = name.strip_suffix('/')
-                && object.size == 0
-            {
-                let created = files::inside(self.root, folder).and_then(|path| {
-                    if self.run.is_dry {
-                        Ok(())
-                    } else {
-                        std::fs::create_dir_all(&path).map_err(about(&path))
-                    }
-                });
-                created.unwrap_or_else(|error| self.run.progress.fail(&error));
-            } else if self.has_folder(name) {
+        for (name, object) in self.included_files() {
+            if self.has_folder(name) {
                 let why = "it cannot be a file, because other keys need a folder with its name";
                 self.run
                     .progress
@@ -243,6 +236,26 @@ impl<'a> FolderCopy<'a> {
             }
         }
         sizes
+    }
+
+    /// Creates the folders that the selected empty objects stand for.
+    fn create_folders(&self, is_selected: impl Fn(&str) -> bool) {
+        for (name, object) in &self.objects {
+            if let Some(folder) = name.strip_suffix('/')
+                && object.size == 0
+                && self.options.filter.includes(name)
+                && is_selected(name)
+            {
+                let created = files::inside(self.root, folder).and_then(|path| {
+                    if self.run.is_dry {
+                        Ok(())
+                    } else {
+                        std::fs::create_dir_all(&path).map_err(about(&path))
+                    }
+                });
+                created.unwrap_or_else(|error| self.run.progress.fail(&error));
+            }
+        }
     }
 
     /// Asks whether an object cannot be read, if the listing gives a reason to.
@@ -280,7 +293,7 @@ impl<'a> FolderCopy<'a> {
         let progress = &self.run.progress;
         progress.expect(sizes.values().sum());
         let copy = |name: &String| {
-            self.check_store()?;
+            self.run.check_store(&self.prefix)?;
             match step(name) {
                 Ok(equal) => {
                     progress.add_file();
@@ -318,14 +331,9 @@ impl<'a> FolderCopy<'a> {
         }
         Ok(())
     }
+}
 
-    fn check_store(&self) -> Result<()> {
-        if self.run.store.is_given_up() {
-            return Err(TransferError::new(
-                &self.prefix,
-                "the store stays unavailable, so the rest was not tried",
-            ));
-        }
-        Ok(())
-    }
+/// Whether an object stands for a folder. The empty name is that of the folder that is copied.
+fn marks_folder(name: &str, object: &ListedObject) -> bool {
+    object.size == 0 && (name.is_empty() || name.ends_with('/'))
 }

@@ -1,5 +1,5 @@
-//! Copies files and folders to and from a store, for `cairn cp`, `cairn sync` and `cairn ls`, and renames objects for
-//! `cairn mv`.
+//! Copies files and folders to and from a store, for `cairn cp` and `cairn sync`. It also lists, renames and deletes
+//! objects and manages buckets, for the other commands that work with any S3 store.
 //!
 //! ```text
 //!   folder    walk and list ─ filter ─ for each file: upload or download ─ delete what the source lacks
@@ -11,6 +11,7 @@
 //! gives the reasons for the steps.
 
 mod attributes;
+mod buckets;
 mod catalog;
 mod comparison;
 mod content_types;
@@ -24,8 +25,11 @@ mod head;
 mod listing;
 mod plain;
 mod progress;
+mod removal;
 mod rename;
 mod retries;
+mod several;
+mod status;
 mod store;
 mod upload;
 mod walk;
@@ -36,12 +40,14 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 pub use attributes::WantedAttributes;
+pub use buckets::{BucketRemoval, BucketVersioning};
 pub use catalog::CatalogQuery;
 pub use filter::{NameFilter, NameRule};
 pub use folder::FolderOptions;
 pub use listing::{ListedBucket, ListedObject, ListingPage};
-pub use progress::TransferOutput;
+pub use progress::{TransferChange, TransferOutput, TransferTotals};
 pub use rename::{MoveOrder, MovedFolder, MovedObject, StartedMove};
+pub use status::ObjectStatus;
 pub use store::{
     FaultKind, HeaderList, LineFault, ObjectName, RemoteStore, StoreAnswer, StoreLine,
     StoreOptions, StoreRequest, escaped,
@@ -143,7 +149,7 @@ impl<'a> TransferRun<'a> {
     /// The file does not have the content of the object.
     pub fn download_file(&self, from: &ObjectName, to: &Path) -> Result<()> {
         from.check_is_object()?;
-        let path = if to.is_dir() || to.to_string_lossy().ends_with('/') {
+        let path = if files::is_folder(to) {
             files::inside(to, from.key.rsplit('/').next().unwrap_or_default())?
         } else {
             to.to_owned()
@@ -168,16 +174,48 @@ impl<'a> TransferRun<'a> {
 
     /// Reports a change, which has been made unless the run is dry.
     fn report(&self, action: &str, subject: impl Display) {
-        self.store.output.change(action, &subject.to_string());
+        self.report_write(action, subject, false);
     }
 
-    /// Returns the number of files that are in place, their bytes, and the bytes that have travelled.
-    pub fn summary(&self) -> String {
-        self.progress.to_string()
+    /// Reports a change, and counts it if it has `replaced` another content.
+    fn report_write(&self, action: &str, subject: impl Display, replaced: bool) {
+        if replaced {
+            self.progress.add_replacement();
+        }
+        self.store.output.detailed_change(&TransferChange {
+            action,
+            name: subject.to_string(),
+            version_id: None,
+            replaced,
+        });
+    }
+
+    fn report_deletion(&self, subject: impl Display, version_id: Option<&str>) {
+        self.progress.add_deletion();
+        self.store.output.detailed_change(&TransferChange {
+            action: "delete",
+            name: subject.to_string(),
+            version_id,
+            replaced: false,
+        });
+    }
+
+    /// Ends a run whose every remaining request would wait for a stopped store.
+    fn check_store(&self, subject: impl Display) -> Result<()> {
+        if self.store.is_given_up() {
+            let why = "the store stays unavailable, so the rest was not tried";
+            return Err(TransferError::new(subject, why));
+        }
+        Ok(())
+    }
+
+    /// Returns the counts so far.
+    pub fn totals(&self) -> TransferTotals {
+        self.progress.totals()
     }
 
     /// Returns the number of failures within folders. Each one was reported.
     pub fn failures(&self) -> u64 {
-        self.progress.failures()
+        self.totals().failures
     }
 }

@@ -107,7 +107,7 @@ pub(crate) struct ChunkList {
     pub(crate) pieces: Vec<ObjectPiece>,
 }
 
-fn decoded(key: &str) -> String {
+pub(crate) fn decoded(key: &str) -> String {
     percent_decode_str(&key.replace('+', " "))
         .decode_utf8_lossy()
         .into_owned()

@@ -1,8 +1,5 @@
 //! The operations of S3 on objects that transfers need.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use cairn_digest::Md5;
 use serde::Deserialize;
 
 use crate::head::{ObjectHead, data_check};
@@ -43,7 +40,7 @@ impl TransferRun<'_> {
     }
 
     /// Returns why a HEAD was refused. Only the answer to a GET names the cause.
-    fn cause(&self, object: &ObjectName, refused: &StoreAnswer) -> TransferError {
+    pub(crate) fn cause(&self, object: &ObjectName, refused: &StoreAnswer) -> TransferError {
         let mut headers = self.wanted.key_headers();
         headers.insert("range".into(), "bytes=0-0".into());
         let answer = self
@@ -221,41 +218,6 @@ impl TransferRun<'_> {
             .map(pair)
             .collect::<Vec<_>>()
             .join("&"))
-    }
-
-    /// Deletes up to 1,000 objects with one request. Returns whether the store has confirmed all of them.
-    pub(crate) fn delete_together(&self, objects: &[ObjectName]) -> Result<bool> {
-        #[derive(Deserialize)]
-        struct Outcome {
-            #[serde(default, rename = "Error")]
-            errors: Vec<serde::de::IgnoredAny>,
-        }
-        let Some(first) = objects.first() else {
-            return Ok(true);
-        };
-        let mut document = String::from("<Delete><Quiet>true</Quiet>");
-        for object in objects {
-            document.push_str("<Object><Key>");
-            for letter in object.key.chars() {
-                // A parser would turn a carriage return into a line feed, which names another object.
-                if letter.is_control() || letter.is_whitespace() || "<>&".contains(letter) {
-                    document.push_str(&format!("&#{};", u32::from(letter)));
-                } else {
-                    document.push(letter);
-                }
-            }
-            document.push_str("</Key></Object>");
-        }
-        document.push_str("</Delete>");
-        let headers =
-            HeaderList::from([("content-md5".into(), STANDARD.encode(Md5::of(&document)))]);
-        let path = format!("/{}?delete", escaped(&first.bucket));
-        let answer = self
-            .store
-            .send("POST", &path, &headers, document.as_bytes())?;
-        Ok(answer
-            .document::<Outcome>("DeleteResult")
-            .is_ok_and(|outcome| outcome.errors.is_empty()))
     }
 }
 

@@ -1,21 +1,84 @@
 //! Counts what was copied, and tells the user.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_world::real::RealClock;
 use cairn_world::{Clock as _, lock};
+use serde::Serialize;
 
 use crate::{ObjectName, TransferError};
 
 const STATUS_INTERVAL: Duration = Duration::from_millis(250);
 
+/// What a run has done to an object, a file or a bucket. A dry run would do it.
+#[derive(Debug, Serialize)]
+pub struct TransferChange<'a> {
+    /// A verb such as `upload` or `delete`.
+    pub action: &'a str,
+    /// The URL or the path.
+    pub name: String,
+    /// The version that was deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version_id: Option<&'a str>,
+    /// Whether another content had this name.
+    pub replaced: bool,
+}
+
+impl TransferChange<'_> {
+    /// Returns the name, with the version if there is one.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        match self.version_id {
+            Some(id) => format!("{} (version {id})", self.name),
+            None => self.name.clone(),
+        }
+    }
+}
+
+/// The counts of a run.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct TransferTotals {
+    /// The files that are in place, including those that were equal.
+    pub files: u64,
+    /// Their length.
+    pub bytes: u64,
+    /// The bytes that have travelled.
+    pub transferred: u64,
+    /// The files or objects that had another content.
+    pub replaced: u64,
+    /// The files, objects or versions that were deleted.
+    pub deleted: u64,
+    /// The failures after which the run went on. Each one was reported.
+    pub failures: u64,
+}
+
+impl TransferTotals {
+    /// Returns the line that ends a transfer. Lengths are exact unless `size` writes them with a unit.
+    #[must_use]
+    pub fn summary(&self, size: Option<fn(u64) -> String>) -> String {
+        let plural = if self.files == 1 { "" } else { "s" };
+        let lengths = match size {
+            Some(size) => format!("{}, {}", size(self.bytes), size(self.transferred)),
+            None => format!("{} bytes, {}", self.bytes, self.transferred),
+        };
+        let mut text = format!("{} file{plural}, {lengths} transferred", self.files);
+        if self.deleted > 0 {
+            text += &format!(", {} deleted", self.deleted);
+        }
+        text
+    }
+}
+
 /// Shows what happens. The texts can contain any character of a key or a file name.
 pub trait TransferOutput: Sync {
     /// An object or a file was written or deleted.
     fn change(&self, action: &str, subject: &str);
+    /// Like [`Self::change`], with the details that a program needs.
+    fn detailed_change(&self, change: &TransferChange<'_>) {
+        self.change(change.action, &change.subject());
+    }
     /// Something that the user should know, and that is no failure.
     fn note(&self, text: &str);
     /// Something was not transferred, and the run goes on.
@@ -26,12 +89,8 @@ pub trait TransferOutput: Sync {
 
 #[derive(Default)]
 struct Counts {
-    files: u64,
-    bytes: u64,
+    totals: TransferTotals,
     expected: u64,
-    transferred: u64,
-    deleted: u64,
-    failures: u64,
     next_status: Duration,
     explained: BTreeSet<&'static str>,
 }
@@ -62,39 +121,45 @@ impl<'a> TransferProgress<'a> {
     pub(crate) fn add(&self, bytes: u64, transferred: u64) {
         let elapsed = self.clock.monotonic().saturating_sub(self.began);
         let mut counts = lock(&self.counts);
-        counts.bytes += bytes;
-        counts.transferred += transferred;
+        counts.totals.bytes += bytes;
+        counts.totals.transferred += transferred;
         if elapsed < counts.next_status {
             return;
         }
         counts.next_status = elapsed + STATUS_INTERVAL;
-        let share = (counts.bytes * 100).checked_div(counts.expected);
+        let share = (counts.totals.bytes * 100).checked_div(counts.expected);
         let share = share.map_or_else(String::new, |share| format!("{} %, ", share.min(100)));
-        let rate = counts.transferred as f64 / 1e6 / elapsed.max(STATUS_INTERVAL).as_secs_f64();
+        let rate =
+            counts.totals.transferred as f64 / 1e6 / elapsed.max(STATUS_INTERVAL).as_secs_f64();
+        let summary = counts.totals.summary(None);
         self.output
-            .status(&format!("{share}{counts}, {rate:.1} MB/s"));
+            .status(&format!("{share}{summary}, {rate:.1} MB/s"));
     }
 
     /// Forgets bytes that were in place, because their content starts again.
     pub(crate) fn take_back(&self, bytes: u64) {
-        lock(&self.counts).bytes -= bytes;
+        lock(&self.counts).totals.bytes -= bytes;
     }
 
     pub(crate) fn add_file(&self) {
-        lock(&self.counts).files += 1;
+        lock(&self.counts).totals.files += 1;
     }
 
     pub(crate) fn add_deletion(&self) {
-        lock(&self.counts).deleted += 1;
+        lock(&self.counts).totals.deleted += 1;
+    }
+
+    pub(crate) fn add_replacement(&self) {
+        lock(&self.counts).totals.replaced += 1;
     }
 
     pub(crate) fn fail(&self, error: &TransferError) {
-        lock(&self.counts).failures += 1;
+        lock(&self.counts).totals.failures += 1;
         self.output.failure(error);
     }
 
-    pub(crate) fn failures(&self) -> u64 {
-        lock(&self.counts).failures
+    pub(crate) fn totals(&self) -> TransferTotals {
+        lock(&self.counts).totals
     }
 
     /// Gives an explanation for the first object that needs it. It usually holds for a whole bucket.
@@ -102,26 +167,5 @@ impl<'a> TransferProgress<'a> {
         if lock(&self.counts).explained.insert(text) {
             self.output.note(&format!("{object}: {text}"));
         }
-    }
-}
-
-impl fmt::Display for Counts {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let plural = if self.files == 1 { "" } else { "s" };
-        write!(
-            to,
-            "{} file{plural}, {} bytes, {} transferred",
-            self.files, self.bytes, self.transferred
-        )?;
-        if self.deleted > 0 {
-            write!(to, ", {} deleted", self.deleted)?;
-        }
-        Ok(())
-    }
-}
-
-impl fmt::Display for TransferProgress<'_> {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        lock(&self.counts).fmt(to)
     }
 }

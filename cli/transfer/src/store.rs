@@ -5,6 +5,9 @@ use std::fmt;
 use std::sync::{Mutex, Once};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use cairn_digest::Md5;
 use cairn_world::real::{OsEntropy, RealClock};
 use cairn_world::{Clock as _, Entropy as _, lock};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -53,6 +56,15 @@ impl ObjectName {
         format!("/{}", self.encoded())
     }
 
+    /// Returns the encoded path and query of the object, or of one of its versions.
+    #[must_use]
+    pub fn path_of_version(&self, version_id: Option<&str>) -> String {
+        match version_id {
+            Some(id) => format!("{}?versionId={}", self.path(), escaped(id)),
+            None => self.path(),
+        }
+    }
+
     pub(crate) fn encoded(&self) -> String {
         let parts: Vec<_> = self.key.split('/').map(escaped).collect();
         format!("{}/{}", escaped(&self.bucket), parts.join("/"))
@@ -66,7 +78,9 @@ impl ObjectName {
         HeaderList::from([("x-cairn-base".into(), base)])
     }
 
-    pub(crate) fn is_folder(&self) -> bool {
+    /// Returns whether it is a whole bucket, or ends with a slash.
+    #[must_use]
+    pub fn is_folder(&self) -> bool {
         self.key.is_empty() || self.key.ends_with('/')
     }
 
@@ -203,6 +217,24 @@ impl StoreAnswer {
         }
     }
 
+    /// Checks an answer that has no document. The page of a proxy can have the status 200, but has a body.
+    pub(crate) fn confirmation(&self) -> Result<()> {
+        if self.is_success() && self.body.trim_ascii().is_empty() {
+            Ok(())
+        } else {
+            Err(self.refusal())
+        }
+    }
+
+    /// Checks the answer to a DELETE, whose status tells it from the page of a proxy.
+    pub(crate) fn deletion(&self) -> Result<()> {
+        if self.status == 204 {
+            Ok(())
+        } else {
+            Err(self.refusal())
+        }
+    }
+
     /// Reads the XML document with this root. The status 200 also comes with late errors and with pages of proxies.
     pub(crate) fn document<T: DeserializeOwned>(&self, root: &str) -> Result<T> {
         let mut reader = quick_xml::Reader::from_reader(&self.body[..]);
@@ -291,6 +323,18 @@ impl<'a> RemoteStore<'a> {
         body: &[u8],
     ) -> Result<StoreAnswer> {
         self.send_at_most(u32::MAX, method, path, headers, body)
+    }
+
+    /// Sends an XML document with the `Content-MD5` that AWS demands for most of them.
+    pub(crate) fn send_document(
+        &self,
+        method: &str,
+        path: &str,
+        document: &str,
+    ) -> Result<StoreAnswer> {
+        let headers =
+            HeaderList::from([("content-md5".into(), STANDARD.encode(Md5::of(document)))]);
+        self.send(method, path, &headers, document.as_bytes())
     }
 
     /// Also limits the number of attempts, for a request that the transfer can do without.

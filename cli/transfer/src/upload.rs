@@ -280,7 +280,8 @@ impl<'a> ObjectUpload<'a> {
     /// Makes the object, and returns its ETag. A dry run has sent nothing.
     fn finish(&self, sent: Option<SentContent<'_>>) -> Result<Option<String>> {
         let etag = sent.map(|sent| self.commit(sent)).transpose()?;
-        self.run.report("upload", self.object);
+        self.run
+            .report_write("upload", self.object, self.old.is_some());
         let old = self.old.as_ref().map_or(NO_HEADERS, |old| &old.headers);
         let lost = self.run.wanted.lost(old, &self.headers).join(", ");
         if !lost.is_empty() {

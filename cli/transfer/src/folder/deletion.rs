@@ -4,14 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::os::unix::fs::MetadataExt as _;
 
-use super::FolderCopy;
+use super::{FolderCopy, marks_folder};
 use crate::files::{self, about};
-use crate::store::NO_HEADERS;
+use crate::removal::DeletionTarget;
 use crate::walk::{FileIdentity, LinkRule, LocalTree, folders_of};
-use crate::{Result, TransferError, workers};
-
-/// The limit of DeleteObjects.
-const DELETED_TOGETHER: usize = 1_000;
+use crate::{Result, TransferError};
 
 impl FolderCopy<'_> {
     /// After a failure, a listing can be incomplete, or the old name of a renamed file can be its only copy.
@@ -23,13 +20,63 @@ impl FolderCopy<'_> {
         self.options.deletes
     }
 
-    fn count_deletion(&self, subject: impl Display) {
-        self.run.progress.add_deletion();
-        self.run.report("delete", subject);
+    /// Refuses a run that would delete more than it may, before it has changed anything.
+    pub(super) fn check_deletions(&self, count: usize) -> Result<()> {
+        match self.options.deletions_max {
+            Some(most) if count as u64 > most => Err(TransferError::new(
+                format!("--max-delete {most}"),
+                format!("{count} would be deleted, so nothing is copied or deleted"),
+            )),
+            _ => Ok(()),
+        }
     }
 
-    pub(super) fn delete_objects(&self, tree: &LocalTree) -> Result<()> {
-        let marks_folder = |name: &str| {
+    /// Refuses a download that would empty the folder because its source has no files, as with swapped arguments.
+    pub(super) fn check_source(&self, surplus: usize) -> Result<()> {
+        if self.run.failures() > 0 || self.included_files().next().is_some() {
+            return Ok(());
+        }
+        if !self
+            .objects
+            .iter()
+            .all(|(name, object)| marks_folder(name, object))
+        {
+            if surplus > 0 {
+                self.warn_of_empty_source(&self.prefix, surplus);
+            }
+            return Ok(());
+        }
+        let why = if !self.objects.keys().all(String::is_empty) {
+            "it has only empty folders"
+        } else if self.prefix.key.is_empty() {
+            "it has no objects"
+        } else {
+            "no object has this prefix"
+        };
+        if surplus > 0 {
+            let why = format!("{why}, so nothing is deleted");
+            return Err(TransferError::new(&self.prefix, why));
+        }
+        self.run
+            .store
+            .output
+            .note(&format!("{}: {why}", self.prefix));
+        Ok(())
+    }
+
+    /// The mount point of a missing disk looks like a folder that was emptied on purpose.
+    pub(super) fn warn_of_empty_source(&self, source: impl Display, surplus: usize) {
+        self.run.store.output.note(&format!(
+            "warning: {source} has no files to copy, so --delete removes all {surplus} at the destination. --max-delete guards against that"
+        ));
+    }
+
+    /// Returns the objects that are to be deleted. There are none unless both sides are known completely.
+    pub(super) fn surplus_objects(&self, tree: &LocalTree) -> Vec<DeletionTarget> {
+        if !self.options.deletes || self.run.failures() > 0 {
+            return Vec::new();
+        }
+        let marks_local_folder = |name: &str| {
             let folder = name
                 .strip_suffix('/')
                 .and_then(|name| files::inside(self.root, name).ok());
@@ -37,36 +84,11 @@ impl FolderCopy<'_> {
         };
         let names = self.objects.keys();
         let names = names.filter(|name| {
-            self.options.filter.includes(name) && tree.lacks(name) && !marks_folder(name)
+            self.options.filter.includes(name) && tree.lacks(name) && !marks_local_folder(name)
         });
-        let surplus: Vec<_> = names.map(|name| self.prefix.joined(name)).collect();
-        for objects in surplus.chunks(DELETED_TOGETHER) {
-            if self.run.is_dry || self.run.delete_together(objects)? {
-                objects
-                    .iter()
-                    .for_each(|object| self.count_deletion(object));
-                continue;
-            }
-            // Single requests also take keys that XML cannot contain, and each refusal has its cause.
-            workers::map(objects.iter(), |object| {
-                self.check_store()?;
-                let answer = self
-                    .run
-                    .store
-                    .send("DELETE", &object.path(), NO_HEADERS, &[]);
-                match answer {
-                    // The page of a proxy can have the status 200.
-                    Ok(answer) if answer.status == 204 => self.count_deletion(object),
-                    Ok(answer) => self
-                        .run
-                        .progress
-                        .fail(&TransferError::new(object, answer.refusal())),
-                    Err(error) => self.run.progress.fail(&TransferError::new(object, error)),
-                }
-                Ok(())
-            })?;
-        }
-        Ok(())
+        names
+            .map(|name| DeletionTarget::current(self.prefix.joined(name)))
+            .collect()
     }
 
     /// Returns the files that are to be deleted. There are none unless both sides are known completely.
@@ -83,12 +105,31 @@ impl FolderCopy<'_> {
                 && (self.has_folder(name) || !self.options.filter.enters(name))
         };
         let names = tree.sizes.into_keys();
-        Ok(names
-            .filter(|name| !self.objects.contains_key(name) && !is_needed_link(name))
-            .collect())
+        let names = names.filter(|name| !self.objects.contains_key(name) && !is_needed_link(name));
+        Ok(self.without_aliases(names.collect()))
     }
 
-    /// Whether a file has to go before the downloads, because a file has become a folder or the other way round.
+    /// A link, or a file system that ignores case, can show the file of an object under another name.
+    fn without_aliases(&self, mut names: Vec<String>) -> Vec<String> {
+        if names.is_empty() {
+            return names;
+        }
+        let paths = self
+            .objects
+            .keys()
+            .filter_map(|name| files::inside(self.root, name).ok());
+        let found = paths
+            .filter_map(|path| path.metadata().ok())
+            .filter(|found| found.nlink() == 1);
+        let needed: BTreeSet<_> = found.map(|found| FileIdentity::of(&found)).collect();
+        names.retain(|name| {
+            let found = self.root.join(name).symlink_metadata();
+            !found.is_ok_and(|found| needed.contains(&FileIdentity::of(&found)))
+        });
+        names
+    }
+
+    /// Whether a file keeps an object from getting its name, because a file has become a folder or the other way round.
     pub(super) fn is_in_the_way(&self, name: &str) -> bool {
         let is_object = |folder: &str| {
             self.objects.contains_key(folder)
@@ -98,27 +139,10 @@ impl FolderCopy<'_> {
         self.has_folder(name) || folders_of(name).any(is_object)
     }
 
-    pub(super) fn delete_files(&self, names: &[String]) {
-        if names.is_empty() {
-            return;
-        }
-        // A link, or a file system that ignores case, can show the file of an object under another name.
-        let paths = self
-            .objects
-            .keys()
-            .filter_map(|name| files::inside(self.root, name).ok());
-        let found = paths
-            .filter_map(|path| path.metadata().ok())
-            .filter(|found| found.nlink() == 1);
-        let needed: BTreeSet<_> = found.map(|found| FileIdentity::of(&found)).collect();
-        for name in names {
+    pub(super) fn delete_files(&self, names: Vec<String>) {
+        // The downloads can have made further aliases.
+        for name in &self.without_aliases(names) {
             let path = self.root.join(name);
-            if path
-                .symlink_metadata()
-                .is_ok_and(|found| needed.contains(&FileIdentity::of(&found)))
-            {
-                continue;
-            }
             if !self.run.is_dry {
                 if let Err(error) = std::fs::remove_file(&path) {
                     self.run.progress.fail(&about(&path)(error));
@@ -133,7 +157,7 @@ impl FolderCopy<'_> {
                     }
                 }
             }
-            self.count_deletion(path.display());
+            self.run.report_deletion(path.display(), None);
         }
     }
 }

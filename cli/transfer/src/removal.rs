@@ -1,0 +1,213 @@
+//! Deletes objects and versions, for `cairn rm`, `cairn rb` and `cairn sync`.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+
+use crate::store::NO_HEADERS;
+use crate::{NameFilter, ObjectName, Result, TransferError, TransferRun, escaped, workers};
+
+/// The limit of DeleteObjects.
+const DELETED_TOGETHER: usize = 1_000;
+
+/// An object or one of its versions.
+pub(crate) struct DeletionTarget {
+    pub(crate) object: ObjectName,
+    pub(crate) version_id: Option<String>,
+}
+
+impl DeletionTarget {
+    pub(crate) fn current(object: ObjectName) -> Self {
+        Self {
+            object,
+            version_id: None,
+        }
+    }
+
+    fn element(&self) -> String {
+        let version = self
+            .version_id
+            .as_deref()
+            .map(|id| format!("<VersionId>{}</VersionId>", xml_text(id)));
+        format!(
+            "<Object><Key>{}</Key>{}</Object>",
+            xml_text(&self.object.key),
+            version.unwrap_or_default()
+        )
+    }
+}
+
+/// Whether an XML parser can drop or change a character. A carriage return becomes a line feed, which names another object.
+fn is_fragile(letter: char) -> bool {
+    letter.is_control() || letter.is_whitespace()
+}
+
+fn xml_text(text: &str) -> String {
+    let mut written = String::new();
+    for letter in text.chars() {
+        if is_fragile(letter) || "<>&".contains(letter) {
+            written.push_str(&format!("&#{};", u32::from(letter)));
+        } else {
+            written.push(letter);
+        }
+    }
+    written
+}
+
+/// Returns what is certain to remain of a key in an XML document.
+fn outline(key: &str) -> String {
+    key.replace(is_fragile, "")
+}
+
+impl TransferRun<'_> {
+    /// Deletes an object, or the version in the options of the store. As in S3, an absent one is no error.
+    ///
+    /// # Errors
+    /// The store has not confirmed the deletion.
+    pub fn remove_object(&self, object: &ObjectName) -> Result<()> {
+        // Without a key, the request would delete the bucket.
+        if object.key.is_empty() {
+            return object.check_is_object();
+        }
+        let version_id = self.store.asked_version(None);
+        let found = self
+            .store
+            .send("HEAD", &self.store.path_to_read(object), NO_HEADERS, &[])?;
+        let is_marker = version_id.is_some() && found.headers.contains_key("x-amz-delete-marker");
+        if found.status == 404 && !is_marker {
+            let cause = self.cause(object, &found);
+            let text = match cause.what.as_str() {
+                "NoSuchKey" if version_id.is_none() => {
+                    "there is no such object. A folder needs --recursive"
+                }
+                "NoSuchKey" | "NoSuchVersion" => "there is no such version",
+                _ => return Err(TransferError::new(object, cause)),
+            };
+            self.store.output.note(&format!("{object}: {text}"));
+            return Ok(());
+        }
+        self.delete_alone(object, version_id)
+    }
+
+    /// Deletes the included objects in a folder, one page of the listing at a time. Those that the store refuses are
+    /// reported and [counted](Self::failures).
+    ///
+    /// # Errors
+    /// The listing has failed, or the store is unavailable.
+    pub fn remove_folder(&self, folder: &ObjectName, filter: &NameFilter) -> Result<()> {
+        let folder = folder.as_folder();
+        if self.delete_listed(&folder, filter)? == 0 {
+            let why = if folder.key.is_empty() {
+                "it has no objects"
+            } else {
+                "no object has this prefix"
+            };
+            self.store.output.note(&format!("{folder}: {why}"));
+        }
+        Ok(())
+    }
+
+    /// Returns the number of listed objects, including the excluded ones.
+    pub(crate) fn delete_listed(&self, folder: &ObjectName, filter: &NameFilter) -> Result<u64> {
+        let mut listed = 0;
+        let mut token = None;
+        loop {
+            let page = self.store.page(folder, true, token.as_deref());
+            let page =
+                page.map_err(|error| TransferError::new(format!("listing {folder}"), error))?;
+            listed += page.objects.len() as u64;
+            let mut targets = Vec::new();
+            for object in &page.objects {
+                let name = object.key.strip_prefix(&folder.key).ok_or_else(|| {
+                    TransferError::new("the listing", "it has a key without the prefix")
+                })?;
+                if filter.includes(name) {
+                    targets.push(DeletionTarget::current(folder.joined(name)));
+                }
+            }
+            self.delete_all(&targets)?;
+            token = page.next;
+            if token.is_none() {
+                return Ok(listed);
+            }
+        }
+    }
+
+    /// Deletes objects of one bucket. Those that the store refuses are reported and counted.
+    pub(crate) fn delete_all(&self, targets: &[DeletionTarget]) -> Result<()> {
+        for targets in targets.chunks(DELETED_TOGETHER) {
+            let refused = self.delete_together(targets)?;
+            // A second deletion of the others would give each one a second delete marker.
+            let (unconfirmed, deleted): (Vec<_>, Vec<_>) = targets.iter().partition(|target| {
+                refused
+                    .as_ref()
+                    .is_none_or(|keys| keys.contains(&outline(&target.object.key)))
+            });
+            for target in deleted {
+                self.report_deletion(&target.object, target.version_id.as_deref());
+            }
+            // Single requests also take keys that XML cannot contain, and each refusal has its cause.
+            workers::map(unconfirmed.into_iter(), |target| {
+                self.check_store(&target.object)?;
+                if let Err(error) = self.delete_alone(&target.object, target.version_id.as_deref())
+                {
+                    self.progress.fail(&error);
+                }
+                Ok(())
+            })?;
+            self.store
+                .output
+                .status(&format!("{} deleted", self.totals().deleted));
+        }
+        Ok(())
+    }
+
+    fn delete_alone(&self, object: &ObjectName, version_id: Option<&str>) -> Result<()> {
+        if !self.is_dry {
+            let answer = self.store.send(
+                "DELETE",
+                &object.path_of_version(version_id),
+                NO_HEADERS,
+                &[],
+            );
+            let confirmed = answer.and_then(|answer| answer.deletion());
+            confirmed.map_err(|error| TransferError::new(object, error))?;
+        }
+        self.report_deletion(object, version_id);
+        Ok(())
+    }
+
+    /// Sends one DeleteObjects. Returns the [outlines](outline) of the refused keys, or `None` if nothing is confirmed.
+    fn delete_together(&self, targets: &[DeletionTarget]) -> Result<Option<BTreeSet<String>>> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Refused {
+            key: String,
+        }
+        #[derive(Deserialize)]
+        struct Outcome {
+            #[serde(default, rename = "Error")]
+            errors: Vec<Refused>,
+        }
+        let Some(first) = targets.first().filter(|_| !self.is_dry) else {
+            return Ok(Some(BTreeSet::new()));
+        };
+        let elements: String = targets.iter().map(DeletionTarget::element).collect();
+        let document = format!("<Delete><Quiet>true</Quiet>{elements}</Delete>");
+        let path = format!("/{}?delete", escaped(&first.object.bucket));
+        let answer = self.store.send_document("POST", &path, &document)?;
+        let Ok(outcome) = answer.document::<Outcome>("DeleteResult") else {
+            return Ok(None);
+        };
+        let refused: BTreeSet<_> = outcome
+            .errors
+            .iter()
+            .map(|error| outline(&error.key))
+            .collect();
+        let sent: BTreeSet<_> = targets
+            .iter()
+            .map(|target| outline(&target.object.key))
+            .collect();
+        Ok(refused.is_subset(&sent).then_some(refused))
+    }
+}
