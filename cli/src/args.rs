@@ -21,6 +21,7 @@ pub(crate) mod ldap;
 mod machine;
 mod mv;
 mod new_store;
+pub(crate) mod objects;
 mod parse;
 mod providers;
 mod proxy;
@@ -154,6 +155,8 @@ pub(crate) enum Command {
     Find(FindArgs),
     /// Show the sizes of folders or buckets
     Du(DuArgs),
+    #[command(flatten)]
+    Object(objects::ObjectCommand),
     /// Create, compare, restore and fork bucket snapshots
     Snapshot(AdminArgs<BucketSnapshotCommand>),
     /// Get a receipt, which proves that an object was stored, changed or deleted

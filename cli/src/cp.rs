@@ -1,10 +1,14 @@
-//! `cairn cp`, `sync`, `mv`, `ls`, `find` and `du`. The crate `cairn-transfer` does the work; this module connects and prints.
+//! `cairn cp`, `sync`, `mv`, `ls`, `find`, `du` and the other commands for objects and buckets.
+//!
+//! The crate `cairn-transfer` does the work; this module connects and prints.
 
 mod connection;
 mod find;
 mod ls;
 mod mv;
+pub(crate) mod objects;
 mod output;
+mod presign;
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -13,10 +17,13 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_model::typed;
+use cairn_placement::amounts;
 pub(crate) use cairn_transfer::digest_by_rule;
 use cairn_transfer::{
-    FolderOptions, RemoteStore, StoreOptions, TransferError, TransferRun, WantedAttributes,
+    FolderOptions, RemoteStore, StoreOptions, TransferError, TransferRun, TransferTotals,
+    WantedAttributes,
 };
+use serde::Serialize;
 
 use self::connection::SignedLine;
 pub(crate) use self::find::{find, show_sizes};
@@ -33,7 +40,8 @@ const KEY_FILE_LEN_MAX: u64 = 1_024;
 /// What `cairn cp` or `cairn sync` was asked to do.
 struct Order<'a> {
     command: &'static str,
-    from: &'a Place,
+    /// At least one source.
+    from: Vec<&'a Place>,
     to: &'a Place,
     args: &'a TransferArgs,
     version_id: Option<String>,
@@ -44,10 +52,15 @@ struct Order<'a> {
 
 /// Copies, and prints how much has travelled.
 pub(crate) fn run(args: &CpArgs) -> Result<(), Fatal> {
+    let mut from: Vec<_> = [&args.from, &args.to]
+        .into_iter()
+        .chain(&args.more)
+        .collect();
+    let to = from.pop().unwrap_or(&args.to);
     let order = Order {
         command: "cp",
-        from: &args.from,
-        to: &args.to,
+        from,
+        to,
         args: &args.transfer,
         version_id: args.version_id.clone(),
         folder: args.recursive.then(|| folder_options(&args.transfer)),
@@ -64,12 +77,13 @@ pub(crate) fn sync(args: &SyncArgs) -> Result<(), Fatal> {
     let caches = named.or_else(|| Some(std::env::home_dir()?.join(".cache")));
     let order = Order {
         command: "sync",
-        from: &args.from,
+        from: vec![&args.from],
         to: &args.to,
         args: &args.transfer,
         version_id: None,
         folder: Some(FolderOptions {
             deletes: args.delete,
+            deletions_max: args.max_delete,
             cache: if args.checksum {
                 None
             } else {
@@ -85,9 +99,8 @@ pub(crate) fn sync(args: &SyncArgs) -> Result<(), Fatal> {
 fn folder_options(args: &TransferArgs) -> FolderOptions {
     FolderOptions {
         filter: args.filter.0.clone(),
-        deletes: false,
         skips_links: args.no_follow_symlinks,
-        cache: None,
+        ..FolderOptions::default()
     }
 }
 
@@ -102,6 +115,26 @@ fn store_options(args: &AccessArgs, line: &SignedLine, version_id: Option<String
 
 fn fatal(error: &TransferError) -> Fatal {
     Fatal::new(printable(&error.what), printable(&error.why))
+}
+
+fn check_failures(command: &str, failures: u64) -> Result<(), Fatal> {
+    match failures {
+        0 => Ok(()),
+        1 => Err(Fatal::new(command, "1 failure, which is named above")),
+        _ => Err(Fatal::new(
+            command,
+            format_args!("{failures} failures, which are named above"),
+        )),
+    }
+}
+
+/// Writes a size in bytes, or with a unit.
+fn size_text(bytes: u64, has_unit: bool) -> String {
+    if has_unit {
+        amounts::size(bytes)
+    } else {
+        bytes.to_string()
+    }
 }
 
 pub(crate) fn customer_key(path: &Path) -> Result<[u8; 32], Fatal> {
@@ -136,12 +169,17 @@ impl Order<'_> {
             Some("--no-follow-symlinks is for uploads of folders")
         } else if self.folder.is_none() && !self.args.filter.0.is_empty() {
             Some("--exclude and --include need --recursive")
+        } else if self.from.len() > 1 && (self.folder.is_some() || self.version_id.is_some()) {
+            Some("--recursive and --version-id take one source")
+        } else if self.args.format.json && matches!(self.to, Place::Stream) {
+            Some("--json and the content cannot share standard output")
         } else {
             None
         }
     }
 
     fn carry_out(&self) -> Result<(), Fatal> {
+        self.args.format.select();
         let refuse = |why: &str| Fatal::new(self.command, why);
         if let Some(why) = self.objection() {
             return Err(refuse(why));
@@ -171,7 +209,24 @@ impl Order<'_> {
             store_options(&self.args.access, &line, self.version_id.clone()),
         );
         let run = TransferRun::new(&store, wanted, self.args.dry_run);
-        let copied = match (self.from, self.to, &self.folder) {
+        let copied = match self.from.as_slice() {
+            [from] => self.copy(&run, from),
+            _ => self.copy_several(&run),
+        };
+        let copied = copied.map_err(refuse)?;
+        output.clear_status();
+        self.report(&output, run.totals(), copied.as_ref().err());
+        copied.map_err(|error| fatal(&error))?;
+        check_failures(self.command, run.failures())
+    }
+
+    /// The outer error says why the two sides do not fit together.
+    fn copy(
+        &self,
+        run: &TransferRun<'_>,
+        from: &Place,
+    ) -> Result<Result<(), TransferError>, &'static str> {
+        Ok(match (from, self.to, &self.folder) {
             (Place::Local(from), Place::Stored(to), None) => run.upload_file(from, to),
             (Place::Local(from), Place::Stored(to), Some(options)) => {
                 run.upload_folder(from, to, options)
@@ -185,25 +240,66 @@ impl Order<'_> {
                 run.download_stream(from, console::output())
             }
             (Place::Stream, _, Some(_)) | (_, Place::Stream, Some(_)) => {
-                return Err(refuse("- stands for one content, and not for a folder"));
+                return Err("- stands for one content, and not for a folder");
             }
             _ => {
-                return Err(refuse(
+                return Err(
                     "exactly one side must begin with s3://. `cairn admin job submit copy` copies inside of the store",
-                ));
+                );
             }
-        };
-        output.clear_status();
-        copied.map_err(|error| fatal(&error))?;
-        if !self.args.output.quiet && !matches!(self.to, Place::Stream) {
-            output.result(&run.summary());
+        })
+    }
+
+    fn copy_several(
+        &self,
+        run: &TransferRun<'_>,
+    ) -> Result<Result<(), TransferError>, &'static str> {
+        let (mut files, mut objects) = (Vec::new(), Vec::new());
+        for from in &self.from {
+            match from {
+                Place::Local(path) => files.push(path.clone()),
+                Place::Stored(object) => objects.push(object.clone()),
+                Place::Stream => return Err("- cannot be one of several sources"),
+            }
         }
-        match run.failures() {
-            0 => Ok(()),
-            1 => Err(refuse("1 failure, which is named above")),
-            failures => Err(refuse(&format!(
-                "{failures} failures, which are named above"
-            ))),
+        match self.to {
+            Place::Stored(to) if objects.is_empty() => Ok(run.upload_files(&files, to)),
+            Place::Local(to) if files.is_empty() => Ok(run.download_files(&objects, to)),
+            Place::Stream => Err("`cairn cat` writes several objects to standard output"),
+            _ => Err("either all sources or the destination must begin with s3://"),
+        }
+    }
+
+    /// Prints the counts. Those of losses are also printed if an `error` has ended the run.
+    fn report(
+        &self,
+        output: &TerminalOutput,
+        mut totals: TransferTotals,
+        error: Option<&TransferError>,
+    ) {
+        #[derive(Serialize)]
+        struct Summary {
+            #[serde(flatten)]
+            totals: TransferTotals,
+            dry_run: bool,
+        }
+        let dry_run = self.args.dry_run;
+        if self.args.format.json {
+            totals.failures += u64::from(error.is_some());
+            return console::json(&Summary { totals, dry_run });
+        }
+        if self.args.output.quiet || matches!(self.to, Place::Stream) {
+            return;
+        }
+        if error.is_none() {
+            output.result(&totals.summary(self.args.human_readable.then_some(amounts::size)));
+        }
+        let TransferTotals {
+            replaced, deleted, ..
+        } = totals;
+        if replaced + deleted > 0 && (self.folder.is_some() || self.from.len() > 1) {
+            let mark = if dry_run { "(dry run) " } else { "" };
+            console::notice(format_args!("{mark}{replaced} replaced, {deleted} deleted"));
         }
     }
 }

@@ -96,6 +96,7 @@ fn main() -> ExitCode {
         Command::Ls(arguments) => cp::list(&arguments),
         Command::Find(arguments) => cp::find(&arguments),
         Command::Du(arguments) => cp::show_sizes(&arguments),
+        Command::Object(command) => cp::objects::run(&command),
         Command::Receipt(arguments) => admin::receipt::run(&arguments),
         Command::Verify(arguments) => verify::run(&arguments),
         Command::Witness(arguments) => {

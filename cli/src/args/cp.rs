@@ -7,7 +7,7 @@ use cairn_transfer::{HeaderList, NameFilter, NameRule, ObjectName};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
 use ureq::http::HeaderName;
 
-use super::{AccessArgs, parse, setting};
+use super::{AccessArgs, FormatArgs, parse, setting};
 
 #[derive(Debug, Parser)]
 pub(crate) struct CpArgs {
@@ -18,6 +18,9 @@ pub(crate) struct CpArgs {
     /// source's name is appended
     #[arg(value_parser = place)]
     pub(crate) to: Place,
+    /// Further paths, to copy several files or objects. The last path is then the destination, which must be a folder
+    #[arg(value_parser = place)]
+    pub(crate) more: Vec<Place>,
     /// Copy everything in a folder or under a prefix
     #[arg(long, short)]
     pub(crate) recursive: bool,
@@ -39,6 +42,9 @@ pub(crate) struct SyncArgs {
     /// Delete files or objects that are not in the source, except excluded names. Nothing is deleted after a failure
     #[arg(long)]
     pub(crate) delete: bool,
+    /// Fail without changing anything if more than N files or objects would be deleted
+    #[arg(long, value_name = "N", requires = "delete")]
+    pub(crate) max_delete: Option<u64>,
     /// Compare the contents of all files, including files that have not been modified since the last run
     #[arg(long)]
     pub(crate) checksum: bool,
@@ -57,6 +63,9 @@ pub(crate) struct LsArgs {
     /// Print one JSON object per line, including the ETag and storage class
     #[arg(long)]
     pub(crate) json: bool,
+    /// Print sizes with units, such as 1.5 GiB
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) human_readable: bool,
     #[command(flatten)]
     pub(crate) access: AccessArgs,
 }
@@ -83,6 +92,11 @@ pub(crate) struct TransferArgs {
     pub(crate) dry_run: bool,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
+    /// Print sizes with units, such as 1.5 GiB
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) human_readable: bool,
     /// Skip symbolic links when uploading a folder
     #[arg(long)]
     pub(crate) no_follow_symlinks: bool,

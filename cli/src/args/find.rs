@@ -3,7 +3,7 @@
 use cairn_model::typed;
 use cairn_transfer::{CatalogQuery, ObjectName};
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, Parser};
+use clap::{ArgAction, Args, Parser};
 
 use super::cp::listed_prefix;
 use super::{AccessArgs, parse};
@@ -22,15 +22,29 @@ pub(crate) struct FindArgs {
     /// Print one JSON object per line, including the ETag, content type, tags and metadata
     #[arg(long)]
     pub(crate) json: bool,
+    /// Print sizes with units, such as 1.5 GiB
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) human_readable: bool,
     #[command(flatten)]
     pub(crate) search: SearchArgs,
 }
 
+// As with the `du` of Unix, `-h` selects units.
 #[derive(Debug, Parser)]
+#[command(disable_help_flag = true)]
 pub(crate) struct DuArgs {
     /// Print only the total
     #[arg(long, short)]
     pub(crate) summarize: bool,
+    /// Print exact sizes in bytes
+    #[arg(long, short, overrides_with = "human_readable")]
+    pub(crate) bytes: bool,
+    /// Print sizes with units, such as 1.5 GiB. This is the default, and overrides an earlier --bytes
+    #[arg(long, short, overrides_with = "bytes")]
+    pub(crate) human_readable: bool,
+    /// Print help
+    #[arg(long, action = ArgAction::Help)]
+    help: Option<bool>,
     /// Print one JSON object per line, with exact sizes
     #[arg(long)]
     pub(crate) json: bool,
@@ -46,7 +60,7 @@ pub(crate) struct SearchArgs {
     /// Only objects with a full key that matches this pattern, such as '*.jpg'. The wildcards * and ? also match
     /// slashes
     #[arg(long, value_name = "PATTERN", value_parser = filled())]
-    name: Option<String>,
+    pub(crate) name: Option<String>,
     /// Make --name case-insensitive
     #[arg(long, short, requires = "name")]
     ignore_case: bool,
@@ -79,7 +93,7 @@ pub(crate) struct SearchArgs {
     etag: Option<String>,
     /// Only objects with this SHA-256, if the store has recorded one
     #[arg(long, value_name = "HASH", value_parser = filled())]
-    sha256: Option<String>,
+    pub(crate) sha256: Option<String>,
     /// Include noncurrent versions and delete markers
     #[arg(long, conflicts_with = "as_of")]
     versions: bool,

@@ -4,21 +4,28 @@ use std::collections::BTreeSet;
 
 use cairn_api::catalog::{CatalogEntry, CatalogFolder, CatalogPage};
 use cairn_model::limits::LIST_KEYS_MAX;
-use cairn_placement::amounts;
-use cairn_transfer::{CatalogQuery, RemoteStore, TransferOutput as _};
+use cairn_transfer::{CatalogQuery, ListingPage, ObjectName, RemoteStore, TransferOutput as _};
 use serde_json::json;
 
 use super::connection::SignedLine;
 use super::ls::print;
 use super::output::TerminalOutput;
-use super::{fatal, store_options};
+use super::{fatal, size_text, store_options};
 use crate::Fatal;
 use crate::admin::printable;
 use crate::args::{DuArgs, FindArgs, SearchArgs};
 
+/// What a search is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Names,
+    Sums,
+}
+
 /// Passes the answers of a search to `take`, for as long as that wants more.
 fn search(
     args: &SearchArgs,
+    purpose: Purpose,
     query: &CatalogQuery,
     mut take: impl FnMut(CatalogPage) -> Result<bool, Fatal>,
 ) -> Result<(), Fatal> {
@@ -27,6 +34,7 @@ fn search(
     let store = RemoteStore::new(&line, &output, store_options(&args.access, &line, None));
     let mut importing = BTreeSet::new();
     let mut token: Option<String> = None;
+    let mut has_matches = false;
     loop {
         let page = store
             .search(&query.clone().with("token", &token))
@@ -39,10 +47,62 @@ fn search(
             }
         }
         token.clone_from(&page.token);
+        has_matches |= !page.entries.is_empty() || page.total_count.is_some_and(|count| count > 0);
         if !take(page)? || token.is_none() {
-            return Ok(());
+            break;
         }
     }
+    let warning = if !has_matches {
+        why_nothing_matches(&store, args)
+    } else if purpose == Purpose::Sums {
+        surprise_in_prefix(&store, &args.prefix)
+    } else {
+        None
+    };
+    if let Some(text) = warning {
+        output.note(&text);
+    }
+    Ok(())
+}
+
+/// Returns the likely mistake in a search that has found nothing.
+fn why_nothing_matches(store: &RemoteStore<'_>, args: &SearchArgs) -> Option<String> {
+    let is_empty = |page: ListingPage| {
+        page.objects.is_empty() && page.folders.is_empty() && page.next.is_none()
+    };
+    if !args.prefix.key.is_empty() && store.page(&args.prefix, false, None).is_ok_and(is_empty) {
+        return Some(format!("{}: no object has this prefix", args.prefix));
+    }
+    match &args.name {
+        Some(name) if name.contains('[') && name.contains(']') => {
+            Some("nothing matches. --name has the wildcards * and ?, and takes [ and ] as plain characters".to_owned())
+        }
+        Some(name) if !name.starts_with('*') && !name.contains('/') => Some(format!(
+            "nothing matches. --name is compared with the whole key, so a name in a folder needs '*/{name}'"
+        )),
+        Some(name) if !name.starts_with(['*', '?']) && !name.starts_with(&args.prefix.key) => Some(format!(
+            "nothing matches. --name is compared with the whole key, which begins with {}", args.prefix.key
+        )),
+        _ => args.sha256.as_ref().map(|_| {
+            "nothing matches, but the store does not know the SHA-256 of objects that were uploaded in chunks or parts".to_owned()
+        }),
+    }
+}
+
+/// Names something that a prefix without a slash selects, although it is not in the folder with that name.
+fn surprise_in_prefix(store: &RemoteStore<'_>, prefix: &ObjectName) -> Option<String> {
+    if prefix.is_folder() {
+        return None;
+    }
+    let page = store.page(prefix, false, None).ok()?;
+    let mut names = page
+        .folders
+        .iter()
+        .chain(page.objects.iter().map(|object| &object.key));
+    let other = names.find(|name| !matches!(name.strip_prefix(&prefix.key), Some("" | "/")))?;
+    Some(format!(
+        "{prefix} is a prefix, which also selects {other}. For the folder alone, write {prefix}/"
+    ))
 }
 
 /// Prints the objects that match.
@@ -56,13 +116,13 @@ pub(crate) fn find(args: &FindArgs) -> Result<(), Fatal> {
         .with("descending", [args.reverse])
         .with("limit", args.limit.map(|limit| limit.min(LIST_KEYS_MAX)));
     let mut left = args.limit.map_or(usize::MAX, |limit| limit as usize);
-    search(&args.search, &query, |mut page| {
+    search(&args.search, Purpose::Names, &query, |mut page| {
         page.entries.truncate(left);
         left -= page.entries.len();
         let lines: String = page
             .entries
             .iter()
-            .map(|entry| entry_line(entry, args.json))
+            .map(|entry| entry_line(entry, args))
             .collect();
         Ok(print(&lines)? && left > 0)
     })
@@ -76,9 +136,9 @@ fn sort_here(args: &FindArgs, query: &CatalogQuery) -> Result<(), Fatal> {
         line: String,
     }
     let mut all = Vec::new();
-    search(&args.search, query, |page| {
+    search(&args.search, Purpose::Names, query, |page| {
         all.extend(page.entries.into_iter().map(|entry| Found {
-            line: entry_line(&entry, args.json),
+            line: entry_line(&entry, args),
             size: entry.size,
             modified: entry.modified,
         }));
@@ -95,14 +155,14 @@ fn sort_here(args: &FindArgs, query: &CatalogQuery) -> Result<(), Fatal> {
     print(&all.into_iter().map(|found| found.line).collect::<String>()).map(drop)
 }
 
-fn entry_line(entry: &CatalogEntry, is_json: bool) -> String {
-    if is_json {
+fn entry_line(entry: &CatalogEntry, args: &FindArgs) -> String {
+    if args.json {
         return format!("{}\n", json!(entry));
     }
     let size = if entry.delete_marker == Some(true) {
         "DEL".to_owned()
     } else {
-        entry.size.to_string()
+        size_text(entry.size, args.human_readable)
     };
     let version = entry.version_id.as_ref();
     let version = version.map(|id| format!("\t{id}")).unwrap_or_default();
@@ -121,7 +181,7 @@ pub(crate) fn show_sizes(args: &DuArgs) -> Result<(), Fatal> {
     } else {
         args.search.query().with("group", ["/"])
     };
-    search(&args.search, &query, |mut page| {
+    search(&args.search, Purpose::Sums, &query, |mut page| {
         if page.token.is_none() {
             page.folders.push(CatalogFolder {
                 bucket: args.search.prefix.bucket.clone(),
@@ -134,20 +194,20 @@ pub(crate) fn show_sizes(args: &DuArgs) -> Result<(), Fatal> {
             &page
                 .folders
                 .iter()
-                .map(|folder| folder_line(folder, args.json))
+                .map(|folder| folder_line(folder, args))
                 .collect::<String>(),
         )
     })
 }
 
-fn folder_line(folder: &CatalogFolder, is_json: bool) -> String {
-    if is_json {
+fn folder_line(folder: &CatalogFolder, args: &DuArgs) -> String {
+    if args.json {
         return format!("{}\n", json!(folder));
     }
     let slash = if folder.bucket.is_empty() { "" } else { "/" };
     format!(
         "{:>10}\t{}\ts3://{}{slash}{}\n",
-        amounts::size(folder.bytes),
+        size_text(folder.bytes, args.human_readable || !args.bytes),
         folder.count,
         folder.bucket,
         printable(&folder.prefix)

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::connection::SignedLine;
 use super::output::TerminalOutput;
-use super::{fatal, store_options};
+use super::{fatal, size_text, store_options};
 use crate::admin::printable;
 use crate::args::LsArgs;
 use crate::{Fatal, console};
@@ -26,7 +26,7 @@ pub(crate) fn list(args: &LsArgs) -> Result<(), Fatal> {
         let page = store
             .page(&args.prefix, args.recursive, token.as_deref())
             .map_err(|error| fatal(&error))?;
-        let lines = lines_of(&page, args.json);
+        let lines = lines_of(&page, args);
         is_empty &= lines.is_empty();
         token = page.next;
         if !print(&lines)? || token.is_none() {
@@ -57,7 +57,8 @@ fn buckets(store: &RemoteStore<'_>, args: &LsArgs) -> Result<(), Fatal> {
     print(&lines).map(drop)
 }
 
-fn lines_of(page: &ListingPage, is_json: bool) -> String {
+fn lines_of(page: &ListingPage, args: &LsArgs) -> String {
+    let is_json = args.json;
     let folders = page.folders.iter().map(|prefix| {
         if is_json {
             json!({ "prefix": prefix }).to_string()
@@ -76,7 +77,7 @@ fn lines_of(page: &ListingPage, is_json: bool) -> String {
             format!(
                 "{}\t{}\t{}",
                 one.last_modified,
-                one.size,
+                size_text(one.size, args.human_readable),
                 printable(&one.key)
             )
         }

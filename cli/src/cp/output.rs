@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal as _;
 
-use cairn_transfer::{TransferError, TransferOutput};
+use cairn_transfer::{TransferChange, TransferError, TransferOutput};
 
 use crate::admin::printable;
 use crate::args::{OutputArgs, TransferArgs};
@@ -26,9 +26,16 @@ pub(crate) struct TerminalOutput {
 impl TerminalOutput {
     pub(super) fn new(args: &TransferArgs, lists_changes: bool) -> Self {
         Self {
-            lists_changes: lists_changes && !args.output.quiet,
-            is_dry: args.dry_run,
-            ..Self::of_changes(&args.output)
+            lists_changes: (lists_changes || args.format.json) && !args.output.quiet,
+            ..Self::of_run(&args.output, args.dry_run)
+        }
+    }
+
+    /// Like [`Self::of_changes`], and marks the changes of a dry run.
+    pub(super) fn of_run(args: &OutputArgs, is_dry: bool) -> Self {
+        Self {
+            is_dry,
+            ..Self::of_changes(args)
         }
     }
 
@@ -65,6 +72,15 @@ impl TransferOutput for TerminalOutput {
     fn change(&self, action: &str, subject: &str) {
         if self.lists_changes {
             self.result(&format!("{action}: {subject}"));
+        }
+    }
+
+    fn detailed_change(&self, change: &TransferChange<'_>) {
+        if !console::is_json() {
+            self.change(change.action, &change.subject());
+        } else if self.lists_changes {
+            self.clear_status();
+            console::json(change);
         }
     }
 

@@ -80,11 +80,12 @@ impl VersionPage {
 }
 
 impl RemoteStore<'_> {
-    /// Creates a bucket. AWS needs its `location` in every region but `us-east-1`.
+    /// Creates a bucket. AWS needs its location in every region but `us-east-1`, and refuses it there.
     ///
     /// # Errors
     /// A refusal, or no answer.
-    pub fn create_bucket(&self, bucket: &str, location: Option<&str>) -> Result<()> {
+    pub fn create_bucket(&self, bucket: &str, region: &str) -> Result<()> {
+        let location = (region != "us-east-1").then_some(region);
         let document = location.map_or_else(String::new, |location| {
             let location = quick_xml::escape::escape(location);
             format!(

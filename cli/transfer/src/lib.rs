@@ -31,6 +31,8 @@ mod retries;
 mod several;
 mod status;
 mod store;
+#[cfg(test)]
+mod tests;
 mod upload;
 mod walk;
 mod workers;

@@ -1,0 +1,251 @@
+//! `cairn rm`, `cat`, `stat`, `mb`, `rb` and `versioning`, which use only requests of S3.
+
+use std::io::{self, ErrorKind, Write};
+
+use cairn_placement::amounts;
+use cairn_transfer::{
+    BucketRemoval, BucketVersioning, ObjectName, ObjectStatus, RemoteStore, TransferError,
+    TransferOutput as _, TransferRun, WantedAttributes,
+};
+use serde_json::json;
+
+use super::output::TerminalOutput;
+use super::{SignedLine, check_failures, customer_key, fatal, presign, store_options};
+use crate::admin::printable;
+use crate::args::objects::{
+    CatArgs, DeletionArgs, ObjectCommand, OneBucketArgs, RbArgs, RmArgs, StatArgs,
+    VersioningCommand,
+};
+use crate::{Fatal, console};
+
+pub(crate) fn run(command: &ObjectCommand) -> Result<(), Fatal> {
+    match command {
+        ObjectCommand::Rm(args) => remove(args),
+        ObjectCommand::Cat(args) => concatenate(args),
+        ObjectCommand::Stat(args) => show_status(args),
+        ObjectCommand::Presign(args) => presign::run(args),
+        ObjectCommand::Mb(args) => make_bucket(args),
+        ObjectCommand::Rb(args) => remove_bucket(args),
+        ObjectCommand::Versioning(VersioningCommand::Show(args)) => versioning(args, None),
+        ObjectCommand::Versioning(VersioningCommand::Enable(args)) => {
+            versioning(args, Some(BucketVersioning::Enabled))
+        }
+        ObjectCommand::Versioning(VersioningCommand::Suspend(args)) => {
+            versioning(args, Some(BucketVersioning::Suspended))
+        }
+    }
+}
+
+fn check_version(version_id: Option<&String>, objects: &[ObjectName]) -> Result<(), Fatal> {
+    if version_id.is_some() && objects.len() > 1 {
+        return Err(Fatal::new(
+            "--version-id",
+            "a version belongs to one object",
+        ));
+    }
+    Ok(())
+}
+
+fn remove(args: &RmArgs) -> Result<(), Fatal> {
+    let filter = &args.filter.0;
+    if !args.recursive && !filter.is_empty() {
+        return Err(Fatal::new("rm", "--exclude and --include need --recursive"));
+    }
+    if filter.only_includes() {
+        let why = "--include alone would delete everything. To delete only some names, put --exclude '*' before it";
+        return Err(Fatal::new("rm", why));
+    }
+    check_version(args.version_id.as_ref(), &args.objects)?;
+    delete("rm", &args.deletion, args.version_id.clone(), |run| {
+        args.objects.iter().try_for_each(|object| {
+            if args.recursive {
+                run.remove_folder(object, filter)
+            } else {
+                run.remove_object(object)
+            }
+        })
+    })
+}
+
+fn remove_bucket(args: &RbArgs) -> Result<(), Fatal> {
+    let removal = match (args.force, args.all_versions) {
+        (false, _) => BucketRemoval::Empty,
+        (true, false) => BucketRemoval::WithObjects,
+        (true, true) => BucketRemoval::WithVersions,
+    };
+    delete("rb", &args.deletion, None, |run| {
+        run.remove_bucket(&args.bucket, removal)
+    })
+}
+
+/// Runs deletions, and prints their number even if they end early.
+fn delete(
+    command: &str,
+    args: &DeletionArgs,
+    version_id: Option<String>,
+    step: impl FnOnce(&TransferRun<'_>) -> Result<(), TransferError>,
+) -> Result<(), Fatal> {
+    args.format.select();
+    let access = args.access.checked()?;
+    let line = SignedLine::new(access)?;
+    let output = TerminalOutput::of_run(&args.output, args.dry_run);
+    let store = RemoteStore::new(&line, &output, store_options(access, &line, version_id));
+    let run = TransferRun::new(&store, WantedAttributes::default(), args.dry_run);
+    let outcome = step(&run);
+    output.clear_status();
+    let totals = run.totals();
+    if args.format.json {
+        console::json(&json!({
+            "deleted": totals.deleted,
+            "failures": totals.failures + u64::from(outcome.is_err()),
+            "dry_run": args.dry_run,
+        }));
+    } else if !args.output.quiet && (totals.deleted > 0 || (command == "rm" && outcome.is_ok())) {
+        output.result(&format!("{} deleted", totals.deleted));
+    }
+    outcome.map_err(|error| fatal(&error))?;
+    check_failures(command, totals.failures)
+}
+
+/// Runs a step with a connection that reads the objects of the arguments.
+fn read(
+    args: &CatArgs,
+    step: impl FnOnce(&TransferRun<'_>, &TerminalOutput) -> Result<(), Fatal>,
+) -> Result<(), Fatal> {
+    check_version(args.version_id.as_ref(), &args.objects)?;
+    let wanted = WantedAttributes {
+        customer_key: args.sse_c_key.as_deref().map(customer_key).transpose()?,
+        ..WantedAttributes::default()
+    };
+    let line = SignedLine::new(&args.access)?;
+    let output = TerminalOutput::default();
+    let options = store_options(&args.access, &line, args.version_id.clone());
+    let store = RemoteStore::new(&line, &output, options);
+    step(&TransferRun::new(&store, wanted, false), &output)
+}
+
+/// Standard output, which notices that its reader has left, as `head` does.
+#[derive(Default)]
+struct PipedOutput {
+    is_closed: bool,
+}
+
+impl PipedOutput {
+    fn watch<T>(&mut self, outcome: io::Result<T>) -> io::Result<T> {
+        outcome.inspect_err(|error| self.is_closed = error.kind() == ErrorKind::BrokenPipe)
+    }
+}
+
+impl Write for PipedOutput {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.watch(console::output().write(bytes))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.watch(console::output().flush())
+    }
+}
+
+fn concatenate(args: &CatArgs) -> Result<(), Fatal> {
+    if let Some(folder) = args.objects.iter().find(|object| object.is_folder()) {
+        return Err(Fatal::new(printable(&folder.to_string()), "it is a folder"));
+    }
+    read(args, |run, _| {
+        let mut output = PipedOutput::default();
+        let written = args
+            .objects
+            .iter()
+            .try_for_each(|object| run.download_stream(object, &mut output));
+        match written {
+            Err(error) if !output.is_closed => Err(fatal(&error)),
+            _ => Ok(()),
+        }
+    })
+}
+
+fn show_status(args: &StatArgs) -> Result<(), Fatal> {
+    args.format.select();
+    read(&args.read, |run, output| {
+        let mut failures = 0;
+        for object in &args.read.objects {
+            match run.status_of(object) {
+                Ok(status) => console::report(&status, print_status),
+                Err(error) if args.read.objects.len() == 1 => return Err(fatal(&error)),
+                Err(error) => {
+                    output.failure(&error);
+                    failures += 1;
+                }
+            }
+        }
+        check_failures("stat", failures)
+    })
+}
+
+fn print_status(status: &ObjectStatus) {
+    let field = |name: &str, value: Option<&String>| {
+        if let Some(value) = value {
+            console::line(printable(&format!("  {:15} {value}", format!("{name}:"))));
+        }
+    };
+    console::line(printable(&format!("s3://{}/{}", status.bucket, status.key)));
+    field(
+        "size",
+        Some(&format!("{} ({})", status.size, amounts::size(status.size))),
+    );
+    field("modified", status.modified.as_ref());
+    field("etag", Some(&status.etag));
+    field("content type", status.content_type.as_ref());
+    field("storage class", Some(&status.storage_class));
+    field("version", status.version_id.as_ref());
+    field("encryption", status.encryption.as_ref());
+    field("KMS key", status.kms_key_id.as_ref());
+    for (name, value) in &status.metadata {
+        field("metadata", Some(&format!("{name}={value}")));
+    }
+    for (name, value) in &status.headers {
+        field(name.trim_start_matches("x-amz-"), Some(value));
+    }
+}
+
+/// Runs a step for the bucket of the arguments. It gets the region of the connection too.
+fn with_bucket<T>(
+    args: &OneBucketArgs,
+    step: impl FnOnce(&RemoteStore<'_>, &str) -> Result<T, TransferError>,
+) -> Result<T, Fatal> {
+    args.format.select();
+    let access = args.access.checked()?;
+    let line = SignedLine::new(access)?;
+    let output = TerminalOutput::default();
+    let store = RemoteStore::new(&line, &output, store_options(access, &line, None));
+    step(&store, line.client.signer()?.region).map_err(|error| fatal(&error))
+}
+
+fn make_bucket(args: &OneBucketArgs) -> Result<(), Fatal> {
+    with_bucket(args, |store, region| {
+        store.create_bucket(&args.bucket, region)
+    })?;
+    let name = format!("s3://{}", args.bucket);
+    console::report(&json!({ "action": "make_bucket", "name": name }), |_| {
+        console::line(format_args!("make_bucket: {}", printable(&name)));
+    });
+    Ok(())
+}
+
+/// Prints the versioning of a bucket, after it has set the `wanted` one.
+fn versioning(args: &OneBucketArgs, wanted: Option<BucketVersioning>) -> Result<(), Fatal> {
+    let state = with_bucket(args, |store, _| match wanted {
+        Some(state) => store.set_versioning(&args.bucket, state).map(|()| state),
+        None => store.versioning(&args.bucket),
+    })?;
+    console::report(
+        &json!({ "bucket": args.bucket, "versioning": state }),
+        |_| {
+            let state = state.name().to_lowercase();
+            console::line(format_args!(
+                "s3://{}: versioning is {state}",
+                printable(&args.bucket)
+            ));
+        },
+    );
+    Ok(())
+}
