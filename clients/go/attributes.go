@@ -1,6 +1,9 @@
 package cairnstore
 
 import (
+	"crypto/md5"
+	"encoding/base64"
+	"io"
 	"regexp"
 	"sort"
 	"strings"
@@ -11,6 +14,9 @@ const (
 	kmsKeyHeader     = encryptionHeader + "-aws-kms-key-id"
 	classHeader      = "x-amz-storage-class"
 	metadataPrefix   = "x-amz-meta-"
+	// hashHeader has the MD5 of the content in base64. rclone reads it if the ETag is not an MD5.
+	hashHeader  = metadataPrefix + "md5chksum"
+	metadataMax = 2048
 )
 
 var (
@@ -51,6 +57,10 @@ func attributesOf(options UploadOptions) (attributes, error) {
 	}
 	for name, value := range options.Metadata {
 		name = strings.ToLower(name)
+		// A given hash can have been copied from an object with another content.
+		if metadataPrefix+name == hashHeader {
+			continue
+		}
 		wanted.metadata[name] = strings.TrimSpace(value)
 		wanted.headers[metadataPrefix+name] = wanted.metadata[name]
 	}
@@ -75,7 +85,8 @@ func (a attributes) areThoseOf(old values) bool {
 		}
 	}
 	for name := range old {
-		if _, isWanted := a.headers[name]; a.metadata != nil && strings.HasPrefix(name, metadataPrefix) && !isWanted {
+		_, isWanted := a.headers[name]
+		if a.metadata != nil && strings.HasPrefix(name, metadataPrefix) && !isWanted && name != hashHeader {
 			return false
 		}
 	}
@@ -101,20 +112,55 @@ func (a attributes) forNewContent(old values) values {
 func (a attributes) forSameContent(old values) values {
 	headers := a.forNewContent(old)
 	for name, value := range old {
-		isKept := keptHeader.MatchString(name) || (a.metadata == nil && strings.HasPrefix(name, metadataPrefix))
+		isKept := keptHeader.MatchString(name) || name == hashHeader || (a.metadata == nil && strings.HasPrefix(name, metadataPrefix))
 		if isKept && headers[name] == "" {
 			headers[name] = value
 		}
 	}
 	headers["x-amz-metadata-directive"] = "REPLACE"
+	dropHashBeyondLimit(headers)
 	return headers
+}
+
+func metadataIn(headers values) values {
+	metadata := values{}
+	for name, value := range headers {
+		if strings.HasPrefix(name, metadataPrefix) {
+			metadata[name[len(metadataPrefix):]] = value
+		}
+	}
+	return metadata
+}
+
+// addHash adds the hash of a content if it fits. Metadata is not encrypted, so an encrypted object gets none.
+func addHash(headers values, content io.ReaderAt, size int64) error {
+	if headers[encryptionHeader] != "" {
+		return nil
+	}
+	sum := md5.New()
+	if _, err := io.Copy(sum, io.NewSectionReader(content, 0, size)); err != nil {
+		return err
+	}
+	headers[hashHeader] = base64.StdEncoding.EncodeToString(sum.Sum(nil))
+	dropHashBeyondLimit(headers)
+	return nil
+}
+
+func dropHashBeyondLimit(headers values) {
+	length := 0
+	for name, value := range metadataIn(headers) {
+		length += len(name) + len(value)
+	}
+	if length > metadataMax {
+		delete(headers, hashHeader)
+	}
 }
 
 // lost returns what a new content does not inherit, although no option asks for that.
 func (a attributes) lost(old values) (names []string) {
 	given := a.forNewContent(old)
 	for name := range a.forSameContent(old) {
-		isPlain := name == metadataPrefix+"mtime" || strings.HasSuffix(old[name], "/octet-stream")
+		isPlain := name == metadataPrefix+"mtime" || name == hashHeader || strings.HasSuffix(old[name], "/octet-stream")
 		if old[name] != "" && given[name] == "" && !isPlain {
 			names = append(names, name)
 		}

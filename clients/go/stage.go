@@ -20,6 +20,9 @@ func (c *Client) Stage(ctx context.Context, content io.ReaderAt, size int64, add
 	if size < 0 {
 		return Complete{}, failure("InvalidArgument", "the size of the content must be known")
 	}
+	if err := addHash(wanted.headers, content, size); err != nil {
+		return Complete{}, about(target, err)
+	}
 	pieces := spans(size, partLengthFor(size))
 	if size == 0 {
 		pieces = []piece{{}}

@@ -147,6 +147,11 @@ func (u upload) write(ctx context.Context) error {
 	send := u.atOnce
 	if u.opened.Size() > partLength {
 		send = u.inParts
+		if obstacle != "it is encrypted" {
+			if err := addHash(u.headers, u.file, u.opened.Size()); err != nil {
+				return err
+			}
+		}
 	}
 	err := send(ctx)
 	if err == nil {
@@ -291,18 +296,21 @@ func batches[T any](items []T, length int) (all [][]T) {
 func (u upload) inChunks(ctx context.Context) error {
 	pieces, err := u.sendMissing(ctx)
 	if err == nil {
+		err = addHash(u.headers, u.file, u.opened.Size())
+	}
+	if err == nil {
 		err = u.checkUnchanged()
 	}
 	if err != nil {
 		return err
 	}
 	if len(pieces) <= objectChunksMax {
-		_, err = u.commit(ctx, pieces, nil, u.base(0), u.wanted)
+		_, err = u.commit(ctx, pieces, nil, u.base(0), u.headers)
 		return err
 	}
 	parts := batches(pieces, partChunks)
 	err = u.multipart(ctx, len(parts), func(index int, query values) (string, error) {
-		return u.commit(ctx, parts[index], query, u.base(index+1), attributes{})
+		return u.commit(ctx, parts[index], query, u.base(index+1), nil)
 	})
 	if err == nil {
 		u.endLeases(ctx)
@@ -405,16 +413,16 @@ func (u upload) put(ctx context.Context, next piece) error {
 }
 
 // commit makes an object or a part of chunks, and returns its ETag. Chunks of the old object can be gone by now.
-func (u upload) commit(ctx context.Context, pieces []piece, query, base values, given attributes) (string, error) {
+func (u upload) commit(ctx context.Context, pieces []piece, query, base, headers values) (string, error) {
 	chunks, byDigest := []any{}, map[string]piece{}
 	for _, next := range pieces {
 		chunks, byDigest[next.Sha256] = append(chunks, map[string]any{"sha256": next.Sha256, "length": next.Length}), next
 	}
 	document := map[string]any{"chunks": chunks}
-	if given.metadata != nil {
-		document["metadata"] = given.metadata
+	if metadata := metadataIn(headers); len(metadata) > 0 {
+		document["metadata"] = metadata
 	}
-	if contentType := given.headers["content-type"]; contentType != "" {
+	if contentType := headers["content-type"]; contentType != "" {
 		document["content_type"] = contentType
 	}
 	var made struct{ Etag string }

@@ -1,5 +1,7 @@
 """Runs the clients as programs."""
 
+import base64
+import hashlib
 import json
 import os
 import random
@@ -29,6 +31,11 @@ def noise(seed, length):
     """Return bytes that no other seed shares, so that no test finds the chunks of another one."""
     source = random.Random(seed)
     return b"".join(source.randbytes(min(MIB, length - at)) for at in range(0, length, MIB))
+
+
+def md5(content: bytes) -> str:
+    """Return the value that rclone expects in the metadata `md5chksum`."""
+    return base64.b64encode(hashlib.md5(content).digest()).decode()
 
 
 def copy_arguments(order):

@@ -3,7 +3,7 @@
 import os
 
 import pytest
-from programs import MIB, noise
+from programs import MIB, md5, noise
 from test_library_promises import warnings, writes
 
 
@@ -44,6 +44,23 @@ def test_an_upload_names_what_it_drops_and_adds_nothing(client, s3, bucket, orde
     client.refuses("length is not known", "upload", path="/proc/version", url=order["url"])
     become_user("s3:PutObject")
     assert "encrypted only if" in warnings(client, "upload", **order)
+
+
+@pytest.mark.basic
+def test_an_object_has_the_md5_of_its_present_content_for_rclone(client, proxy, s3, bucket, order):
+    def stored_hash(content: bytes, **options: str) -> str | None:
+        order["path"].write_bytes(content)
+        assert "md5chksum" not in warnings(client, "upload", **order, **options)
+        return s3.head_object(Bucket=bucket, Key="a")["Metadata"].get("md5chksum")
+
+    first, second, long = noise(bucket, MIB), noise(f"{bucket}-2", MIB), noise(f"{bucket}-3", 9 * MIB)
+    assert stored_hash(first) == md5(first)
+    assert stored_hash(second) == stored_hash(second, type="a/b") == md5(second)
+    assert stored_hash(b"its ETag is its MD5") is None
+    proxy.before = lambda sent: sent.path.startswith("/cas/") and sent.refuse(403, "AccessDenied")
+    assert stored_hash(long) == md5(long)
+    s3.put_object(Bucket=bucket, Key="a", ServerSideEncryption="aws:kms")
+    assert stored_hash(long) is None
 
 
 def test_a_new_type_keeps_the_legal_hold(client, s3, bucket, order):

@@ -4,7 +4,7 @@ import os
 import time
 import zlib
 
-from programs import MIB, cairn, noise
+from programs import MIB, cairn, md5, noise
 
 DESCRIBED = {"ContentType": "a/b", "CacheControl": "no-cache", "ContentEncoding": "gzip", "Metadata": {"a": "b"}}
 
@@ -80,7 +80,8 @@ def test_an_option_changes_only_what_it_names_and_only_once(library, proxy, s3, 
     assert s3.get_object_tagging(**name)["TagSet"] and len(writes(proxy)) == 1
     (tmp_path / "new").write_bytes(content)
     library("upload", path=tmp_path, url=f"s3://{bucket}/", metadata={"c": "d"})
-    assert s3.head_object(**name)["Metadata"] == s3.head_object(Bucket=bucket, Key="new")["Metadata"] == {"c": "d"}
+    new = s3.head_object(Bucket=bucket, Key="new")["Metadata"]
+    assert s3.head_object(**name)["Metadata"] == {"c": "d"} and new == {"c": "d", "md5chksum": md5(content)}
 
 
 def test_what_cannot_be_transferred_is_named_and_the_rest_goes_on(library, s3, bucket, tmp_path):
@@ -124,3 +125,13 @@ def test_retry_after_is_obeyed(library, proxy, bucket):
     proxy.before = slow_down
     library("upload", path=__file__, url=f"s3://{bucket}/")
     assert times[1] - times[0] >= 1
+
+
+def test_a_given_hash_does_not_describe_another_content(library, proxy, s3, bucket, tmp_path):
+    order = {"path": tmp_path / "a", "url": f"s3://{bucket}/a", "metadata": {"MD5chksum": md5(b"old")}}
+    for content, expected in [(b"new", {}), (large := noise(bucket, MIB), {"md5chksum": md5(large)})]:
+        order["path"].write_bytes(content)
+        for _ in range(2):
+            proxy.requests.clear()
+            library("upload", **order)
+        assert s3.head_object(Bucket=bucket, Key="a")["Metadata"] == expected and writes(proxy) == []

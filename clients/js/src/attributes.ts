@@ -1,9 +1,15 @@
+import { toBase64 } from "./bytes.js";
 import { CairnError } from "./error.js";
+import { md5 } from "./md5.js";
+import type { Source } from "./source.js";
 
 export const ENCRYPTION = "x-amz-server-side-encryption";
 export const KMS_KEY = `${ENCRYPTION}-aws-kms-key-id`;
 export const STORAGE_CLASS = "x-amz-storage-class";
 const METADATA = "x-amz-meta-";
+/** The MD5 of the content in base64. rclone reads it if the ETag is not an MD5. */
+const HASH = `${METADATA}md5chksum`;
+const METADATA_MAX = 2048;
 const KEPT =
   /^(cache-control|content-(disposition|encoding|language|type)|expires|x-amz-(storage-class|website-.*|object-lock-legal-hold))$/;
 
@@ -22,6 +28,26 @@ export interface ObjectOptions {
 
 const selected = (fields: Fields, isWanted: (name: string) => boolean): Fields =>
   Object.fromEntries(Object.entries(fields).filter(([name]) => isWanted(name)));
+
+export function metadataIn(headers: Fields): Fields {
+  const entries = Object.entries(selected(headers, (name) => name.startsWith(METADATA)));
+  return Object.fromEntries(entries.map(([name, value]) => [name.slice(METADATA.length), value]));
+}
+
+function withinLimit(headers: Fields): Fields {
+  const fits = Object.entries(metadataIn(headers)).flat().join("").length <= METADATA_MAX;
+  return selected(headers, (name) => fits || name !== HASH);
+}
+
+/** Adds the hash of a content if it fits. Metadata is not encrypted, so an encrypted object gets none. */
+export async function withHash(headers: Fields, source: Source): Promise<Fields> {
+  return ENCRYPTION in headers ? headers : withinLimit({ ...headers, [HASH]: toBase64(await md5(source)) });
+}
+
+/** Like `withHash`, for a multipart upload. In a browser, the CORS rule may not allow the further header. */
+export async function withHashHeader(headers: Fields, source: Source): Promise<Fields> {
+  return globalThis.location ? headers : withHash(headers, source);
+}
 
 /** What the caller wants an object to have besides its content. `old` are the headers of a stored object. */
 export class Attributes {
@@ -43,6 +69,8 @@ export class Attributes {
     this.metadata =
       metadata &&
       Object.fromEntries(Object.entries(metadata).map(([name, value]) => [name.toLowerCase(), value.trim()]));
+    // A given hash can have been copied from an object with another content.
+    this.metadata &&= selected(this.metadata, (name) => METADATA + name !== HASH);
     for (const [name, value] of Object.entries(this.metadata ?? {})) this.headers[METADATA + name] = value;
     for (const [name, value] of Object.entries(this.headers)) {
       if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name) || !/^[ -~]*$/.test(value)) {
@@ -60,7 +88,8 @@ export class Attributes {
     // The store names a key by its ARN.
     const has = ([name, value]: [string, string]) =>
       known[name] === value || (name === KMS_KEY && known[name]?.endsWith(`:key/${value}`));
-    const isSurplus = (name: string) => this.metadata && name.startsWith(METADATA) && !(name in this.headers);
+    const isSurplus = (name: string) =>
+      this.metadata && name.startsWith(METADATA) && name !== HASH && !(name in this.headers);
     return Object.entries(this.headers).every(has) && !Object.keys(old).some(isSurplus);
   }
 
@@ -73,7 +102,7 @@ export class Attributes {
   /** Returns what a new content does not inherit, although no option asks for that. */
   lost(old: Fields): string[] {
     const given = this.forNewContent(old);
-    const isPlain = (name: string) => name === `${METADATA}mtime` || old[name]?.endsWith("/octet-stream");
+    const isPlain = (name: string) => [`${METADATA}mtime`, HASH].includes(name) || old[name]?.endsWith("/octet-stream");
     const names = Object.keys(this.forSameContent(old)).filter(
       (name) => name in old && !(name in given) && !isPlain(name),
     );
@@ -82,7 +111,7 @@ export class Attributes {
 
   /** Returns the headers of a copy, which changes only what is asked for. */
   forSameContent(old: Fields): Fields {
-    const kept = selected(old, (name) => KEPT.test(name) || (!this.metadata && name.startsWith(METADATA)));
-    return { ...kept, ...this.forNewContent(old), "x-amz-metadata-directive": "REPLACE" };
+    const kept = selected(old, (name) => KEPT.test(name) || name === HASH || (!this.metadata && name.startsWith(METADATA)));
+    return withinLimit({ ...kept, ...this.forNewContent(old), "x-amz-metadata-directive": "REPLACE" });
   }
 }

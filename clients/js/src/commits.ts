@@ -1,4 +1,4 @@
-import { Attributes, type ObjectOptions } from "./attributes.js";
+import { Attributes, type ObjectOptions, withHashHeader } from "./attributes.js";
 import { hex, toBase64, utf8 } from "./bytes.js";
 import { CairnError } from "./error.js";
 import { withUpload } from "./multipart.js";
@@ -155,7 +155,8 @@ export async function stage(source: Source, target: StoredObject, options: Stage
   const { ifMatch, ifNoneMatch } = options;
   const all = source.size === 0 ? [{ offset: 0, length: 0 }] : spans(source.size, partLength(source.size));
   if (all.length === 0) throw new CairnError("InvalidArgument", "the content must be a Blob, a File or a Source");
-  return withUpload(target, new Attributes(options).headers, async (uploadId) => {
+  const headers = await withHashHeader(new Attributes(options).headers, source);
+  return withUpload(target, headers, async (uploadId) => {
     const parts = await each(all, async ({ offset, length }, index) => {
       const call = { query: { uploadId, partNumber: index + 1 }, body: await source.read(offset, length) };
       const { etag } = (await target.store.send("PUT", target.path, call)).success().fields;

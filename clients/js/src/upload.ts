@@ -1,4 +1,12 @@
-import { type Attributes, ENCRYPTION, type Fields, STORAGE_CLASS } from "./attributes.js";
+import {
+  type Attributes,
+  ENCRYPTION,
+  type Fields,
+  metadataIn,
+  STORAGE_CLASS,
+  withHash,
+  withHashHeader,
+} from "./attributes.js";
 import { type Bytes, sha256, utf8 } from "./bytes.js";
 import { fits, hasAllChunks, isEqual, likelyPartLengths, PART_MIN } from "./comparison.js";
 import { CHUNK_MIN, chunks } from "./cutting.js";
@@ -125,6 +133,8 @@ export class Upload {
     if (this.source.size <= CHUNK_MIN) return this.#atOnce(listing);
     const obstacle = this.#obstacle(listing) || (await this.#tryChunks(listing));
     if (!obstacle) return;
+    if (this.source.size > PART_LENGTH && obstacle !== "it is encrypted")
+      this.#headers = await withHashHeader(this.#headers, this.source);
     await (this.source.size > PART_LENGTH ? this.#inParts() : this.#atOnce(listing));
     this.counter.travelsWhole(this.target.url, obstacle);
   }
@@ -243,12 +253,14 @@ export class Upload {
       this.#doneInChunks += bytes.length;
       return { offset, length: bytes.length, sha256: digest };
     });
-    await this.source.checkUnchanged?.();
-    const attributes = { content_type: this.#headers["content-type"], metadata: this.attributes.metadata };
     if (pieces.length <= chunkLimits.object) {
-      await this.#commit(old, pieces, {}, attributes);
+      const metadata = metadataIn(await withHash(this.#headers, this.source));
+      await this.source.checkUnchanged?.();
+      await this.#commit(old, pieces, {}, { content_type: this.#headers["content-type"], metadata });
       return;
     }
+    this.#headers = await withHashHeader(this.#headers, this.source);
+    await this.source.checkUnchanged?.();
     await this.#multipart(batches(pieces, chunkLimits.part), (part, query) => this.#commit(old, part, query));
     await this.#endLeases();
   }

@@ -1,7 +1,7 @@
 """What an object has besides its content."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from ._errors import CairnError
@@ -10,12 +10,29 @@ ENCRYPTION = "x-amz-server-side-encryption"
 KMS_KEY = f"{ENCRYPTION}-aws-kms-key-id"
 STORAGE_CLASS = "x-amz-storage-class"
 _METADATA = "x-amz-meta-"
+# The MD5 of the content in base64. rclone reads it if the ETag is not an MD5.
+_HASH = f"{_METADATA}md5chksum"
+_METADATA_MAX = 2048
 _KEPT = {"cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"}
 _KEPT |= {STORAGE_CLASS, "x-amz-website-redirect-location"}
 
 
-def _metadata_in(headers: Mapping[str, str]) -> dict[str, str]:
+def metadata_in(headers: Mapping[str, str]) -> dict[str, str]:
     return {name.removeprefix(_METADATA): value for name, value in headers.items() if name.startswith(_METADATA)}
+
+
+def with_hash(headers: Mapping[str, str], md5: Callable[[], str]) -> dict[str, str]:
+    """Add the hash of a content if it fits. Metadata is not encrypted, so an encrypted object gets none."""
+    return dict(headers) if ENCRYPTION in headers else _within_limit({**headers, _HASH: md5()})
+
+
+def _within_limit(headers: dict[str, str]) -> dict[str, str]:
+    fits = sum(len(name + value) for name, value in metadata_in(headers).items()) <= _METADATA_MAX
+    return headers if fits else _without_hash(headers)
+
+
+def _without_hash(headers: Mapping[str, str]) -> dict[str, str]:
+    return {name: value for name, value in headers.items() if name != _HASH}
 
 
 @dataclass(frozen=True)
@@ -35,7 +52,9 @@ class Attributes:
                 raise CairnError("InvalidArgument", f"{name!r}: its name or its value does not fit into a header")
         if metadata is None:
             return cls(given, None)
-        return cls(given, {name.lower(): value.strip() for name, value in metadata.items()})
+        # A given hash can have been copied from an object with another content.
+        wanted = {_METADATA + name.lower(): value.strip() for name, value in metadata.items()}
+        return cls(given, metadata_in(_without_hash(wanted)))
 
     @property
     def is_empty(self) -> bool:
@@ -46,7 +65,7 @@ class Attributes:
         # The store names a key by its ARN.
         if known.get(KMS_KEY, "").endswith(f":key/{self.headers.get(KMS_KEY)}"):
             known[KMS_KEY] = self.headers[KMS_KEY]
-        return self.headers.items() <= known.items() and self.metadata in (None, _metadata_in(old))
+        return self.headers.items() <= known.items() and self.metadata in (None, metadata_in(_without_hash(old)))
 
     def for_new_content(self, old: Mapping[str, str]) -> dict[str, str]:
         """Return the headers of an upload, which keeps the encryption unless another one is asked for."""
@@ -56,7 +75,7 @@ class Attributes:
 
     def lost(self, old: Mapping[str, str]) -> list[str]:
         """Return what a new content does not inherit, although no option asks for that."""
-        names = self.for_same_content(old).keys() - self.for_same_content({}).keys() - {f"{_METADATA}mtime"}
+        names = self.for_same_content(old).keys() - self.for_same_content({}).keys() - {f"{_METADATA}mtime", _HASH}
         if old.get("content-type", "").endswith("/octet-stream"):
             names.discard("content-type")
         return sorted(names - self.for_new_content(old).keys()) + ["tags"] * ("x-amz-tagging-count" in old)
@@ -66,6 +85,6 @@ class Attributes:
         kept = {
             name: value
             for name, value in old.items()
-            if name in _KEPT or (self.metadata is None and name.startswith(_METADATA))
+            if name in _KEPT or name == _HASH or (self.metadata is None and name.startswith(_METADATA))
         }
-        return kept | self.for_new_content(old) | {"x-amz-metadata-directive": "REPLACE"}
+        return _within_limit(kept | self.for_new_content(old) | {"x-amz-metadata-directive": "REPLACE"})

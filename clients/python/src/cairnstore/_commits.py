@@ -4,11 +4,13 @@ import base64
 import io
 import os
 import secrets
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, fields
 from datetime import datetime
 from pathlib import Path
 
+from ._attributes import with_hash
+from ._comparison import md5_of
 from ._errors import CairnError
 from ._files import Shared, check_unchanged, open_regular, status_before_upload
 from ._multipart import begin_upload, send_parts
@@ -144,14 +146,17 @@ def commit(store: Store, bucket: str, operations: Iterable[Operation], token: st
 
 
 def stage(content: bytes | str | os.PathLike[str], target: Object, headers: Mapping[str, str]) -> Complete:
-    with begin_upload(target, headers) as upload:
-        if isinstance(content, str | os.PathLike):
-            with open_regular(Path(content)) as file:
-                opened = status_before_upload(file)
-                etags = send_parts(target, upload, Shared(file), opened.st_size, Counter(None))
-                check_unchanged(file, opened)
-        else:
-            etags = send_parts(target, upload, Shared(io.BytesIO(content)), len(content), Counter(None))
+    if not isinstance(content, str | os.PathLike):
+        return _stage(Shared(io.BytesIO(content)), len(content), target, headers, lambda: None)
+    with open_regular(Path(content)) as file:
+        opened = status_before_upload(file)
+        return _stage(Shared(file), opened.st_size, target, headers, lambda: check_unchanged(file, opened))
+
+
+def _stage(file: Shared, size: int, target: Object, headers: Mapping[str, str], check: Callable[[], None]) -> Complete:
+    with begin_upload(target, with_hash(headers, lambda: md5_of(file, size))) as upload:
+        etags = send_parts(target, upload, file, size, Counter(None))
+        check()
     return Complete(target.key, upload["uploadId"], [Part(number, etag) for number, etag in enumerate(etags, 1)])
 
 

@@ -39,6 +39,11 @@ def _blocks(file: Shared, start: int, end: int) -> Iterator[bytes]:
     return (file.read(offset, min(PART_LENGTH, end - offset)) for offset in range(start, end, PART_LENGTH))
 
 
+def md5_of(file: Shared, size: int) -> str:
+    """Return the MD5 of a file in base64."""
+    return base64.b64encode(_hash("md5", file, 0, size)).decode()
+
+
 def has_checksum(headers: Mapping[str, str]) -> bool:
     return any(f"x-amz-checksum-{name}" in headers for name in (*_CHECKSUMS, *_HASHES))
 

@@ -6,8 +6,8 @@ from contextlib import suppress
 from typing import IO
 
 from . import cutting
-from ._attributes import ENCRYPTION, Attributes
-from ._comparison import PART_MIN, fits, is_equal, likely_part_lengths
+from ._attributes import ENCRYPTION, Attributes, metadata_in, with_hash
+from ._comparison import PART_MIN, fits, is_equal, likely_part_lengths, md5_of
 from ._errors import CairnError
 from ._files import Shared, check_unchanged, sha256, status_before_upload
 from ._multipart import begin_upload, send_parts
@@ -94,6 +94,8 @@ class Upload:
             self._at_once()
         elif obstacle := self._obstacle() or self._try_chunks():
             if self._size > PART_LENGTH:
+                if obstacle != "it is encrypted":
+                    self._add_hash()
                 self._multipart(self._send_parts)
             else:
                 self._at_once()
@@ -132,6 +134,10 @@ class Upload:
         if others := sorted(self._attributes.headers.keys() - {"content-type"}):
             return f"the chunk API cannot set {others[0]}"
         return None
+
+    def _add_hash(self) -> None:
+        """Let rclone compare an object whose ETag will not be an MD5."""
+        self._headers = with_hash(self._headers, lambda: md5_of(self._shared, self._size))
 
     def _check_unchanged(self) -> None:
         check_unchanged(self._file, self._opened)
@@ -184,6 +190,7 @@ class Upload:
 
     def _in_chunks(self) -> None:
         pieces = self._send_missing()
+        self._add_hash()
         self._check_unchanged()
         if len(pieces) <= OBJECT_CHUNKS_MAX:
             self._commit(pieces, {})
@@ -260,7 +267,7 @@ class Upload:
         document: Json = {"chunks": chunks}
         headers = self._lease | self._base(int(query.get("partNumber") or 0))
         if "partNumber" not in query:
-            document |= {"content_type": self._headers.get("content-type"), "metadata": self._attributes.metadata or {}}
+            document |= {"content_type": self._headers.get("content-type"), "metadata": metadata_in(self._headers)}
             headers |= self._conditions
         answer = self._store.submit(path, document, query, headers)
         for _ in range(_COMMIT_REPEATS):
