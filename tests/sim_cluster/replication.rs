@@ -117,6 +117,7 @@ async fn until_copying(cluster: &Cluster, bucket: u64) -> Result<(), String> {
         after: end.position,
         bucket,
         limit: 1,
+        since_ms: 0,
     };
     let begun = cluster.time.elapsed();
     while cluster.time.elapsed() - begun < NEXT_REPLICA {

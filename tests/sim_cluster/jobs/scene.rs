@@ -339,6 +339,7 @@ impl Scene {
             after: self.position.clone(),
             bucket: self.bucket,
             limit: 1_000,
+            since_ms: 0,
         }
     }
 

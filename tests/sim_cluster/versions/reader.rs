@@ -88,6 +88,7 @@ impl Reader {
             after: self.position.clone(),
             bucket: 0,
             limit: 1 + u32::try_from(self.random.below(PAGE.into())).unwrap(),
+            since_ms: 0,
         }
     }
 

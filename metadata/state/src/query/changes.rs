@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use cairn_model::{RowVersion, limits};
+use cairn_model::{RowVersion, TimedVersion, limits};
 use cairn_sites::{Stamp, Vector};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
@@ -36,22 +36,36 @@ pub(crate) fn get(rows: &Rows<'_>, query: &GetChanges) -> Result<ChangesAnswer, 
         });
     }
     let before_oldest = before_oldest(&trimmed(rows)?);
+    let gap = || {
+        Ok(ChangesAnswer {
+            position: end(rows)?,
+            gap: true,
+            ..ChangesAnswer::default()
+        })
+    };
+    let mut answer = ChangesAnswer::default();
     let after = match RowVersion::from_bytes(&query.after) {
         Some(after) if after != before_oldest && rows.get(&ChangeKey(after))?.is_none() => {
-            return Ok(ChangesAnswer {
-                position: end(rows)?,
-                gap: true,
-                ..ChangesAnswer::default()
-            });
+            return gap();
         }
         Some(after) => after,
-        None if query.after.is_empty() => before_oldest,
-        None => return Err(QueryError::Malformed("a position is 12 bytes")),
+        None if !query.after.is_empty() => {
+            return Err(QueryError::Malformed("a position is 12 bytes"));
+        }
+        None if query.since_ms == 0 => before_oldest,
+        None => {
+            let last = TimedVersion::last_of(query.since_ms.min(TimedVersion::TIME_MAX));
+            let since = RowVersion::from(last);
+            if before_oldest.to_bytes() > since.to_bytes() {
+                return gap();
+            }
+            since
+        }
     };
-    let mut answer = ChangesAnswer {
-        position: to_bytes(after),
-        ..ChangesAnswer::default()
-    };
+    // A time is no position at which a reader can continue, so the position stays empty until a change follows.
+    if query.since_ms == 0 || !query.after.is_empty() {
+        answer.position = to_bytes(after);
+    }
     let from = ChangeKey(after).encode();
     let found = rows.scan_from::<ChangeKey>(Bound::Excluded(&from), &[ChangeKey::PREFIX]);
     for (read, row) in found.enumerate() {

@@ -126,7 +126,7 @@ proptest! {
                 with_chunks: true,
                 bucket, prefix: b.clone(), delimiter: a.clone(), after_key: a.clone(), after_version: Some(b.clone()), limit,
             }),
-            Asked::GetChanges(GetChanges { after: b.clone(), bucket, limit }),
+            Asked::GetChanges(GetChanges { after: b.clone(), bucket, limit, since_ms: 0 }),
             Asked::ListUploads(ListUploads {
                 bucket, prefix: b.clone(), delimiter: a.clone(), after_key: a.clone(), after_upload: b, limit,
             }),

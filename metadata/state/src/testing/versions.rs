@@ -60,6 +60,7 @@ impl State {
             after: after.clone(),
             bucket: 0,
             limit: 1_000,
+            since_ms: 0,
         };
         match self.answer(Asked::GetChanges(query)) {
             Kind::Changes(page) if !page.more && !page.gap => page.changes,

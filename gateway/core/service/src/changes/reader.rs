@@ -77,6 +77,7 @@ impl ChangeReader {
             after,
             bucket: self.bucket,
             limit,
+            since_ms: 0,
         };
         let metadata = &service.path.metadata;
         let mut page = metadata.changes(query(self.position.clone())).await?;

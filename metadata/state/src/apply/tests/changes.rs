@@ -19,6 +19,7 @@ fn page(state: &State, after: &Bytes, bucket: u64, limit: u32) -> ChangesAnswer 
         after: after.clone(),
         bucket,
         limit,
+        since_ms: 0,
     };
     match state.answer(Asked::GetChanges(query)) {
         Kind::Changes(page) => page,

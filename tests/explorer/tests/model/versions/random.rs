@@ -414,6 +414,7 @@ impl World {
             after: after.clone(),
             bucket,
             limit,
+            since_ms: 0,
         };
         match self.product.state.answer(Asked::GetChanges(query)) {
             Kind::Changes(page) => Ok(page),
