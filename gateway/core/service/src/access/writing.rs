@@ -116,7 +116,7 @@ impl<'a> Encrypted<'a> {
         }
     }
 
-    fn stored(row: Option<&'a wire::Encryption>) -> Self {
+    pub(crate) fn stored(row: Option<&'a wire::Encryption>) -> Self {
         row.map_or(Self::None, |row| match row.mode() {
             EncryptionMode::None => Self::None,
             EncryptionMode::S3 => Self::S3,
