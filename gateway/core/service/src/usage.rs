@@ -10,11 +10,12 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
-use cairn_objects::{BucketName, Code, S3Error};
+use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{Refusal, Versioning};
+use serde::{Deserialize, Serialize};
 
 use crate::chunks::ChunkTarget;
 use crate::{BucketAccess, BucketPermit, Service, tuning};
@@ -91,6 +92,13 @@ impl Usage {
             is_counting: answer.counting,
         }
     }
+}
+
+/// What a dry run has pretended to add to a bucket.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct PlannedUsage {
+    bytes: u64,
+    versions: u64,
 }
 
 /// Where the bytes of a new object come from.
@@ -340,6 +348,67 @@ impl Service {
         Ok(allowance)
     }
 
+    /// Refuses a copy of `source` that would exceed a quota after the earlier writes of a dry run. Otherwise adds it to those.
+    ///
+    /// # Errors
+    /// `QuotaExceeded`, `ServiceUnavailable`.
+    #[boxed]
+    pub async fn plan_version(
+        &self,
+        access: &BucketAccess,
+        planned: &mut PlannedUsage,
+        key: &ObjectKey,
+        source: &wire::Object,
+    ) -> Result<(), S3Error> {
+        let bucket = access.bucket();
+        let Some(usages) = self.limited_usages(bucket).await? else {
+            return Ok(());
+        };
+        let annotations = source.annotations.as_ref().map_or(0, |all| all.length);
+        let length = source.length.saturating_add(annotations);
+        let replaced = self
+            .replaced_length(bucket, key.as_str().as_bytes())
+            .await?;
+        for (whose, mut answer) in [("bucket", usages.0), ("account", usages.1)] {
+            let usage = answer.usage.get_or_insert_default();
+            usage.bytes = usage.bytes.saturating_add(planned.bytes);
+            usage.versions = usage.versions.saturating_add(planned.versions);
+            if exceeds(&answer, length, replaced) {
+                return Err(error::quota_exceeded(whose));
+            }
+        }
+        let bytes = planned.bytes.saturating_add(length);
+        planned.bytes = bytes.saturating_sub(replaced.unwrap_or(0));
+        planned.versions = planned.versions.saturating_add(replaced.is_none().into());
+        Ok(())
+    }
+
+    /// Returns the usage of a bucket and of its account, unless neither has a quota.
+    async fn limited_usages(
+        &self,
+        bucket: &wire::Bucket,
+    ) -> Result<Option<(wire::UsageAnswer, wire::UsageAnswer)>, S3Error> {
+        let begun = self.clock.monotonic();
+        if self.unlimited.get(&bucket.name, begun).is_some() {
+            return Ok(None);
+        }
+        let metadata = &self.path.metadata;
+        let view = self.path.views.get().await.map_err(error::of_query)?;
+        if view.feature_level < LEVEL_OF_VERSIONS {
+            return Ok(None);
+        }
+        let usages = tokio::try_join!(
+            metadata.usage(of_bucket(bucket)),
+            metadata.usage(of_account(&bucket.owner)),
+        );
+        let (in_bucket, in_account) = usages.map_err(error::of_query)?;
+        if in_bucket.quota.is_none() && in_account.quota.is_none() {
+            self.unlimited.put(&bucket.name, begun, Some(&()));
+            return Ok(None);
+        }
+        Ok(Some((in_bucket, in_account)))
+    }
+
     /// Refuses an object whose commit would exceed a quota.
     pub(crate) async fn check_new_object(
         &self,
@@ -349,26 +418,11 @@ impl Service {
         bytes: NewBytes,
     ) -> Result<(), S3Error> {
         let bucket = access.bucket();
-        let begun = self.clock.monotonic();
-        if self.unlimited.get(&bucket.name, begun).is_some() {
+        let Some((in_bucket, mut in_account)) = self.limited_usages(bucket).await? else {
             return Ok(());
-        }
-        let metadata = &self.path.metadata;
-        let view = self.path.views.get().await.map_err(error::of_query)?;
-        if view.feature_level < LEVEL_OF_VERSIONS {
-            return Ok(());
-        }
-        let usages = tokio::try_join!(
-            metadata.usage(of_bucket(bucket)),
-            metadata.usage(of_account(&bucket.owner)),
-        );
-        let (in_bucket, mut in_account) = usages.map_err(error::of_query)?;
+        };
         if bytes == NewBytes::OfChunks {
             in_account.leased_bytes = 0;
-        }
-        if in_bucket.quota.is_none() && in_account.quota.is_none() {
-            self.unlimited.put(&bucket.name, begun, Some(&()));
-            return Ok(());
         }
         let exceeded = |replaced: Option<u64>| {
             let mut all = [("bucket", &in_bucket), ("account", &in_account)].into_iter();
@@ -432,7 +486,8 @@ fn exceeds(answer: &wire::UsageAnswer, length: u64, replaced: Option<u64>) -> bo
     let charged = usage.bytes.saturating_add(answer.leased_bytes);
     let bytes = charged.saturating_sub(freed).saturating_add(length);
     let has_more_bytes = length > freed && exceeds(bytes, quota.bytes);
-    has_more_bytes || replaced.is_none() && exceeds(usage.versions + 1, quota.versions)
+    has_more_bytes
+        || replaced.is_none() && exceeds(usage.versions.saturating_add(1), quota.versions)
 }
 
 /// Explains why a quota was not set.

@@ -14,19 +14,23 @@
 //! Between two KMS keys, only the data key is encrypted again. A copy of an encrypted object is always encrypted. From
 //! another domain, the bytes are read and written again, too, and so are the annotations.
 
+use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::session::Entered;
 use cairn_data::{error, writer};
 use cairn_keys::DataKey;
-use cairn_objects::conditions::WriteConditions;
+use cairn_objects::conditions::{ReadConditions, WriteConditions};
 use cairn_objects::digest::{Algorithm, Checksum};
 use cairn_objects::encryption::RequestedEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
-use cairn_objects::{ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId};
+use cairn_objects::{
+    BucketName, Code, CopySource, ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId,
+};
 use cairn_policy::RequestedAcl;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::EncryptionMode;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::find_version::Which;
 
 use super::source::{self, Failure, Source};
 use super::{CopyFrom, CopyOutput, OnTransfer};
@@ -35,7 +39,7 @@ use crate::access::{
 };
 use crate::acls::NewObject;
 use crate::crypto::{self, ObjectEncryption};
-use crate::objects::{to_bytes, written_id};
+use crate::objects::{Version, to_bytes, written_id};
 use crate::{BucketAccess, Service, attributes, lifecycle, tuning};
 
 /// An object to be copied.
@@ -107,10 +111,7 @@ impl Service {
             let chosen = chosen.or_else(|| is_encrypted.then_some(RequestedEncryption::S3));
             let by_reference = source.shares_domain(access) && can_share(&source, chosen.as_ref());
             Self::check_copied_annotations(access, &copy, &source, by_reference)?;
-            let data_key = match &source.encryption {
-                Some(known) if by_reference => known.data_key(),
-                _ => DataKey::generate(self.entropy.as_ref()),
-            };
+            let data_key = self.data_key_of_copy(&source, by_reference);
             let encryption = match &chosen {
                 Some(chosen) => Some(self.encrypt_key(access, chosen, data_key).await?),
                 None => None,
@@ -138,6 +139,90 @@ impl Service {
             }
         }
         Err(source::changed_too_often())
+    }
+
+    fn data_key_of_copy(&self, source: &Source<'_>, by_reference: bool) -> DataKey {
+        match &source.encryption {
+            Some(known) if by_reference => known.data_key(),
+            _ => DataKey::generate(self.entropy.as_ref()),
+        }
+    }
+
+    /// Makes a version the current object of its key again, with another encryption. The copy keeps the owner, the access
+    /// control list and the storage class. The caller has decided on the read.
+    ///
+    /// # Errors
+    /// As [`Service::copy_object`].
+    #[boxed]
+    pub(crate) async fn copy_encrypted(
+        &self,
+        permit: &WritePermit<'_>,
+        version: &Bytes,
+        chosen: &RequestedEncryption,
+        conditions: &WriteConditions,
+    ) -> Result<(), S3Error> {
+        let (access, key) = (permit.access(), permit.key());
+        let session = self.enter().await?;
+        let object = self
+            .find_row(access, key, Some(Which::Version(version.clone())))
+            .await?;
+        let object = object.ok_or(Code::NoSuchVersion)?;
+        let row = object.attributes.clone().unwrap_or_default();
+        let new = NewObject {
+            owner: object.owner.clone(),
+            acl: row.acl.clone(),
+        };
+        let source = Source {
+            access: access.clone(),
+            version: Version::Id(VersionId::of_row(object.versioned, version)),
+            object,
+            chunks: Vec::new(),
+            encryption: self
+                .open_encryption(access, row.encryption.as_ref(), None)
+                .await?,
+            on_transfer: &|| {},
+        };
+        let copy = CopyObject {
+            from: CopyFrom {
+                object: &CopySource {
+                    bucket: BucketName::parse(&access.bucket().name)?,
+                    key: key.clone(),
+                    version_id: None,
+                },
+                conditions: &ReadConditions::default(),
+                expected_owner: None,
+                customer_key: None,
+            },
+            key,
+            any_length: true,
+            headers: None,
+            redirect: attributes::redirect(&row),
+            tags: None,
+            annotations: true,
+            lock: ObjectLock::default(),
+            storage_class: None,
+            checksum: None,
+            conditions,
+            acl: None,
+            encryption: Some(chosen),
+            directives: Directives::default(),
+        };
+        let by_reference = can_share(&source, Some(chosen));
+        Self::check_copied_annotations(access, &copy, &source, by_reference)?;
+        let data_key = self.data_key_of_copy(&source, by_reference);
+        let make = NewCopy {
+            copy: &copy,
+            new: &new,
+            class: &row.storage_class,
+            encryption: Some(self.encrypt_key(access, chosen, data_key).await?),
+        };
+        let copied = if by_reference {
+            self.copy_by_reference(permit, session, &make, &source)
+                .await
+        } else {
+            self.copy_bytes(permit, session, &make, &source).await
+        };
+        copied.map(drop).map_err(Failure::into_error)
     }
 
     /// Decides on a copy, and on reading what it keeps of its source besides the content.

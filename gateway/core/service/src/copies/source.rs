@@ -48,7 +48,7 @@ pub(super) struct Source<'a> {
     pub(super) version: Version,
     pub(super) object: wire::Object,
     /// The rows of its chunks, if it has only a few.
-    chunks: Vec<wire::Chunk>,
+    pub(super) chunks: Vec<wire::Chunk>,
     pub(super) encryption: Option<Box<ObjectEncryption>>,
     pub(super) on_transfer: OnTransfer<'a>,
 }
@@ -63,6 +63,16 @@ pub(super) enum Failure {
     Transfer(S3Error),
     /// Another attempt would fail too.
     Final(S3Error),
+}
+
+impl Failure {
+    /// Returns the error of a copy that is not tried again at once.
+    pub(super) fn into_error(self) -> S3Error {
+        match self {
+            Self::SourceChanged => changed_too_often(),
+            Self::Transfer(error) | Self::Final(error) => error,
+        }
+    }
 }
 
 impl From<CommitError> for Failure {

@@ -3,7 +3,7 @@
 use cairn_boxed::boxed;
 use cairn_keys::DataKey;
 use cairn_objects::encryption::{
-    CustomerKey, EncryptionContext, ShownEncryption, wrong_customer_key,
+    CustomerKey, EncryptionContext, RequestedEncryption, ShownEncryption, wrong_customer_key,
 };
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -163,6 +163,58 @@ impl Service {
         row: &wire::Encryption,
     ) -> Result<DataKey, S3Error> {
         self.check_kms(access, "kms:Decrypt", super::kms_key(row))?;
+        self.open_row_key(access, row).await
+    }
+
+    /// Checks that the KMS key of a row still decrypts its data key. This needs no permission, because the caller does not
+    /// get the key. Only its client can check a row with SSE-C.
+    ///
+    /// # Errors
+    /// Those of the key service.
+    pub(crate) async fn check_key_works(
+        &self,
+        access: &BucketAccess,
+        row: &wire::Encryption,
+    ) -> Result<(), S3Error> {
+        if row.mode() == EncryptionMode::Customer {
+            return Ok(());
+        }
+        // A cached bucket key works for some minutes after its KMS key was disabled.
+        let uncached = wire::Encryption {
+            bucket_key: false,
+            ..row.clone()
+        };
+        self.open_row_key(access, &uncached).await.map(drop)
+    }
+
+    /// Checks that the caller could give an object another encryption, without creating the default key.
+    ///
+    /// # Errors
+    /// Those that the copy would have because of its keys.
+    pub(crate) async fn check_key_change(
+        &self,
+        access: &BucketAccess,
+        from: Option<&wire::Encryption>,
+        to: &RequestedEncryption,
+    ) -> Result<(), S3Error> {
+        self.open_encryption(access, from, None).await?;
+        if let RequestedEncryption::Kms(kms) = to
+            && kms
+                .key
+                .as_deref()
+                .is_some_and(|key| key != super::DEFAULT_KEY)
+        {
+            self.encrypt_key(access, to, DataKey::generate(self.entropy.as_ref()))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn open_row_key(
+        &self,
+        access: &BucketAccess,
+        row: &wire::Encryption,
+    ) -> Result<DataKey, S3Error> {
         let context = if row.context.is_empty() {
             EncryptionContext::default()
         } else {

@@ -1,0 +1,218 @@
+//! Tells whether a change would succeed, without making it. The logs learn only of refusals.
+
+use cairn_boxed::boxed;
+use cairn_data::error;
+use cairn_data::readability::Readability;
+use cairn_objects::conditions::EtagMatch;
+use cairn_objects::encryption::RequestedEncryption;
+use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::find_version::Which;
+use cairn_wire::metadata::{Refusal, RetentionMode};
+
+use crate::access::{
+    About, Change, Encrypted, Existing, Facet, Intent, ListParameters, Listed, NewAcl, Writing,
+};
+use crate::listings::ListObjects;
+use crate::objects::{DeleteObject, Version};
+use crate::{BucketAccess, Service};
+
+impl Service {
+    /// Checks a deletion of the object or version `row`. `snapshots` are those of the bucket, the oldest first.
+    ///
+    /// # Errors
+    /// Those of [`Service::delete_object`].
+    #[boxed]
+    pub async fn check_deletion(
+        &self,
+        access: &BucketAccess,
+        object: DeleteObject<'_>,
+        row: &wire::Object,
+        snapshots: &[wire::ListedBucketSnapshot],
+    ) -> Result<(), S3Error> {
+        let delete = Intent::Delete {
+            key: object.key,
+            version_id: object.version_id,
+            if_match: object.conditions.etags.if_match.as_ref(),
+        };
+        self.check(access, delete).await?;
+        let Some(id) = object.version_id else {
+            return Ok(());
+        };
+        if let Some(lock) = row.attributes.as_ref().and_then(|row| row.lock) {
+            let retention = lock.retention.unwrap_or_default();
+            let about = About::Change(Change::BypassGovernance(None));
+            let bypass = about.intent(
+                object.key,
+                Version::Id(VersionId::parse(id)?),
+                Existing::Unknown,
+            );
+            let is_bypassed = object.bypass_governance
+                && retention.mode() == RetentionMode::Governance
+                && self.allows(access, bypass).await?;
+            if lock.legal_hold || !is_bypassed && retention.until_ms > self.clock.wall() {
+                return Err(error::of_refusal(Refusal::ObjectLocked, ""));
+            }
+        }
+        // If the first snapshot after a version does not show it, no later snapshot does.
+        let Some(first) = snapshots.iter().find(|one| one.stamp > row.version) else {
+            return Ok(());
+        };
+        let shown = if row.delete_marker {
+            Which::AsOfMs(first.created_ms)
+        } else {
+            Which::Snapshot(Box::new(wire::BucketSnapshotId {
+                name: first.name.clone(),
+                stamp: first.stamp.clone(),
+            }))
+        };
+        let shown = self.find_row(access, object.key, Some(shown)).await?;
+        if shown.is_none_or(|shown| shown.version != row.version) {
+            return Ok(());
+        }
+        // A delete marker is held only if it hides an object.
+        if row.delete_marker {
+            let before = Version::AsOf(Timestamp::from_millis(row.modified_ms.saturating_sub(1)));
+            let hidden = self.named_row(access, row.key.clone(), before).await;
+            if hidden.is_ok_and(|hidden| hidden.is_none_or(|hidden| hidden.delete_marker)) {
+                return Ok(());
+            }
+        }
+        Err(error::of_refusal(Refusal::HeldBySnapshot, &first.name))
+    }
+
+    /// Checks a rename of the object `source` from the key `from` to the key `to`, apart from quotas.
+    ///
+    /// # Errors
+    /// `AccessDenied`, `ServiceUnavailable`.
+    #[boxed]
+    pub async fn check_move(
+        &self,
+        access: &BucketAccess,
+        (from, source): (&ObjectKey, &wire::Object),
+        to: &ObjectKey,
+        if_none_match: Option<&EtagMatch>,
+    ) -> Result<(), S3Error> {
+        let row = source.attributes.clone().unwrap_or_default();
+        let has_annotations = source.annotations.is_some();
+        let facets = [
+            Some(Facet::Content),
+            (!row.tags.is_empty()).then_some(Facet::Tags),
+            has_annotations.then_some(Facet::Annotation),
+        ];
+        for facet in facets.into_iter().flatten() {
+            let read = Intent::read(from, Version::Newest, facet, Existing::Found(source));
+            self.check(access, read).await?;
+        }
+        let delete = Intent::Delete {
+            key: from,
+            version_id: None,
+            if_match: None,
+        };
+        self.check(access, delete).await?;
+        let writing = Writing {
+            source: Some((&access.bucket().name, from.as_str())),
+            acl: NewAcl::kept(&source.owner, &row),
+            has_annotations,
+            if_none_match,
+            ..Writing::new(to).keeping(&row)
+        };
+        self.check(access, Intent::Write(writing)).await
+    }
+
+    /// Checks a copy that a job would make of `source`, apart from quotas. `writing` has the encryption `requested`.
+    ///
+    /// # Errors
+    /// Those of [`Service::copy_object`].
+    #[boxed]
+    pub async fn check_copy(
+        &self,
+        (from, source): (&BucketAccess, &wire::Object),
+        target: &BucketAccess,
+        mut writing: Writing<'_>,
+        requested: Option<&RequestedEncryption>,
+    ) -> Result<(), S3Error> {
+        let row = source
+            .attributes
+            .as_ref()
+            .and_then(|row| row.encryption.as_ref());
+        self.open_encryption(from, row, None).await?;
+        let chosen = self.chosen_encryption(target.settings(), requested)?;
+        if chosen.is_none() && row.is_some() {
+            writing.encryption = Encrypted::S3;
+        }
+        self.check(target, Intent::Write(writing)).await?;
+        if let Some(chosen) = &chosen {
+            self.check_key_change(target, None, chosen).await?;
+        }
+        match self.readability(from, source).await? {
+            Readability::Lost => Err(S3Error::new(Code::DataLost)),
+            Readability::Readable | Readability::Unavailable => Ok(()),
+        }
+    }
+
+    /// Returns a warning if a prefix selects nothing, or selects more than the folder or the object with its name. The caller
+    /// has authorized the listing `of`. A listing that fails gives no warning.
+    #[boxed]
+    pub async fn prefix_warning(
+        &self,
+        access: &BucketAccess,
+        prefix: &str,
+        of: Listed,
+    ) -> Option<String> {
+        if prefix.is_empty() {
+            return None;
+        }
+        let list = ListObjects {
+            prefix,
+            delimiter: Some("/"),
+            after: "",
+            limit: 3,
+            as_of: None,
+            sent: ListParameters::All,
+        };
+        let names = self.first_names(&access.for_store(), list, of).await.ok()?;
+        let folder = format!("{prefix}/");
+        if names.is_empty() {
+            return Some(format!("No key begins with {prefix:?}."));
+        }
+        let other = names
+            .iter()
+            .find(|name| *name != prefix && **name != folder)?;
+        (!prefix.ends_with('/')).then(|| {
+            format!("The prefix {prefix:?} also selects {other:?}. Write {folder:?} to select only a folder.")
+        })
+    }
+
+    /// Returns the keys and common prefixes of a page.
+    async fn first_names(
+        &self,
+        access: &BucketAccess,
+        list: ListObjects<'_>,
+        of: Listed,
+    ) -> Result<Vec<String>, S3Error> {
+        let mut names = Vec::new();
+        for after in ["", list.prefix] {
+            let list = ListObjects { after, ..list };
+            if matches!(of, Listed::Objects) {
+                let page = self.list_objects(access, list).await?;
+                names.extend(page.objects.decode()?.map(|one| one.key.to_owned()));
+                names.extend(page.common_prefixes);
+            } else {
+                let page = self.list_object_versions(access, list, None).await?;
+                names.extend(
+                    page.versions
+                        .decode()?
+                        .iter()
+                        .map(|one| one.object.key.to_owned()),
+                );
+                names.extend(page.common_prefixes);
+            }
+            // The versions of that object can fill the first page.
+            if !names.iter().any(|name| name == list.prefix) {
+                break;
+            }
+        }
+        Ok(names)
+    }
+}
