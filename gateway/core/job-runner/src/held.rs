@@ -163,6 +163,8 @@ impl Held<'_> {
             is_repeated: self.progress.is_partial,
             troubles: self.troubles,
             counted: self.progress.objects,
+            failed: self.progress.failures,
+            dry_run: None,
             specification: &self.order.specification,
             cursor: &self.progress.cursor,
             pace: Pace::new(share, tuning::JOB_STEP, service.clock.as_ref()),
@@ -258,7 +260,7 @@ impl Held<'_> {
     async fn finish_step(&mut self, step: Step, took: Duration) -> bool {
         self.progress.is_partial = step.is_partial;
         self.metrics.add(&step.tally);
-        let mut pages = self.report.add(&step.tally.failures, &step.tally.healed);
+        let mut pages = self.report.add(&step.tally);
         let last = pages.pop();
         for page in pages {
             let page = wire::StepJob {

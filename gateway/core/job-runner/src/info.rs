@@ -93,6 +93,12 @@ pub struct JobInfo {
     pub failures: u64,
     /// The versions whose lost data it has replaced.
     pub healed: u64,
+    /// The objects or versions that it has deleted.
+    pub deleted: u64,
+    /// The objects that it has replaced.
+    pub replaced: u64,
+    /// The skipped objects for which its report has a reason.
+    pub kept: u64,
     /// The objects that it will have looked at when it is complete, if this is known.
     pub expected: Option<u64>,
     /// The bytes of shards that repair or balancing has yet to write, if this is known.
@@ -109,6 +115,8 @@ pub struct JobInfo {
     pub reports: Vec<String>,
     /// What else its kind reports about its progress or its result.
     pub details: Value,
+    /// What its submitter may not have intended. Only the result of a submission has it.
+    pub warning: Option<String>,
 }
 
 impl JobInfo {
@@ -130,6 +138,9 @@ impl JobInfo {
             skipped: 0,
             failures: 0,
             healed: 0,
+            deleted: 0,
+            replaced: 0,
+            kept: 0,
             expected: None,
             bytes_left: None,
             seconds_left: None,
@@ -138,6 +149,7 @@ impl JobInfo {
             problem: None,
             reports: Vec::new(),
             details: Value::Null,
+            warning: None,
         }
     }
 
@@ -177,6 +189,9 @@ impl JobInfo {
             skipped: progress.skipped,
             failures: progress.failures,
             healed: progress.healed,
+            deleted: progress.deleted,
+            replaced: progress.replaced,
+            kept: progress.kept,
             expected: progress.expected,
             bytes_left: None,
             seconds_left: None,
@@ -184,6 +199,7 @@ impl JobInfo {
             bytes_per_second: rate(progress.bytes_per_second),
             problem: if is_outdated { None } else { progress.problem },
             details: progress.details,
+            warning: None,
             reports: (1..=progress.report_objects).filter_map(report).collect(),
             submitter: order.submitter.map(|submitter| submitter.arn),
             specification: order.specification,

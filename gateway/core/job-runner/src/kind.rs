@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
+use super::dry_run::DryRun;
 use super::pace::Pace;
 use super::pages;
 
@@ -84,6 +85,17 @@ pub trait Kind: Debug + Send + Sync {
     /// Returns whether a submitted job writes, changes or deletes objects. A store that accepts no writes refuses such a job.
     fn changes_objects(&self) -> bool {
         false
+    }
+
+    /// Returns whether the steps of this kind change nothing if [`Work::dry_run`] says so, and tell in
+    /// [`Tally::changes`] what they would do.
+    fn has_dry_run(&self) -> bool {
+        false
+    }
+
+    /// Returns what the submitter of a prepared job may not have intended.
+    async fn warning(&self, _service: &Service, _prepared: &Submission<'_>) -> Option<String> {
+        None
     }
 
     /// Returns whether the job only protects stored data. No other job runs in a restored store before its release.
@@ -206,6 +218,10 @@ pub struct Work<'a> {
     pub troubles: u32,
     /// The objects that earlier steps have counted as processed.
     pub counted: u64,
+    /// The objects for which earlier steps have failed.
+    pub failed: u64,
+    /// Present if the step must change nothing.
+    pub dry_run: Option<&'a DryRun>,
     pub(super) specification: &'a Value,
     pub(super) cursor: &'a Value,
     pub(super) pace: Pace,
@@ -251,7 +267,10 @@ impl Work<'_> {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn data(&self, offset: u64) -> Result<Bytes, S3Error> {
-        pages::read(self.service, self.name, pages::DATA, offset).await
+        match self.dry_run {
+            Some(dry_run) => Ok(dry_run.data(offset)),
+            None => pages::read(self.service, self.name, pages::DATA, offset).await,
+        }
     }
 
     /// Stores how far the step has come, without ending it. When this returns, the gateway held the job at some time after
@@ -275,6 +294,7 @@ impl Work<'_> {
     pub async fn goes_on_within(&self, share: u32) -> bool {
         accesses::hand_over().await;
         self.pace.goes_on(share, self.service.clock.as_ref()).await
+            && self.dry_run.is_none_or(DryRun::goes_on)
     }
 
     /// Waits for a time that does not count as work, and returns whether the step has time for more.
@@ -387,6 +407,45 @@ pub struct Tally {
     pub failures: Vec<Failure>,
     /// The versions whose lost data was replaced. They are listed in its report too.
     pub healed: Vec<HealedVersion>,
+    /// What has become of single objects, which `objects` and `skipped` count too.
+    pub changes: Vec<ObjectChange>,
+}
+
+impl Tally {
+    pub(super) fn count(&self, is_counted: impl Fn(&Effect) -> bool) -> u64 {
+        self.changes
+            .iter()
+            .filter(|one| is_counted(&one.effect))
+            .count() as u64
+    }
+}
+
+/// What a job has done with an object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ObjectChange {
+    /// The bucket.
+    pub bucket: String,
+    /// The key. For a copy or a move, this is the source.
+    pub key: String,
+    /// The version, if the job works on single versions.
+    pub version_id: Option<String>,
+    /// The key that a copy or a move has written.
+    pub to: Option<String>,
+    /// The change.
+    pub effect: Effect,
+}
+
+/// The kind of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// An object was written where none existed.
+    Created,
+    /// An object was replaced.
+    Replaced,
+    /// The object or version was deleted.
+    Deleted,
+    /// The object was kept for this reason, which the report lists.
+    Kept(&'static str),
 }
 
 /// A version whose lost data a job has replaced.

@@ -18,6 +18,7 @@
 //!
 //! Log lines have targets below `cairn_jobs`, the name that operators use in `CAIRN_LOG`.
 
+mod dry_run;
 mod held;
 mod info;
 mod kind;
@@ -33,9 +34,11 @@ mod submitter;
 mod system;
 mod tuning;
 
+pub use dry_run::{DryRun, DryRunStep};
 pub use info::{JobInfo, JobStatus};
 pub use kind::{
-    AfterRest, Failure, HealedVersion, Interim, Kind, Next, Prepared, Step, Submission, Tally, Work,
+    AfterRest, Effect, Failure, HealedVersion, Interim, Kind, Next, ObjectChange, Prepared, Step,
+    Submission, Tally, Work,
 };
 pub use manage::{JobError, NewJob, Steer};
 pub use progress::Destination;

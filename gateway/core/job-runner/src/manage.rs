@@ -199,6 +199,11 @@ impl Jobs {
             specification: &new.specification,
         };
         let prepared = known.kind.prepare(&self.service, &submission).await?;
+        let submission = Submission {
+            origin,
+            specification: &prepared.specification,
+        };
+        let warning = known.kind.warning(&self.service, &submission).await;
         let order = Order {
             specification: prepared.specification.clone(),
             submitter: Some(submitter),
@@ -209,7 +214,10 @@ impl Jobs {
         self.news.notify_one();
         // The job runs now, so the answer must not need another permission.
         let (job, order) = self.stored_job(&name).await?;
-        Ok(self.info(job, order).await?)
+        Ok(JobInfo {
+            warning,
+            ..self.info(job, order).await?
+        })
     }
 
     /// Describes a job. In a restored store, its row may still name the session that held it during the backup.
@@ -231,7 +239,7 @@ impl Jobs {
         Ok(info)
     }
 
-    fn name_for(&self, kind: &str) -> String {
+    pub(super) fn name_for(&self, kind: &str) -> String {
         let mut random = [0; RANDOM_LEN];
         self.service.entropy.fill(&mut random);
         let letter = |byte: u8| LETTERS.get(usize::from(byte % 32)).copied();
@@ -468,7 +476,12 @@ impl Jobs {
         origin.user.is_operator() || self.service.identities.may_operate(origin, action)
     }
 
-    fn check_job(&self, origin: &Origin, action: &str, name: &str) -> Result<(), S3Error> {
+    pub(super) fn check_job(
+        &self,
+        origin: &Origin,
+        action: &str,
+        name: &str,
+    ) -> Result<(), S3Error> {
         let account = origin.user.account();
         let arn = format!("arn:aws:s3:{}:{account}:job/{name}", self.service.region);
         self.service

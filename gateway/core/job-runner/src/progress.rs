@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::kind::{Interim, Next, Step, Tally};
+use super::kind::{Effect, Interim, Next, Step, Tally};
 use super::submitter::{KeyRule, Submitter};
 
 const LOG_TARGET: &str = "cairn_jobs::progress";
@@ -54,6 +54,9 @@ pub(super) struct Progress {
     pub(super) skipped: u64,
     pub(super) failures: u64,
     pub(super) healed: u64,
+    pub(super) deleted: u64,
+    pub(super) replaced: u64,
+    pub(super) kept: u64,
     pub(super) expected: Option<u64>,
     /// The rates of the last steps.
     pub(super) objects_per_second: f64,
@@ -88,6 +91,9 @@ impl Progress {
         self.skipped += tally.skipped;
         self.failures += u64::try_from(tally.failures.len()).unwrap_or(u64::MAX);
         self.healed += tally.healed.len() as u64;
+        self.deleted += tally.count(|effect| *effect == Effect::Deleted);
+        self.replaced += tally.count(|effect| *effect == Effect::Replaced);
+        self.kept += tally.count(|effect| matches!(effect, Effect::Kept(_)));
         self.expected = tally.expected.or(self.expected);
         self.problem = None;
         self.add_rates(tally, took);

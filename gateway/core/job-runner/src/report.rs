@@ -1,4 +1,5 @@
-//! The report of a job: a CSV file that lists the objects for which it has failed, and the versions that it has healed.
+//! The report of a job: a CSV file that lists the objects for which it has failed or that it has kept, and the
+//! versions that it has healed.
 //!
 //! ```text
 //!   bucket,key,version_id,code,message
@@ -18,7 +19,7 @@ use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::kind::{Failure, HealedVersion};
+use super::kind::{Effect, Failure, HealedVersion, ObjectChange, Tally};
 use super::pages;
 use super::progress::Destination;
 
@@ -62,20 +63,14 @@ impl Report {
     }
 
     /// Adds the lines of a step. Returns the pages that have changed. What there is no room for is left out.
-    pub(super) fn add(
-        &mut self,
-        failures: &[Failure],
-        healed: &[HealedVersion],
-    ) -> Vec<wire::JobPage> {
+    pub(super) fn add(&mut self, tally: &Tally) -> Vec<wire::JobPage> {
         let mut added = String::new();
-        if self.length == 0 && failures.len() + healed.len() != 0 {
-            added.push_str(HEADER);
-        }
-        for line in failures
-            .iter()
-            .map(line)
-            .chain(healed.iter().map(healed_line))
-        {
+        let lines = tally.failures.iter().map(line);
+        let lines = lines.chain(tally.healed.iter().map(healed_line));
+        for line in lines.chain(tally.changes.iter().filter_map(kept_line)) {
+            if self.length == 0 && added.is_empty() {
+                added.push_str(HEADER);
+            }
             if self.length + len(&added) + len(&line) <= pages::SERIES {
                 added.push_str(&line);
             }
@@ -129,6 +124,14 @@ fn healed_line(one: &HealedVersion) -> String {
         "Healed",
         &one.message,
     ])
+}
+
+/// The line names no version. A job that got the report as its list would delete just the version that had to stay.
+fn kept_line(one: &ObjectChange) -> Option<String> {
+    match one.effect {
+        Effect::Kept(reason) => Some(record([&one.bucket, &one.key, "", "Kept", reason])),
+        Effect::Created | Effect::Replaced | Effect::Deleted => None,
+    }
 }
 
 fn record([bucket, key, version, code, message]: [&str; 5]) -> String {
@@ -235,7 +238,10 @@ mod tests {
             failures
                 .iter()
                 .for_each(|one| expected.push_str(&line(one)));
-            for page in report.add(&failures, &[]) {
+            for page in report.add(&Tally {
+                failures,
+                ..Tally::default()
+            }) {
                 stored.insert(page.number, page.document);
             }
         }
@@ -245,6 +251,6 @@ mod tests {
             expected.as_bytes()
         );
         assert_eq!(report.length(), len(&expected));
-        assert!(report.add(&[], &[]).is_empty());
+        assert!(report.add(&Tally::default()).is_empty());
     }
 }

@@ -18,3 +18,5 @@ pub(crate) const JOB_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const JOB_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// No permanent job rests for this long, in milliseconds. A later end of a rest was computed from a clock that was ahead.
 pub(crate) const REST_MAX_MS: u64 = 2 * 3_600_000;
+/// The pieces of work in one step of a dry run. Together with [`JOB_STEP`] this bounds a response.
+pub(crate) const DRY_RUN_PIECES: u32 = 64;

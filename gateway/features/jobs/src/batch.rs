@@ -7,6 +7,8 @@
 //!
 //! The cursor of a step is the place after its last item. A step can be repeated, so each operation recognizes what it
 //! has already done. Deletions leave objects alone that were written after the job was submitted.
+//!
+//! An operation that must not destroy anything before it knows what else succeeds goes over its items in two passes.
 
 mod copy;
 mod delete;
@@ -25,16 +27,18 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cairn_identity::Origin;
-use cairn_job_runner::HealedVersion;
-use cairn_objects::{BucketName, S3Error, Timestamp};
+use cairn_job_runner::{Effect, HealedVersion, ObjectChange};
+use cairn_model::format_version::LEVEL_OF_SAFE_RESTORES;
+use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_service::access::Listed;
 use cairn_service::objects::to_bytes;
 use cairn_service::spare_copies::CopyKeeper;
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
-use self::objects::{Item, Objects};
+use self::objects::{Cursor, Item, Objects};
 use super::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
 
 /// The items on which a job works at the same time.
@@ -60,13 +64,20 @@ struct BatchKind<S>(PhantomData<fn() -> S>);
 
 /// The specification of a batch job.
 #[async_trait]
-trait Specified: Operation + Debug + Serialize + DeserializeOwned + Send + 'static {
+trait Specified: Debug + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The name of the kind.
     const NAME: &'static str;
     /// Whether the job leaves its objects as they are, so that they can be those of a snapshot.
     const ONLY_READS: bool = false;
     /// Whether the job writes, changes or deletes any objects, also others than those that it works on.
     const WRITES: bool = true;
+    /// Whether the operation heeds [`Work::dry_run`].
+    const HAS_DRY_RUN: bool = false;
+
+    /// Returns which keys the prefix of the job selects.
+    fn selects(&self) -> Listed {
+        self.objects().listed_as()
+    }
 
     /// Returns the objects that the job works on.
     fn objects(&self) -> &Objects;
@@ -80,9 +91,7 @@ trait Specified: Operation + Debug + Serialize + DeserializeOwned + Send + 'stat
     }
 
     /// Does a step of the job.
-    async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
-        step(work, self.objects(), self).await
-    }
+    async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error>;
 }
 
 #[async_trait]
@@ -93,6 +102,20 @@ impl<S: Specified> Kind for BatchKind<S> {
 
     fn changes_objects(&self) -> bool {
         S::WRITES
+    }
+
+    fn has_dry_run(&self) -> bool {
+        S::HAS_DRY_RUN
+    }
+
+    async fn warning(&self, service: &Service, prepared: &Submission<'_>) -> Option<String> {
+        let specification: S = prepared.read().ok()?;
+        let objects = specification.objects();
+        if objects.prefix.is_empty() {
+            return None;
+        }
+        let access = objects.access(service, prepared.origin).await.ok()?;
+        service.prefix_warning(&access, &objects.prefix, specification.selects()).await
     }
 
     async fn prepare(
@@ -122,14 +145,37 @@ impl<S: Specified> Kind for BatchKind<S> {
 enum Outcome {
     /// It was processed. Contains its length.
     Done(u64),
+    /// An object was created, replaced, deleted or deliberately kept.
+    Changed {
+        effect: Effect,
+        length: u64,
+        /// The key that a copy or a move has written.
+        to: Option<ObjectKey>,
+    },
     /// It was processed after its lost data was replaced.
     Healed(u64, Box<HealedVersion>),
     /// There was nothing to do.
     Skipped,
-    /// It is none of the job's objects, although it has their prefix.
+    /// It is none of the job's objects, although it has their prefix, or it belongs to the other pass.
     Unrelated,
     /// It could not be processed.
     Failed(S3Error),
+}
+
+impl Outcome {
+    /// Describes what has happened to the object of the item itself.
+    fn of(effect: Effect, length: u64) -> Self {
+        Self::Changed { effect, length, to: None }
+    }
+
+    /// Describes a copy or a move to the key `to`, at which the object `old` was before.
+    fn written(to: &ObjectKey, old: Option<&wire::Object>, length: u64) -> Self {
+        Self::Changed {
+            effect: old.map_or(Effect::Created, |_| Effect::Replaced),
+            length,
+            to: Some(to.clone()),
+        }
+    }
 }
 
 impl From<Result<Self, S3Error>> for Outcome {
@@ -182,27 +228,91 @@ impl Batch<'_> {
     }
 }
 
-/// Does a step of a batch job.
+/// Does a step of a batch job with one pass.
 async fn step(
     work: &Work<'_>,
     objects: &Objects,
     operation: &dyn Operation,
 ) -> Result<Step, S3Error> {
+    let cursor = work.cursor()?.unwrap_or_else(|| objects.begin());
+    advance(work, objects, operation, cursor).await?.into_step(|cursor| cursor)
+}
+
+/// The cursor of a job with two passes. In the first pass it has the form that earlier releases store.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Pass<State> {
+    Second { second: Cursor, state: State },
+    First(Cursor),
+}
+
+/// What a step has done of a pass.
+struct Advance {
+    tally: Tally,
+    /// The place after the last item.
+    cursor: Cursor,
+    end: End,
+}
+
+/// Why a step ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    OfTime,
+    Interrupted,
+    OfPass,
+}
+
+impl Advance {
+    /// Ends a step of the last pass. `stored` returns the cursor of the job.
+    fn into_step<C: Serialize>(self, stored: impl FnOnce(Cursor) -> C) -> Result<Step, S3Error> {
+        match self.end {
+            End::OfTime => Step::onward(&stored(self.cursor), self.tally),
+            End::Interrupted => Step::interrupted(&stored(self.cursor), self.tally),
+            End::OfPass => Ok(Step::done(self.tally)),
+        }
+    }
+
+    /// Ends a step of the first of two passes. The second pass begins with `state`.
+    async fn into_first_step(
+        self,
+        work: &Work<'_>,
+        objects: &Objects,
+        state: impl Serialize,
+    ) -> Result<Step, S3Error> {
+        if self.end != End::OfPass {
+            return self.into_step(|cursor| cursor);
+        }
+        let views = &work.service.path.views;
+        if work.dry_run.is_some() || views.has_level(LEVEL_OF_SAFE_RESTORES).await? {
+            let second = objects.begin();
+            Step::onward(&Pass::Second { second, state }, self.tally)
+        } else if has_progress(&self.tally) {
+            Step::onward(&self.cursor, self.tally)
+        } else {
+            let message = "The job continues when all processes run this release, and the feature level has risen.";
+            Err(S3Error::because(Code::ServiceUnavailable, message))
+        }
+    }
+}
+
+/// Applies an operation to the items from a cursor on, for the time of a step.
+async fn advance(
+    work: &Work<'_>,
+    objects: &Objects,
+    operation: &dyn Operation,
+    mut cursor: Cursor,
+) -> Result<Advance, S3Error> {
     let access = objects.access(work.service, work.origin).await?;
     let mut batch = Batch {
         work,
         access,
         counted: work.counted,
     };
-    let mut cursor = match work.cursor()? {
-        Some(cursor) => cursor,
-        None => objects.begin(),
-    };
     let mut tally = operation.uncounted(&batch).await?;
-    loop {
+    let end = 'pages: loop {
         let page = match objects.page(&batch, &cursor).await {
             Ok(page) => page,
-            Err(_) if has_progress(&tally) => return Step::onward(&cursor, tally),
+            Err(_) if has_progress(&tally) => break 'pages End::OfTime,
             Err(error) => return Err(error),
         };
         tally.expected = page.expected.or(tally.expected);
@@ -220,28 +330,30 @@ async fn step(
             if work.troubles < TRIES
                 && let Some(error) = outcomes.iter().find_map(passing_error)
             {
-                return if has_progress(&tally) {
-                    Step::interrupted(&cursor, tally)
-                } else {
-                    Err(error)
-                };
+                if has_progress(&tally) {
+                    break 'pages End::Interrupted;
+                }
+                return Err(error);
             }
-            add(&mut tally, objects.bucket(), items, outcomes);
+            for (item, outcome) in items.iter().zip(outcomes) {
+                add(&mut tally, objects.bucket(), (&item.key, item.version), outcome);
+            }
             if let Some(last) = items.last() {
                 cursor = last.next.clone();
             }
             if !work.goes_on().await {
-                return Step::onward(&cursor, tally);
+                break 'pages End::OfTime;
             }
         }
         match page.next {
             Some(next) => cursor = next,
-            None => return Ok(Step::done(tally)),
+            None => break 'pages End::OfPass,
         }
         if page.items.is_empty() && !work.goes_on().await {
-            return Step::onward(&cursor, tally);
+            break 'pages End::OfTime;
         }
-    }
+    };
+    Ok(Advance { tally, cursor, end })
 }
 
 fn has_progress(tally: &Tally) -> bool {
@@ -251,7 +363,7 @@ fn has_progress(tally: &Tally) -> bool {
 fn healed(outcome: &Outcome) -> Option<HealedVersion> {
     match outcome {
         Outcome::Healed(_, version) => Some(HealedVersion::clone(version)),
-        Outcome::Done(_) | Outcome::Skipped | Outcome::Unrelated | Outcome::Failed(_) => None,
+        Outcome::Done(_) | Outcome::Changed { .. } | Outcome::Skipped | Outcome::Unrelated | Outcome::Failed(_) => None,
     }
 }
 
@@ -265,21 +377,35 @@ fn passing_error(outcome: &Outcome) -> Option<S3Error> {
     }
 }
 
-fn add(tally: &mut Tally, bucket: &str, items: &[Item], outcomes: Vec<Outcome>) {
-    for (item, outcome) in items.iter().zip(outcomes) {
-        match outcome {
-            Outcome::Done(length) | Outcome::Healed(length, _) => {
+fn add(tally: &mut Tally, bucket: &str, (key, version): (&ObjectKey, Option<VersionId>), outcome: Outcome) {
+    let version_id = version.map(|id| id.to_string());
+    match outcome {
+        Outcome::Done(length) | Outcome::Healed(length, _) => {
+            tally.objects += 1;
+            tally.bytes += length;
+        }
+        Outcome::Changed { effect, length, to } => {
+            if matches!(effect, Effect::Kept(_)) {
+                tally.skipped += 1;
+            } else {
                 tally.objects += 1;
                 tally.bytes += length;
             }
-            Outcome::Skipped => tally.skipped += 1,
-            Outcome::Unrelated => {}
-            Outcome::Failed(error) => tally.failures.push(Failure {
+            tally.changes.push(ObjectChange {
                 bucket: bucket.to_owned(),
-                key: item.key.as_str().to_owned(),
-                version_id: item.version.map(|id| id.to_string()),
-                error,
-            }),
+                key: key.as_str().to_owned(),
+                version_id,
+                to: to.map(|to| to.as_str().to_owned()),
+                effect,
+            });
         }
+        Outcome::Skipped => tally.skipped += 1,
+        Outcome::Unrelated => {}
+        Outcome::Failed(error) => tally.failures.push(Failure {
+            bucket: bucket.to_owned(),
+            key: key.as_str().to_owned(),
+            version_id,
+            error,
+        }),
     }
 }

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects, Versions};
 use super::{AT_ONCE, Batch, Operation, Outcome, Specified};
-use crate::Work;
+use crate::{Step, Work};
 
 /// The objects in one commit of a fork. They share the cost of an entry.
 const FORKED_AT_ONCE: usize = 125;
@@ -121,6 +121,7 @@ impl Specification {
             && self.storage_class.is_none()
             && !self.objects.is_list()
             && batch.access.snapshot().is_some()
+            && batch.work.dry_run.is_none()
     }
 
     /// Copies all items of a fork in one commit. This is refused if one of them is encrypted, or exists in the target.
@@ -202,12 +203,10 @@ impl Specification {
                 if_match: None,
                 if_none_match: old.is_none().then_some(EtagMatch::Any),
             };
-            match self
-                .write(service, &target, &key, (item, &row), &conditions)
-                .await
-            {
+            let written = self.write(batch, &target, &key, (item, &row), &conditions);
+            match written.await {
                 Err(error) if error.code() == Code::PreconditionFailed => {}
-                written => return written.map(|()| Outcome::Done(row.length)),
+                written => return written.map(|()| Outcome::written(&key, old.as_ref(), row.length)),
             }
         }
         let message = "The object in the target is being written and deleted by others.";
@@ -235,7 +234,7 @@ impl Specification {
 
     async fn write(
         &self,
-        service: &Service,
+        batch: &Batch<'_>,
         target: &BucketAccess,
         key: &ObjectKey,
         (item, row): (&Item, &wire::Object),
@@ -247,6 +246,22 @@ impl Specification {
             version_id: item.version.map(|id| id.to_string()),
         };
         let preserved = self.preserved(row.attributes.as_ref())?;
+        let service = batch.work.service;
+        let storage_class = self.storage_class.as_deref().or(preserved.storage_class);
+        if let Some(dry_run) = batch.work.dry_run {
+            let (tags, encryption) = (row.attributes.as_ref().map(|row| row.tags.as_slice()), preserved.encryption.as_ref());
+            let writing = Writing {
+                source: Some((&batch.access.bucket().name, item.key.as_str())),
+                encryption: Encrypted::asked(encryption),
+                storage_class,
+                redirect: preserved.redirect.as_deref(),
+                tags: NewTags::Kept(tags.unwrap_or_default()),
+                has_annotations: row.annotations.is_some(),
+                ..Writing::new(key).only_if(conditions)
+            };
+            service.check_copy((&batch.access, row), target, writing, encryption).await?;
+            return dry_run.add_version(service, target, key, row).await;
+        }
         let copy = CopyObject {
             from: CopyFrom {
                 object: &source,
@@ -262,7 +277,7 @@ impl Specification {
             tags: None,
             annotations: true,
             lock: ObjectLock::default(),
-            storage_class: self.storage_class.as_deref().or(preserved.storage_class),
+            storage_class,
             checksum: None,
             conditions,
             acl: None,
@@ -395,6 +410,7 @@ impl Operation for Specification {
 #[async_trait]
 impl Specified for Specification {
     const NAME: &'static str = "copy";
+    const HAS_DRY_RUN: bool = true;
     const ONLY_READS: bool = true;
 
     fn objects(&self) -> &Objects {
@@ -403,6 +419,10 @@ impl Specified for Specification {
 
     fn objects_mut(&mut self) -> &mut Objects {
         &mut self.objects
+    }
+
+    async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
+        super::step(work, &self.objects, self).await
     }
 
     async fn check(&mut self, service: &Service, origin: &Origin) -> Result<(), S3Error> {

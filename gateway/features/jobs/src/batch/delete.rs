@@ -1,17 +1,27 @@
 //! Deletes objects, or versions for good.
+//!
+//! Removing the newest version of a key makes the next one visible. So a job for all versions removes the older versions in
+//! a first pass, and the newest ones in a second pass, which knows what had to stay.
 
 use async_trait::async_trait;
+use cairn_job_runner::Effect;
+use cairn_model::limits;
 use cairn_objects::conditions::{DeleteConditions, EtagMatch, WriteConditions};
 use cairn_objects::{Code, S3Error};
-use cairn_service::access::Intent;
+use cairn_service::access::{Intent, ListParameters};
 use cairn_service::attributes;
-use cairn_service::objects::DeleteObject;
+use cairn_service::listings::ListObjects;
+use cairn_service::objects::{DeleteObject, Version, to_bytes};
 use cairn_wire::metadata as wire;
+use cairn_wire::metadata::Versioning;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use super::objects::{Item, Objects};
-use super::{Batch, Operation, Outcome, Specified};
+use super::objects::{Item, Objects, Rank, Versions};
+use super::{Batch, Operation, Outcome, Pass, Specified, advance};
+use crate::{Step, Work};
+
+const HIDES: &str = "The newest version stays, because it hides an older version that could not be deleted.";
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -25,6 +35,7 @@ pub(super) struct Specification {
 #[async_trait]
 impl Specified for Specification {
     const NAME: &'static str = "delete";
+    const HAS_DRY_RUN: bool = true;
 
     fn objects(&self) -> &Objects {
         &self.objects
@@ -33,6 +44,38 @@ impl Specified for Specification {
     fn objects_mut(&mut self) -> &mut Objects {
         &mut self.objects
     }
+
+    async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
+        let objects = &self.objects;
+        let deletion = |share| Deletion { job: self, share };
+        if objects.versions != Versions::All {
+            return super::step(work, objects, &deletion(Share::All)).await;
+        }
+        match work.cursor()?.unwrap_or_else(|| Pass::First(objects.begin())) {
+            Pass::First(cursor) => {
+                let done = advance(work, objects, &deletion(Share::Older), cursor).await?;
+                done.into_first_step(work, objects, ()).await
+            }
+            Pass::Second { second, state: () } => {
+                let done = advance(work, objects, &deletion(Share::Newest), second).await?;
+                done.into_step(|second| Pass::Second { second, state: () })
+            }
+        }
+    }
+}
+
+/// A pass of a job.
+struct Deletion<'a> {
+    job: &'a Specification,
+    share: Share,
+}
+
+/// The items that a pass deletes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Share {
+    All,
+    Older,
+    Newest,
 }
 
 /// What is known about an item before it is deleted.
@@ -43,18 +86,113 @@ enum Found {
     Nothing(Outcome),
 }
 
-impl Specification {
-    /// Looks for the object of an item.
-    async fn find(&self, batch: &Batch<'_>, item: &Item) -> Result<Found, S3Error> {
+impl Deletion<'_> {
+    /// Looks for the object of an item. `snapshots` are those of the bucket, if the pass has to foresee refusals.
+    async fn find(
+        &self,
+        batch: &Batch<'_>,
+        item: &Item,
+        snapshots: &[wire::ListedBucketSnapshot],
+    ) -> Result<Found, S3Error> {
+        match (self.share, item.rank) {
+            (Share::Older, Rank::Latest) | (Share::Newest, Rank::Other) => {
+                return Ok(Found::Nothing(Outcome::Unrelated));
+            }
+            _ => {}
+        }
         let Some(row) = batch.old(item).await? else {
             return Ok(Found::Nothing(self.missing(batch, item).await?));
         };
-        let conditions = match item.version {
-            // A version never changes.
-            Some(_) => DeleteConditions::default(),
-            None => unchanged(&row),
+        let is_newest = self.share == Share::Newest && item.rank == Rank::Latest;
+        if is_newest && self.hides_object(batch, item, snapshots).await? {
+            // An object that cannot be deleted stays visible.
+            if !row.delete_marker {
+                self.check(batch, item, &row, snapshots).await?;
+            }
+            if row.delete_marker || !add_marker(batch, item, &row).await? {
+                return Ok(Found::Nothing(Outcome::of(Effect::Kept(HIDES), 0)));
+            }
+        }
+        if batch.work.dry_run.is_some() {
+            // No snapshot holds a marker below which nothing is left.
+            let snapshots = if is_newest && row.delete_marker { &[] } else { snapshots };
+            self.check(batch, item, &row, snapshots).await?;
+            return Ok(Found::Nothing(Outcome::of(Effect::Deleted, row.length)));
+        }
+        Ok(Found::Object(conditions(item, &row), row.length))
+    }
+
+    /// Returns whether the next version that stays below an item is an object. A dry run has to foresee which ones stay,
+    /// and looks at one page of them.
+    async fn hides_object(
+        &self,
+        batch: &Batch<'_>,
+        item: &Item,
+        snapshots: &[wire::ListedBucketSnapshot],
+    ) -> Result<bool, S3Error> {
+        if batch.access.bucket().versioning() == Versioning::None {
+            return Ok(false);
+        }
+        let (service, store) = (batch.work.service, batch.access.for_store());
+        let (key, is_dry) = (item.key.as_str(), batch.work.dry_run.is_some());
+        let list = ListObjects {
+            prefix: key,
+            delimiter: None,
+            after: key,
+            limit: if is_dry { limits::LIST_KEYS_MAX } else { 1 },
+            as_of: None,
+            sent: ListParameters::All,
         };
-        Ok(Found::Object(conditions, row.length))
+        let after = item.version.map(|id| id.to_string());
+        let page = service.list_object_versions(&store, list, after.as_deref()).await?;
+        let listed = page.versions.decode()?;
+        for older in listed.into_iter().take_while(|one| one.object.key == key) {
+            if is_dry {
+                let row = service.version_row(&store, to_bytes(&item.key), Version::Id(older.version_id));
+                let Some(row) = row.await? else { continue };
+                let older = Item {
+                    version: Some(older.version_id),
+                    ..item.clone()
+                };
+                if self.check(batch, &older, &row, snapshots).await.is_ok() {
+                    continue;
+                }
+            }
+            return Ok(!older.is_delete_marker);
+        }
+        Ok(false)
+    }
+
+    /// Checks the deletion of an item without carrying it out.
+    async fn check(
+        &self,
+        batch: &Batch<'_>,
+        item: &Item,
+        row: &wire::Object,
+        snapshots: &[wire::ListedBucketSnapshot],
+    ) -> Result<(), S3Error> {
+        let id = item.version.map(|id| id.to_string());
+        let object = DeleteObject {
+            key: &item.key,
+            version_id: id.as_deref(),
+            conditions: &conditions(item, row),
+            bypass_governance: self.bypasses(batch),
+        };
+        batch.work.service.check_deletion(&batch.access, object, row, snapshots).await
+    }
+
+    fn bypasses(&self, batch: &Batch<'_>) -> bool {
+        self.job.bypass_governance && batch.access.bucket().object_lock
+    }
+
+    /// Returns the snapshots of the bucket, if the pass has to foresee which versions they hold.
+    async fn snapshots(&self, batch: &Batch<'_>) -> Result<Vec<wire::ListedBucketSnapshot>, S3Error> {
+        let bucket = batch.access.bucket();
+        let foresees = self.share == Share::Newest || batch.work.dry_run.is_some();
+        if bucket.snapshots == 0 || !foresees {
+            return Ok(Vec::new());
+        }
+        Ok(batch.work.service.bucket_snapshots(&bucket.name, "").await?.snapshots)
     }
 
     /// Decides about an item without an object, or with one that is newer than the job. A list that names
@@ -68,7 +206,7 @@ impl Specification {
             if_match: id.is_none().then_some(&any),
         };
         batch.work.service.check(&batch.access, deletion).await?;
-        let is_known = !self.objects.is_list() || batch.work.is_repeated;
+        let is_known = !self.job.objects.is_list() || batch.work.is_repeated;
         if is_known || batch.row(item).await?.is_some() {
             return Ok(Outcome::Skipped);
         }
@@ -76,6 +214,44 @@ impl Specification {
             Some(_) => Code::NoSuchVersion,
             None => Code::NoSuchKey,
         })))
+    }
+}
+
+/// Hides the current object `row` and all older versions behind a delete marker. Returns whether that is possible.
+async fn add_marker(batch: &Batch<'_>, item: &Item, row: &wire::Object) -> Result<bool, S3Error> {
+    // Otherwise the marker would replace the null version.
+    if batch.access.bucket().versioning() != Versioning::Enabled {
+        return Ok(false);
+    }
+    let service = batch.work.service;
+    let object = DeleteObject {
+        key: &item.key,
+        version_id: None,
+        conditions: &unchanged(row),
+        bypass_governance: false,
+    };
+    let added = match batch.work.dry_run {
+        Some(_) => service.check_deletion(&batch.access, object, row, &[]).await,
+        None => service.delete_object(&batch.access, object).await.map(drop),
+    };
+    match added {
+        Err(error) if error.code() == Code::AccessDenied => Ok(false),
+        Err(error) if !is_outdated(&error) => Err(error),
+        // After a change by a client, a newer version hides them.
+        Ok(()) | Err(_) => Ok(true),
+    }
+}
+
+/// Returns whether an object was replaced or deleted since it was read.
+fn is_outdated(error: &S3Error) -> bool {
+    matches!(error.code(), Code::PreconditionFailed | Code::NoSuchKey)
+}
+
+fn conditions(item: &Item, row: &wire::Object) -> DeleteConditions {
+    match item.version {
+        // A version never changes.
+        Some(_) => DeleteConditions::default(),
+        None => unchanged(row),
     }
 }
 
@@ -94,10 +270,14 @@ fn unchanged(row: &wire::Object) -> DeleteConditions {
 }
 
 #[async_trait]
-impl Operation for Specification {
+impl Operation for Deletion<'_> {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let service = batch.work.service;
-        let found = join_all(items.iter().map(|item| self.find(batch, item))).await;
+        let snapshots = match self.snapshots(batch).await {
+            Ok(snapshots) => snapshots,
+            Err(error) => return vec![Outcome::Failed(error); items.len()],
+        };
+        let found = join_all(items.iter().map(|item| self.find(batch, item, &snapshots))).await;
         let ids: Vec<_> = items
             .iter()
             .map(|item| item.version.map(|id| id.to_string()))
@@ -111,7 +291,7 @@ impl Operation for Specification {
                     key: &item.key,
                     version_id: id.as_deref(),
                     conditions,
-                    bypass_governance: self.bypass_governance && batch.access.bucket().object_lock,
+                    bypass_governance: self.bypasses(batch),
                 }),
                 _ => None,
             })
@@ -128,13 +308,8 @@ impl Operation for Specification {
         let outcome = |found| match found {
             Ok(Found::Nothing(outcome)) => outcome,
             Ok(Found::Object(_, length)) => match deleted.next() {
-                Some(Ok(_)) => Outcome::Done(length),
-                // It was replaced or deleted since it was read.
-                Some(Err(error))
-                    if matches!(error.code(), Code::PreconditionFailed | Code::NoSuchKey) =>
-                {
-                    Outcome::Skipped
-                }
+                Some(Ok(_)) => Outcome::of(Effect::Deleted, length),
+                Some(Err(error)) if is_outdated(&error) => Outcome::Skipped,
                 Some(Err(error)) => Outcome::Failed(error),
                 None => Outcome::Failed(S3Error::new(Code::InternalError)),
             },

@@ -125,8 +125,21 @@ pub(super) struct Item {
     pub(super) key: ObjectKey,
     /// The version. `None` means the newest one.
     pub(super) version: Option<VersionId>,
+    /// Its place among the versions of its key.
+    pub(super) rank: Rank,
     /// Where a step begins that follows this item.
     pub(super) next: Cursor,
+}
+
+/// The place of an item in a listing of versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rank {
+    /// It is the newest version or delete marker.
+    Latest,
+    /// It was the newest one when the job was submitted.
+    Superseded,
+    /// It is older, or does not come from such a listing.
+    Other,
 }
 
 impl Item {
@@ -226,16 +239,20 @@ impl Objects {
             .open_bucket(&BucketRequest::new(origin, &bucket))
             .await?;
         if self.list.is_none() {
-            let of = match self.versions {
-                Versions::Current => Listed::Objects,
-                Versions::Noncurrent | Versions::All => Listed::Versions,
-            };
-            service.check(&access, self.listing(of)).await?;
+            service.check(&access, self.listing(self.listed_as())).await?;
         }
         if let Some(id) = access.snapshot() {
             self.check_snapshot(&id)?;
         }
         Ok(access)
+    }
+
+    /// Returns which listing has the objects with the prefix.
+    pub(super) fn listed_as(&self) -> Listed {
+        match self.versions {
+            Versions::Current => Listed::Objects,
+            Versions::Noncurrent | Versions::All => Listed::Versions,
+        }
     }
 
     /// Describes a page of the listing with which the job finds its objects.
@@ -330,6 +347,7 @@ impl Objects {
             Ok(Item {
                 key: ObjectKey::parse(key.to_owned())?,
                 version: None,
+ rank: Rank::Other,
                 next: after_key(key, None),
             })
         };
@@ -363,14 +381,25 @@ impl Objects {
         let page = service.list_object_versions(&batch.access, list, version);
         let page = page.await?;
         let mut items = Vec::new();
+        // The key of the previous version, if that is newer than the job.
+        let mut rewritten = None;
         for listed in page.versions.decode()? {
+            let (key, id) = (listed.object.key, listed.version_id);
+            let rank = if listed.is_latest {
+                Rank::Latest
+            } else if rewritten == Some(key) && listed.written <= batch.work.submitted {
+                Rank::Superseded
+            } else {
+                Rank::Other
+            };
+            rewritten = (listed.written > batch.work.submitted).then_some(key);
             if listed.is_latest && self.versions == Versions::Noncurrent {
                 continue;
             }
-            let (key, id) = (listed.object.key, listed.version_id);
             items.push(Item {
                 key: ObjectKey::parse(key.to_owned())?,
                 version: Some(id),
+                rank,
                 next: after_key(key, Some(id)),
             });
         }
@@ -509,6 +538,7 @@ impl List {
             Ok(Item {
                 key: row.key(keys)?,
                 version: row.version,
+ rank: Rank::Other,
                 next: cursor(row.end),
             })
         };

@@ -2,16 +2,21 @@
 
 use async_trait::async_trait;
 use cairn_identity::Origin;
+use cairn_job_runner::{DryRun, Effect, ObjectChange};
 use cairn_model::format_version::LEVEL_OF_ATOMIC_CHANGES;
 use cairn_objects::conditions::{EtagMatch, ReadConditions};
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_service::Service;
 use cairn_service::commits::{ClientToken, CommitAction, CommitOperation, CommitSource};
+use cairn_service::objects::{Version, to_bytes};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::Versioning;
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects, Versions, invalid};
 use super::{Batch, Operation, Outcome, Specified, passing_error};
-use crate::{Tally, Work};
+use crate::{Step, Tally, Work};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -61,6 +66,60 @@ impl Specification {
     }
 }
 
+fn effect_of(outcome: &wire::CommitOutcome) -> Effect {
+    if outcome.replaced == Some(true) {
+        Effect::Replaced
+    } else {
+        Effect::Created
+    }
+}
+
+/// Describes a rename that was committed.
+fn of_commit(outcome: &wire::CommitOutcome) -> Outcome {
+    Outcome::of(effect_of(outcome), outcome.length)
+}
+
+/// Finds out what [`rename_all`] would make of a rename.
+async fn foresee(
+    batch: &Batch<'_>,
+    dry_run: &DryRun,
+    item: &Item,
+    rename: &CommitOperation,
+) -> Result<Outcome, S3Error> {
+    let (service, access) = (batch.work.service, &batch.access);
+    let Some(source) = batch.row(item).await? else {
+        return Ok(Outcome::Skipped);
+    };
+    let old = service
+        .version_row(&access.for_store(), to_bytes(&rename.key), Version::Newest)
+        .await?;
+    let (from, only_creates) = (
+        (&item.key, &source),
+        rename.conditions.if_none_match.as_ref(),
+    );
+    match service
+        .check_move(access, from, &rename.key, only_creates)
+        .await
+    {
+        Err(_) if old.is_none() && only_creates.is_none() => {
+            service
+                .check_move(access, from, &rename.key, Some(&EtagMatch::Any))
+                .await?;
+        }
+        checked => checked?,
+    }
+    if old.is_some() && only_creates.is_some() {
+        return Ok(Outcome::Skipped);
+    }
+    // The version under the old name stays.
+    if access.bucket().versioning() == Versioning::Enabled {
+        dry_run
+            .add_version(service, access, &rename.key, &source)
+            .await?;
+    }
+    Ok(Outcome::written(&rename.key, old.as_ref(), source.length))
+}
+
 /// Returns the token of the commit that follows `counted` moved objects. Those are not listed again, so a step that follows
 /// an interrupted one counts them by these tokens.
 fn token(work: &Work<'_>, counted: u64, renames: &[CommitOperation]) -> ClientToken {
@@ -90,7 +149,7 @@ async fn rename_all(batch: &Batch<'_>, renames: &[CommitOperation]) -> Vec<Outco
         match committed.await {
             Ok(record) => {
                 for one in record.outcomes {
-                    outcomes.push(Outcome::Done(one.length));
+                    outcomes.push(of_commit(&one));
                     counted += 1;
                 }
                 most = 2 * next.len();
@@ -99,7 +158,7 @@ async fn rename_all(batch: &Batch<'_>, renames: &[CommitOperation]) -> Vec<Outco
                 let mut outcome = outcome_of(refused.error);
                 if let [rename] = next {
                     outcome = create_instead(batch, rename, &token, outcome).await;
-                    counted += u64::from(matches!(outcome, Outcome::Done(_)));
+                    counted += u64::from(matches!(outcome, Outcome::Changed { .. }));
                 }
                 if passing_error(&outcome).is_some() {
                     outcomes.resize(renames.len(), outcome);
@@ -133,7 +192,7 @@ async fn create_instead(
         .commit_operations(&batch.access, &renames, Some(token))
         .await
     {
-        Ok(record) => Outcome::Done(record.outcomes.iter().map(|one| one.length).sum()),
+        Ok(record) => record.outcomes.first().map_or(first, of_commit),
         Err(refused) if refused.error.code() == Code::PreconditionFailed => first,
         Err(refused) => outcome_of(refused.error),
     }
@@ -155,6 +214,15 @@ fn outcome_of(refusal: S3Error) -> Outcome {
 impl Operation for Specification {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let plans: Vec<_> = items.iter().map(|item| self.plan(item)).collect();
+        if let Some(dry_run) = batch.work.dry_run {
+            let foreseen = items.iter().zip(plans).map(|(item, plan)| async move {
+                match plan {
+                    Ok(rename) => foresee(batch, dry_run, item, &rename).await.into(),
+                    Err(outcome) => outcome,
+                }
+            });
+            return join_all(foreseen).await;
+        }
         let renames: Vec<_> = plans.iter().flatten().cloned().collect();
         let mut renamed = rename_all(batch, &renames).await.into_iter();
         let plans = plans.into_iter();
@@ -174,6 +242,14 @@ impl Operation for Specification {
             for one in record.outcomes {
                 tally.objects += 1;
                 tally.bytes += one.length;
+                // The record has no keys, and only a dry run shows them.
+                tally.changes.push(ObjectChange {
+                    bucket: self.objects.bucket().to_owned(),
+                    key: String::new(),
+                    version_id: None,
+                    to: None,
+                    effect: effect_of(&one),
+                });
             }
         }
     }
@@ -182,6 +258,7 @@ impl Operation for Specification {
 #[async_trait]
 impl Specified for Specification {
     const NAME: &'static str = "move";
+    const HAS_DRY_RUN: bool = true;
 
     fn objects(&self) -> &Objects {
         &self.objects
@@ -189,6 +266,10 @@ impl Specified for Specification {
 
     fn objects_mut(&mut self) -> &mut Objects {
         &mut self.objects
+    }
+
+    async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
+        super::step(work, &self.objects, self).await
     }
 
     async fn check(&mut self, service: &Service, _origin: &Origin) -> Result<(), S3Error> {

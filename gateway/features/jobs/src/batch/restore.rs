@@ -2,16 +2,17 @@
 
 use async_trait::async_trait;
 use cairn_identity::Origin;
+use cairn_job_runner::Effect;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::access::Listed;
-use cairn_service::buckets::{RestoreBucket, Restored, RestoredPage};
+use cairn_service::buckets::{RestoreBucket, RestoreCursor, RestorePoint, Restored};
 use cairn_service::{BucketAccess, Service};
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
 
 use super::objects::{Item, Objects, Versions};
-use super::{Batch, Operation, Outcome, Specified, step};
-use crate::{Failure, Step, Tally, Work};
+use super::{Batch, Operation, Outcome, Pass, Specified, TRIES, add, advance, has_progress, passing_error};
+use crate::{Step, Tally, Work};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -28,7 +29,20 @@ pub(super) struct Specification {
 /// The cursor of a job for a prefix.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct After {
+    /// The key up to which an earlier release has restored the objects. This release leaves it empty, so that an earlier
+    /// one that takes the job over begins again.
     after: String,
+    #[serde(default)]
+    restore: Option<RestoreCursor>,
+}
+
+impl After {
+    fn of(cursor: RestoreCursor) -> Self {
+        Self {
+            after: String::new(),
+            restore: Some(cursor),
+        }
+    }
 }
 
 fn invalid(message: &'static str) -> S3Error {
@@ -47,45 +61,22 @@ impl Specification {
         })
     }
 
-    fn restoration<'a>(
-        &'a self,
-        work: &Work<'_>,
-        after: &'a str,
-    ) -> Result<RestoreBucket<'a>, S3Error> {
+    async fn restoration(&self, work: &Work<'_>, access: &BucketAccess) -> Result<RestoreBucket<'_>, S3Error> {
+        let prefix = &self.objects.prefix;
+        let to = match &self.snapshot {
+            None => RestorePoint::Time(self.time()?),
+            Some(name) => {
+                let id = work.service.snapshot_id(access, name, prefix).await?;
+                self.objects.check_snapshot(&id)?;
+                RestorePoint::Snapshot(id)
+            }
+        };
         Ok(RestoreBucket {
-            to: self.time()?,
+            to,
             began: work.submitted,
-            prefix: &self.objects.prefix,
-            after,
-            dry_run: false,
+            prefix,
+            dry_run: work.dry_run.is_some(),
         })
-    }
-
-    async fn restore_page(
-        &self,
-        work: &Work<'_>,
-        access: &BucketAccess,
-        after: &str,
-    ) -> Result<RestoredPage, S3Error> {
-        let Some(name) = self.snapshot.as_deref() else {
-            return work
-                .service
-                .restore_bucket(access, self.restoration(work, after)?)
-                .await;
-        };
-        let id = work
-            .service
-            .snapshot_id(access, name, &self.objects.prefix)
-            .await?;
-        self.objects.check_snapshot(&id)?;
-        let restoration = RestoreBucket {
-            to: id,
-            began: work.submitted,
-            prefix: &self.objects.prefix,
-            after,
-            dry_run: false,
-        };
-        work.service.restore_snapshot(access, restoration).await
     }
 
     /// Refuses a restoration while another one works on its objects. Each would keep the changes of the other.
@@ -106,62 +97,119 @@ impl Specification {
     }
 
     /// Restores all objects with a prefix.
-    async fn restore_all(&self, work: &Work<'_>) -> Result<Step, S3Error> {
-        let service = work.service;
-        let access = self.objects.access(service, work.origin).await?;
-        let mut cursor: After = work.cursor()?.unwrap_or_default();
+    async fn restore_all(
+        &self,
+        work: &Work<'_>,
+        access: &BucketAccess,
+        restore: &RestoreBucket<'_>,
+    ) -> Result<Step, S3Error> {
+        let stored: After = work.cursor()?.unwrap_or_default();
+        let earlier = || RestoreCursor::after_key(stored.after, work.failed > 0);
+        let mut cursor = stored.restore.unwrap_or_else(earlier);
         let mut tally = Tally::default();
-        loop {
-            let page = self.restore_page(work, &access, &cursor.after).await?;
-            for (key, restored) in page.keys {
-                match restored {
-                    Ok(Restored::Copied | Restored::Deleted) => tally.objects += 1,
-                    Ok(Restored::Kept) => tally.skipped += 1,
-                    Err(error) if error.status() >= 500 && work.troubles < super::TRIES => {
-                        return Err(error);
-                    }
-                    Err(error) => tally.failures.push(Failure {
-                        bucket: self.objects.bucket().to_owned(),
-                        key: key.as_str().to_owned(),
-                        version_id: None,
-                        error,
-                    }),
+        let error = loop {
+            let page = match work.service.restore_bucket(access, restore, cursor.clone()).await {
+                Ok(page) => page,
+                Err(error) => break error,
+            };
+            let outcomes = page.keys.into_iter().map(|(key, restored)| (key, outcome(restored)));
+            let outcomes: Vec<_> = outcomes.collect();
+            let passing = outcomes.iter().find_map(|(_, outcome)| passing_error(outcome));
+            let passing = passing.filter(|_| work.troubles < TRIES);
+            for (key, outcome) in outcomes {
+                // A repetition of the page meets all objects again, except those that have changed now.
+                if passing.is_none() || !restore.dry_run && is_change(&outcome) {
+                    add(&mut tally, self.objects.bucket(), (&key, None), outcome);
                 }
             }
-            match page.next {
-                Some(after) => cursor = After { after },
-                None => return Ok(Step::done(tally)),
+            match (passing, page.next) {
+                (Some(error), _) => break error,
+                (None, Some(next)) => cursor = next,
+                (None, None) => return Ok(Step::done(tally)),
             }
-            if !work.goes_on().await {
-                return Step::onward(&cursor, tally);
+            // One page is enough for a response.
+            if restore.dry_run || !work.goes_on().await {
+                return Step::onward(&After::of(cursor), tally);
+            }
+        };
+        if has_progress(&tally) {
+            Step::interrupted(&After::of(cursor), tally)
+        } else {
+            Err(error)
+        }
+    }
+
+    /// Restores the objects in a list, with one pass for each phase.
+    async fn restore_listed(
+        &self,
+        work: &Work<'_>,
+        access: &BucketAccess,
+        restore: &RestoreBucket<'_>,
+    ) -> Result<Step, S3Error> {
+        let objects = &self.objects;
+        let phase = |cursor| Phase {
+            restore,
+            cursor: Mutex::new(cursor),
+        };
+        match work.cursor()?.unwrap_or_else(|| Pass::First(objects.begin())) {
+            Pass::First(cursor) => {
+                let done = advance(work, objects, &phase(RestoreCursor::default()), cursor).await?;
+                let has_failed = work.failed > 0 || !done.tally.failures.is_empty();
+                done.into_first_step(work, objects, RestoreCursor::of_deletions(has_failed)).await
+            }
+            Pass::Second { second, mut state } => {
+                if !work.service.prepare_restore(access, restore, &mut state).await? {
+                    return Step::onward(&Pass::Second { second, state }, Tally::default());
+                }
+                let deleting = phase(state);
+                let done = advance(work, objects, &deleting, second).await?;
+                let state = deleting.cursor.into_inner();
+                done.into_step(|second| Pass::Second { second, state })
             }
         }
     }
 }
 
+fn outcome(restored: Result<Restored, S3Error>) -> Outcome {
+    match restored {
+        Ok(Restored::Created) => Outcome::of(Effect::Created, 0),
+        Ok(Restored::Replaced) => Outcome::of(Effect::Replaced, 0),
+        Ok(Restored::Deleted) => Outcome::of(Effect::Deleted, 0),
+        Ok(Restored::Spared(reason)) => Outcome::of(Effect::Kept(reason), 0),
+        Ok(Restored::ChangedMeanwhile | Restored::Unchanged) => Outcome::Skipped,
+        Ok(Restored::OtherPhase) => Outcome::Unrelated,
+        Err(error) => Outcome::Failed(error),
+    }
+}
+
+fn is_change(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Changed { effect, .. } if !matches!(effect, Effect::Kept(_)))
+}
+
+/// A phase of the restoration of a list.
+struct Phase<'a> {
+    restore: &'a RestoreBucket<'a>,
+    cursor: Mutex<RestoreCursor>,
+}
+
 #[async_trait]
-impl Operation for Specification {
+impl Operation for Phase<'_> {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
-        let restoration = match self.restoration(batch.work, "") {
-            Ok(restoration) => restoration,
-            Err(error) => return vec![Outcome::Failed(error); items.len()],
-        };
-        let service = batch.work.service;
-        let restored = items
-            .iter()
-            .map(|item| service.restore(&batch.access, restoration, &item.key));
-        let outcome = |restored| match restored {
-            Ok(Some(Restored::Copied | Restored::Deleted)) => Outcome::Done(0),
-            Ok(Some(Restored::Kept) | None) => Outcome::Skipped,
-            Err(error) => Outcome::Failed(error),
-        };
-        join_all(restored).await.into_iter().map(outcome).collect()
+        let keys: Vec<_> = items.iter().map(|item| item.key.clone()).collect();
+        let mut cursor = self.cursor.lock().await;
+        let restored = batch.work.service.restore_keys(&batch.access, self.restore, &mut cursor, &keys);
+        restored.await.into_iter().map(outcome).collect()
     }
 }
 
 #[async_trait]
 impl Specified for Specification {
     const NAME: &'static str = "restore";
+    const HAS_DRY_RUN: bool = true;
+
+    fn selects(&self) -> Listed {
+        Listed::Versions
+    }
 
     fn objects(&self) -> &Objects {
         &self.objects
@@ -202,10 +250,12 @@ impl Specified for Specification {
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
+        let access = self.objects.access(work.service, work.origin).await?;
+        let restore = self.restoration(work, &access).await?;
         if self.objects.is_list() {
-            step(work, &self.objects, self).await
+            self.restore_listed(work, &access, &restore).await
         } else {
-            self.restore_all(work).await
+            self.restore_all(work, &access, &restore).await
         }
     }
 }

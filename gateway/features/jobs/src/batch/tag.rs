@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects};
 use super::{Batch, Operation, Outcome, Specified};
+use crate::{Step, Work};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -109,6 +110,10 @@ impl Specified for Specification {
 
     fn objects_mut(&mut self) -> &mut Objects {
         &mut self.objects
+    }
+
+    async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
+        super::step(work, &self.objects, self).await
     }
 
     async fn check(&mut self, _service: &Service, _origin: &Origin) -> Result<(), S3Error> {

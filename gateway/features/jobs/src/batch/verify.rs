@@ -172,6 +172,11 @@ impl Kind for VerifyKind {
         batch.prepare(service, submission).await
     }
 
+    async fn warning(&self, service: &Service, prepared: &Submission<'_>) -> Option<String> {
+        let batch = BatchKind::<Specification>(PhantomData);
+        batch.warning(service, prepared).await
+    }
+
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         let specification: Specification = work.specification()?;
         if !specification.repair {
@@ -197,6 +202,10 @@ impl Specified for Specification {
 
     fn objects_mut(&mut self) -> &mut Objects {
         &mut self.objects
+    }
+
+    async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
+        super::step(work, &self.objects, self).await
     }
 
     async fn check(&mut self, service: &Service, _: &Origin) -> Result<(), S3Error> {

@@ -1,0 +1,170 @@
+//! Dry runs: the steps of a job, without a row and without changes.
+//!
+//! Each request does one step, and the caller brings the cursor for the next. So the code that does the work also says what
+//! it would do, and the result has no limit.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use bytes::Bytes;
+use cairn_boxed::boxed;
+use cairn_identity::Origin;
+use cairn_model::limits;
+use cairn_objects::{ObjectKey, S3Error, Timestamp};
+use cairn_service::usage::PlannedUsage;
+use cairn_service::{BucketAccess, Service};
+use cairn_wire::metadata as wire;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::sync::{Mutex, mpsc};
+
+use super::kind::{Next, Submission, Tally, Work};
+use super::pace::Pace;
+use super::{JobError, Jobs, tuning};
+
+/// What a step of a dry run has instead of the row of a job.
+#[derive(Debug)]
+pub struct DryRun {
+    data: Bytes,
+    pieces: AtomicU32,
+    planned: Mutex<PlannedUsage>,
+}
+
+impl DryRun {
+    pub(super) fn data(&self, offset: u64) -> Bytes {
+        let most = limits::JOB_PAGE_LEN_MAX * limits::JOB_PAGES_PER_ANSWER as usize;
+        let start = usize::try_from(offset)
+            .unwrap_or(usize::MAX)
+            .min(self.data.len());
+        self.data.slice(start..self.data.len().min(start + most))
+    }
+
+    pub(super) fn goes_on(&self) -> bool {
+        self.pieces.fetch_add(1, Ordering::Relaxed) + 1 < tuning::DRY_RUN_PIECES
+    }
+
+    /// Pretends to write a copy of `source`.
+    ///
+    /// # Errors
+    /// Those of [`Service::plan_version`].
+    #[boxed]
+    pub async fn add_version(
+        &self,
+        service: &Service,
+        access: &BucketAccess,
+        key: &ObjectKey,
+        source: &wire::Object,
+    ) -> Result<(), S3Error> {
+        let mut planned = self.planned.lock().await;
+        service.plan_version(access, &mut planned, key, source).await
+    }
+}
+
+/// What the row of a job would say. The caller can change it, but learns nothing that another dry run would not tell.
+#[derive(Debug, Serialize, Deserialize)]
+struct Position {
+    began_ms: u64,
+    cursor: Value,
+    failed: u64,
+    planned: PlannedUsage,
+}
+
+/// The result of a step of a dry run.
+#[derive(Debug)]
+pub struct DryRunStep {
+    /// What the job would do.
+    pub tally: Tally,
+    /// Where the next step begins, if there is one.
+    pub next: Option<Value>,
+    /// The warning that the submission would get. Only the first step has it.
+    pub warning: Option<String>,
+}
+
+impl Jobs {
+    /// Does a step of a job without changing anything. `after` is `next` of the previous step.
+    ///
+    /// # Errors
+    /// `Invalid` for a kind without a dry run; `AccessDenied` without `s3:CreateJob`, and those of the submission and the step.
+    #[boxed]
+    pub async fn dry_run(
+        &self,
+        origin: &Origin,
+        kind: &str,
+        specification: &Value,
+        after: Option<Value>,
+    ) -> Result<DryRunStep, JobError> {
+        let service = self.service();
+        let Some(known) = self.kind(kind).filter(|known| known.kind.has_dry_run()) else {
+            return Err(JobError::Invalid(format!(
+                "jobs of the kind {kind:?} have no dry run"
+            )));
+        };
+        let name = self.name_for(kind);
+        self.check_job(origin, "s3:CreateJob", &name)?;
+        let submission = Submission {
+            origin,
+            specification,
+        };
+        let prepared = known.kind.prepare(service, &submission).await?;
+        let specification = &prepared.specification;
+        let mut warning = None;
+        let mut position = if let Some(after) = after {
+            serde_json::from_value(after)
+                .map_err(|error| JobError::Invalid(format!("after: {error}")))?
+        } else {
+            warning = known
+                .kind
+                .warning(
+                    service,
+                    &Submission {
+                        origin,
+                        specification,
+                    },
+                )
+                .await;
+            Position {
+                began_ms: service.cluster().cluster_clock().await?.time.millis(),
+                cursor: Value::Null,
+                failed: 0,
+                planned: PlannedUsage::default(),
+            }
+        };
+        let dry_run = DryRun {
+            data: prepared.data.clone(),
+            pieces: AtomicU32::new(0),
+            planned: Mutex::new(position.planned),
+        };
+        let work = Work {
+            service,
+            name: &name,
+            origin,
+            submitted: Timestamp::from_millis(position.began_ms),
+            is_repeated: false,
+            troubles: 0,
+            counted: 0,
+            failed: position.failed,
+            dry_run: Some(&dry_run),
+            specification,
+            cursor: &position.cursor,
+            pace: Pace::new(100, tuning::JOB_STEP, service.clock.as_ref()),
+            interims: mpsc::channel(1).0,
+        };
+        let step = known.kind.step(&work).await?;
+        drop(work);
+        let next = match step.next {
+            Next::Continue(cursor) => {
+                position.cursor = cursor;
+                position.failed = position
+                    .failed
+                    .saturating_add(step.tally.failures.len() as u64);
+                position.planned = dry_run.planned.into_inner();
+                Some(serde_json::json!(position))
+            }
+            Next::Rest { .. } | Next::Done => None,
+        };
+        Ok(DryRunStep {
+            tally: step.tally,
+            next,
+            warning,
+        })
+    }
+}
