@@ -184,6 +184,7 @@ fn listing() -> Vec<Entry> {
         entry!("listing of the past", ListVersions, [], s3::list_past()).after(&[List]),
         entry!("listing of a snapshot", ListVersions, [], s3::list_snapshot()).after(&[List]),
         entry!("comparison of a snapshot", ListVersions, ["GET /v1/buckets/{bucket}/snapshots/{name}/diff"], json_api::compare_snapshot()).after(&[List]),
+        entry!("dry run", List, ["POST /v1/dry-runs"], json_api::dry_run()),
         entry!("search", List, ["GET /v1/catalog"], json_api::search("")).for_all_callers(),
         entry!("search of versions", ListVersions, [], json_api::search("&versions=true")),
         entry!("search of the past", ListVersions, [], json_api::search_past()).after(&[List]),

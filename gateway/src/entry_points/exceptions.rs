@@ -90,6 +90,15 @@ pub(super) const OF_RULES: &[Exception] = &[
         ],
     },
     Exception {
+        entries: &["dry run"],
+        rows: &["policy removed from the user of a service account"],
+        aspects: &[AccessLog],
+        manual: [
+            "Dry runs of jobs",
+            "A caller without `s3:CreateJob` is refused before the bucket is opened, so only the audit log has that refusal.",
+        ],
+    },
+    Exception {
         entries: &["website"],
         rows: ANY,
         aspects: &[AuditLog],

@@ -256,6 +256,18 @@ pub(super) async fn job(cell: &Cell<'_>, job: Job, submission: Submission) -> Ou
     run(cell, submit).await
 }
 
+/// A dry run names the objects with its prefix, whether or not the job could delete them.
+pub(super) async fn dry_run(cell: &Cell<'_>) -> Outcome {
+    let (kind, specification) = specification(cell, Job::Delete);
+    let document = json!({ "kind": kind, "specification": specification }).to_string();
+    shows(
+        &cell
+            .send(Method::POST, "/v1/dry-runs", &[], &document)
+            .await?,
+        &cell.source(),
+    )
+}
+
 pub(super) async fn fork(cell: &Cell<'_>) -> Outcome {
     let bucket = format!("fork-{}", cell.number);
     let submit = async {

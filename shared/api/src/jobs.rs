@@ -16,6 +16,7 @@ pub struct NewJob {
     #[schema(value_type = Object)]
     pub specification: Value,
     /// The percentage of the time in which the job works.
+    #[serde(default, deserialize_with = "crate::typed::percent")]
     pub share: Option<u32>,
     /// Where the list of failures is written.
     pub report: Option<ReportDestination>,
@@ -221,7 +222,7 @@ pub struct DryRun {
 /// A part of what a job would do. A page can have no changes although more pages follow.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct DryRunPage {
-    /// The changes, in the order in which the job would make them. A restore lists its deletions last.
+    /// The changes, followed by the failures.
     pub changes: Vec<PlannedChange>,
     /// The counts of this page and of all earlier pages.
     pub totals: PlannedTotals,

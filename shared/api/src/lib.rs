@@ -25,6 +25,7 @@ pub mod providers;
 pub mod receipts;
 pub mod repair;
 pub mod replication;
+pub mod restore;
 pub mod sites;
 pub mod typed;
 pub mod usage;

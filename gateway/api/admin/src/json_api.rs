@@ -18,6 +18,7 @@ mod codings;
 mod commit;
 mod complete_backups;
 mod compression;
+mod continuation;
 mod description;
 mod disks;
 mod imports;

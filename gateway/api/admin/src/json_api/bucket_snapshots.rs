@@ -181,11 +181,8 @@ pub(crate) async fn fork(
         )
         .await?;
     let mut answer = jobs::render(&job);
-    if let (Some(fields), Some(warning)) = (answer.as_object_mut(), snapshots.warning_for_fork(&to))
-    {
-        fields.insert("warning".to_owned(), warning.into());
-    }
-    Ok(json::answer(StatusCode::CREATED, &answer))
+    answer.warning = snapshots.warning_for_fork(&to);
+    reply(StatusCode::CREATED, &answer)
 }
 
 /// Replaces the default schedule, and carries it out at once

@@ -50,6 +50,8 @@ const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     super::commit::Description::openapi,
     super::complete_backups::Description::openapi,
     super::compression::Description::openapi,
+    super::jobs::Description::openapi,
+    super::restore::Description::openapi,
     super::disks::Description::openapi,
     super::imports::Description::openapi,
     super::keys::Description::openapi,

@@ -5,32 +5,27 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use bytes::Bytes;
+use cairn_api::jobs::{
+    DryRun, DryRunPage, Job, JobList, NewJob, PlannedAction, PlannedChange, PlannedTotals,
+};
 use cairn_identity::{OperatorAction, Origin, Scope};
-use cairn_jobs::{Destination, JobError, JobInfo, NewJob, Steer};
+use cairn_jobs::{Destination, Effect, JobError, JobInfo, Steer, Tally};
+use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_model::limits;
 use cairn_requests::json;
 use cairn_s3::Timestamp;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
+use utoipa::OpenApi;
 
-use super::{admit_in_scope, tasks};
+use super::{admit_in_scope, continuation, reply, tasks};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
-use crate::typed;
 
-/// The document that submits a job.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct JobDocument {
-    kind: String,
-    name: Option<String>,
-    specification: Value,
-    #[serde(default, deserialize_with = "typed::percent")]
-    share: Option<u32>,
-    report: Option<Destination>,
-}
+#[derive(OpenApi)]
+#[openapi(paths(list, submit, dry_run, show, failures, steer))]
+pub(super) struct Description;
 
 impl From<JobError> for ApiError {
     fn from(error: JobError) -> Self {
@@ -69,36 +64,62 @@ async fn admit(
     .await
 }
 
-pub(super) fn render(job: &JobInfo) -> Value {
-    let time = |time: Option<Timestamp>| time.map(Timestamp::to_iso8601);
-    json!({
-        "name": job.name,
-        "kind": job.kind,
-        "status": job.status.name(),
-        "gateway": job.gateway,
-        "submitter": job.submitter,
-        "specification": job.specification,
-        "submitted": time(job.submitted),
-        "changed": time(job.changed),
-        "ended": time(job.ended),
-        "rests_until": time(job.rests_until),
-        "objects": job.objects,
-        "bytes": job.bytes,
-        "skipped": job.skipped,
-        "failures": job.failures,
-        "healed": job.healed,
-        "expected": job.expected,
-        "bytes_left": job.bytes_left,
-        "seconds_left": job.seconds_left,
-        "objects_per_second": job.objects_per_second.round(),
-        "bytes_per_second": job.bytes_per_second.round(),
-        "problem": job.problem,
-        "reports": job.reports,
-        "details": job.details,
-    })
+/// Returns the bucket that a job works on. An import names its bucket in `to`.
+fn bucket_of(specification: &Value) -> Option<String> {
+    let places = ["/objects/bucket", "/to", "/bucket"];
+    let name = places
+        .iter()
+        .find_map(|place| specification.pointer(place)?.as_str())?;
+    Some(
+        BucketSnapshotAlias::split(name)
+            .map_or(name, |alias| alias.bucket)
+            .to_owned(),
+    )
 }
 
-/// `GET /v1/jobs`
+pub(super) fn render(job: &JobInfo) -> Job {
+    let time = |time: Option<Timestamp>| time.map(Timestamp::to_iso8601);
+    Job {
+        name: job.name.clone(),
+        kind: job.kind.clone(),
+        status: job.status.name().to_owned(),
+        bucket: bucket_of(&job.specification),
+        gateway: job.gateway.clone(),
+        submitter: job.submitter.clone(),
+        specification: job.specification.clone(),
+        submitted: time(job.submitted),
+        changed: time(job.changed),
+        ended: time(job.ended),
+        rests_until: time(job.rests_until),
+        objects: job.objects,
+        bytes: job.bytes,
+        skipped: job.skipped,
+        failures: job.failures,
+        deleted: Some(job.deleted),
+        replaced: Some(job.replaced),
+        kept: job.kept,
+        healed: job.healed,
+        expected: job.expected,
+        bytes_left: job.bytes_left,
+        seconds_left: job.seconds_left,
+        objects_per_second: job.objects_per_second.round(),
+        bytes_per_second: job.bytes_per_second.round(),
+        problem: job.problem.clone(),
+        reports: job.reports.clone(),
+        details: job.details.clone(),
+        warning: job.warning.clone(),
+    }
+}
+
+/// Lists jobs, the newest first
+#[utoipa::path(
+    get, path = "/v1/jobs", operation_id = "listJobs", tag = "jobs", security(("signature" = []), ("token" = [])),
+    params((
+        "system" = Option<bool>, Query, example = true,
+        description = "Lists the jobs without a submitter, and adds `tasks`. Needs cairn.admin:ReadJobs."
+    )),
+    responses((status = 200, body = JobList))
+)]
 pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
@@ -108,40 +129,124 @@ pub(crate) async fn list(
     let listing = match query.get("system") {
         None | Some("false") => {
             let jobs = gateway.jobs.list(&origin).await?;
-            json!({ "jobs": jobs.iter().map(render).collect::<Vec<_>>() })
+            JobList {
+                jobs: jobs.iter().map(render).collect(),
+                tasks: None,
+            }
         }
         Some("true") => {
             let identities = &gateway.service.identities;
             identities.check_operator(&origin, OperatorAction::ReadJobs)?;
             let mut jobs = gateway.jobs.list(&origin).await?;
             jobs.retain(|job| job.submitter.is_none());
-            let jobs: Vec<Value> = jobs.iter().map(render).collect();
-            json!({ "jobs": jobs, "tasks": tasks::list(&gateway).await? })
+            JobList {
+                jobs: jobs.iter().map(render).collect(),
+                tasks: Some(tasks::list(&gateway).await?),
+            }
         }
         Some(_) => return Err(ApiError::invalid("system: it must be true or false")),
     };
-    Ok(json::answer(StatusCode::OK, &listing))
+    reply(StatusCode::OK, &listing)
 }
 
-/// `POST /v1/jobs`
+/// Submits a job
+#[utoipa::path(
+    post, path = "/v1/jobs", operation_id = "submitJob", tag = "jobs", security(("signature" = []), ("token" = [])),
+    request_body(
+        content = NewJob,
+        example = json!({"kind": "delete", "name": "old-photos", "specification": {"objects": {"bucket": "photos", "prefix": "2019/"}}})
+    ),
+    responses((status = 201, body = Job))
+)]
 pub(crate) async fn submit(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit(&gateway, request).await?;
-    let job: JobDocument = json::read(&document, "a job").map_err(ApiError::invalid)?;
-    let job = NewJob {
+    let job: NewJob = json::read(&document, "a job").map_err(ApiError::invalid)?;
+    let job = cairn_jobs::NewJob {
         kind: job.kind,
         name: job.name,
         specification: job.specification,
         share: job.share,
-        report: job.report,
+        report: job.report.map(|report| Destination {
+            bucket: report.bucket,
+            prefix: report.prefix,
+        }),
     };
     let job = gateway.jobs.submit(&origin, job).await?;
-    Ok(json::answer(StatusCode::CREATED, &render(&job)))
+    reply(StatusCode::CREATED, &render(&job))
 }
 
-/// `GET /v1/jobs/{name}`
+/// Shows a part of what a job would do, without changing anything
+#[utoipa::path(
+    post, path = "/v1/dry-runs", operation_id = "dryRunJob", tag = "jobs", security(("signature" = []), ("token" = [])),
+    request_body(
+        content = DryRun,
+        example = json!({"kind": "delete", "specification": {"objects": {"bucket": "photos", "prefix": "2019/"}}})
+    ),
+    responses((status = 200, body = DryRunPage))
+)]
+pub(crate) async fn dry_run(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let (document, origin) = admit(&gateway, request).await?;
+    let asked: DryRun = json::read(&document, "a dry run").map_err(ApiError::invalid)?;
+    let (mut totals, after): (PlannedTotals, Option<Value>) = match &asked.after {
+        Some(after) => continuation::read(after)?,
+        None => Default::default(),
+    };
+    let step = gateway
+        .jobs
+        .dry_run(&origin, &asked.kind, &asked.specification, after)
+        .await?;
+    let changes = planned(step.tally);
+    for change in &changes {
+        totals.add(change.action);
+    }
+    let next = step.next.map(|next| continuation::write(&(totals, next)));
+    let page = DryRunPage {
+        changes,
+        totals,
+        next: next.transpose()?,
+        warning: step.warning,
+    };
+    reply(StatusCode::OK, &page)
+}
+
+fn planned(tally: Tally) -> Vec<PlannedChange> {
+    let changes = tally.changes.into_iter().map(|change| {
+        let (action, reason) = match change.effect {
+            Effect::Created => (PlannedAction::Create, None),
+            Effect::Replaced => (PlannedAction::Replace, None),
+            Effect::Deleted => (PlannedAction::Delete, None),
+            Effect::Kept(reason) => (PlannedAction::Keep, Some(reason.to_owned())),
+        };
+        PlannedChange {
+            action,
+            key: change.key,
+            version_id: change.version_id,
+            to: change.to,
+            reason,
+        }
+    });
+    let failures = tally.failures.into_iter().map(|failure| PlannedChange {
+        action: PlannedAction::Fail,
+        key: failure.key,
+        version_id: failure.version_id,
+        to: None,
+        reason: Some(failure.error.to_string()),
+    });
+    changes.chain(failures).collect()
+}
+
+/// Shows a job
+#[utoipa::path(
+    get, path = "/v1/jobs/{name}", operation_id = "showJob", tag = "jobs", security(("signature" = []), ("token" = [])),
+    params(("name" = String, Path, example = "old-photos")),
+    responses((status = 200, body = Job))
+)]
 pub(crate) async fn show(
     State(gateway): State<Arc<AdminState>>,
     Path(name): Path<String>,
@@ -149,10 +254,16 @@ pub(crate) async fn show(
 ) -> Result<Response<Body>, ApiError> {
     let (_, origin) = admit(&gateway, request).await?;
     let job = gateway.jobs.describe(&origin, &name).await?;
-    Ok(json::answer(StatusCode::OK, &render(&job)))
+    reply(StatusCode::OK, &render(&job))
 }
 
-/// `GET /v1/jobs/{name}/failures`
+/// Lists the objects for which a job has failed, and those that it has kept or healed
+#[utoipa::path(
+    get, path = "/v1/jobs/{name}/failures", operation_id = "jobFailures", tag = "jobs",
+    security(("signature" = []), ("token" = [])),
+    params(("name" = String, Path, example = "old-photos")),
+    responses((status = 200, body = String, content_type = "text/csv"))
+)]
 pub(crate) async fn failures(
     State(gateway): State<Arc<AdminState>>,
     Path(name): Path<String>,
@@ -166,7 +277,16 @@ pub(crate) async fn failures(
     Ok(response)
 }
 
-/// `POST /v1/jobs/{name}/{pause,resume,cancel}`
+/// Pauses, resumes or cancels a job
+#[utoipa::path(
+    post, path = "/v1/jobs/{name}/{change}", operation_id = "steerJob", tag = "jobs",
+    security(("signature" = []), ("token" = [])),
+    params(
+        ("name" = String, Path, example = "old-photos"),
+        ("change" = String, Path, example = "pause", description = "`pause`, `resume` or `cancel`.")
+    ),
+    responses((status = 200, body = Job))
+)]
 pub(crate) async fn steer(
     State(gateway): State<Arc<AdminState>>,
     Path((name, change)): Path<(String, String)>,
@@ -180,5 +300,5 @@ pub(crate) async fn steer(
     };
     let (_, origin) = admit(&gateway, request).await?;
     let job = gateway.jobs.steer(&origin, &name, steer).await?;
-    Ok(json::answer(StatusCode::OK, &render(&job)))
+    reply(StatusCode::OK, &render(&job))
 }

@@ -4,36 +4,28 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_api::restore::{Restoration, RestoreChange, Restored, RestoredKey};
 use cairn_requests::json;
 use cairn_s3::{BucketName, ObjectKey, S3Error, Timestamp, as_of};
-use cairn_service::access::BucketRequest;
-use cairn_service::buckets::{RestoreBucket, Restored};
+use cairn_service::access::{BucketRequest, Listed};
+use cairn_service::buckets::{RestoreBucket, RestoreCursor, RestorePoint, Restored as Outcome};
 use http::{Request, Response, StatusCode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use utoipa::OpenApi;
 
-use super::admit_caller;
+use super::{admit_caller, continuation, reply};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
-/// The document that asks for the next part of a restoration.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RestoreDocument {
-    /// The point in time, in any of the formats of `x-cairn-as-of`.
-    to: String,
-    /// When the restoration began, as the first response says. It is absent in the first request.
-    began: Option<String>,
-    #[serde(default)]
-    prefix: String,
-    /// `next` of the previous response.
-    #[serde(default)]
-    after: String,
-    #[serde(default)]
-    dry_run: bool,
-}
+#[derive(OpenApi)]
+#[openapi(paths(restore))]
+pub(super) struct Description;
 
-/// `POST /v1/buckets/{bucket}/restore`
+/// Restores objects to a point in time, some in each call
+#[utoipa::path(
+    post, path = "/v1/buckets/{bucket}/restore", operation_id = "restoreBucket", tag = "usage",
+    request_body(content = Restoration, example = json!({"to": "2026-11-18T12:00:00Z", "prefix": "2019/", "dry_run": true})),
+    responses((status = 200, body = Restored))
+)]
 pub(crate) async fn restore(
     State(gateway): State<Arc<AdminState>>,
     Path(bucket): Path<String>,
@@ -41,7 +33,7 @@ pub(crate) async fn restore(
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit_caller(&gateway, request).await?;
     let document = json::read(&document, "a restoration").map_err(ApiError::invalid)?;
-    let RestoreDocument {
+    let Restoration {
         to,
         began,
         prefix,
@@ -59,28 +51,48 @@ pub(crate) async fn restore(
     let request = BucketRequest::new(&origin, &bucket);
     let access = service.open_bucket(&request).await?;
     let restore = RestoreBucket {
-        to,
+        to: RestorePoint::Time(to),
         began,
         prefix: &prefix,
-        after: &after,
         dry_run,
     };
-    let page = service.restore_bucket(&access, restore).await?;
-    let answer = json!({
-        "to": to.to_iso8601(),
-        "began": began.to_iso8601(),
-        "keys": page.keys.iter().map(render).collect::<Vec<Value>>(),
-        "next": page.next,
-    });
-    Ok(json::answer(StatusCode::OK, &answer))
+    let is_first = after.is_empty();
+    let cursor = if continuation::is_written(&after) {
+        continuation::read(&after)?
+    } else {
+        RestoreCursor::after_key(after, false)
+    };
+    let page = service.restore_bucket(&access, &restore, cursor).await?;
+    let warning = if is_first {
+        service
+            .prefix_warning(&access, &prefix, Listed::Versions)
+            .await
+    } else {
+        None
+    };
+    let restored = Restored {
+        to: to.to_iso8601(),
+        began: began.to_iso8601(),
+        keys: page.keys.iter().filter_map(render).collect(),
+        next: page.next.as_ref().map(continuation::write).transpose()?,
+        warning,
+    };
+    reply(StatusCode::OK, &restored)
 }
 
-fn render((key, outcome): &(ObjectKey, Result<Restored, S3Error>)) -> Value {
+fn render((key, outcome): &(ObjectKey, Result<Outcome, S3Error>)) -> Option<RestoredKey> {
     let (change, error) = match outcome {
-        Ok(Restored::Copied) => ("restored", None),
-        Ok(Restored::Deleted) => ("deleted", None),
-        Ok(Restored::Kept) => ("kept", None),
-        Err(error) => ("failed", Some(error.to_string())),
+        Ok(Outcome::Created | Outcome::Replaced) => (RestoreChange::Restored, None),
+        Ok(Outcome::Deleted) => (RestoreChange::Deleted, None),
+        Ok(Outcome::ChangedMeanwhile) => (RestoreChange::Kept, None),
+        Ok(Outcome::Spared(reason)) => (RestoreChange::Kept, Some((*reason).to_owned())),
+        Ok(Outcome::Unchanged | Outcome::OtherPhase) => return None,
+        Err(error) => (RestoreChange::Failed, Some(error.to_string())),
     };
-    json!({ "key": key.as_str(), "change": change, "error": error })
+    Some(RestoredKey {
+        key: key.as_str().to_owned(),
+        change,
+        error,
+        replaced: Some(matches!(outcome, Ok(Outcome::Replaced))),
+    })
 }

@@ -177,6 +177,7 @@ routes! {
     put "/v1/accounts/{account}/quota" [Operator(ManageQuotas)] usage::limit_account;
     get "/v1/jobs" [PoliciesOr(ReadJobs)] jobs::list;
     post "/v1/jobs" [Policies] jobs::submit;
+    post "/v1/dry-runs" [Policies] jobs::dry_run;
     get "/v1/jobs/{name}" [PoliciesOr(ReadJobs)] jobs::show;
     get "/v1/jobs/{name}/failures" [PoliciesOr(ReadJobs)] jobs::failures;
     post "/v1/jobs/{name}/{change}" [PoliciesOr(ManageJobs)] jobs::steer;

@@ -3,168 +3,129 @@
 //! Three sources know them: the memory of the metadata leader, the memory of this gateway, and the rows in which
 //! replication and the exchange between sites store their progress.
 
+use cairn_api::jobs::{Task, TaskPlace, TaskStatus};
 use cairn_api::sites::PeerReport;
 use cairn_replication::RuleReport;
 use cairn_s3::Timestamp;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::CheckKind;
 use cairn_world::task_board::{TaskError, TaskRecord};
-use serde::Serialize;
 
 use crate::api_error::ApiError;
 use crate::state::AdminState;
-
-/// Which process does a task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Place {
-    /// The metadata leader.
-    Leader,
-    /// The gateway that answers. Every other gateway has such a task too.
-    Gateway,
-    /// One gateway at a time, for the whole cluster.
-    Cluster,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Status {
-    Running,
-    Resting,
-    Failing,
-    Unknown,
-}
-
-/// A background task, as the API describes it.
-#[derive(Debug, Serialize)]
-pub(super) struct Task {
-    name: String,
-    runs_on: Place,
-    status: Status,
-    done: u64,
-    total: Option<u64>,
-    /// What `done` and `total` count.
-    unit: &'static str,
-    failures: u64,
-    last_step: Option<String>,
-    last_error: Option<String>,
-    last_error_time: Option<String>,
-}
 
 fn time(millis: u64) -> String {
     Timestamp::from_millis(millis).to_iso8601()
 }
 
-impl Task {
-    fn new(name: String, runs_on: Place, record: TaskRecord) -> Self {
-        let status = if record.is_failing {
-            Status::Failing
-        } else if record.is_running {
-            Status::Running
-        } else {
-            Status::Resting
+fn of_record(name: String, runs_on: TaskPlace, record: TaskRecord) -> Task {
+    let status = if record.is_failing {
+        TaskStatus::Failing
+    } else if record.is_running {
+        TaskStatus::Running
+    } else {
+        TaskStatus::Resting
+    };
+    Task {
+        name,
+        runs_on,
+        status,
+        done: record.steps,
+        total: None,
+        unit: "steps".to_owned(),
+        failures: record.failures,
+        last_step: record.last_step.map(time),
+        last_error_time: record.last_error.as_ref().map(|error| time(error.time)),
+        last_error: record.last_error.map(|error| error.message),
+    }
+}
+
+fn of_leader_task(state: wire::TaskState, checks: &[wire::CheckProgress]) -> Task {
+    let record = TaskRecord {
+        is_running: state.running,
+        is_failing: state.failing,
+        steps: state.steps,
+        failures: state.failures,
+        last_step: (state.last_step_ms != 0).then_some(state.last_step_ms),
+        last_error: (state.failures != 0).then_some(TaskError {
+            time: state.last_error_ms,
+            message: state.last_error,
+        }),
+    };
+    let mut task = of_record(state.name, TaskPlace::Leader, record);
+    for check in checks {
+        let (name, unit) = match check.kind() {
+            CheckKind::Disk => ("disk-check", "chunks"),
+            CheckKind::Restore => ("restore-check", "chunks"),
+            CheckKind::Successors => ("successor-search", "chunks"),
+            CheckKind::Orphans => ("orphan-search", "chunks"),
+            CheckKind::Audit => ("audit-loop", "rows"),
+            CheckKind::Unknown => continue,
         };
-        Self {
-            name,
-            runs_on,
-            status,
-            done: record.steps,
-            total: None,
-            unit: "steps",
-            failures: record.failures,
-            last_step: record.last_step.map(time),
-            last_error_time: record.last_error.as_ref().map(|error| time(error.time)),
-            last_error: record.last_error.map(|error| error.message),
+        if name == task.name {
+            task.done = check.done;
+            task.total = (check.total != 0).then_some(check.total);
+            unit.clone_into(&mut task.unit);
         }
     }
+    task
+}
 
-    fn of_leader(state: wire::TaskState, checks: &[wire::CheckProgress]) -> Self {
-        let record = TaskRecord {
-            is_running: state.running,
-            is_failing: state.failing,
-            steps: state.steps,
-            failures: state.failures,
-            last_step: (state.last_step_ms != 0).then_some(state.last_step_ms),
-            last_error: (state.failures != 0).then_some(TaskError {
-                time: state.last_error_ms,
-                message: state.last_error,
-            }),
-        };
-        let mut task = Self::new(state.name, Place::Leader, record);
-        for check in checks {
-            let (name, unit) = match check.kind() {
-                CheckKind::Disk => ("disk-check", "chunks"),
-                CheckKind::Restore => ("restore-check", "chunks"),
-                CheckKind::Successors => ("successor-search", "chunks"),
-                CheckKind::Orphans => ("orphan-search", "chunks"),
-                CheckKind::Audit => ("audit-loop", "rows"),
-                CheckKind::Unknown => continue,
-            };
-            if name == task.name {
-                task.done = check.done;
-                task.total = (check.total != 0).then_some(check.total);
-                task.unit = unit;
-            }
-        }
-        task
+/// Stands for the tasks of a leader that does not report them.
+fn of_older_leader() -> Task {
+    let why = "the metadata leader runs an older release, which does not report its tasks";
+    Task {
+        status: TaskStatus::Unknown,
+        last_error: Some(why.to_owned()),
+        ..of_record(
+            "leader-tasks".to_owned(),
+            TaskPlace::Leader,
+            TaskRecord::default(),
+        )
     }
+}
 
-    /// Stands for the tasks of a leader that does not report them.
-    fn of_older_leader() -> Self {
-        let why = "the metadata leader runs an older release, which does not report its tasks";
-        Self {
-            status: Status::Unknown,
-            last_error: Some(why.to_owned()),
-            ..Self::new(
-                "leader-tasks".to_owned(),
-                Place::Leader,
-                TaskRecord::default(),
-            )
-        }
+/// Describes work whose row has only the present problem, without its time.
+fn of_cluster(name: String, is_running: bool, problem: Option<String>) -> Task {
+    let record = TaskRecord {
+        is_running,
+        is_failing: problem.is_some(),
+        ..TaskRecord::default()
+    };
+    Task {
+        last_error: problem,
+        ..of_record(name, TaskPlace::Cluster, record)
     }
+}
 
-    /// Describes work whose row has only the present problem, without its time.
-    fn of_cluster(name: String, is_running: bool, problem: Option<String>) -> Self {
-        let record = TaskRecord {
-            is_running,
-            is_failing: problem.is_some(),
-            ..TaskRecord::default()
-        };
-        Self {
-            last_error: problem,
-            ..Self::new(name, Place::Cluster, record)
-        }
+fn of_rule(rule: RuleReport) -> Task {
+    let name = format!("replication/{}/{}", rule.bucket, rule.rule);
+    let has_pass = rule.pass.is_some_and(|pass| pass.ended.is_none());
+    let is_running = rule.enabled && (rule.pending_changes != Some(0) || has_pass);
+    Task {
+        done: rule.copied_versions,
+        unit: "versions".to_owned(),
+        failures: rule.failures,
+        ..of_cluster(name, is_running, rule.problem)
     }
+}
 
-    fn of_rule(rule: RuleReport) -> Self {
-        let name = format!("replication/{}/{}", rule.bucket, rule.rule);
-        let has_pass = rule.pass.is_some_and(|pass| pass.ended.is_none());
-        let is_running = rule.enabled && (rule.pending_changes != Some(0) || has_pass);
-        Self {
-            done: rule.copied_versions,
-            unit: "versions",
-            failures: rule.failures,
-            ..Self::of_cluster(name, is_running, rule.problem)
-        }
-    }
-
-    fn of_peer(peer: PeerReport) -> Self {
-        let name = format!("site/{}", peer.site.name);
-        Self {
-            done: peer.received_bytes,
-            unit: "bytes",
-            last_step: peer.last_contact,
-            ..Self::of_cluster(name, peer.waiting_versions > 0, peer.problem)
-        }
+fn of_peer(peer: PeerReport) -> Task {
+    let name = format!("site/{}", peer.site.name);
+    Task {
+        done: peer.received_bytes,
+        unit: "bytes".to_owned(),
+        last_step: peer.last_contact,
+        ..of_cluster(name, peer.waiting_versions > 0, peer.problem)
     }
 }
 
 fn of_leader(states: Vec<wire::TaskState>, checks: &[wire::CheckProgress]) -> Vec<Task> {
     if states.is_empty() {
-        return vec![Task::of_older_leader()];
+        return vec![of_older_leader()];
     }
     let states = states.into_iter();
-    states.map(|state| Task::of_leader(state, checks)).collect()
+    states.map(|state| of_leader_task(state, checks)).collect()
 }
 
 /// Returns the tasks of the leader, those of this gateway, and the transfers to and from other stores.
@@ -173,12 +134,12 @@ pub(super) async fn list(gateway: &AdminState) -> Result<Vec<Task>, ApiError> {
     let repair = cluster.read_repair().await?.unwrap_or_default();
     let mut tasks = of_leader(repair.tasks, &cluster.read_status().await?.checks);
     for (name, record) in gateway.service.tasks.list() {
-        tasks.push(Task::new(name, Place::Gateway, record));
+        tasks.push(of_record(name, TaskPlace::Gateway, record));
     }
     let rules = gateway.replicator.report_all().await?;
-    tasks.extend(rules.into_iter().map(Task::of_rule));
+    tasks.extend(rules.into_iter().map(of_rule));
     let peers = gateway.exchange.report().await?.peers;
-    tasks.extend(peers.into_iter().map(Task::of_peer));
+    tasks.extend(peers.into_iter().map(of_peer));
     Ok(tasks)
 }
 
@@ -207,18 +168,21 @@ mod tests {
             state("change-log-trim", true),
         ];
         let [search, trim] = of_leader(states, &[check]).try_into().unwrap();
-        assert_eq!((search.status, search.last_error), (Status::Running, None));
         assert_eq!(
-            (search.done, search.total, search.unit),
+            (search.status, search.last_error),
+            (TaskStatus::Running, None)
+        );
+        assert_eq!(
+            (search.done, search.total, search.unit.as_str()),
             (40, Some(100), "chunks")
         );
-        assert_eq!((trim.status, trim.done), (Status::Failing, 9));
+        assert_eq!((trim.status, trim.done), (TaskStatus::Failing, 9));
         assert_eq!(trim.last_error.as_deref(), Some("no quorum"));
     }
 
     #[test]
     fn the_tasks_of_an_older_leader_are_unknown() {
         let [only] = of_leader(Vec::new(), &[]).try_into().unwrap();
-        assert_eq!(only.status, Status::Unknown);
+        assert_eq!(only.status, TaskStatus::Unknown);
     }
 }
