@@ -5,19 +5,13 @@ mod schedules;
 use cairn_api::bucket_snapshots::{
     BucketSnapshot, BucketSnapshotDiff, BucketSnapshotState, BucketSnapshots,
 };
+use cairn_api::jobs::{Job, NewJob};
 use cairn_transfer::escaped;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Client, jobs, printable};
-use crate::args::{AdminArgs, BucketSnapshotArgs, BucketSnapshotCommand};
+use crate::args::{AdminArgs, BucketSnapshotArgs, BucketSnapshotCommand, Waiting};
 use crate::{Fatal, console};
-
-#[derive(Debug, Deserialize)]
-struct Job {
-    name: String,
-    warning: Option<String>,
-}
 
 pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
     args.format.select();
@@ -42,26 +36,32 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
         BucketSnapshotCommand::Restore {
             snapshot,
             prefix,
-            no_wait,
+            trial,
+            waiting,
         } => {
             warn_if_incomplete(client, &snapshot);
             let objects = json!({ "bucket": snapshot.bucket, "prefix": prefix });
             let specification = json!({ "objects": objects, "snapshot": snapshot.name });
-            let job = json!({ "kind": "restore", "specification": specification });
-            follow(client, &jobs::submit_document(client, &job)?, no_wait)
+            let job = NewJob {
+                kind: "restore".to_owned(),
+                specification,
+                ..NewJob::default()
+            };
+            if trial.dry_run {
+                return jobs::dry_run(client, job);
+            }
+            let job = client.submit("POST", "/v1/jobs", &job)?;
+            jobs::attend(client, &job, waiting.waits(Waiting::Wait))
         }
         BucketSnapshotCommand::Fork {
             snapshot,
             to,
-            no_wait,
+            waiting,
         } => {
             warn_if_incomplete(client, &snapshot);
             let path = format!("{}/fork", path(&snapshot));
             let job: Job = client.submit("POST", &path, &json!({ "to": to }))?;
-            if let Some(warning) = &job.warning {
-                console::notice(format_args!("WARNING: {warning}"));
-            }
-            follow(client, &job.name, no_wait)
+            jobs::attend(client, &job, waiting.waits(Waiting::Wait))
         }
         BucketSnapshotCommand::Delete(snapshot) => client
             .call("DELETE", &path(&snapshot), Vec::new())
@@ -151,12 +151,4 @@ fn warn_if_incomplete(client: &Client, snapshot: &BucketSnapshotArgs) {
             "the snapshot is incomplete: another site has deleted some of its versions",
         );
     }
-}
-
-fn follow(client: &Client, job: &str, no_wait: bool) -> Result<(), Fatal> {
-    if no_wait {
-        console::line(job);
-        return Ok(());
-    }
-    jobs::follow(client, job)
 }

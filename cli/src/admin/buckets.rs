@@ -1,45 +1,25 @@
 //! `cairn admin bucket`.
 
+use cairn_api::jobs::NewJob;
+use cairn_api::restore::{Restoration, RestoreChange, Restored, RestoredKey};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-use super::{Client, compression, usage};
-use crate::args::{BucketCommand, RestoreBucketArgs};
+use super::{Client, compression, jobs, usage};
+use crate::args::{BucketCommand, RestoreBucketArgs, Waiting};
 use crate::{Fatal, console};
-
-/// Asks for the next part of a restoration.
-#[derive(Serialize)]
-struct Asked<'a> {
-    to: &'a str,
-    /// When the restoration began, as the server said in its first answer.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    began: Option<String>,
-    prefix: &'a str,
-    after: String,
-    dry_run: bool,
-}
-
-/// What the server did in one part.
-#[derive(Debug, Deserialize)]
-struct Part {
-    began: String,
-    keys: Vec<Key>,
-    next: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Key {
-    key: String,
-    change: String,
-    error: Option<String>,
-}
 
 /// How many keys had each outcome.
 #[derive(Debug, Default)]
 struct Tally {
     restored: u64,
+    /// The restored objects that have replaced another one. Older servers do not tell.
+    replaced: Option<u64>,
     deleted: u64,
+    /// The objects that clients have changed meanwhile.
     kept: u64,
+    /// The objects that were not deleted because that could have done harm.
+    spared: u64,
     failed: u64,
 }
 
@@ -62,68 +42,101 @@ pub(super) fn run(client: &Client, command: BucketCommand) -> Result<(), Fatal> 
 fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
     let bucket = utf8_percent_encode(&args.bucket, NON_ALPHANUMERIC);
     let path = format!("/v1/buckets/{bucket}/restore");
-    let mut tally = Tally::default();
-    let mut asked = Asked {
-        to: &args.to,
-        began: None,
-        prefix: &args.prefix,
-        after: String::new(),
-        dry_run: args.dry_run,
+    let is_job = !args.dry_run && !args.waiting.waits(Waiting::Wait);
+    let mut asked = Restoration {
+        to: args.to.clone(),
+        prefix: args.prefix.clone(),
+        dry_run: args.dry_run || is_job,
+        ..Restoration::default()
     };
-    loop {
-        let body = serde_json::to_vec(&asked).map_err(|error| Fatal::new("request", error))?;
-        let answer = client.call("POST", &path, body)?;
-        let part: Part =
-            serde_json::from_str(&answer).map_err(|error| Fatal::new("the answer", error))?;
-        for key in &part.keys {
-            tally.add(&key.change);
-            console::line(line(key));
-        }
-        if tally.failed > 0 {
-            let failed = format!("{} objects", tally.failed);
-            let why = "they could not be restored; the command can be repeated";
-            return Err(Fatal::new(failed, why));
-        }
-        asked.began = Some(part.began);
-        match part.next {
-            Some(next) => asked.after = next,
-            None => break,
-        }
+    let mut part: Restored = client.submit("POST", &path, &asked)?;
+    if is_job {
+        // The server has checked the time, and has written it as a job needs it.
+        let objects = json!({ "bucket": args.bucket, "prefix": args.prefix });
+        let job = NewJob {
+            kind: "restore".to_owned(),
+            specification: json!({ "objects": objects, "to": part.to }),
+            ..NewJob::default()
+        };
+        return jobs::attend(client, &client.submit("POST", "/v1/jobs", &job)?, false);
     }
-    console::line(tally.summary(args.dry_run));
-    Ok(())
+    jobs::warn(part.warning.as_deref());
+    let mut tally = Tally::default();
+    loop {
+        for key in &part.keys {
+            tally.add(key);
+            console::report(key, |key| console::line(line(key)));
+        }
+        // An older server would go on deleting.
+        let is_unsafe = tally.failed > 0 && part.keys.iter().any(|key| key.replaced.is_none());
+        let Some(next) = part.next.filter(|_| !is_unsafe) else {
+            return tally.conclude(args.dry_run);
+        };
+        (asked.after, asked.began) = (next, Some(part.began));
+        console::status(tally.summary(args.dry_run));
+        let answer = client.submit("POST", &path, &asked);
+        console::status("");
+        part = answer?;
+    }
 }
 
 impl Tally {
-    fn add(&mut self, change: &str) {
-        let count = match change {
-            "restored" => &mut self.restored,
-            "deleted" => &mut self.deleted,
-            "kept" => &mut self.kept,
-            _ => &mut self.failed,
+    fn add(&mut self, key: &RestoredKey) {
+        let count = match key.change {
+            RestoreChange::Restored => &mut self.restored,
+            RestoreChange::Deleted => &mut self.deleted,
+            RestoreChange::Kept if key.error.is_none() => &mut self.kept,
+            RestoreChange::Kept => &mut self.spared,
+            RestoreChange::Failed => &mut self.failed,
         };
         *count += 1;
+        if let Some(is_replaced) = key.replaced {
+            *self.replaced.get_or_insert(0) += u64::from(is_replaced);
+        }
     }
 
     fn summary(&self, dry_run: bool) -> String {
-        let Self {
-            restored,
-            deleted,
-            kept,
-            ..
-        } = self;
         let begin = if dry_run { "nothing was changed; " } else { "" };
-        let kept = match kept {
-            0 => String::new(),
-            kept => format!(", {kept} kept because they changed meanwhile"),
-        };
-        format!("{begin}{restored} restored, {deleted} deleted{kept}")
+        let mut text = format!(
+            "{begin}{} restored, {} deleted",
+            self.restored, self.deleted
+        );
+        for (count, what) in [
+            (self.kept, "kept because they changed meanwhile"),
+            (self.spared, "kept for safety"),
+            (self.failed, "failed"),
+        ] {
+            if count > 0 {
+                text.push_str(&format!(", {count} {what}"));
+            }
+        }
+        text
+    }
+
+    fn conclude(&self, dry_run: bool) -> Result<(), Fatal> {
+        if self.failed == 0 {
+            console::line(self.summary(dry_run));
+        } else {
+            console::notice(self.summary(dry_run));
+        }
+        if let Some(replaced) = self.replaced.filter(|_| self.restored > 0) {
+            console::notice(format_args!("{replaced} replaced by the restored objects"));
+        }
+        if self.failed == 0 {
+            return Ok(());
+        }
+        let why = "they could not be restored; the command can be repeated";
+        Err(Fatal::new(format!("{} objects", self.failed), why))
     }
 }
 
 /// The line about a key. Control characters are escaped.
-fn line(Key { key, change, error }: &Key) -> String {
-    let mut line = format!("{change}\t{}", super::printable(key));
+fn line(
+    RestoredKey {
+        key, change, error, ..
+    }: &RestoredKey,
+) -> String {
+    let mut line = format!("{}\t{}", change.name(), super::printable(key));
     if let Some(error) = error {
         line.push('\t');
         line.push_str(&super::printable(error));
@@ -135,30 +148,38 @@ fn line(Key { key, change, error }: &Key) -> String {
 mod tests {
     use super::*;
 
+    fn outcome(change: RestoreChange, key: &str, error: Option<&str>) -> RestoredKey {
+        RestoredKey {
+            key: key.to_owned(),
+            change,
+            error: error.map(str::to_owned),
+            replaced: None,
+        }
+    }
+
     #[test]
     fn a_key_stays_on_its_line() {
-        let key = |key: &str, error: Option<&str>| Key {
-            key: key.to_owned(),
-            change: "kept".to_owned(),
-            error: error.map(str::to_owned),
-        };
-        assert_eq!(line(&key("a é\n\u{1b}[m", None)), "kept\ta é\\n\\u{1b}[m");
-        assert_eq!(line(&key("a", Some("why\n"))), "kept\ta\twhy\\n");
+        let kept = |key, error| line(&outcome(RestoreChange::Kept, key, error));
+        assert_eq!(kept("a é\n\u{1b}[m", None), "kept\ta é\\n\\u{1b}[m");
+        assert_eq!(kept("a", Some("why\n")), "kept\ta\twhy\\n");
     }
 
     #[test]
     fn the_last_line_counts_the_changes() {
         let mut tally = Tally::default();
-        for change in ["restored", "deleted", "restored"] {
-            tally.add(change);
+        for change in [
+            RestoreChange::Restored,
+            RestoreChange::Deleted,
+            RestoreChange::Restored,
+        ] {
+            tally.add(&outcome(change, "a", None));
         }
         assert_eq!(tally.summary(false), "2 restored, 1 deleted");
-        tally.add("kept");
+        tally.add(&outcome(RestoreChange::Kept, "a", None));
+        tally.add(&outcome(RestoreChange::Kept, "a", Some("why")));
         assert_eq!(
             tally.summary(true),
-            "nothing was changed; 2 restored, 1 deleted, 1 kept because they changed meanwhile"
+            "nothing was changed; 2 restored, 1 deleted, 1 kept because they changed meanwhile, 1 kept for safety"
         );
-        tally.add("what a newer server does");
-        assert_eq!(tally.failed, 1);
     }
 }

@@ -1,18 +1,22 @@
 //! `cairn admin job`.
 
+mod dry_run;
+mod report;
 mod text;
 mod waiting;
 
 use std::io::IsTerminal as _;
 
-use cairn_api::jobs::{Job, JobList};
+use cairn_api::jobs::{Job, JobList, NewJob, ReportDestination};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
+pub(super) use self::dry_run::dry_run;
+use self::text::Reader;
 pub(crate) use self::text::progress;
 pub(crate) use self::waiting::{poll, wait};
 use super::{Client, usage};
-use crate::args::{JobArgs, JobCommand, Keys, Location, Operation, Versions, Waiting};
+use crate::args::{JobArgs, JobCommand, Keys, Location, Operation, Versions, WaitArgs, Waiting};
 use crate::client::read;
 use crate::{Fatal, console};
 
@@ -21,41 +25,67 @@ pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
         JobCommand::Submit(args) => submit(client, args.operation),
         JobCommand::List { system: true } => list_system(client),
         JobCommand::List { system: false } => {
-            let JobList { jobs, .. } = read(&client.call("GET", "/v1/jobs", Vec::new())?)?;
-            console::columns(&["name", "kind", "status", "progress"]);
-            jobs.iter().map(text::line).for_each(console::line);
+            console::report(&client.fetch("/v1/jobs")?, print_list);
             Ok(())
         }
-        JobCommand::Show { name, failures } => {
-            if failures {
-                let report = client.call("GET", &path(&name, "/failures"), Vec::new())?;
-                // The reports of older releases have the control characters of keys in their messages.
-                report.lines().map(super::printable).for_each(console::line);
-                Ok(())
-            } else {
-                print(&find(client, &name)?);
-                Ok(())
-            }
-        }
+        JobCommand::Show {
+            name,
+            failures,
+            waiting,
+        } => show(client, &name, failures, waiting),
         JobCommand::Pause { name } => steer(client, &name, "/pause"),
-        JobCommand::Resume { name } => steer(client, &name, "/resume"),
+        JobCommand::Resume { name, waiting } if waiting.waits(Waiting::NoWait) => {
+            client.call("POST", &path(&name, "/resume"), Vec::new())?;
+            conclude(client, &wait(client, &name, progress)?)
+        }
+        JobCommand::Resume { name, .. } => steer(client, &name, "/resume"),
         JobCommand::Cancel { name } => steer(client, &name, "/cancel"),
     }
 }
 
 fn list_system(client: &Client) -> Result<(), Fatal> {
-    let JobList { jobs, tasks } = read(&client.call("GET", "/v1/jobs?system=true", Vec::new())?)?;
-    console::columns(&["name", "kind", "status", "progress"]);
+    let mut list: JobList = client.fetch("/v1/jobs?system=true")?;
     // An older server ignores the parameter.
-    let own = jobs.iter().filter(|job| job.submitter.is_none());
-    own.map(text::line).for_each(console::line);
-    match tasks {
-        Some(tasks) => tasks.iter().map(text::task_line).for_each(console::line),
-        None => console::notice(
+    list.jobs.retain(|job| job.submitter.is_none());
+    console::report(&list, print_list);
+    if list.tasks.is_none() {
+        console::notice(
             "The server runs an older release, which does not report its background tasks.",
-        ),
+        );
     }
     Ok(())
+}
+
+fn print_list(list: &JobList) {
+    console::columns(&["name", "kind", "status", "progress"]);
+    list.jobs.iter().map(text::line).for_each(console::line);
+    list.tasks
+        .iter()
+        .flatten()
+        .map(text::task_line)
+        .for_each(console::line);
+}
+
+fn show(client: &Client, name: &str, failures: bool, waiting: WaitArgs) -> Result<(), Fatal> {
+    let waits = waiting.waits(Waiting::NoWait);
+    let ended = waits.then(|| wait(client, name, progress)).transpose()?;
+    match ended {
+        _ if failures => report::print(client, name),
+        Some(job) => conclude(client, &job),
+        None => {
+            let job = find(client, name)?;
+            print(&job);
+            if let Some(changes) = text::changes(&job).filter(|_| is_piped()) {
+                console::notice(format_args!("{name}: {changes}"));
+            }
+            Ok(())
+        }
+    }
+}
+
+/// Returns whether a script may read the text in standard output, whose form must stay.
+fn is_piped() -> bool {
+    !std::io::stdout().is_terminal() && !console::is_json()
 }
 
 fn path(name: &str, rest: &str) -> String {
@@ -64,7 +94,7 @@ fn path(name: &str, rest: &str) -> String {
 }
 
 fn find(client: &Client, name: &str) -> Result<Job, Fatal> {
-    read(&client.call("GET", &path(name, ""), Vec::new())?)
+    client.fetch(&path(name, ""))
 }
 
 fn steer(client: &Client, name: &str, change: &str) -> Result<(), Fatal> {
@@ -75,7 +105,12 @@ fn steer(client: &Client, name: &str, change: &str) -> Result<(), Fatal> {
 
 fn print(job: &Job) {
     console::report(job, |job| {
-        text::lines(job).into_iter().for_each(console::line)
+        let reader = if is_piped() {
+            Reader::Script
+        } else {
+            Reader::Person
+        };
+        text::lines(job, reader).into_iter().for_each(console::line);
     });
 }
 
@@ -87,25 +122,47 @@ fn submit(client: &Client, operation: Operation) -> Result<(), Fatal> {
             "both sides must be in one bucket. `cairn admin job submit copy` copies to another one";
         return Err(Fatal::new("move", why));
     }
+    let is_dry_run = operation.is_dry_run();
     let (args, kind, mut specification) = specify(operation);
     specify_objects(&args, &mut specification)?;
+    let job = NewJob {
+        kind: kind.to_owned(),
+        name: args.name,
+        specification,
+        share: args.share,
+        report: args
+            .report
+            .map(|Location { bucket, prefix }| ReportDestination { bucket, prefix }),
+    };
+    if is_dry_run {
+        return dry_run(client, job);
+    }
     let is_whole = args.list.is_none() && args.objects.prefix.is_empty();
     if kind == "delete" && is_whole && console::is_attended() {
         check_intent(client, &args.objects.bucket)?;
     }
-    let document = json!({
-        "kind": kind,
-        "name": args.name,
-        "share": args.share,
-        "report": args.report.as_ref().map(location),
-        "specification": specification,
-    });
-    let name = submit_document(client, &document)?;
-    console::line(&name);
-    if args.waiting.waits(Waiting::NoWait) {
-        conclude(&wait(client, &name, progress)?)
-    } else {
-        Ok(())
+    let job: Job = client.submit("POST", "/v1/jobs", &job)?;
+    if !args.waiting.waits(Waiting::NoWait) {
+        return attend(client, &job, false);
+    }
+    warn(job.warning.as_deref());
+    console::line(&job.name);
+    conclude(client, &wait(client, &job.name, progress)?)
+}
+
+/// Follows a job that was just submitted, or else prints its name.
+pub(super) fn attend(client: &Client, job: &Job, waits: bool) -> Result<(), Fatal> {
+    warn(job.warning.as_deref());
+    if waits {
+        return follow(client, &job.name);
+    }
+    console::report(job, |job| console::line(&job.name));
+    Ok(())
+}
+
+pub(super) fn warn(warning: Option<&str>) {
+    if let Some(warning) = warning {
+        console::notice(format_args!("WARNING: {warning}"));
     }
 }
 
@@ -121,20 +178,13 @@ fn check_intent(client: &Client, bucket: &str) -> Result<(), Fatal> {
     }
 }
 
-/// Submits a job. Returns its name.
-pub(super) fn submit_document(client: &Client, document: &Value) -> Result<String, Fatal> {
-    let answer = client.call("POST", "/v1/jobs", document.to_string().into_bytes())?;
-    let job: Job = read(&answer)?;
-    Ok(job.name)
-}
-
 /// Waits for a job like [`wait`], and prints the job, as JSON with `--json`.
 ///
 /// # Errors
 /// The job has not processed all objects, or the server does not come back.
 pub(crate) fn follow(client: &Client, name: &str) -> Result<(), Fatal> {
     // Scripts find these lines in standard output.
-    let has_lines = !std::io::stdout().is_terminal() && !console::is_json();
+    let has_lines = is_piped();
     let mut looks = 0_u32;
     let job = wait(client, name, |job| {
         if has_lines && looks.is_multiple_of(waiting::LOGGED_EVERY) {
@@ -143,12 +193,20 @@ pub(crate) fn follow(client: &Client, name: &str) -> Result<(), Fatal> {
         looks = looks.wrapping_add(1);
         progress(job)
     })?;
-    conclude(&job)
+    conclude(client, &job)
 }
 
 /// Prints a job that has ended. It is an error if the job has not processed all objects.
-fn conclude(job: &Job) -> Result<(), Fatal> {
-    print(job);
+fn conclude(client: &Client, job: &Job) -> Result<(), Fatal> {
+    let summary = text::changes(job).map(|changes| format!("{}: {changes}", job.name));
+    match summary {
+        Some(summary) if !is_piped() && !console::is_json() => console::line(summary),
+        summary => {
+            print(job);
+            summary.into_iter().for_each(console::notice);
+        }
+    }
+    report::explain(client, job);
     if job.status == "done" && job.failures == 0 {
         Ok(())
     } else {
@@ -176,6 +234,7 @@ fn specify(operation: Operation) -> (JobArgs, &'static str, Value) {
             to,
             keep_existing,
             storage_class,
+            ..
         } => {
             let specification = json!({
                 "to": location(&to), "overwrite": !keep_existing, "storage_class": storage_class,
@@ -186,6 +245,7 @@ fn specify(operation: Operation) -> (JobArgs, &'static str, Value) {
             job,
             to,
             keep_existing,
+            ..
         } => {
             let specification =
                 json!({ "to": { "prefix": to.prefix }, "overwrite": !keep_existing });
@@ -195,6 +255,7 @@ fn specify(operation: Operation) -> (JobArgs, &'static str, Value) {
             job,
             versions: which,
             bypass_governance,
+            ..
         } => {
             let objects = json!({ "versions": versions(which) });
             let specification = json!({
@@ -215,7 +276,7 @@ fn specify(operation: Operation) -> (JobArgs, &'static str, Value) {
             let specification = json!({ "set": set, "remove": remove, "replace": replace });
             (job, "tag", specification)
         }
-        Operation::Restore { job, time } => (job, "restore", json!({ "to": time })),
+        Operation::Restore { job, time, .. } => (job, "restore", json!({ "to": time })),
         Operation::Verify {
             job,
             versions: which,

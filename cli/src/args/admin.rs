@@ -186,6 +186,8 @@ pub(crate) struct RestoreBucketArgs {
     /// Show what would be done, without changing anything
     #[arg(long)]
     pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) waiting: WaitArgs,
 }
 
 #[derive(Debug, Subcommand)]

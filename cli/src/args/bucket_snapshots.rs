@@ -4,7 +4,8 @@ use cairn_model::typed;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
-use super::setting;
+use super::jobs::DryRunArgs;
+use super::{WaitArgs, setting};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BucketSnapshotCommand {
@@ -34,9 +35,10 @@ pub(crate) enum BucketSnapshotCommand {
         /// Restore only keys with this prefix
         #[arg(long, default_value = "")]
         prefix: String,
-        /// Print the job name and return without waiting
-        #[arg(long)]
-        no_wait: bool,
+        #[command(flatten)]
+        trial: DryRunArgs,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Create a writable bucket from a snapshot, without copying object data
     Fork {
@@ -45,9 +47,8 @@ pub(crate) enum BucketSnapshotCommand {
         /// Name of the new bucket
         #[arg(value_name = "NEW_BUCKET", value_parser = bucket)]
         to: String,
-        /// Print the job name and return without waiting
-        #[arg(long)]
-        no_wait: bool,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Delete a snapshot, which allows the versions that it protects to be deleted
     Delete(BucketSnapshotArgs),

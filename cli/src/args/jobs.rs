@@ -18,9 +18,11 @@ pub(crate) enum JobCommand {
     Show {
         /// Job name
         name: String,
-        /// List the objects that failed or were healed instead, as CSV
+        /// List the objects that failed, or were kept or healed, as CSV
         #[arg(long)]
         failures: bool,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Pause a job after its current step. Also works for data-movement
     Pause {
@@ -31,6 +33,8 @@ pub(crate) enum JobCommand {
     Resume {
         /// Job name
         name: String,
+        #[command(flatten)]
+        waiting: WaitArgs,
     },
     /// Cancel a job after its current step. Completed work is not undone
     Cancel {
@@ -51,6 +55,8 @@ pub(crate) enum Operation {
     Copy {
         #[command(flatten)]
         job: JobArgs,
+        #[command(flatten)]
+        trial: DryRunArgs,
         /// Destination, for example s3://archive/2026/
         #[arg(value_parser = parse::location)]
         to: Location,
@@ -69,6 +75,8 @@ pub(crate) enum Operation {
     Move {
         #[command(flatten)]
         job: JobArgs,
+        #[command(flatten)]
+        trial: DryRunArgs,
         /// New prefix, for example s3://photos/archive/2026/
         #[arg(value_parser = parse::location)]
         to: Location,
@@ -80,6 +88,8 @@ pub(crate) enum Operation {
     Delete {
         #[command(flatten)]
         job: JobArgs,
+        #[command(flatten)]
+        trial: DryRunArgs,
         /// Versions to delete permanently. By default, a versioned bucket keeps all versions and gets delete markers
         #[arg(long)]
         versions: Option<Versions>,
@@ -105,6 +115,8 @@ pub(crate) enum Operation {
     Restore {
         #[command(flatten)]
         job: JobArgs,
+        #[command(flatten)]
+        trial: DryRunArgs,
         /// Point in time, for example 2026-12-22T16:25:03Z
         #[arg(long, visible_alias = "to", value_name = "TIME", value_parser = parse::time)]
         time: String,
@@ -120,6 +132,27 @@ pub(crate) enum Operation {
         #[arg(long)]
         repair: bool,
     },
+}
+
+impl Operation {
+    /// Returns whether the command only shows what the job would do.
+    pub(crate) fn is_dry_run(&self) -> bool {
+        match self {
+            Self::Copy { trial, .. }
+            | Self::Move { trial, .. }
+            | Self::Delete { trial, .. }
+            | Self::Restore { trial, .. } => trial.dry_run,
+            Self::Tag { .. } | Self::Verify { .. } => false,
+        }
+    }
+}
+
+/// The option of the jobs that delete or replace objects.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct DryRunArgs {
+    /// List what the job would create, replace, delete or fail for, without submitting it
+    #[arg(long)]
+    pub(crate) dry_run: bool,
 }
 
 /// What all jobs have in common.

@@ -2,6 +2,7 @@
 
 use cairn_api::jobs::{Job, Task};
 use cairn_placement::amounts::{duration, rate, size};
+use serde_json::Value;
 
 use crate::admin::printable;
 
@@ -72,7 +73,66 @@ pub(super) fn line(job: &Job) -> String {
     line
 }
 
-pub(super) fn lines(job: &Job) -> Vec<String> {
+/// Returns what a job that can delete or replace objects has done, if the server counts that.
+pub(super) fn changes(job: &Job) -> Option<String> {
+    let (deleted, replaced) = (job.deleted?, job.replaced?);
+    let written = job.objects.saturating_sub(deleted);
+    let mut text = match job.kind.as_str() {
+        "restore" => format!("{written} restored, {replaced} replaced, {deleted} deleted"),
+        "copy" => format!("{written} copied, {replaced} replaced"),
+        "move" => format!("{written} moved, {replaced} replaced"),
+        "delete" => format!("{deleted} deleted"),
+        _ => return None,
+    };
+    let skipped = job.skipped.saturating_sub(job.kept);
+    for (count, what) in [
+        (job.kept, "kept"),
+        (skipped, "skipped"),
+        (job.failures, "failed"),
+    ] {
+        if count > 0 {
+            text.push_str(&format!(", {count} {what}"));
+        }
+    }
+    Some(text)
+}
+
+/// Who reads the description of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reader {
+    Person,
+    Script,
+}
+
+/// Adds a line for each value in a specification that says something. `name` is the path of `value`.
+fn add_settings(lines: &mut Vec<String>, name: &str, value: &Value) {
+    let text = match value {
+        Value::Null => return,
+        Value::Object(fields) => {
+            for (field, value) in fields {
+                add_settings(lines, &format!("{name} {}", field.replace('_', " ")), value);
+            }
+            return;
+        }
+        Value::Array(values) => {
+            return values
+                .iter()
+                .for_each(|value| add_settings(lines, name, value));
+        }
+        Value::String(text) => text.clone(),
+        Value::Bool(is_on) => if *is_on { "yes" } else { "no" }.to_owned(),
+        Value::Number(number) => number.to_string(),
+    };
+    if !text.is_empty() {
+        lines.push(format!(
+            "{}\t{}",
+            printable(name.trim_start()),
+            printable(&text)
+        ));
+    }
+}
+
+pub(super) fn lines(job: &Job, reader: Reader) -> Vec<String> {
     let text = |name: &str, value: &Option<String>| {
         value
             .as_ref()
@@ -96,8 +156,13 @@ pub(super) fn lines(job: &Job) -> Vec<String> {
         };
         format!("healed\t{} versions; {list} lists them", job.healed)
     });
-    let specification =
-        (!job.specification.is_null()).then(|| format!("specification\t{}", job.specification));
+    let mut settings = Vec::new();
+    match reader {
+        Reader::Person => add_settings(&mut settings, "", &job.specification),
+        Reader::Script if job.specification.is_null() => {}
+        Reader::Script => settings.push(format!("specification\t{}", job.specification)),
+    }
+    let changes = changes(job).filter(|_| reader == Reader::Person);
     let lines = [
         Some(format!("name\t{}", job.name)),
         Some(format!("kind\t{}", job.kind)),
@@ -110,13 +175,18 @@ pub(super) fn lines(job: &Job) -> Vec<String> {
         text("ended", &job.ended),
         Some(format!("progress\t{}", progress(job))),
         Some(done),
+        text("changes", &changes),
         healed,
         rate,
         text("problem", &job.problem),
-        specification,
     ];
     let reports = job.reports.iter().map(|report| format!("report\t{report}"));
-    lines.into_iter().flatten().chain(reports).collect()
+    lines
+        .into_iter()
+        .flatten()
+        .chain(settings)
+        .chain(reports)
+        .collect()
 }
 
 #[cfg(test)]
@@ -131,6 +201,23 @@ mod tests {
             "bytes_per_second":35000.0,"reports":[]}"#;
         let job: Job = read(answer).unwrap();
         assert_eq!(progress(&job), "3 MiB to go, 35 kB/s, about 1m30s left");
+    }
+
+    #[test]
+    fn only_a_script_gets_the_specification_as_json() {
+        let job = Job {
+            kind: "restore".to_owned(),
+            specification: serde_json::json!({"objects": {"bucket": "b", "prefix": ""}, "snapshot": "monday"}),
+            objects: 5,
+            deleted: Some(2),
+            replaced: Some(1),
+            ..Job::default()
+        };
+        let shown = lines(&job, Reader::Person).join("\n");
+        let end = "changes\t3 restored, 1 replaced, 2 deleted\nobjects bucket\tb\nsnapshot\tmonday";
+        assert!(shown.ends_with(end), "{shown}");
+        let piped = lines(&job, Reader::Script).join("\n");
+        assert!(piped.contains("failures\nspecification\t{"), "{piped}");
     }
 
     #[test]
@@ -151,6 +238,6 @@ mod tests {
         let job: Job = read(answer).unwrap();
         let line = "copy-1\tcopy\trunning\t50 of 200 objects (25 %)\t1 failures\tSlowDown";
         assert_eq!(super::line(&job), line);
-        assert!(lines(&job).contains(&"rate\t5 objects/s, 1 bytes/s".to_owned()));
+        assert!(lines(&job, Reader::Script).contains(&"rate\t5 objects/s, 1 bytes/s".to_owned()));
     }
 }

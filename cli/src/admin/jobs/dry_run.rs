@@ -1,0 +1,81 @@
+//! `--dry-run` of the commands that submit a job.
+
+use cairn_api::jobs::{DryRun, DryRunPage, NewJob, PlannedChange, PlannedTotals};
+
+use crate::admin::printable;
+use crate::client::Client;
+use crate::{Fatal, console};
+
+/// Prints what a job would do, with one line for each object.
+///
+/// # Errors
+/// The server would refuse the job, or the job would fail for some objects.
+pub(in crate::admin) fn dry_run(client: &Client, job: NewJob) -> Result<(), Fatal> {
+    let mut asked = DryRun {
+        kind: job.kind,
+        specification: job.specification,
+        after: None,
+    };
+    let totals = loop {
+        let page: DryRunPage = client
+            .submit("POST", "/v1/dry-runs", &asked)
+            .map_err(explain)?;
+        console::status("");
+        super::warn(page.warning.as_deref());
+        for change in &page.changes {
+            console::report(change, |change| console::line(line(change)));
+        }
+        asked.after = page.next;
+        if asked.after.is_none() {
+            break page.totals;
+        }
+        console::status(summary(page.totals));
+    };
+    console::notice(format_args!("nothing was changed; {}", summary(totals)));
+    match totals.failed {
+        0 => Ok(()),
+        failed => Err(Fatal::new(
+            "dry run",
+            format_args!("the job would fail for {failed} objects"),
+        )),
+    }
+}
+
+fn explain(error: Fatal) -> Fatal {
+    if error.to_string().starts_with("NotFound:") {
+        Fatal::new(
+            "--dry-run",
+            "the server runs an older release, which has no dry runs of jobs",
+        )
+    } else {
+        error
+    }
+}
+
+fn line(change: &PlannedChange) -> String {
+    let fields = [
+        Some(&change.key),
+        change.version_id.as_ref(),
+        change.to.as_ref(),
+        change.reason.as_ref(),
+    ];
+    let fields: Vec<_> = fields
+        .into_iter()
+        .flatten()
+        .map(|field| printable(field))
+        .collect();
+    format!("{}\t{}", change.action.name(), fields.join("\t"))
+}
+
+fn summary(totals: PlannedTotals) -> String {
+    let PlannedTotals {
+        created,
+        replaced,
+        deleted,
+        kept,
+        failed,
+    } = totals;
+    format!(
+        "{created} to create, {replaced} to replace, {deleted} to delete, {kept} to keep, {failed} would fail"
+    )
+}
