@@ -15,7 +15,9 @@ const (
 	classHeader      = "x-amz-storage-class"
 	metadataPrefix   = "x-amz-meta-"
 	// hashHeader has the MD5 of the content in base64. rclone reads it if the ETag is not an MD5.
-	hashHeader  = metadataPrefix + "md5chksum"
+	hashHeader = metadataPrefix + "md5chksum"
+	// timeHeader has the time of the file, in seconds since 1970. rclone has the same name and format.
+	timeHeader  = metadataPrefix + "mtime"
 	metadataMax = 2048
 )
 
@@ -86,7 +88,7 @@ func (a attributes) areThoseOf(old values) bool {
 	}
 	for name := range old {
 		_, isWanted := a.headers[name]
-		if a.metadata != nil && strings.HasPrefix(name, metadataPrefix) && !isWanted && name != hashHeader {
+		if a.metadata != nil && strings.HasPrefix(name, metadataPrefix) && !isWanted && name != hashHeader && name != timeHeader {
 			return false
 		}
 	}
@@ -118,7 +120,8 @@ func (a attributes) forSameContent(old values) values {
 		}
 	}
 	headers["x-amz-metadata-directive"] = "REPLACE"
-	dropHashBeyondLimit(headers)
+	dropBeyondLimit(headers, hashHeader)
+	addTime(headers, old[timeHeader])
 	return headers
 }
 
@@ -142,26 +145,34 @@ func addHash(headers values, content io.ReaderAt, size int64) error {
 		return err
 	}
 	headers[hashHeader] = base64.StdEncoding.EncodeToString(sum.Sum(nil))
-	dropHashBeyondLimit(headers)
+	dropBeyondLimit(headers, hashHeader)
 	return nil
 }
 
-func dropHashBeyondLimit(headers values) {
+// addTime adds the time of a file, unless the metadata has one or would get too long.
+func addTime(headers values, time string) {
+	if _, exists := headers[timeHeader]; !exists && time != "" {
+		headers[timeHeader] = time
+		dropBeyondLimit(headers, timeHeader)
+	}
+}
+
+func dropBeyondLimit(headers values, optional string) {
 	length := 0
 	for name, value := range metadataIn(headers) {
 		length += len(name) + len(value)
 	}
 	if length > metadataMax {
-		delete(headers, hashHeader)
+		delete(headers, optional)
 	}
 }
 
-// lost returns what a new content does not inherit, although no option asks for that.
-func (a attributes) lost(old values) (names []string) {
+// lost returns what a content with these headers does not inherit, although no option asks for that.
+func (a attributes) lost(old, headers values) (names []string) {
 	given := a.forNewContent(old)
 	for name := range a.forSameContent(old) {
-		isPlain := name == metadataPrefix+"mtime" || name == hashHeader || strings.HasSuffix(old[name], "/octet-stream")
-		if old[name] != "" && given[name] == "" && !isPlain {
+		isPlain := name == timeHeader || name == hashHeader || strings.HasSuffix(old[name], "/octet-stream")
+		if old[name] != "" && given[name] == "" && headers[name] != old[name] && !isPlain {
 			names = append(names, name)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // Operation is a Put, Complete, Copy, Rename, Delete or Check. Their IfMatch and IfNoneMatch are conditions on the
-// object at Key: an ETag, "*", or empty for no condition.
+// object at Key: an ETag, "*", or empty for no condition. Key and Source can also be addresses in the commit's bucket.
 type Operation interface {
 	document() members
 }
@@ -109,6 +109,27 @@ func (o Check) document() members {
 	return operationDocument("check", o.Key, o.IfMatch, o.IfNoneMatch, members{})
 }
 
+// resolveAddresses replaces the addresses in an operation by their keys.
+func resolveAddresses(bucket string, operation members) error {
+	for kind, value := range operation {
+		action, _ := value.(members)
+		for member, value := range action {
+			name, _ := value.(exactKey)
+			scheme, path, isAddress := strings.Cut(string(name), "://")
+			// The key of an upload is exact, even if it looks like an address.
+			if !isAddress || !strings.EqualFold(scheme, "s3") || kind == "complete" {
+				continue
+			}
+			named, key, _ := strings.Cut(path, "/")
+			if named != bucket {
+				return failure("InvalidArgument", "%q is not in the bucket %s of the commit", name, bucket)
+			}
+			action[member] = exactKey(key)
+		}
+	}
+	return nil
+}
+
 // CommitOptions are the options of Commit.
 type CommitOptions struct {
 	// Token makes several calls take effect once. By default each call has its own.
@@ -176,6 +197,9 @@ func (c *Client) Commit(ctx context.Context, bucket string, operations []Operati
 	documents := make([]members, len(operations))
 	for index, operation := range operations {
 		documents[index] = operation.document()
+		if err := resolveAddresses(bucket, documents[index]); err != nil {
+			return result, err
+		}
 	}
 	wanted := call{method: "POST", path: "/v1/buckets/" + bucket + "/commit"}
 	got, err := c.exchange(ctx, wanted, members{"token": token, "operations": documents}, &result)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -44,12 +45,20 @@ type refusal struct {
 	}
 }
 
+// beyondXML matches the characters that XML 1.0 lacks. An answer can repeat a key that has them, but keys that matter
+// come URL-encoded.
+var beyondXML = regexp.MustCompile(`&#x(?:[0-8BCEF]|1[0-9A-F]|FFF[EF]);`)
+
+func (a answer) readXML(into any) error {
+	return xml.Unmarshal(beyondXML.ReplaceAllLiteral(a.body, []byte("&#xFFFD;")), into)
+}
+
 func (a answer) refusal() refusal {
 	var document struct{ Error refusal }
 	if json.Unmarshal(a.body, &document) != nil {
-		_ = xml.Unmarshal(a.body, &document.Error)
+		_ = a.readXML(&document.Error)
 		// STS wraps its errors.
-		_ = xml.Unmarshal(a.body, &document)
+		_ = a.readXML(&document)
 	}
 	return document.Error
 }
@@ -186,7 +195,7 @@ func (c *Client) document(ctx context.Context, wanted call, name string, into an
 	case err != nil:
 		return err
 	case bytes.HasSuffix(bytes.TrimSpace(got.body), []byte("</"+name+">")):
-		return xml.Unmarshal(got.body, into)
+		return got.readXML(into)
 	case got.refusal().Code != "":
 		return got.failure()
 	}

@@ -83,6 +83,7 @@ func uploadFile(ctx context.Context, next pair, wanted attributes, count *counte
 		hasHashes = hasHashes && stored["etag"] == `"`+u.old.Etag+`"`
 	}
 	u.headers = wanted.forNewContent(stored)
+	u.describeFile()
 	var isStored bool
 	if hasHashes {
 		isStored = fitsHashes
@@ -93,10 +94,20 @@ func uploadFile(ctx context.Context, next pair, wanted attributes, count *counte
 		return u.keep(ctx, stored)
 	}
 	err = u.write(ctx)
-	if lost := strings.Join(wanted.lost(stored), ", "); err == nil && lost != "" {
+	if lost := strings.Join(wanted.lost(stored, u.headers), ", "); err == nil && lost != "" {
 		count.notice(u.address()+": the new content does not inherit "+lost, u.address())
 	}
 	return err
+}
+
+// describeFile gives a new content the type that the name of its file or its key suggests, and the time of the file.
+func (u upload) describeFile() {
+	if guessed := guessType(u.opened.Name(), u.key); guessed != "" && u.headers["content-type"] == "" {
+		u.headers["content-type"] = guessed
+	}
+	if modified := u.opened.ModTime(); modified.Unix() >= 0 {
+		addTime(u.headers, fmt.Sprintf("%d.%09d", modified.Unix(), modified.Nanosecond()))
+	}
 }
 
 // heal sends the bytes of the unreadable chunks. If the file is the original, all objects with them are healed.

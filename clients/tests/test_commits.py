@@ -54,6 +54,17 @@ def test_only_calls_with_the_same_token_count_as_one(library, bucket, etag):
     library.refuses("IdempotencyParameterMismatch", "rename", url=f"s3://{bucket}/a", to=f"s3://{bucket}/b", token="t")
 
 
+@pytest.mark.basic
+def test_an_operation_takes_a_url_and_stage_takes_any_key(library, s3, bucket, etag, stored, tmp_path):
+    library("put", bucket=bucket, key=f"s3://{bucket}/a/b")
+    library("put", bucket=bucket, key=f"s3://{bucket}/s3://c")
+    library.refuses("is not in the bucket", "put", bucket=bucket, key="s3://other/a")
+    assert stored("a/b") == stored("s3://c") == b""
+    (path := tmp_path / "file").write_bytes(b"staged")
+    library("commit", bucket=bucket, path=path, etag=etag, key="bell\a")
+    assert stored("bell\a") == b"staged"
+
+
 def test_a_rename_obeys_its_conditions_and_survives_a_lost_answer(library, proxy, s3, bucket, etag, stored):
     key = "ä +%41?#&"
     own = s3.put_object(Bucket=bucket, Key=key, Body=b"new")["ETag"]

@@ -1,10 +1,11 @@
 """No library loses or ignores anything silently."""
 
 import os
+import re
 import time
 import zlib
 
-from programs import MIB, cairn, md5, noise
+from programs import CLIENTS, MIB, cairn, md5, noise
 
 DESCRIBED = {"ContentType": "a/b", "CacheControl": "no-cache", "ContentEncoding": "gzip", "Metadata": {"a": "b"}}
 
@@ -81,7 +82,31 @@ def test_an_option_changes_only_what_it_names_and_only_once(library, proxy, s3, 
     (tmp_path / "new").write_bytes(content)
     library("upload", path=tmp_path, url=f"s3://{bucket}/", metadata={"c": "d"})
     new = s3.head_object(Bucket=bucket, Key="new")["Metadata"]
-    assert s3.head_object(**name)["Metadata"] == {"c": "d"} and new == {"c": "d", "md5chksum": md5(content)}
+    assert new.pop("mtime") and new == {"c": "d", "md5chksum": md5(content)}
+    assert s3.head_object(**name)["Metadata"] == {"c": "d"}
+
+
+def test_an_upload_has_the_type_and_the_time_that_cp_gives_it(library, proxy, s3, bucket, tmp_path):
+    def described(key: str) -> tuple[str, dict[str, str]]:
+        head = s3.head_object(Bucket=bucket, Key=key)
+        return head["ContentType"], head["Metadata"]
+
+    table = (CLIENTS / "python/src/cairnstore/_content_types.py").read_text()
+    names = ["txt", "a.unknown", "b.PNG", *(f"c.{extension}" for extension in re.findall(r"(\w+)=\w+/", table))]
+    for name in names:
+        (tmp_path / name).write_bytes(noise(bucket, MIB) if name == "b.PNG" else b"")
+        os.utime(tmp_path / name, ns=(0, 1_700_000_000_000_000_007))
+    cairn("cp", "-r", "--metadata", "a=b", tmp_path, f"s3://{bucket}/cp/")
+    order = {"path": tmp_path, "url": f"s3://{bucket}/library/", "metadata": {"a": "b"}}
+    library("upload", **order)
+    assert [described(f"library/{name}") for name in names] == [described(f"cp/{name}") for name in names]
+    content_type, metadata = described("library/b.PNG")
+    assert (content_type, metadata["mtime"]) == ("image/png", "1700000000.000000007")
+    proxy.requests.clear()
+    library("upload", **order)
+    assert writes(proxy) == []
+    (tmp_path / "b.PNG").write_bytes(b"short")
+    assert "inherit" not in warnings(library, "upload", **order)
 
 
 def test_what_cannot_be_transferred_is_named_and_the_rest_goes_on(library, s3, bucket, tmp_path):
@@ -134,4 +159,5 @@ def test_a_given_hash_does_not_describe_another_content(library, proxy, s3, buck
         for _ in range(2):
             proxy.requests.clear()
             library("upload", **order)
-        assert s3.head_object(Bucket=bucket, Key="a")["Metadata"] == expected and writes(proxy) == []
+        metadata = s3.head_object(Bucket=bucket, Key="a")["Metadata"]
+        assert metadata.pop("mtime") and metadata == expected and writes(proxy) == []

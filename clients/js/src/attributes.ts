@@ -9,6 +9,8 @@ export const STORAGE_CLASS = "x-amz-storage-class";
 const METADATA = "x-amz-meta-";
 /** The MD5 of the content in base64. rclone reads it if the ETag is not an MD5. */
 const HASH = `${METADATA}md5chksum`;
+/** The time of the file, in seconds since 1970. rclone has the same name and format. */
+const TIME = `${METADATA}mtime`;
 const METADATA_MAX = 2048;
 const KEPT =
   /^(cache-control|content-(disposition|encoding|language|type)|expires|x-amz-(storage-class|website-.*|object-lock-legal-hold))$/;
@@ -34,9 +36,14 @@ export function metadataIn(headers: Fields): Fields {
   return Object.fromEntries(entries.map(([name, value]) => [name.slice(METADATA.length), value]));
 }
 
-function withinLimit(headers: Fields): Fields {
+function withinLimit(headers: Fields, optional = HASH): Fields {
   const fits = Object.entries(metadataIn(headers)).flat().join("").length <= METADATA_MAX;
-  return selected(headers, (name) => fits || name !== HASH);
+  return selected(headers, (name) => fits || name !== optional);
+}
+
+/** Adds the time of a file, unless the metadata has one or would get too long. */
+export function withTime(headers: Fields, time: string | undefined): Fields {
+  return time === undefined || TIME in headers ? headers : withinLimit({ ...headers, [TIME]: time }, TIME);
 }
 
 /** Adds the hash of a content if it fits. Metadata is not encrypted, so an encrypted object gets none. */
@@ -89,7 +96,7 @@ export class Attributes {
     const has = ([name, value]: [string, string]) =>
       known[name] === value || (name === KMS_KEY && known[name]?.endsWith(`:key/${value}`));
     const isSurplus = (name: string) =>
-      this.metadata && name.startsWith(METADATA) && name !== HASH && !(name in this.headers);
+      this.metadata && name.startsWith(METADATA) && ![HASH, TIME].includes(name) && !(name in this.headers);
     return Object.entries(this.headers).every(has) && !Object.keys(old).some(isSurplus);
   }
 
@@ -99,19 +106,23 @@ export class Attributes {
     return { ...selected(old, (name) => keeps && name.startsWith(ENCRYPTION)), ...this.headers };
   }
 
-  /** Returns what a new content does not inherit, although no option asks for that. */
-  lost(old: Fields): string[] {
+  /** Returns what a content with these headers does not inherit, although no option asks for that. */
+  lost(old: Fields, headers: Fields): string[] {
     const given = this.forNewContent(old);
-    const isPlain = (name: string) => [`${METADATA}mtime`, HASH].includes(name) || old[name]?.endsWith("/octet-stream");
+    const isPlain = (name: string) => [HASH, TIME].includes(name) || old[name]?.endsWith("/octet-stream");
     const names = Object.keys(this.forSameContent(old)).filter(
-      (name) => name in old && !(name in given) && !isPlain(name),
+      (name) => name in old && !(name in given) && headers[name] !== old[name] && !isPlain(name),
     );
     return names.sort().concat(old["x-amz-tagging-count"] ? ["tags"] : []);
   }
 
   /** Returns the headers of a copy, which changes only what is asked for. */
   forSameContent(old: Fields): Fields {
-    const kept = selected(old, (name) => KEPT.test(name) || name === HASH || (!this.metadata && name.startsWith(METADATA)));
-    return withinLimit({ ...kept, ...this.forNewContent(old), "x-amz-metadata-directive": "REPLACE" });
+    const kept = selected(
+      old,
+      (name) => KEPT.test(name) || name === HASH || (!this.metadata && name.startsWith(METADATA)),
+    );
+    const headers = withinLimit({ ...kept, ...this.forNewContent(old), "x-amz-metadata-directive": "REPLACE" });
+    return withTime(headers, old[TIME]);
   }
 }

@@ -76,8 +76,17 @@ function checkBucket(bucket: string): void {
   if (!bucket || bucket.includes("/")) throw new CairnError("InvalidArgument", `${bucket} is not the name of a bucket`);
 }
 
+/** Returns the key that an operation names, as it is or as a URL. */
+function keyIn(bucket: string, name: string): string {
+  const [, named, key = name] = /^s3:\/\/([^/]*)\/?(.*)$/is.exec(name) ?? [];
+  if (named !== undefined && named !== bucket) {
+    throw new CairnError("InvalidArgument", `${name} is not in the bucket ${bucket} of the commit`);
+  }
+  return key;
+}
+
 /** Returns what an operation has besides its key and its conditions. */
-function members(one: Operation): object {
+function members(bucket: string, one: Operation): object {
   switch (one.type) {
     case "put": {
       allowOnly(one, [...MEMBERS, "content", "contentType", "metadata", "tags"]);
@@ -92,7 +101,7 @@ function members(one: Operation): object {
     case "copy":
     case "rename":
       allowOnly(one, [...MEMBERS, "source", "sourceIfMatch"]);
-      return { from: one.source, from_if_match: one.sourceIfMatch };
+      return { from: keyIn(bucket, one.source), from_if_match: one.sourceIfMatch };
     default:
       allowOnly(one, MEMBERS);
       return {};
@@ -109,7 +118,8 @@ export async function commit(
   checkBucket(bucket);
   if (store.asOf) throw new CairnError("InvalidRequest", "a client for a point in time can only read");
   const operations = Array.from(all, (one) => ({
-    [one.type]: { key: one.key, ...members(one) },
+    // The key of an upload is exact, even if it looks like a URL.
+    [one.type]: { key: one.type === "complete" ? one.key : keyIn(bucket, one.key), ...members(bucket, one) },
     if_match: one.ifMatch,
     if_none_match: one.ifNoneMatch,
   }));

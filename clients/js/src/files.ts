@@ -59,6 +59,7 @@ export async function withFile<R>(path: string, step: (source: Source) => Promis
     const etag = (partLength?: number) => etagOf(file, size, partLength);
     return await step({
       size,
+      file: { name: basename(path), modified: (await file.stat({ bigint: true })).mtimeNs },
       read: (offset, length) => readAt(file, offset, length),
       hash: (...asked) => hashAt(file, ...asked),
       checkUnchanged,

@@ -3,6 +3,8 @@ import type { Bytes } from "./bytes.js";
 /** Bytes that can be read at any offset. A `Blob` or a `File` can be used in its place. */
 export interface Source {
   readonly size: number;
+  /** The name of a file, and its modification time in nanoseconds since 1970. */
+  readonly file?: { name: string; modified: bigint };
   /** Returns fewer bytes only at the end. */
   read(offset: number, length: number): Promise<Bytes>;
   /** Throws if the content has changed since it was opened. */

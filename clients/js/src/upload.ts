@@ -6,9 +6,11 @@ import {
   STORAGE_CLASS,
   withHash,
   withHashHeader,
+  withTime,
 } from "./attributes.js";
 import { type Bytes, sha256, utf8 } from "./bytes.js";
 import { fits, hasAllChunks, isEqual, likelyPartLengths, PART_MIN } from "./comparison.js";
+import { guessType } from "./content-types.js";
 import { CHUNK_MIN, chunks } from "./cutting.js";
 import { CairnError } from "./error.js";
 import { withUpload } from "./multipart.js";
@@ -67,6 +69,7 @@ export class Upload {
       hasHashes &&= old.etag === `"${listing.etag}"`;
     }
     this.#headers = this.attributes.forNewContent(old);
+    this.#describeFile();
     // Every answer has this header, so CORS hides those of the object if it is missing.
     isHidden ||= listing.isOfOtherOrigin === true && "last-modified" in old && !old["x-amz-request-id"];
     const isStored = hasHashes ? fitsHashes : await this.#isStored(old);
@@ -76,9 +79,20 @@ export class Upload {
       );
     }
     await (isStored ? this.#keep(old) : this.#write(listing));
-    const lost = !isStored && this.attributes.lost(old).join(", ");
+    const lost = !isStored && this.attributes.lost(old, this.#headers).join(", ");
     if (lost) this.counter.notice(`${this.target.url}: the new content does not inherit ${lost}`);
     this.counter.add({ files: 1 });
+  }
+
+  /** Gives a new content the type that the name of its file or its key suggests, and the time of the file. */
+  #describeFile(): void {
+    const { file } = this.source;
+    if (!file) return;
+    const guessed = guessType(file.name) ?? guessType(this.target.key);
+    if (guessed) this.#headers["content-type"] ??= guessed;
+    if (file.modified < 0n) return;
+    const digits = file.modified.toString().padStart(10, "0");
+    this.#headers = withTime(this.#headers, `${digits.slice(0, -9)}.${digits.slice(-9)}`);
   }
 
   /** Sends the bytes of the unreadable chunks. If the file is the original, all objects with them are healed. */

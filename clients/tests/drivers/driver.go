@@ -70,7 +70,10 @@ func find(ctx context.Context, client *cairnstore.Client, url string) any {
 func commit(ctx context.Context, client *cairnstore.Client, o order) (results []any) {
 	file := must(os.Open(o.Path))
 	options := cairnstore.UploadOptions{ContentType: "a/large"}
-	staged := must(client.Stage(ctx, file, must(file.Stat()).Size(), "s3://"+o.Bucket+"/large", options))
+	if o.Key == "" {
+		o.Key = "large"
+	}
+	staged := must(client.Stage(ctx, file, must(file.Stat()).Size(), "s3://"+o.Bucket+"/"+o.Key, options))
 	staged.IfNoneMatch = "*"
 	committed, err := client.Commit(ctx, o.Bucket, []cairnstore.Operation{
 		cairnstore.Check{Key: "schema", IfMatch: o.Etag},

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { Client, verify, withFile } from "cairnstore/node";
 
-async function commit(client, bucket, path, etag) {
-  const staged = await client.stagePath(path, `s3://${bucket}/large`, { contentType: "a/large", ifNoneMatch: "*" });
+async function commit(client, bucket, path, etag, key = "large") {
+  const staged = await client.stagePath(path, `s3://${bucket}/${key}`, { contentType: "a/large", ifNoneMatch: "*" });
   try {
     const { results } = await client.commit(bucket, [
       { type: "check", key: "schema", ifMatch: etag },
@@ -30,7 +30,7 @@ async function call({ do: what, path, url, bucket, ...order }) {
   const client = order.as_of ? now.asOf(order.as_of) : now;
   if (what === "receipt") return client.receipt(url);
   if (what === "salt") return client.salt(url);
-  if (what === "commit") return commit(client, bucket, path, order.etag);
+  if (what === "commit") return commit(client, bucket, path, order.etag, order.key);
   if (what === "put") {
     const { results } = await client.commit(bucket, [{ type: "put", key: order.key, content: "" }], { token: order.token });
     return results[0].version_id;

@@ -9,7 +9,8 @@ import cairnstore
 
 def commit(client, order):
     bucket = order["bucket"]
-    staged = client.stage(order["path"], f"s3://{bucket}/large", content_type="a/large", if_none_match="*")
+    url = f"s3://{bucket}/{order.get('key', 'large')}"
+    staged = client.stage(order["path"], url, content_type="a/large", if_none_match="*")
     operations = [
         cairnstore.Check("schema", if_match=order["etag"]),
         staged,

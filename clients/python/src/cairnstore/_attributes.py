@@ -13,6 +13,8 @@ _METADATA = "x-amz-meta-"
 # The MD5 of the content in base64. rclone reads it if the ETag is not an MD5.
 _HASH = f"{_METADATA}md5chksum"
 _METADATA_MAX = 2048
+# The time of the file, in seconds since 1970. rclone has the same name and format.
+_TIME = f"{_METADATA}mtime"
 _KEPT = {"cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"}
 _KEPT |= {STORAGE_CLASS, "x-amz-website-redirect-location"}
 
@@ -33,6 +35,15 @@ def _within_limit(headers: dict[str, str]) -> dict[str, str]:
 
 def _without_hash(headers: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in headers.items() if name != _HASH}
+
+
+def with_time(headers: Mapping[str, str], time: str | None) -> dict[str, str]:
+    """Add the time of a file, unless the metadata has one or would get too long."""
+    if time is None or _TIME in headers:
+        return dict(headers)
+    timed = {**headers, _TIME: time}
+    length = sum(len(name) + len(value) for name, value in metadata_in(timed).items())
+    return timed if length <= _METADATA_MAX else dict(headers)
 
 
 @dataclass(frozen=True)
@@ -65,7 +76,10 @@ class Attributes:
         # The store names a key by its ARN.
         if known.get(KMS_KEY, "").endswith(f":key/{self.headers.get(KMS_KEY)}"):
             known[KMS_KEY] = self.headers[KMS_KEY]
-        return self.headers.items() <= known.items() and self.metadata in (None, metadata_in(_without_hash(old)))
+        stored = metadata_in(_without_hash(old))
+        if "mtime" not in (self.metadata or {}):
+            stored.pop("mtime", None)
+        return self.headers.items() <= known.items() and self.metadata in (None, stored)
 
     def for_new_content(self, old: Mapping[str, str]) -> dict[str, str]:
         """Return the headers of an upload, which keeps the encryption unless another one is asked for."""
@@ -73,9 +87,10 @@ class Attributes:
         encryption = {name: value for name, value in old.items() if keeps and name.startswith(ENCRYPTION)}
         return encryption | self.headers | {_METADATA + name: value for name, value in (self.metadata or {}).items()}
 
-    def lost(self, old: Mapping[str, str]) -> list[str]:
-        """Return what a new content does not inherit, although no option asks for that."""
-        names = self.for_same_content(old).keys() - self.for_same_content({}).keys() - {f"{_METADATA}mtime", _HASH}
+    def lost(self, old: Mapping[str, str], new: Mapping[str, str]) -> list[str]:
+        """Return what a content with the headers `new` does not inherit, although no option asks for that."""
+        names = self.for_same_content(old).keys() - self.for_same_content({}).keys() - {_TIME, _HASH}
+        names = {name for name in names if new.get(name) != old.get(name)}
         if old.get("content-type", "").endswith("/octet-stream"):
             names.discard("content-type")
         return sorted(names - self.for_new_content(old).keys()) + ["tags"] * ("x-amz-tagging-count" in old)
@@ -87,4 +102,5 @@ class Attributes:
             for name, value in old.items()
             if name in _KEPT or name == _HASH or (self.metadata is None and name.startswith(_METADATA))
         }
-        return _within_limit(kept | self.for_new_content(old) | {"x-amz-metadata-directive": "REPLACE"})
+        headers = _within_limit(kept | self.for_new_content(old) | {"x-amz-metadata-directive": "REPLACE"})
+        return with_time(headers, old.get(_TIME))

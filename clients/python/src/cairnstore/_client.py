@@ -79,7 +79,9 @@ class Client:
 
         def step(file: Path, key: str) -> None:
             with _files.open_regular(file) as content:
-                Upload(content, replace(target, key=key), attributes, counter).run()
+                upload = Upload(content, replace(target, key=key), attributes, counter)
+                upload.describe_file(file.name)
+                upload.run()
 
         if not source.is_dir():
             step(source, target.key + source.name if target.key == target.folder else target.key)
@@ -150,7 +152,7 @@ class Client:
         return Object.at(self._store, new_url).rename_from(Object.at(self._store, url), conditions, token)
 
     def commit(self, bucket: str, operations: Iterable[Operation], *, token: str | None = None) -> CommitResult:
-        """Carry out all operations or none.
+        """Carry out all operations or none. They name objects by their keys, or by URLs in this bucket.
 
         A call takes effect once, however often its request is repeated. So do several calls with the same `token`.
         """

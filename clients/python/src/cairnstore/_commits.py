@@ -3,10 +3,12 @@
 import base64
 import io
 import os
+import re
 import secrets
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, fields
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 
 from ._attributes import with_hash
@@ -107,23 +109,33 @@ class CommitResult:
     results: list[OperationResult]
 
 
-def _action(one: Operation) -> Json:
+def _key_in(bucket: str, name: str) -> str:
+    """Return the key that an operation names, as it is or as a URL."""
+    if not (url := re.fullmatch(r"(?:s3|cairn)://([^/]*)/?(.*)", name, re.IGNORECASE | re.DOTALL)):
+        return name
+    if url[1] != bucket:
+        raise CairnError("InvalidArgument", f"{name!r} is not in the bucket {bucket} of the commit")
+    return url[2]
+
+
+def _action(bucket: str, one: Operation) -> Json:
+    key = partial(_key_in, bucket)
     match one:
         case Put():
             content = {"base64": base64.b64encode(one.content).decode(), "content_type": one.content_type}
             pairs = {"metadata": dict(one.metadata or {}), "tags": dict(one.tags or {})}
-            return {"put": {"key": one.key, **content, **pairs}}
+            return {"put": {"key": key(one.key), **content, **pairs}}
         case Complete():
+            # The key is that of the upload, even if it looks like a URL.
             parts = [{"number": part.number, "etag": part.etag} for part in one.parts]
             return {"complete": {"key": one.key, "upload_id": one.upload_id, "parts": parts}}
-        case Copy():
-            return {"copy": {"key": one.key, "from": one.source, "from_if_match": one.source_if_match}}
-        case Rename():
-            return {"rename": {"key": one.key, "from": one.source, "from_if_match": one.source_if_match}}
+        case Copy() | Rename():
+            names = {"key": key(one.key), "from": key(one.source), "from_if_match": one.source_if_match}
+            return {"copy" if isinstance(one, Copy) else "rename": names}
         case Delete():
-            return {"delete": {"key": one.key}}
+            return {"delete": {"key": key(one.key)}}
         case Check():
-            return {"check": {"key": one.key}}
+            return {"check": {"key": key(one.key)}}
     raise TypeError(f"{type(one).__name__} is not Put, Complete, Copy, Rename, Delete or Check")
 
 
@@ -136,7 +148,9 @@ def commit(store: Store, bucket: str, operations: Iterable[Operation], token: st
     _check_bucket(bucket)
     if store.as_of:
         raise CairnError("InvalidRequest", "a client for a point in time can only read")
-    listed = [_action(one) | {"if_match": one.if_match, "if_none_match": one.if_none_match} for one in operations]
+    listed = [
+        _action(bucket, one) | {"if_match": one.if_match, "if_none_match": one.if_none_match} for one in operations
+    ]
     document = {"token": secrets.token_hex(16) if token is None else token, "operations": listed}
     answer = store.submit(f"/v1/buckets/{bucket}/commit", document).success().json()
     if "results" not in answer:

@@ -21,6 +21,8 @@ from ._settings import Settings
 from ._workers import WORKERS
 
 _ANSWER_MAX = 64 << 20
+# An answer can repeat a key with characters that XML 1.0 lacks. Keys that matter come URL-encoded.
+_BEYOND_XML = re.compile(rb"&#x(?:[0-8BCEF]|1[0-9A-F]|FFF[EF]);")
 _NOT_UTF8 = "a name that is not UTF-8 cannot be a key"
 
 Json = dict[str, Any]
@@ -43,7 +45,7 @@ class Answer:
 
     def xml(self) -> ElementTree.Element:
         try:
-            return ElementTree.fromstring(self.body.strip())
+            return ElementTree.fromstring(_BEYOND_XML.sub(b"&#xFFFD;", self.body.strip()))
         except ElementTree.ParseError:
             return ElementTree.Element("Nothing")
 

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import IO
 
-from . import cutting
-from ._attributes import ENCRYPTION, Attributes, metadata_in, with_hash
+from . import _content_types, cutting
+from ._attributes import ENCRYPTION, Attributes, metadata_in, with_hash, with_time
 from ._comparison import PART_MIN, fits, is_equal, likely_part_lengths, md5_of
 from ._errors import CairnError
 from ._files import Shared, check_unchanged, sha256, status_before_upload
@@ -55,13 +55,21 @@ class Upload:
             self._has_hashes = self._has_hashes and self._old.get("etag") == f'"{self._listing.etag}"'
         self._headers = attributes.for_new_content(self._old)
 
+    def describe_file(self, name: str) -> None:
+        """Give a new content the type that the name of its file or its key suggests, and the time of the file."""
+        if guessed := _content_types.guess(name) or _content_types.guess(self._target.key):
+            self._headers.setdefault("content-type", guessed)
+        seconds, nanoseconds = divmod(self._opened.st_mtime_ns, 10**9)
+        if seconds >= 0:
+            self._headers = with_time(self._headers, f"{seconds}.{nanoseconds:09}")
+
     def run(self) -> None:
         try:
             if not self._conditions and self._is_stored():
                 self._keep()
             else:
                 self._write()
-                if lost := ", ".join(self._attributes.lost(self._old)):
+                if lost := ", ".join(self._attributes.lost(self._old, self._headers)):
                     self._counter.notice(f"{self._target.url}: the new content does not inherit {lost}")
         except CairnError as error:
             if self._conditions and error.status == 412:
