@@ -1,4 +1,6 @@
 mod permissions;
+mod restores;
+mod safety;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
