@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_compat_suite::{Call, xml};
 use cairn_tests::s3;
 use cairn_tests::server::{Server, Site};
+use serde_json::{Value, json};
 
 use crate::growth::archive_if_asked;
 use crate::versions::send;
@@ -40,6 +41,15 @@ fn must_be_there(server: &Server<'_>) {
         snapshots.contains(r#""keep":7"#) && snapshots.contains("auto-"),
         "{snapshots}"
     );
+    // The schedule still deletes the snapshots that it made before schedules had names.
+    let listing: Value = serde_json::from_str(&snapshots).expect("it is JSON");
+    for (pointer, expected) in [
+        ("/snapshots/0/schedule", Value::Null),
+        ("/snapshots/1/schedule", json!("default")),
+        ("/schedules/0/every_seconds", json!(86_400)),
+    ] {
+        assert_eq!(listing.pointer(pointer), Some(&expected), "{snapshots}");
+    }
     let versions = Call::new("GET", "photos")
         .query("versions", "")
         .query("prefix", "draft");

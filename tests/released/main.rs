@@ -33,6 +33,7 @@ mod release;
 mod replication;
 mod row_versions;
 mod safe_merges;
+mod safe_restores;
 mod salvage;
 mod sites;
 mod stored;
