@@ -36,8 +36,13 @@ fn await_recoding(client: &Client) {
 
 /// Changes the coding, and stops the server when the old pool is dropped, which follows the deletion of its shards.
 fn recode(site: &Site, server: Server<'_>, coding: &str) {
-    admin(&server.client, &["coding", "set", coding]);
-    await_recoding(&server.client);
+    let plan = admin(
+        &server.client,
+        &["coding", "set", coding, "--wait", "--json"],
+    );
+    assert_eq!(json(&plan).pointer("/coding/coding"), Some(&coding.into()));
+    let repair = json(&admin(&server.client, &["repair", "--json"]));
+    assert_eq!(repair.pointer("/old_codings/0"), None);
     // The deletion would wait a minute for the open session.
     server.stop();
     let server = site.launch();

@@ -1,6 +1,6 @@
 //! Sites without an address, and sites that are reached on their S3 port.
 
-use cairn_api::sites::State;
+use cairn_api::sites::{Report, State};
 use cairn_compat_suite::Call;
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
@@ -55,7 +55,16 @@ fn two_sites_without_an_address_confirm_each_other_through_the_udp_port_of_a_thi
     let [home, shop] = sites.each_ref().map(Site::start);
     create_bucket(&hub);
     must_run(&mut home.site(&["join", &token(&hub, &place), "--name", "home"]));
-    must_run(&mut shop.site(&["join", &token(&hub, &place), "--name", "shop"]));
+    let words = [
+        "join",
+        &token(&hub, &place),
+        "--name",
+        "shop",
+        "--wait",
+        "--json",
+    ];
+    let joined: Report = serde_json::from_str(&must_run(&mut shop.site(&words))).unwrap();
+    assert_eq!(joined.state, State::Ready);
     exchange(&[&hub, &home, &shop], "key");
     wait_until("the relay is listed", || {
         must_run(&mut home.site(&["list"])).contains("connected; through east")
