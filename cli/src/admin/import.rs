@@ -5,7 +5,7 @@ use cairn_api::jobs::{Job, NewJob};
 use cairn_node::text;
 use serde_json::{Value, json};
 
-use super::{Client, import_all, jobs};
+use super::{Client, import_all, jobs, printable};
 use crate::args::{ImportArgs, MissingKeys, Waiting};
 use crate::{Fatal, console};
 
@@ -36,6 +36,9 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         args,
         source,
     };
+    if args.dry_run {
+        return importer.dry_run();
+    }
     if args.scope.all || args.scope.compare {
         return import_all::run(&importer);
     }
@@ -106,14 +109,37 @@ impl Importer<'_> {
         })
     }
 
-    fn submit(&self, kind: &str, bucket: &str, missing_keys: &str) -> Result<Job, Fatal> {
-        let job = NewJob {
+    fn job(&self, kind: &str, bucket: &str, missing_keys: &str) -> NewJob {
+        NewJob {
             kind: kind.to_owned(),
             specification: self.specification(bucket, missing_keys),
             share: self.args.share,
             ..NewJob::default()
-        };
-        self.client.submit("POST", "/v1/jobs", &job)
+        }
+    }
+
+    fn submit(&self, kind: &str, bucket: &str, missing_keys: &str) -> Result<Job, Fatal> {
+        self.client
+            .submit("POST", "/v1/jobs", &self.job(kind, bucket, missing_keys))
+    }
+
+    /// Prints the name of each bucket, and then what its import would do.
+    fn dry_run(&self) -> Result<(), Fatal> {
+        let mut outcome = Ok(());
+        for bucket in self.buckets()? {
+            let to = self.destination(&bucket);
+            console::report(&json!({ "bucket": to }), |_| {
+                console::line(format_args!("bucket\t{}", printable(to)))
+            });
+            let job = self.job("import", &bucket, MissingKeys::Skip.name());
+            if let Err(error) = jobs::dry_run(self.client, job) {
+                // Only the last error ends the command.
+                if let Err(earlier) = std::mem::replace(&mut outcome, Err(Fatal::new(to, error))) {
+                    console::error(&earlier);
+                }
+            }
+        }
+        outcome
     }
 
     /// Submits a comparison.

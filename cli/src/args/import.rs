@@ -46,6 +46,9 @@ pub(crate) struct ImportArgs {
     /// Throttle the import to run for this percentage of the time, leaving capacity for client requests
     #[arg(long, value_name = "PERCENT", value_parser = parse::share)]
     pub(crate) share: Option<u32>,
+    /// List the objects that the import would create, replace or delete here, without changing anything
+    #[arg(long, conflicts_with_all = ["compare", "no_wait"])]
+    pub(crate) dry_run: bool,
     #[command(flatten)]
     pub(crate) waiting: WaitArgs,
 }

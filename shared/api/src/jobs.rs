@@ -209,7 +209,7 @@ impl TaskStatus {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DryRun {
-    /// `restore`, `delete`, `copy` or `move`.
+    /// `restore`, `delete`, `copy`, `move` or `import`.
     pub kind: String,
     /// The specification with which the job would be submitted. It is the same for all pages.
     #[schema(value_type = Object)]

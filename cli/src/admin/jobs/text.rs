@@ -82,6 +82,10 @@ pub(super) fn changes(job: &Job) -> Option<String> {
         "copy" => format!("{written} copied, {replaced} replaced"),
         "move" => format!("{written} moved, {replaced} replaced"),
         "delete" => format!("{deleted} deleted"),
+        "import" => format!(
+            "{} versions copied, {replaced} objects replaced, {deleted} deleted",
+            job.objects
+        ),
         _ => return None,
     };
     let skipped = job.skipped.saturating_sub(job.kept);

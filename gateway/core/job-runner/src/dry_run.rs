@@ -55,7 +55,9 @@ impl DryRun {
         source: &wire::Object,
     ) -> Result<(), S3Error> {
         let mut planned = self.planned.lock().await;
-        service.plan_version(access, &mut planned, key, source).await
+        service
+            .plan_version(access, &mut planned, key, source)
+            .await
     }
 }
 
@@ -83,7 +85,7 @@ impl Jobs {
     /// Does a step of a job without changing anything. `after` is `next` of the previous step.
     ///
     /// # Errors
-    /// `Invalid` for a kind without a dry run; `AccessDenied` without `s3:CreateJob`, and those of the submission and the step.
+    /// `Invalid` for a kind without a dry run; the errors of the submission and the step.
     #[boxed]
     pub async fn dry_run(
         &self,
@@ -99,10 +101,12 @@ impl Jobs {
             )));
         };
         let name = self.name_for(kind);
-        self.check_job(origin, "s3:CreateJob", &name)?;
+        self.check_submitter(origin, known.kind.as_ref(), &name)
+            .await?;
         let submission = Submission {
             origin,
             specification,
+            is_dry_run: true,
         };
         let prepared = known.kind.prepare(service, &submission).await?;
         let specification = &prepared.specification;
@@ -116,8 +120,8 @@ impl Jobs {
                 .warning(
                     service,
                     &Submission {
-                        origin,
                         specification,
+                        ..submission
                     },
                 )
                 .await;

@@ -163,6 +163,8 @@ pub struct Submission<'a> {
     pub origin: &'a Origin,
     /// What the job is to do, as the client has sent it.
     pub specification: &'a Value,
+    /// Whether only a dry run follows, so that the preparation must change nothing.
+    pub is_dry_run: bool,
 }
 
 impl Submission<'_> {

@@ -181,13 +181,8 @@ impl Jobs {
             let message = format!("the name {name:?} is reserved: choose another one");
             return Err(JobError::Invalid(message));
         }
-        match known.kind.operator_action() {
-            Some(action) => self.service.identities.check_operator(origin, action)?,
-            None => self.check_job(origin, "s3:CreateJob", &name)?,
-        }
-        if self.needs_release(&new.kind) && self.service.path.views.is_unreleased().await? {
-            return Err(JobError::NotNow(UNRELEASED));
-        }
+        self.check_submitter(origin, known.kind.as_ref(), &name)
+            .await?;
         if known.kind.changes_objects() || new.report.is_some() {
             self.service.sessions.require_writable().await?;
         }
@@ -197,11 +192,12 @@ impl Jobs {
         let submission = Submission {
             origin,
             specification: &new.specification,
+            is_dry_run: false,
         };
         let prepared = known.kind.prepare(&self.service, &submission).await?;
         let submission = Submission {
-            origin,
             specification: &prepared.specification,
+            ..submission
         };
         let warning = known.kind.warning(&self.service, &submission).await;
         let order = Order {
@@ -487,6 +483,23 @@ impl Jobs {
         self.service
             .identities
             .check_own(origin, action, Resource::Other(&arn))
+    }
+
+    /// Checks that a job of this kind, or its dry run, may begin for the origin now.
+    pub(super) async fn check_submitter(
+        &self,
+        origin: &Origin,
+        kind: &dyn Kind,
+        name: &str,
+    ) -> Result<(), JobError> {
+        match kind.operator_action() {
+            Some(action) => self.service.identities.check_operator(origin, action)?,
+            None => self.check_job(origin, "s3:CreateJob", name)?,
+        }
+        if self.needs_release(kind.name()) && self.service.path.views.is_unreleased().await? {
+            return Err(JobError::NotNow(UNRELEASED));
+        }
+        Ok(())
     }
 
     pub(super) async fn require_jobs(&self) -> Result<(), S3Error> {

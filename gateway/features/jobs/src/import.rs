@@ -18,6 +18,7 @@ mod annotations;
 mod bucket;
 mod compare;
 mod conditions;
+mod dry_run;
 mod encryption;
 mod healing;
 mod history;
@@ -267,6 +268,14 @@ impl Import {
                     Some(error) => {
                         gives_up = gives_up || self.gives_up(work.name, transfer).await;
                         if !gives_up {
+                            // The next try finds nothing to do for the keys that are complete.
+                            let all = some.iter().zip(&moved);
+                            let complete = all.filter(|(_, moved)| passing_error(moved).is_none());
+                            tally
+                                .changes
+                                .extend(complete.filter_map(|(versions, moved)| {
+                                    transfer.displacement(versions, moved)
+                                }));
                             return Err(error);
                         }
                         let last = some.iter().zip(moved).map(|(versions, first)| async move {
@@ -280,6 +289,9 @@ impl Import {
                     None => self.forget_tries(work.name),
                 }
                 for (versions, moved) in some.iter().zip(moved) {
+                    tally
+                        .changes
+                        .extend(transfer.displacement(versions, &moved));
                     add(tally, cursor, transfer.to, versions, moved);
                 }
                 if let Some(last) = some.last().and_then(|versions| versions.last()) {
@@ -377,6 +389,7 @@ impl Import {
         let prefix = &specification.prefix;
         let mut cursor = match work.cursor::<Cursor>()? {
             Some(cursor) => cursor.sorted(),
+            None if work.dry_run.is_some() => Cursor::new(bucket.has_versions().await?),
             None => bucket.begin(prefix).await?,
         };
         let changed = self.changed(work.name);
@@ -394,7 +407,11 @@ impl Import {
             }),
             gives_up: false,
             creates_keys: specification.missing_keys == MissingKeys::Create,
+            is_dry_run: work.dry_run.is_some(),
         };
+        if transfer.is_dry_run {
+            return transfer.dry_run(work, prefix, cursor).await;
+        }
         let (mut tally, begun) = (Tally::default(), cursor.place());
         let moved = self
             .objects(work, &transfer, prefix, &mut cursor, &mut tally)
@@ -416,7 +433,9 @@ impl Import {
                 Ok(Step::done(tally))
             }
             // What was transferred before the error counts.
-            Err(_) if cursor.place() != begun => Step::interrupted(&cursor, tally),
+            Err(_) if cursor.place() != begun || !tally.changes.is_empty() => {
+                Step::interrupted(&cursor, tally)
+            }
             Err(error) => Err(error),
         }
     }
@@ -526,6 +545,10 @@ impl Kind for Import {
         Some(OperatorAction::ControlImports)
     }
 
+    fn has_dry_run(&self) -> bool {
+        true
+    }
+
     fn changes_objects(&self) -> bool {
         true
     }
@@ -553,8 +576,10 @@ impl Kind for Import {
         // A wrong address, key or bucket should not become known only when the job runs.
         store.check(&specification.bucket).await?;
         let (keys, bucket) = (specification.missing_keys, &specification.bucket);
-        let prepared = keys.prepare(service, &store, bucket, &specification.prefix);
-        prepared.await?;
+        if !submission.is_dry_run {
+            keys.prepare(service, &store, bucket, &specification.prefix)
+                .await?;
+        }
         let sealed = service
             .identities
             .seal_foreign(&specification.access_key, &secret);
@@ -569,6 +594,9 @@ impl Kind for Import {
             .identities
             .open_foreign(&specification.access_key, sealed);
         let store = self.store(&specification, secret.await?)?;
+        if work.dry_run.is_some() {
+            return self.work_on(work, &specification, &store).await;
+        }
         self.wait(work.name).await;
         let step = self.work_on(work, &specification, &store).await;
         let has_failed = step.as_ref().map_or(true, |step| step.is_partial);

@@ -93,7 +93,7 @@ impl Bucket<'_> {
     /// Those of the other store, and those of the service.
     pub(super) async fn begin(&self, prefix: &str) -> Result<Cursor, S3Error> {
         let service = self.work.service;
-        let has_versions = self.versioning().await? != Versioning::None;
+        let has_versions = self.has_versions().await?;
         if service.bucket(self.to).await?.is_none() {
             let create = CreateBucket {
                 name: self.to,
@@ -173,6 +173,11 @@ impl Bucket<'_> {
 
     async fn document(&self, parameter: &str) -> Result<Option<Bytes>, S3Error> {
         self.store.setting(self.from, parameter).await
+    }
+
+    /// Returns whether the other bucket keeps or has kept versions.
+    pub(super) async fn has_versions(&self) -> Result<bool, S3Error> {
+        Ok(self.versioning().await? != Versioning::None)
     }
 
     async fn versioning(&self) -> Result<Versioning, S3Error> {

@@ -141,6 +141,7 @@ impl OldStore for Import {
             job: None,
             gives_up: false,
             creates_keys: live.creates_keys,
+            is_dry_run: false,
         };
         let versions = versions_of(&transfer, key.as_str(), source.has_versions()).await?;
         transfer.at_once(&versions, passes_on).await

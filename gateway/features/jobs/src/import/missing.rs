@@ -16,6 +16,7 @@ use super::conditions::{Newest, unchanged};
 use super::history::{self, Held, History, StandIn};
 use super::object::Transfer;
 use super::plan;
+use crate::Effect;
 
 /// How often a delete marker is removed that the other store does not have any more.
 const UNDONE_MAX: usize = 100;
@@ -39,6 +40,8 @@ pub(super) struct Missing<'a> {
     outdated: Vec<StandIn>,
     /// The newest version here, if it is an object.
     pub(super) last: Option<Held>,
+    /// Whether the key showed an object here before the comparison.
+    pub(super) had_object: bool,
 }
 
 /// What is written in the place of the missing versions.
@@ -67,6 +70,14 @@ impl Missing<'_> {
 }
 
 impl Writing {
+    /// Returns what has become of the object that was here, if it is no longer the current one.
+    pub(super) fn displaced(&self, missing: &Missing<'_>) -> Option<Effect> {
+        (missing.had_object && self.has_written).then_some(match self.newest {
+            Newest::Nothing => Effect::Deleted,
+            Newest::Object(_) => Effect::Replaced,
+        })
+    }
+
     /// Notes that a version does not need its delete marker any more, if it has one.
     pub(super) fn settle(&mut self, missing: &Missing<'_>, at: usize) {
         self.outdated.extend(missing.waiting(at));
@@ -85,12 +96,18 @@ impl Transfer<'_> {
         let key = ObjectKey::parse(first.key.clone())?;
         let access = self.access(&key).await?;
         let (mut held, mut history) = self.compare(&access, &key, versions).await?;
+        let had_object = held.last().is_some_and(|newest| !newest.is_delete_marker);
         for _ in 0..UNDONE_MAX {
             let is_undone = history.is_ahead && history.has_common() && !last.is_delete_marker;
             if !is_undone || !self.undo_marker(&access, &key, held.last()).await? {
                 break;
             }
-            (held, history) = self.compare(&access, &key, versions).await?;
+            if self.is_dry_run {
+                held.pop();
+                history = History::new(versions, &held);
+            } else {
+                (held, history) = self.compare(&access, &key, versions).await?;
+            }
         }
         let mut done = history.done;
         // The time of an object there can go back, for example by a rename. Only what applications wrote here is ahead.
@@ -127,6 +144,7 @@ impl Transfer<'_> {
             waiting: waiting.collect(),
             outdated: history.outdated(),
             last: last.cloned(),
+            had_object,
             imported: (held.into_iter())
                 .filter(|held| here.iter().any(|version| history::is_alike(version, held)))
                 .collect(),
@@ -180,6 +198,9 @@ impl Transfer<'_> {
         if id == VersionId::Null {
             return Ok(false);
         }
+        if self.is_dry_run {
+            return Ok(true);
+        }
         // A policy can forbid this without forbidding the import.
         let request = BucketRequest::new(self.origin, self.to);
         let removed = async {
@@ -230,6 +251,8 @@ impl Transfer<'_> {
                     bypass_governance: false,
                 };
                 self.service.delete_object(access, delete).await?;
+                writing.newest = Newest::Nothing;
+                writing.has_written = true;
             }
             return Ok(());
         }

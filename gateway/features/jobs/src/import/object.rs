@@ -25,6 +25,7 @@ use super::conditions::{Newest, unchanged};
 use super::later::Job;
 use super::missing::{Missing, Writing};
 use super::{Import, encryption, may_pass, plan, versions_of};
+use crate::{Effect, ObjectChange};
 
 /// A read waits for the transfer of objects up to this length.
 const AWAITED_LEN_MAX: u64 = 64 * MIB;
@@ -48,6 +49,8 @@ pub(super) struct Transfer<'a> {
     pub(super) gives_up: bool,
     /// Whether KMS keys that objects name, and that are missing here, are created.
     pub(super) creates_keys: bool,
+    /// Whether the comparison only pretends to remove delete markers.
+    pub(super) is_dry_run: bool,
 }
 
 /// What became of the versions of a key.
@@ -56,6 +59,8 @@ pub(super) struct Moved {
     pub(super) objects: u64,
     pub(super) bytes: u64,
     pub(super) skipped: u64,
+    /// What became of the object that was here before, if it is no longer the current one.
+    pub(super) displaced: Option<Effect>,
     /// The versions that could not be copied.
     pub(super) left: Vec<Left>,
     /// Why the rest was not transferred.
@@ -167,6 +172,25 @@ pub(super) fn of_transfer(error: S3Error) -> S3Error {
 }
 
 impl Transfer<'_> {
+    pub(super) fn change(&self, key: &str, effect: Effect) -> ObjectChange {
+        ObjectChange {
+            bucket: self.to.as_str().to_owned(),
+            key: key.to_owned(),
+            version_id: None,
+            to: None,
+            effect,
+        }
+    }
+
+    /// Returns the change to count for a key whose object was replaced or deleted.
+    pub(super) fn displacement(
+        &self,
+        versions: &[StoredVersion],
+        moved: &Moved,
+    ) -> Option<ObjectChange> {
+        Some(self.change(&versions.first()?.key, moved.displaced?))
+    }
+
     /// Transfers what is missing. `versions` begin with the oldest one.
     pub(super) async fn key(&self, versions: &[StoredVersion]) -> Moved {
         let mut moved = Moved::default();
@@ -204,6 +228,7 @@ impl Transfer<'_> {
             objects: first.objects + second.objects,
             bytes: first.bytes + second.bytes,
             skipped: second.skipped.saturating_sub(first.objects),
+            displaced: second.displaced.or(first.displaced),
             ..second
         }
     }
@@ -386,6 +411,7 @@ impl Transfer<'_> {
                     });
                 }
             }
+            moved.displaced = writing.displaced(missing).or(moved.displaced);
         }
         self.tidy(missing, writing).await
     }
