@@ -115,16 +115,11 @@ impl Jobs {
             serde_json::from_value(after)
                 .map_err(|error| JobError::Invalid(format!("after: {error}")))?
         } else {
-            warning = known
-                .kind
-                .warning(
-                    service,
-                    &Submission {
-                        specification,
-                        ..submission
-                    },
-                )
-                .await;
+            let stored = Submission {
+                specification,
+                ..submission
+            };
+            warning = known.kind.warning(service, &stored).await;
             Position {
                 began_ms: service.cluster().cluster_clock().await?.time.millis(),
                 cursor: Value::Null,
@@ -157,9 +152,8 @@ impl Jobs {
         let next = match step.next {
             Next::Continue(cursor) => {
                 position.cursor = cursor;
-                position.failed = position
-                    .failed
-                    .saturating_add(step.tally.failures.len() as u64);
+                let failed = step.tally.failures.len() as u64;
+                position.failed = position.failed.saturating_add(failed);
                 position.planned = dry_run.planned.into_inner();
                 Some(serde_json::json!(position))
             }

@@ -170,13 +170,7 @@ impl Held<'_> {
             pace: Pace::new(share, tuning::JOB_STEP, service.clock.as_ref()),
             interims,
         };
-        let cause = match &self.order.submitter {
-            Some(_) => Cause::of_job(&self.name, Arc::clone(&origin.user)),
-            None => Cause::of_job(&self.name, Arc::new(Cluster)),
-        };
-        if self.order.submitter.is_some() {
-            service.logs.follow_job(&cause);
-        }
+        let cause = self.cause(&origin);
         let step = origin::follow(&cause, self.kind.step(&work));
         let mut step = pin!(self.lease.follow(step));
         let mut last_interim = service.clock.monotonic();
@@ -215,6 +209,16 @@ impl Held<'_> {
                 stored.send(()).ok();
             }
         }
+    }
+
+    /// Returns what the logs name as the cause of a step.
+    fn cause(&self, origin: &Origin) -> Arc<Cause> {
+        if self.order.submitter.is_none() {
+            return Cause::of_job(&self.name, Arc::new(Cluster));
+        }
+        let cause = Cause::of_job(&self.name, Arc::clone(&origin.user));
+        self.service.logs.follow_job(&cause);
+        cause
     }
 
     /// Returns whether the job was paused or cancelled, as far as the metadata can be read now.

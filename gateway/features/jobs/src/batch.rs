@@ -115,7 +115,9 @@ impl<S: Specified> Kind for BatchKind<S> {
             return None;
         }
         let access = objects.access(service, prepared.origin).await.ok()?;
-        service.prefix_warning(&access, &objects.prefix, specification.selects()).await
+        service
+            .prefix_warning(&access, &objects.prefix, specification.selects())
+            .await
     }
 
     async fn prepare(
@@ -165,7 +167,11 @@ enum Outcome {
 impl Outcome {
     /// Describes what has happened to the object of the item itself.
     fn of(effect: Effect, length: u64) -> Self {
-        Self::Changed { effect, length, to: None }
+        Self::Changed {
+            effect,
+            length,
+            to: None,
+        }
     }
 
     /// Describes a copy or a move to the key `to`, at which the object `old` was before.
@@ -235,7 +241,9 @@ async fn step(
     operation: &dyn Operation,
 ) -> Result<Step, S3Error> {
     let cursor = work.cursor()?.unwrap_or_else(|| objects.begin());
-    advance(work, objects, operation, cursor).await?.into_step(|cursor| cursor)
+    advance(work, objects, operation, cursor)
+        .await?
+        .into_step(|cursor| cursor)
 }
 
 /// The cursor of a job with two passes. In the first pass it has the form that earlier releases store.
@@ -336,7 +344,12 @@ async fn advance(
                 return Err(error);
             }
             for (item, outcome) in items.iter().zip(outcomes) {
-                add(&mut tally, objects.bucket(), (&item.key, item.version), outcome);
+                add(
+                    &mut tally,
+                    objects.bucket(),
+                    (&item.key, item.version),
+                    outcome,
+                );
             }
             if let Some(last) = items.last() {
                 cursor = last.next.clone();
@@ -363,7 +376,11 @@ fn has_progress(tally: &Tally) -> bool {
 fn healed(outcome: &Outcome) -> Option<HealedVersion> {
     match outcome {
         Outcome::Healed(_, version) => Some(HealedVersion::clone(version)),
-        Outcome::Done(_) | Outcome::Changed { .. } | Outcome::Skipped | Outcome::Unrelated | Outcome::Failed(_) => None,
+        Outcome::Done(_)
+        | Outcome::Changed { .. }
+        | Outcome::Skipped
+        | Outcome::Unrelated
+        | Outcome::Failed(_) => None,
     }
 }
 
@@ -377,7 +394,12 @@ fn passing_error(outcome: &Outcome) -> Option<S3Error> {
     }
 }
 
-fn add(tally: &mut Tally, bucket: &str, (key, version): (&ObjectKey, Option<VersionId>), outcome: Outcome) {
+fn add(
+    tally: &mut Tally,
+    bucket: &str,
+    (key, version): (&ObjectKey, Option<VersionId>),
+    outcome: Outcome,
+) {
     let version_id = version.map(|id| id.to_string());
     match outcome {
         Outcome::Done(length) | Outcome::Healed(length, _) => {

@@ -206,7 +206,9 @@ impl Specification {
             let written = self.write(batch, &target, &key, (item, &row), &conditions);
             match written.await {
                 Err(error) if error.code() == Code::PreconditionFailed => {}
-                written => return written.map(|()| Outcome::written(&key, old.as_ref(), row.length)),
+                written => {
+                    return written.map(|()| Outcome::written(&key, old.as_ref(), row.length));
+                }
             }
         }
         let message = "The object in the target is being written and deleted by others.";
@@ -249,7 +251,10 @@ impl Specification {
         let service = batch.work.service;
         let storage_class = self.storage_class.as_deref().or(preserved.storage_class);
         if let Some(dry_run) = batch.work.dry_run {
-            let (tags, encryption) = (row.attributes.as_ref().map(|row| row.tags.as_slice()), preserved.encryption.as_ref());
+            let (tags, encryption) = (
+                row.attributes.as_ref().map(|row| row.tags.as_slice()),
+                preserved.encryption.as_ref(),
+            );
             let writing = Writing {
                 source: Some((&batch.access.bucket().name, item.key.as_str())),
                 encryption: Encrypted::asked(encryption),
@@ -259,7 +264,9 @@ impl Specification {
                 has_annotations: row.annotations.is_some(),
                 ..Writing::new(key).only_if(conditions)
             };
-            service.check_copy((&batch.access, row), target, writing, encryption).await?;
+            service
+                .check_copy((&batch.access, row), target, writing, encryption)
+                .await?;
             return dry_run.add_version(service, target, key, row).await;
         }
         let copy = CopyObject {

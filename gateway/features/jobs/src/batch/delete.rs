@@ -21,7 +21,8 @@ use super::objects::{Item, Objects, Rank, Versions};
 use super::{Batch, Operation, Outcome, Pass, Specified, advance};
 use crate::{Step, Work};
 
-const HIDES: &str = "The newest version stays, because it hides an older version that could not be deleted.";
+const HIDES: &str =
+    "The newest version stays, because it hides an older version that could not be deleted.";
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -51,7 +52,10 @@ impl Specified for Specification {
         if objects.versions != Versions::All {
             return super::step(work, objects, &deletion(Share::All)).await;
         }
-        match work.cursor()?.unwrap_or_else(|| Pass::First(objects.begin())) {
+        match work
+            .cursor()?
+            .unwrap_or_else(|| Pass::First(objects.begin()))
+        {
             Pass::First(cursor) => {
                 let done = advance(work, objects, &deletion(Share::Older), cursor).await?;
                 done.into_first_step(work, objects, ()).await
@@ -115,7 +119,11 @@ impl Deletion<'_> {
         }
         if batch.work.dry_run.is_some() {
             // No snapshot holds a marker below which nothing is left.
-            let snapshots = if is_newest && row.delete_marker { &[] } else { snapshots };
+            let snapshots = if is_newest && row.delete_marker {
+                &[]
+            } else {
+                snapshots
+            };
             self.check(batch, item, &row, snapshots).await?;
             return Ok(Found::Nothing(Outcome::of(Effect::Deleted, row.length)));
         }
@@ -144,11 +152,14 @@ impl Deletion<'_> {
             sent: ListParameters::All,
         };
         let after = item.version.map(|id| id.to_string());
-        let page = service.list_object_versions(&store, list, after.as_deref()).await?;
+        let page = service
+            .list_object_versions(&store, list, after.as_deref())
+            .await?;
         let listed = page.versions.decode()?;
         for older in listed.into_iter().take_while(|one| one.object.key == key) {
             if is_dry {
-                let row = service.version_row(&store, to_bytes(&item.key), Version::Id(older.version_id));
+                let row =
+                    service.version_row(&store, to_bytes(&item.key), Version::Id(older.version_id));
                 let Some(row) = row.await? else { continue };
                 let older = Item {
                     version: Some(older.version_id),
@@ -178,7 +189,11 @@ impl Deletion<'_> {
             conditions: &conditions(item, row),
             bypass_governance: self.bypasses(batch),
         };
-        batch.work.service.check_deletion(&batch.access, object, row, snapshots).await
+        batch
+            .work
+            .service
+            .check_deletion(&batch.access, object, row, snapshots)
+            .await
     }
 
     fn bypasses(&self, batch: &Batch<'_>) -> bool {
@@ -186,13 +201,21 @@ impl Deletion<'_> {
     }
 
     /// Returns the snapshots of the bucket, if the pass has to foresee which versions they hold.
-    async fn snapshots(&self, batch: &Batch<'_>) -> Result<Vec<wire::ListedBucketSnapshot>, S3Error> {
+    async fn snapshots(
+        &self,
+        batch: &Batch<'_>,
+    ) -> Result<Vec<wire::ListedBucketSnapshot>, S3Error> {
         let bucket = batch.access.bucket();
         let foresees = self.share == Share::Newest || batch.work.dry_run.is_some();
         if bucket.snapshots == 0 || !foresees {
             return Ok(Vec::new());
         }
-        Ok(batch.work.service.bucket_snapshots(&bucket.name, "").await?.snapshots)
+        Ok(batch
+            .work
+            .service
+            .bucket_snapshots(&bucket.name, "")
+            .await?
+            .snapshots)
     }
 
     /// Decides about an item without an object, or with one that is newer than the job. A list that names
@@ -231,7 +254,11 @@ async fn add_marker(batch: &Batch<'_>, item: &Item, row: &wire::Object) -> Resul
         bypass_governance: false,
     };
     let added = match batch.work.dry_run {
-        Some(_) => service.check_deletion(&batch.access, object, row, &[]).await,
+        Some(_) => {
+            service
+                .check_deletion(&batch.access, object, row, &[])
+                .await
+        }
         None => service.delete_object(&batch.access, object).await.map(drop),
     };
     match added {

@@ -9,7 +9,7 @@ use cairn_service::Service;
 use flate2::read::MultiGzDecoder;
 
 use super::manifest::{self, Keys, Place};
-use super::objects::{Rank, Cursor, EMPTY, Item, ListObject, Page, invalid};
+use super::objects::{Cursor, EMPTY, Item, ListObject, Page, Rank, invalid};
 use crate::Work;
 use crate::inventory::manifest::Manifest;
 
@@ -71,7 +71,8 @@ pub(super) async fn page(
     let (text, is_last) = part(&data, at.offset).await?;
     let (rows, end) = manifest::rows(&text, columns, bucket, at, is_last)?;
     let item = |row: &manifest::Row| {
-        Ok(Item { rank: Rank::Other,
+        Ok(Item {
+            rank: Rank::Other,
             key: row.key(keys)?,
             version: row.version,
             next: Cursor::Inventory { file, at: row.end },

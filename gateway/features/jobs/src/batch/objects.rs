@@ -239,7 +239,9 @@ impl Objects {
             .open_bucket(&BucketRequest::new(origin, &bucket))
             .await?;
         if self.list.is_none() {
-            service.check(&access, self.listing(self.listed_as())).await?;
+            service
+                .check(&access, self.listing(self.listed_as()))
+                .await?;
         }
         if let Some(id) = access.snapshot() {
             self.check_snapshot(&id)?;
@@ -347,7 +349,7 @@ impl Objects {
             Ok(Item {
                 key: ObjectKey::parse(key.to_owned())?,
                 version: None,
- rank: Rank::Other,
+                rank: Rank::Other,
                 next: after_key(key, None),
             })
         };
@@ -538,7 +540,7 @@ impl List {
             Ok(Item {
                 key: row.key(keys)?,
                 version: row.version,
- rank: Rank::Other,
+                rank: Rank::Other,
                 next: cursor(row.end),
             })
         };

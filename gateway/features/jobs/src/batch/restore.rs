@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::objects::{Item, Objects, Versions};
-use super::{Batch, Operation, Outcome, Pass, Specified, TRIES, add, advance, has_progress, passing_error};
+use super::{
+    Batch, Operation, Outcome, Pass, Specified, TRIES, add, advance, has_progress, passing_error,
+};
 use crate::{Step, Tally, Work};
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -61,7 +63,11 @@ impl Specification {
         })
     }
 
-    async fn restoration(&self, work: &Work<'_>, access: &BucketAccess) -> Result<RestoreBucket<'_>, S3Error> {
+    async fn restoration(
+        &self,
+        work: &Work<'_>,
+        access: &BucketAccess,
+    ) -> Result<RestoreBucket<'_>, S3Error> {
         let prefix = &self.objects.prefix;
         let to = match &self.snapshot {
             None => RestorePoint::Time(self.time()?),
@@ -108,13 +114,22 @@ impl Specification {
         let mut cursor = stored.restore.unwrap_or_else(earlier);
         let mut tally = Tally::default();
         let error = loop {
-            let page = match work.service.restore_bucket(access, restore, cursor.clone()).await {
+            let page = match work
+                .service
+                .restore_bucket(access, restore, cursor.clone())
+                .await
+            {
                 Ok(page) => page,
                 Err(error) => break error,
             };
-            let outcomes = page.keys.into_iter().map(|(key, restored)| (key, outcome(restored)));
+            let outcomes = page
+                .keys
+                .into_iter()
+                .map(|(key, restored)| (key, outcome(restored)));
             let outcomes: Vec<_> = outcomes.collect();
-            let passing = outcomes.iter().find_map(|(_, outcome)| passing_error(outcome));
+            let passing = outcomes
+                .iter()
+                .find_map(|(_, outcome)| passing_error(outcome));
             let passing = passing.filter(|_| work.troubles < TRIES);
             for (key, outcome) in outcomes {
                 // A repetition of the page meets all objects again, except those that have changed now.
@@ -151,14 +166,22 @@ impl Specification {
             restore,
             cursor: Mutex::new(cursor),
         };
-        match work.cursor()?.unwrap_or_else(|| Pass::First(objects.begin())) {
+        match work
+            .cursor()?
+            .unwrap_or_else(|| Pass::First(objects.begin()))
+        {
             Pass::First(cursor) => {
                 let done = advance(work, objects, &phase(RestoreCursor::default()), cursor).await?;
                 let has_failed = work.failed > 0 || !done.tally.failures.is_empty();
-                done.into_first_step(work, objects, RestoreCursor::of_deletions(has_failed)).await
+                done.into_first_step(work, objects, RestoreCursor::of_deletions(has_failed))
+                    .await
             }
             Pass::Second { second, mut state } => {
-                if !work.service.prepare_restore(access, restore, &mut state).await? {
+                if !work
+                    .service
+                    .prepare_restore(access, restore, &mut state)
+                    .await?
+                {
                     return Step::onward(&Pass::Second { second, state }, Tally::default());
                 }
                 let deleting = phase(state);
@@ -197,7 +220,11 @@ impl Operation for Phase<'_> {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let keys: Vec<_> = items.iter().map(|item| item.key.clone()).collect();
         let mut cursor = self.cursor.lock().await;
-        let restored = batch.work.service.restore_keys(&batch.access, self.restore, &mut cursor, &keys);
+        let restored =
+            batch
+                .work
+                .service
+                .restore_keys(&batch.access, self.restore, &mut cursor, &keys);
         restored.await.into_iter().map(outcome).collect()
     }
 }
