@@ -755,6 +755,8 @@ pub(crate) struct DevClusterArgs {
 #[cfg(test)]
 mod containers;
 #[cfg(test)]
+mod conventions;
+#[cfg(test)]
 mod tests {
     use super::*;
     use clap::CommandFactory as _;
