@@ -14,6 +14,9 @@ use cairn_world::{Disk, lock};
 use super::host::RaftHost;
 use super::levels::Reported;
 
+/// The kind of job that deletes old backups. They may be what fills the disk.
+const PRUNE_JOB: &str = "backup-prune";
+
 /// The commands that a disk has room for. Each level includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Room {
@@ -26,9 +29,10 @@ pub(crate) enum Room {
 }
 
 impl Room {
-    /// The room that a command needs. A backup must start on a full disk too, and the number of jobs is limited.
+    /// The room that a command needs. A backup and a prune must start on a full disk too, and the number of jobs is limited.
     pub(crate) fn needed_by(command: &Command) -> Self {
-        if matches!(command, Command::SubmitJob(job) if job.kind == BACKUP_JOB) {
+        if matches!(command, Command::SubmitJob(job) if [BACKUP_JOB, PRUNE_JOB].contains(&job.kind.as_str()))
+        {
             return Self::Deletes;
         }
         match commands::space(command) {
@@ -220,8 +224,12 @@ mod tests {
     use crate::raft::settings::REPORT_VALID;
 
     #[test]
-    fn only_the_job_of_a_backup_starts_on_a_full_disk() {
-        for (kind, needed) in [(BACKUP_JOB, Room::Deletes), ("copy", Room::Rows)] {
+    fn only_the_jobs_of_backups_start_on_a_full_disk() {
+        for (kind, needed) in [
+            (BACKUP_JOB, Room::Deletes),
+            (PRUNE_JOB, Room::Deletes),
+            ("copy", Room::Rows),
+        ] {
             let job = SubmitJob {
                 kind: kind.to_owned(),
                 ..SubmitJob::default()
