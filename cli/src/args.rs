@@ -63,7 +63,7 @@ pub(crate) use backup::{
     BackupCommand, BucketArgs, ListBackupsArgs, OpenTargetArgs, ReadBackupsArgs, VerifyBackupArgs,
 };
 pub(crate) use backup_jobs::{
-    BackupClientArgs, CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
+    CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
 };
 pub(crate) use backup_restore::{ReleaseArgs, RestoreBackupArgs};
 pub(crate) use bench::{BenchArgs, Work};
@@ -90,7 +90,7 @@ pub(crate) use replication::{
     NewTargetArgs, ReplicatingKeyCommand, ReplicationCommand, TargetCommand, VerifyReplicationArgs,
 };
 use setting::Setting;
-pub(crate) use sites::{ConflictPolicy, FirstBuckets, SiteCommand, SiteJoinArgs, SiteOptionsArgs};
+pub(crate) use sites::{ConflictPolicy, SiteCommand, SiteJoinArgs, SiteOptionsArgs};
 pub(crate) use tools::{DoctorArgs, HealthArgs, ProfileArgs, RestoreArgs, RootKeysArgs, TokenArgs};
 pub(crate) use usage::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
 pub(crate) use waiting::{WaitArgs, Waiting};
