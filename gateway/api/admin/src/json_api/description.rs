@@ -36,7 +36,6 @@ struct Description;
 
 /// The descriptions of the modules with handlers.
 const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
-    // One line for each module.
     super::accounts::Description::openapi,
     super::backup::Description::openapi,
     super::bucket_snapshots::Description::openapi,
@@ -93,25 +92,11 @@ fn generate() -> Value {
         merged.merge(part());
     }
     let mut document = json!(merged);
-    // TRANSITION
-    let written: Value = serde_json::from_str(include_str!("openapi.json")).unwrap_or_default();
     for route in ROUTES {
-        let pointer = pointer_of(route);
-        if let Some(operation) = document.pointer_mut(&pointer) {
+        if let Some(operation) = document.pointer_mut(&pointer_of(route)) {
             complete(operation, route);
-        } else if let Some(operation) = written.pointer(&pointer) {
-            let text = operation.to_string().replace("#/components", "#/written");
-            document["paths"][route.path.replace("{*", "{")][route.method] =
-                serde_json::from_str(&text).unwrap_or_default();
         }
     }
-    document["written"] = serde_json::from_str(
-        &written["components"]
-            .to_string()
-            .replace("#/components", "#/written"),
-    )
-    .unwrap_or_default();
-    // END OF TRANSITION
     set(
         &mut document,
         "info",
