@@ -128,15 +128,6 @@ fn check_failures(command: &str, failures: u64) -> Result<(), Fatal> {
     }
 }
 
-/// Writes a size in bytes, or with a unit.
-fn size_text(bytes: u64, has_unit: bool) -> String {
-    if has_unit {
-        amounts::size(bytes)
-    } else {
-        bytes.to_string()
-    }
-}
-
 pub(crate) fn customer_key(path: &Path) -> Result<[u8; 32], Fatal> {
     // The errors do not repeat the value, which may be the key itself.
     let refuse = |why: &dyn std::fmt::Display| Fatal::new("the file of --sse-c-key", why);

@@ -27,6 +27,10 @@ pub(crate) struct SizeArgs {
 }
 
 impl SizeArgs {
+    pub(crate) fn new(human_readable: bool) -> Self {
+        Self { human_readable }
+    }
+
     /// Writes a size for a column: `1536` or `1.5 KiB`.
     pub(crate) fn format(self, bytes: u64) -> String {
         if self.human_readable {

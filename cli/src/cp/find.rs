@@ -10,10 +10,10 @@ use serde_json::json;
 use super::connection::SignedLine;
 use super::ls::print;
 use super::output::TerminalOutput;
-use super::{fatal, size_text, store_options};
+use super::{fatal, store_options};
 use crate::Fatal;
 use crate::admin::printable;
-use crate::args::{DuArgs, FindArgs, SearchArgs};
+use crate::args::{DuArgs, FindArgs, SearchArgs, SizeArgs};
 
 /// What a search is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -162,7 +162,7 @@ fn entry_line(entry: &CatalogEntry, args: &FindArgs) -> String {
     let size = if entry.delete_marker == Some(true) {
         "DEL".to_owned()
     } else {
-        size_text(entry.size, args.human_readable)
+        SizeArgs::new(args.human_readable).format(entry.size)
     };
     let version = entry.version_id.as_ref();
     let version = version.map(|id| format!("\t{id}")).unwrap_or_default();
@@ -207,7 +207,7 @@ fn folder_line(folder: &CatalogFolder, args: &DuArgs) -> String {
     let slash = if folder.bucket.is_empty() { "" } else { "/" };
     format!(
         "{:>10}\t{}\ts3://{}{slash}{}\n",
-        size_text(folder.bytes, args.human_readable || !args.bytes),
+        SizeArgs::new(args.human_readable || !args.bytes).format(folder.bytes),
         folder.count,
         folder.bucket,
         printable(&folder.prefix)

@@ -7,9 +7,9 @@ use serde_json::json;
 
 use super::connection::SignedLine;
 use super::output::TerminalOutput;
-use super::{fatal, size_text, store_options};
+use super::{fatal, store_options};
 use crate::admin::printable;
-use crate::args::LsArgs;
+use crate::args::{LsArgs, SizeArgs};
 use crate::{Fatal, console};
 
 /// Prints the buckets, or the objects with a prefix.
@@ -77,7 +77,7 @@ fn lines_of(page: &ListingPage, args: &LsArgs) -> String {
             format!(
                 "{}\t{}\t{}",
                 one.last_modified,
-                size_text(one.size, args.human_readable),
+                SizeArgs::new(args.human_readable).format(one.size),
                 printable(&one.key)
             )
         }
