@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use http::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::fakes::{Got, Site};
 
@@ -125,4 +125,22 @@ async fn a_policy_that_is_too_long_is_refused_for_its_length() {
         text.contains("are allowed") && !text.contains("not exist"),
         "{text}"
     );
+}
+
+#[tokio::test]
+async fn adding_a_user_again_activates_a_leaked_key_only_with_another_secret() {
+    let site = Site::new(1, 0);
+    let add = async |secret: &str| {
+        let user = json!({ "secretKey": secret, "status": "enabled" }).to_string();
+        let added = send(&site, "root", Method::PUT, "add-user?accessKey=anna", &user);
+        added.await.status
+    };
+    assert_eq!(add("anna-secret").await, 200);
+    assert_eq!(add("anna-secret").await, 200);
+    let deactivate = json!({ "UserName": "anna", "AccessKeyId": "anna", "Status": "Inactive" });
+    let path = "/v1/iam/UpdateAccessKey";
+    let got = site.call_as("root", Method::POST, path, &[], deactivate.to_string());
+    assert!(got.await.status.is_success());
+    assert_eq!(add("anna-secret").await, 400);
+    assert_eq!(add("another-secret").await, 200);
 }

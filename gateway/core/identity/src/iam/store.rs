@@ -413,6 +413,8 @@ impl Identities {
         }
         let length = length_after(known.length, &known.directory, &changed, &records)?;
         let (keys, removed_keys) = self.key_rows(id, changes).await?;
+        self.check_no_leak_returns(&known.directory, &keys, &removed_keys)
+            .await?;
         let command = Command::ChangeAccount(wire::ChangeAccount {
             origin: None,
             account: id.to_owned(),
@@ -510,6 +512,28 @@ impl Identities {
         Ok((rows, removed))
     }
 
+    /// Refuses to replace a key that was deactivated by itself by an equal one, as a script does that is run again.
+    async fn check_no_leak_returns(
+        &self,
+        before: &Directory,
+        new: &[wire::User],
+        removed: &[String],
+    ) -> Result<(), IamError> {
+        for row in new.iter().filter(|row| removed.contains(&row.access_key)) {
+            let owner = before.owner_of_key(&row.access_key);
+            if owner.is_ok_and(|owner| owner.deactivated_keys.contains(&row.access_key))
+                && let Some(stored) = self.key_row(&row.access_key).await?
+                && stored.status() == wire::KeyStatus::Inactive
+                && stored.sealed_secret == row.sealed_secret
+            {
+                let message = "This access key was deactivated and may have leaked. Choose another secret key, or run \
+                               `cairn admin key activate`.";
+                return Err(IamError::invalid(message));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the row of an access key, with an encrypted secret key.
     pub(crate) async fn key_row(&self, access_key: &str) -> Result<Option<wire::User>, S3Error> {
         let query = wire::GetUser {
@@ -520,7 +544,7 @@ impl Identities {
         Ok(answer.map_err(error::of_query)?.users.pop())
     }
 
-    /// Returns when an access key was last used, in milliseconds since 1970, to about an hour. 0 means never.
+    /// Returns when an access key was last used, in milliseconds since 1970, to about an hour. 0 if no use is recorded.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
