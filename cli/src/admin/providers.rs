@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cairn_api::caller::Person;
 use cairn_api::providers::{
     ClaimMapping, ClaimMappings, DeletedPersonalKey, NewClaimMapping, PersonalKey, PersonalKeys,
-    Revocation,
+    Revocation, Revoked,
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -101,20 +101,51 @@ fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
     let revocation = Revocation {
         subject: subject.to_owned(),
     };
-    let ended = client.submit::<Revocation>("POST", REVOCATIONS, &revocation);
+    let ended = client.submit::<Revoked>("POST", REVOCATIONS, &revocation);
     own.iter()
         .try_for_each(|key| revoke(client, &key.access_key))?;
-    ended.map_err(|why| Fatal::new("the sessions stay open, and can create new keys", why))?;
+    let revoked =
+        ended.map_err(|why| Fatal::new("the sessions stay open, and can create new keys", why))?;
     if own.is_empty() {
-        console::notice(
-            "No personal key has this subject. The sessions with this subject, login name or email address have ended. Sessions are not stored, so a misspelt name cannot be detected; the audit log shows each sign-in.",
-        );
+        explain_name(client, &revoked, &others)?;
     }
-    console::report(&revocation, |_| {
+    console::report(&revoked, |_| {
         if !own.is_empty() {
             console::line(format_args!("{}\tsessions ended", printable(subject)));
         }
     });
+    Ok(())
+}
+
+/// Says whom a revocation has reached although no key has its subject. `before` are the keys from before the revocation.
+fn explain_name(client: &Client, revoked: &Revoked, before: &[PersonalKey]) -> Result<(), Fatal> {
+    match &revoked.ldap_user {
+        Some(dn) => console::notice(format_args!(
+            "The sessions of {} have ended.",
+            printable(dn)
+        )),
+        None => console::notice(
+            "No personal key has this subject, so Cairn cannot tell whether it names anybody. Sessions have ended if it is their \
+             subject, their login name, or the email address from an OpenID provider. The audit log shows each sign-in.",
+        ),
+    }
+    let was_active = |key: &PersonalKey| {
+        let mut before = before.iter();
+        before.any(|old| old.access_key == key.access_key && old.status == "active")
+    };
+    let after = keys(client)?.keys;
+    let stopped = after
+        .iter()
+        .filter(|key| key.status == "suspended" && was_active(key));
+    for subject in stopped
+        .map(|key| &key.person.subject)
+        .collect::<BTreeSet<_>>()
+    {
+        console::notice(format_args!(
+            "The keys of {} are suspended. To delete them, revoke that subject.",
+            printable(subject)
+        ));
+    }
     Ok(())
 }
 

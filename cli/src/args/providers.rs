@@ -37,7 +37,7 @@ pub(crate) enum ProviderCommand {
         #[arg(value_name = "ACCESS_KEY", group = "which")]
         access_key: Option<String>,
         /// End the sessions and delete the keys of the person with this subject, as shown by `cairn admin provider keys`.
-        /// For a person without keys, the login name or the email address works too
+        /// For a person without keys, the login name works too
         #[arg(long, value_name = "SUBJECT", group = "which")]
         subject: Option<String>,
     },

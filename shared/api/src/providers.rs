@@ -113,6 +113,16 @@ pub struct DeletedPersonalKey {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Revocation {
-    /// The claim `sub`, the DN of an LDAP user, a login name or an email address.
+    /// The claim `sub`, the DN of an LDAP user, or a login name. For an identity provider, the email address works too.
     pub subject: String,
+}
+
+/// A revocation that was stored.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Revoked {
+    /// As in the request.
+    pub subject: String,
+    /// The DN of the user that the LDAP directory has under this login name. That user was revoked too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ldap_user: Option<String>,
 }

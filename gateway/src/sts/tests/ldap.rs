@@ -228,6 +228,22 @@ async fn an_unreachable_directory_is_a_clear_error_and_no_failed_attempt() {
 }
 
 #[tokio::test]
+async fn a_revocation_finds_a_user_by_any_name_that_the_directory_accepts() {
+    for (typed, condition) in [
+        (" anna", Condition::Working),
+        ("Anna", Condition::RefusesConnections),
+    ] {
+        let (site, ldap) = with_team().await;
+        let anna = signer_of(&site, &sign_in(&site, "anna").await);
+        ldap.edit(|entries| entries.condition = condition);
+        let revocation = json!({ "subject": typed }).to_string();
+        let got = site.call_as("root", Method::POST, "/v1/revocations", &[], revocation);
+        assert_eq!(got.await.status, 200);
+        assert!(!writes(&site, &anna, "a").await, "{typed}");
+    }
+}
+
+#[tokio::test]
 async fn a_directory_that_is_offline_is_a_fault_even_if_nobody_uses_it() {
     let (site, ldap) = with_team().await;
     let board = std::sync::Arc::<cairn_world::HealthBoard>::default();

@@ -6,9 +6,11 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use cairn_api::providers::{
     CreatedPersonalKey, DeletedPersonalKey, NewPersonalKey, PersonalKey, PersonalKeys, Revocation,
+    Revoked,
 };
 use cairn_iam::{QueryError, check_session};
 use cairn_identity::iam::{self, KeysOf, PERSONAL_KEY_DAYS_MAX};
+use cairn_identity::ldap::Dn;
 use cairn_requests::{json, trail};
 use cairn_s3::{Query, Timestamp};
 use http::{Request, Response, StatusCode};
@@ -150,7 +152,7 @@ pub(crate) async fn remove(
 #[utoipa::path(
     post, path = "/v1/revocations", operation_id = "revokePerson", tag = "accounts",
     request_body(content = Revocation, example = json!({"subject": "5f0c9e2a-41d7"})),
-    responses((status = 200, body = Revocation))
+    responses((status = 200, body = Revoked))
 )]
 pub(crate) async fn revoke(
     State(gateway): State<Arc<AdminState>>,
@@ -159,7 +161,19 @@ pub(crate) async fn revoke(
     let (document, origin) = admit_caller(&gateway, request).await?;
     let Revocation { subject } =
         json::read(&document, "a revocation").map_err(ApiError::invalid)?;
-    let revoked = gateway.service.identities.revoke_subject(&origin, &subject);
+    let identities = &gateway.service.identities;
+    let revoked = identities.revoke_subject(&origin, &subject);
     revoked.await.map_err(QueryError::from)?;
-    reply(StatusCode::OK, &Revocation { subject })
+    // The user filter can accept further names, such as an email address, which sessions do not keep. A directory that is
+    // offline must not fail the revocation.
+    let mut ldap_user = None;
+    if let Some(ldap) = identities.ldap()
+        && Dn::parse(&subject).is_none()
+        && let Ok(Some(member)) = ldap.find_member(&subject).await
+    {
+        let revoked = identities.revoke_subject(&origin, member.user.dn.as_str());
+        revoked.await.map_err(QueryError::from)?;
+        ldap_user = Some(member.user.dn.as_str().to_owned());
+    }
+    reply(StatusCode::OK, &Revoked { subject, ldap_user })
 }
