@@ -52,6 +52,10 @@ fn main() {
             r#"#[serde(deserialize_with = "crate::documents::base64")]"#,
         )
         .field_attribute(
+            ".cairn.v1.Job.details",
+            r#"#[serde(deserialize_with = "crate::documents::text")]"#,
+        )
+        .field_attribute(
             ".cairn.v1.Job.specification",
             r#"#[serde(deserialize_with = "crate::documents::text")]"#,
         )

@@ -67,10 +67,11 @@ mod tests {
     #[test]
     fn null_leaves_a_field_unset_and_stays_in_a_specification() {
         let list =
-            br#"{"jobs":[{"expected":null,"problem":null,"specification":{"prefix":null}}]}"#;
+            br#"{"jobs":[{"expected":null,"problem":null,"details":{"rows":1},"specification":{"prefix":null}}]}"#;
         let job = parse::<JobList>(list).unwrap().jobs.remove(0);
         assert_eq!((job.expected, job.problem.as_str()), (None, ""));
         assert_eq!(job.specification, r#"{"prefix":null}"#);
+        assert_eq!(job.details, r#"{"rows":1}"#);
     }
 
     #[test]
