@@ -1,13 +1,15 @@
 //! Finds out what a move would do.
 //!
 //! A move that would run as a job is predicted by the store, which also knows the policies, locks and quotas. For other moves
-//! the command looks up which names exist.
+//! the command looks up which names exist, and whether an object that replaces another one can be read.
 
 use cairn_api::jobs::{DryRun, DryRunPage, PlannedAction, PlannedChange};
 
 use super::{MoveOrder, MovedFolder, MovedObject, NAME_TAKEN, NO_SOURCE, job, read};
+use crate::attributes::ENCRYPTION;
+use crate::head::{data_check, doubts_data};
 use crate::store::NO_HEADERS;
-use crate::{ObjectName, Result, TransferError};
+use crate::{HeaderList, ObjectName, Result, TransferError};
 
 const PATH: &str = "/v1/dry-runs";
 
@@ -24,7 +26,7 @@ impl MoveOrder<'_> {
                 let why = "The source and the destination are the same object.";
                 Err(TransferError::new("InvalidRequest", why))
             }
-            Some(true) => self.would_replace(to),
+            Some(true) => self.would_replace(&self.from, to),
         })
     }
 
@@ -38,7 +40,7 @@ impl MoveOrder<'_> {
         let mut next = order.first_planned_page()?;
         let is_job = next.is_some();
         if !is_job {
-            let predict = |_: &ObjectName, to: &ObjectName| order.would_replace(to);
+            let predict = |from: &ObjectName, to: &ObjectName| order.would_replace(from, to);
             order.move_each(&predict, &mut planned, report)?;
         }
         while let Some(page) = next {
@@ -114,11 +116,46 @@ impl MoveOrder<'_> {
     }
 
     /// Returns what a rename to this name would return.
-    fn would_replace(&self, to: &ObjectName) -> Result<Option<bool>> {
+    fn would_replace(&self, from: &ObjectName, to: &ObjectName) -> Result<Option<bool>> {
         match self.exists(to)? {
             Some(true) if !self.overwrites => Err(TransferError::new(NAME_TAKEN, "")),
+            Some(true) => match self.why_unreadable(from)? {
+                Some(why) => Err(TransferError::new(
+                    format!("it cannot be read, so it does not replace {to}"),
+                    why,
+                )),
+                None => Ok(Some(true)),
+            },
             known => Ok(known),
         }
+    }
+
+    /// Returns what keeps everybody from reading an object, as far as the user may know.
+    fn why_unreadable(&self, object: &ObjectName) -> Result<Option<String>> {
+        let path = object.path();
+        let head = self.store.send("HEAD", &path, &data_check(), &[])?.headers;
+        if doubts_data(&head) {
+            return Ok(Some("its data is lost or unavailable".to_owned()));
+        }
+        if !head.contains_key(ENCRYPTION) {
+            return Ok(None);
+        }
+        // Only a GET uses the KMS key. An empty object has no range.
+        let mut headers = HeaderList::new();
+        if head
+            .get("content-length")
+            .is_none_or(|length| length != "0")
+        {
+            headers.insert("range".into(), "bytes=0-0".into());
+        }
+        let refusal = self
+            .store
+            .send("GET", &path, &headers, &[])?
+            .success()
+            .err();
+        Ok(refusal
+            .filter(|error| error.what.starts_with("KMS."))
+            .map(|error| error.to_string()))
     }
 
     /// Returns `None` if the user may not know.

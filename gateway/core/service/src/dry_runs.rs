@@ -84,7 +84,7 @@ impl Service {
     /// Checks a rename of the object `source` from the key `from` to the key `to`, apart from quotas.
     ///
     /// # Errors
-    /// `AccessDenied`, `ServiceUnavailable`.
+    /// `AccessDenied`, `ServiceUnavailable`, and the error of a read if an unreadable source would replace an object.
     #[boxed]
     pub async fn check_move(
         &self,
@@ -117,7 +117,9 @@ impl Service {
             if_none_match,
             ..Writing::new(to).keeping(&row)
         };
-        self.check(access, Intent::Write(writing)).await
+        self.check(access, Intent::Write(writing)).await?;
+        self.check_replacement(access, source, to, if_none_match)
+            .await
     }
 
     /// Checks a copy that a job would make of `source`, apart from quotas. `writing` has the encryption `requested`.

@@ -1,3 +1,4 @@
+mod destinations;
 mod permissions;
 mod restores;
 mod safety;

@@ -1,9 +1,10 @@
 //! Prepares copies and renames: finds the source, and authorizes what it brings to the new key.
 
-use cairn_objects::conditions::ReadOutcome;
+use cairn_objects::conditions::{EtagMatch, ReadOutcome};
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::commit_operation::Operation;
+use cairn_wire::metadata::object::Place;
 
 use super::operation::invalid;
 use super::{CommitOperation, CommitSource};
@@ -32,14 +33,16 @@ impl Service {
         let (permit, copy) = self
             .authorize_destination(access, operation, &found, NewAcl::None)
             .await?;
-        let encryption = found.object.attributes.and_then(|row| row.encryption);
-        if let Some(encryption) = &encryption {
+        let row = found.object.attributes.as_ref();
+        if let Some(encryption) = row.and_then(|row| row.encryption.as_ref()) {
             self.check_shared_key(access, encryption).await?;
         } else if self.chosen_encryption(access.settings(), None)?.is_some() {
             return Err(invalid(
                 "The bucket encrypts new objects, and the source is not encrypted. Copy it with CopyObject.",
             ));
         }
+        self.protect_destination(access, operation, &found.object)
+            .await?;
         let owner = self.new_object(&permit, None).await?.owner;
         Ok(Operation::Copy(wire::CommitCopy { owner, ..copy }))
     }
@@ -93,6 +96,8 @@ impl Service {
         let (_, copy) = self
             .authorize_destination(access, operation, &found, acl)
             .await?;
+        self.protect_destination(access, operation, &found.object)
+            .await?;
         Ok(Operation::Rename(wire::CommitCopy {
             reading: self
                 .check_reading(access, source, found.key, &operation.key)
@@ -101,6 +106,56 @@ impl Service {
             keeps_time: access.settings().import_source.is_none(),
             ..copy
         }))
+    }
+
+    async fn protect_destination(
+        &self,
+        access: &BucketAccess,
+        operation: &CommitOperation,
+        source: &wire::Object,
+    ) -> Result<(), S3Error> {
+        // During a live import, the destination may exist only in the old store.
+        if access.settings().import_source.is_some()
+            && self.check_readable(access, source).await.is_err()
+        {
+            self.fetch_missing(access, &operation.key).await?;
+        }
+        let if_none_match = operation.conditions.if_none_match.as_ref();
+        self.check_replacement(access, source, &operation.key, if_none_match)
+            .await
+    }
+
+    /// Refuses a source that cannot be read, if it would replace an object at the key `to`. A damaged object can still get a
+    /// free name, and only a replacement asks the key service.
+    pub(crate) async fn check_replacement(
+        &self,
+        access: &BucketAccess,
+        source: &wire::Object,
+        to: &ObjectKey,
+        if_none_match: Option<&EtagMatch>,
+    ) -> Result<(), S3Error> {
+        let is_plain = source
+            .attributes
+            .as_ref()
+            .is_none_or(|row| row.encryption.is_none());
+        let is_always_readable = is_plain && matches!(source.place, None | Some(Place::Inline(_)));
+        if is_always_readable || matches!(if_none_match, Some(EtagMatch::Any)) {
+            return Ok(());
+        }
+        let replaced = self
+            .named_row(access, to_bytes(to), Version::Newest)
+            .await?;
+        if replaced.is_none_or(|row| row.delete_marker) {
+            return Ok(());
+        }
+        self.check_readable(access, source).await.map_err(|error| {
+            let message = format!(
+                "The source cannot be read, so it does not replace {}. {}",
+                to.as_str(),
+                error.message()
+            );
+            S3Error::because(error.code(), message)
+        })
     }
 
     /// Returns the newest version of a key without its bytes, unless that is a delete marker.

@@ -44,7 +44,7 @@ pub(super) async fn dry_run(site: &Site, job: &Value) -> (Vec<PlannedChange>, Pl
     }
 }
 
-async fn snapshot(site: &Site) -> Value {
+pub(super) async fn snapshot(site: &Site) -> Value {
     must(site, Method::PUT, "/bucket?versioning", ENABLED).await;
     must(
         site,
@@ -56,7 +56,7 @@ async fn snapshot(site: &Site) -> Value {
     json!({"kind": "restore", "specification": {"objects": {"bucket": "bucket"}, "snapshot": "monday"}})
 }
 
-async fn report(site: &Site, job: &Value) -> String {
+pub(super) async fn report(site: &Site, job: &Value) -> String {
     let target = format!("/v1/jobs/{}/failures", job["name"].as_str().unwrap());
     must(site, Method::GET, &target, "").await.text()
 }

@@ -247,6 +247,11 @@ impl Scene {
         }
         let (then, job) = (self.objects().await, job(run, &now(&self.site)));
         self.damage().await;
+        if run == Run::Move {
+            for number in 0..FILES / 2 {
+                self.put(&format!("moved/{number}")).await;
+            }
+        }
         if self.rng.chance(1, 3) {
             self.expire().await;
         }
@@ -374,6 +379,17 @@ impl States {
 
     fn check_move(&self) {
         for (key, old) in &self.before {
+            let source = key.replace("moved/", "docs/");
+            if source != *key
+                && self.before.contains_key(&source)
+                && !self.after.contains_key(&source)
+            {
+                assert!(
+                    content(&self.after, key).is_some(),
+                    "{key} became unreadable: {self:#?}"
+                );
+                continue;
+            }
             let new = self
                 .after
                 .get(key)

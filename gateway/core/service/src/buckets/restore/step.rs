@@ -190,7 +190,7 @@ impl Service {
     }
 
     /// Refuses a version that nobody can read now, because of its KMS key or because of known damage.
-    async fn check_readable(
+    pub(crate) async fn check_readable(
         &self,
         access: &BucketAccess,
         object: &wire::Object,

@@ -1,0 +1,74 @@
+//! What copies, moves and forks must not write.
+
+use cairn_api::jobs::PlannedAction;
+use http::Method;
+use serde_json::{Value, json};
+
+use super::restores::{dry_run, must, report, snapshot};
+use super::{done, keys, put, submit, until, with_objects, work};
+use crate::fakes::{DiskFault, Site, pattern};
+
+async fn content(site: &Site, key: &str) -> String {
+    must(site, Method::GET, &format!("/bucket/{key}"), "")
+        .await
+        .text()
+}
+
+/// Runs a job after its dry run. Returns the keys for which both have failed.
+async fn failed_keys(site: &Site, job: &Value) -> Vec<String> {
+    let (planned, totals) = dry_run(site, job).await;
+    let working = work(site);
+    let result = done(site, job).await;
+    working.abort();
+    assert_eq!(
+        json!([result["objects"], result["replaced"], result["failures"]]),
+        json!([
+            totals.created + totals.replaced,
+            totals.replaced,
+            totals.failed
+        ]),
+        "{job}"
+    );
+    let failed = planned
+        .into_iter()
+        .filter(|one| one.action == PlannedAction::Fail);
+    failed.map(|one| one.key).collect()
+}
+
+/// Writes objects whose data is then known to be lost.
+async fn lose(site: &Site, keys: &[&str]) {
+    for key in keys {
+        let got = site
+            .call(Method::PUT, &format!("/bucket/{key}"), pattern(100_000))
+            .await;
+        assert_eq!(got.status, 200);
+    }
+    site.disks.fault(0, DiskFault::FlipsBits);
+    for key in keys {
+        let got = site.call(Method::GET, &format!("/bucket/{key}"), "").await;
+        assert_eq!(got.refusal().1, "DataLost");
+    }
+}
+
+#[tokio::test]
+async fn lost_data_moves_only_to_a_free_name() {
+    let site = with_objects(&["out/1"]).await;
+    lose(&site, &["in/1", "in/2"]).await;
+    for action in ["rename", "copy"] {
+        let commit = json!({"operations": [{action: {"from": "in/1", "key": "out/1"}}]});
+        let got = site
+            .call(
+                Method::POST,
+                "/v1/buckets/bucket/commit",
+                commit.to_string(),
+            )
+            .await;
+        assert_eq!(got.status, 422, "{}", got.text());
+    }
+    let objects = json!({"bucket": "bucket", "prefix": "in/"});
+    let job =
+        json!({"kind": "move", "specification": {"objects": objects, "to": {"prefix": "out/"}}});
+    assert_eq!(failed_keys(&site, &job).await, ["in/1"]);
+    assert_eq!(keys(&site, "bucket").await, ["in/1", "out/1", "out/2"]);
+    assert_eq!(content(&site, "out/1").await, "out/1");
+}
