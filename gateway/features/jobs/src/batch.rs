@@ -10,6 +10,7 @@
 //!
 //! An operation that must not destroy anything before it knows what else succeeds goes over its items in two passes.
 
+mod binding;
 mod copy;
 mod delete;
 mod healing;

@@ -19,6 +19,7 @@ use cairn_wire::metadata as wire;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
+use super::binding::BucketBinding;
 use super::objects::{Item, Objects, Versions};
 use super::{AT_ONCE, Batch, Operation, Outcome, Specified};
 use crate::{Step, Work};
@@ -56,6 +57,20 @@ struct Target {
     /// It replaces the prefix of the selected objects.
     #[serde(default)]
     prefix: String,
+    /// It is known once the job is stored.
+    #[serde(default, skip_serializing_if = "BucketBinding::is_absent")]
+    bucket_id: BucketBinding,
+}
+
+impl Target {
+    async fn open(&self, service: &Service, origin: &Origin) -> Result<BucketAccess, S3Error> {
+        let bucket = BucketName::parse(&self.bucket)?;
+        let access = service
+            .open_bucket(&BucketRequest::new(origin, &bucket))
+            .await?;
+        self.bucket_id.check(&access)?;
+        Ok(access)
+    }
 }
 
 /// Whether a refusal of the target is final, and belongs in the logs.
@@ -147,11 +162,8 @@ impl Specification {
             .iter()
             .map(operation)
             .collect::<Result<_, S3Error>>()?;
-        let bucket = BucketName::parse(&self.to.bucket)?;
         let service = batch.work.service;
-        let target = service
-            .open_bucket(&BucketRequest::new(batch.work.origin, &bucket))
-            .await?;
+        let target = self.to.open(service, batch.work.origin).await?;
         let committed = service.commit_operations(&target, &operations, None).await;
         let outcomes = committed.map_err(|refused| refused.error)?.outcomes;
         Ok(outcomes
@@ -176,10 +188,7 @@ impl Specification {
             Err(_) => return Ok(Outcome::Skipped),
             Ok(row) => row,
         };
-        let bucket = BucketName::parse(&self.to.bucket)?;
-        let target = service
-            .open_bucket(&BucketRequest::new(work.origin, &bucket))
-            .await?;
+        let target = self.to.open(service, work.origin).await?;
         for _ in 0..LOOKS {
             let old = service
                 .version_row(&target.for_store(), to_bytes(&key), Version::Newest)
@@ -429,6 +438,8 @@ impl Specified for Specification {
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
+        // If the target is gone, the job fails, and not each of its remaining objects.
+        self.to.open(work.service, work.origin).await?;
         super::step(work, &self.objects, self).await
     }
 
@@ -442,10 +453,8 @@ impl Specified for Specification {
             return Err(invalid("the objects would be copied to themselves"));
         }
         let key = ObjectKey::parse(format!("{}key", to.prefix))?;
-        let bucket = BucketName::parse(&to.bucket)?;
-        let target = service
-            .open_bucket(&BucketRequest::new(origin, &bucket))
-            .await?;
+        let target = to.open(service, origin).await?;
+        self.to.bucket_id = BucketBinding::to(service, &target).await?;
         let tried = self.check_creation(service, &target, &key, None, Attempt::First);
         if tried.await.is_ok() {
             return Ok(());

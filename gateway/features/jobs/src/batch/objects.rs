@@ -15,6 +15,7 @@ use cairn_wire::metadata::BucketSnapshotId;
 use futures_util::TryStreamExt as _;
 use serde::{Deserialize, Serialize};
 
+use super::binding::BucketBinding;
 use super::manifest::{self, Columns, Evidence, Fault, Keys, Place};
 use super::{Batch, inventory};
 use crate::Work;
@@ -43,6 +44,9 @@ pub(super) struct Objects {
     /// The stamp of the snapshot that the job reads. It is known once the job is stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     snapshot_stamp: Option<String>,
+    /// It is known once the job is stored.
+    #[serde(default, skip_serializing_if = "BucketBinding::is_absent")]
+    bucket_id: BucketBinding,
 }
 
 /// The versions of the objects with a prefix.
@@ -190,16 +194,22 @@ impl Objects {
         service: &Service,
         origin: &Origin,
     ) -> Result<Bytes, S3Error> {
-        if let Some(id) = self.access(service, origin).await?.snapshot() {
+        let access = self.access(service, origin).await?;
+        self.bucket_id = BucketBinding::to(service, &access).await?;
+        if let Some(id) = access.snapshot() {
             self.bind_to(&id);
         }
         let bucket = self.bucket.clone();
-        let is_selected = !self.prefix.is_empty() || self.versions != Versions::Current;
         let Some(list) = &mut self.list else {
             return Ok(Bytes::new());
         };
-        if is_selected {
+        if !self.prefix.is_empty() {
             return Err(invalid("a job works on a prefix or on a list, not on both"));
+        }
+        if self.versions != Versions::Current {
+            return Err(invalid(
+                "a job with a list cannot select noncurrent or all versions: name them in the column version_id",
+            ));
         }
         match (list.text.take(), &mut list.object) {
             (Some(text), None) => {
@@ -238,6 +248,7 @@ impl Objects {
         let access = service
             .open_bucket(&BucketRequest::new(origin, &bucket))
             .await?;
+        self.bucket_id.check(&access)?;
         if self.list.is_none() {
             service
                 .check(&access, self.listing(self.listed_as()))

@@ -72,3 +72,31 @@ async fn lost_data_moves_only_to_a_free_name() {
     assert_eq!(keys(&site, "bucket").await, ["in/1", "out/1", "out/2"]);
     assert_eq!(content(&site, "out/1").await, "out/1");
 }
+
+#[tokio::test]
+async fn a_job_does_not_continue_in_a_new_bucket_with_the_same_name() {
+    let (other, bucket) = (json!({"bucket": "other"}), json!({"bucket": "bucket"}));
+    for (kind, specification) in [
+        (
+            "move",
+            json!({"objects": other, "to": {"prefix": "moved/"}}),
+        ),
+        ("tag", json!({"objects": other, "set": {"a": "b"}})),
+        ("copy", json!({"objects": other, "to": bucket})),
+        ("copy", json!({"objects": bucket, "to": other})),
+    ] {
+        let site = with_objects(&["a"]).await;
+        must(&site, Method::PUT, "/other", "").await;
+        let job = json!({"kind": kind, "name": "late", "specification": specification});
+        assert_eq!(submit(&site, "alice", &job).await.status, 201);
+        must(&site, Method::DELETE, "/other", "").await;
+        must(&site, Method::PUT, "/other", "").await;
+        must(&site, Method::PUT, "/other/a", "new").await;
+        let working = work(&site);
+        let failed = until(&site, "late", "failed").await;
+        working.abort();
+        assert!(failed.to_string().contains("created again"), "{failed}");
+        assert_eq!(must(&site, Method::GET, "/other/a", "").await.text(), "new");
+        assert_eq!(content(&site, "a").await, "a");
+    }
+}

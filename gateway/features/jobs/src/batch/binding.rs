@@ -1,0 +1,36 @@
+//! Binds a job to its buckets. A bucket that is deleted and created again has the same name, but other objects.
+
+use cairn_model::format_version::LEVEL_OF_SAFE_RESTORES;
+use cairn_objects::{Code, S3Error};
+use cairn_service::{BucketAccess, Service};
+use serde::{Deserialize, Serialize};
+
+/// The ID of the bucket with which a job began. A job from below feature level 24 has none.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct BucketBinding(Option<u64>);
+
+impl BucketBinding {
+    /// Binds a new job, unless an earlier release could take the job over and refuse the field.
+    pub(super) async fn to(service: &Service, access: &BucketAccess) -> Result<Self, S3Error> {
+        let is_known = service.path.views.has_level(LEVEL_OF_SAFE_RESTORES).await?;
+        Ok(Self(is_known.then_some(access.bucket().id)))
+    }
+
+    pub(super) fn is_absent(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Refuses a bucket that has only the name of the job's bucket.
+    pub(super) fn check(self, access: &BucketAccess) -> Result<(), S3Error> {
+        let bucket = access.bucket();
+        if self.0.is_none_or(|id| id == bucket.id) {
+            return Ok(());
+        }
+        let message = format!(
+            "The bucket {} was deleted and created again after the job was submitted.",
+            bucket.name
+        );
+        Err(S3Error::because(Code::NoSuchBucket, message))
+    }
+}
