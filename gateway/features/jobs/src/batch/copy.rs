@@ -1,5 +1,7 @@
 //! Copies objects into another bucket, or to another prefix.
 
+mod overlap;
+
 use async_trait::async_trait;
 use cairn_data::layout::crc64nvme;
 use cairn_data::readability::Readability;
@@ -19,8 +21,9 @@ use cairn_wire::metadata as wire;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
+use self::overlap::ListedTargets;
 use super::binding::BucketBinding;
-use super::objects::{Item, Objects, Versions};
+use super::objects::{Item, Objects, Versions, invalid};
 use super::{AT_ONCE, Batch, Operation, Outcome, Specified};
 use crate::{Step, Work};
 
@@ -172,21 +175,24 @@ impl Specification {
             .collect())
     }
 
-    async fn copy(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error> {
+    async fn copy(
+        &self,
+        batch: &Batch<'_>,
+        item: &Item,
+        listed: &ListedTargets,
+    ) -> Result<Outcome, S3Error> {
         let (work, service) = (batch.work, batch.work.service);
         let key = self.target_key(&item.key)?;
         if self.is_copy(&item.key) {
             return Ok(Outcome::Skipped);
         }
-        let row = match service
-            .read_row(&batch.access, &item.key, item.version(), Facet::Content)
-            .await
-        {
+        let read = service.read_row(&batch.access, &item.key, item.version(), Facet::Content);
+        let row = match read.await {
+            Ok(row) if !self.is_own_copy(batch, item, &row).await? => row,
             Err(error) if !is_absence(&error) => return Err(error),
             // A list that names unknown objects is probably wrong.
-            Err(_) if self.objects.is_list() => return Err(S3Error::new(Code::NoSuchKey)),
-            Err(_) => return Ok(Outcome::Skipped),
-            Ok(row) => row,
+            _ if self.objects.is_list() => return Err(S3Error::new(Code::NoSuchKey)),
+            _ => return Ok(Outcome::Skipped),
         };
         let target = self.to.open(service, work.origin).await?;
         for _ in 0..LOOKS {
@@ -194,7 +200,7 @@ impl Specification {
                 .version_row(&target.for_store(), to_bytes(&key), Version::Newest)
                 .await?;
             if let Some(old) = &old
-                && let Some(outcome) = self.kept(work, &target, old, &row).await?
+                && let Some(outcome) = self.kept(work, &target, (&key, old), &row, listed).await?
             {
                 // The outcome tells something about the target.
                 self.check_creation(
@@ -229,13 +235,21 @@ impl Specification {
         &self,
         work: &Work<'_>,
         target: &BucketAccess,
-        old: &wire::Object,
+        (key, old): (&ObjectKey, &wire::Object),
         source: &wire::Object,
+        listed: &ListedTargets,
     ) -> Result<Option<Outcome>, S3Error> {
         // A copy that is encrypted with another key has another ETag, so its length has to be enough.
         let is_newer = old.modified_ms > work.submitted.millis();
         if work.is_repeated && is_newer && old.length == source.length {
             return Ok(Some(Outcome::Done(source.length)));
+        }
+        if self.overwrite && self.is_source(key, listed) && !is_equal(old, source) {
+            let message = format!(
+                "the copy would replace {}, which is among the objects that are being copied",
+                key.as_str()
+            );
+            return Ok(Some(Outcome::Failed(invalid(message))));
         }
         let stays = !self.overwrite
             || (is_equal(old, source)
@@ -394,10 +408,16 @@ fn is_equal(one: &wire::Object, other: &wire::Object) -> bool {
     one.length == other.length && has_same_digest
 }
 
+/// The operation of a job.
+struct Copying<'a> {
+    job: &'a Specification,
+    listed: &'a ListedTargets,
+}
+
 #[async_trait]
-impl Operation for Specification {
+impl Operation for Copying<'_> {
     fn at_once(&self, batch: &Batch<'_>) -> usize {
-        if self.is_fork(batch) {
+        if self.job.is_fork(batch) {
             FORKED_AT_ONCE
         } else {
             AT_ONCE
@@ -405,8 +425,8 @@ impl Operation for Specification {
     }
 
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
-        if self.is_fork(batch) {
-            match self.copy_at_once(batch, items).await {
+        if self.job.is_fork(batch) {
+            match self.job.copy_at_once(batch, items).await {
                 Ok(outcomes) => return outcomes,
                 Err(error) if error.status() >= 500 => {
                     return vec![Outcome::Failed(error); items.len()];
@@ -416,7 +436,9 @@ impl Operation for Specification {
         }
         let mut outcomes = Vec::new();
         for items in items.chunks(AT_ONCE) {
-            let copied = items.iter().map(|item| self.copy(batch, item));
+            let copied = items
+                .iter()
+                .map(|item| self.job.copy(batch, item, self.listed));
             outcomes.extend(join_all(copied).await.into_iter().map(Outcome::from));
         }
         outcomes
@@ -440,12 +462,15 @@ impl Specified for Specification {
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         // If the target is gone, the job fails, and not each of its remaining objects.
         self.to.open(work.service, work.origin).await?;
-        super::step(work, &self.objects, self).await
+        if self.searches_list() {
+            return self.step_with_search(work).await;
+        }
+        let listed = &ListedTargets::default();
+        super::step(work, &self.objects, &Copying { job: self, listed }).await
     }
 
     async fn check(&mut self, service: &Service, origin: &Origin) -> Result<(), S3Error> {
         let (from, to) = (&self.objects, &self.to);
-        let invalid = |message: &'static str| S3Error::because(Code::InvalidArgument, message);
         if from.versions != Versions::Current {
             return Err(invalid("a copy of a prefix has the current versions only"));
         }

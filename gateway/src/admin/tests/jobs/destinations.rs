@@ -100,3 +100,39 @@ async fn a_job_does_not_continue_in_a_new_bucket_with_the_same_name() {
         assert_eq!(content(&site, "a").await, "a");
     }
 }
+
+fn copy(objects: &Value, to: &str) -> Value {
+    json!({"kind": "copy", "specification": {"objects": objects, "to": {"bucket": "bucket", "prefix": to}}})
+}
+
+#[tokio::test]
+async fn a_copy_upwards_replaces_none_of_its_sources() {
+    let site = with_objects(&["a/b/b/x", "a/b/b/y", "a/b/x", "a/x"]).await;
+    let job = copy(&json!({"bucket": "bucket", "prefix": "a/b/"}), "a/");
+    assert_eq!(failed_keys(&site, &job).await, ["a/b/b/x"]);
+    for (key, expected) in [("a/b/x", "a/b/x"), ("a/x", "a/b/x"), ("a/b/y", "a/b/b/y")] {
+        assert_eq!(content(&site, key).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_copy_of_a_list_replaces_no_listed_object_and_copies_no_copy() {
+    let site = with_objects(&["x", "y", "z", "p/x", "p/y"]).await;
+    // The last keys are in a later batch than the copies that are written to them.
+    let list = format!("x\nz\n{}p/x\np/z", "y\n".repeat(40));
+    let job = copy(&json!({"bucket": "bucket", "list": {"text": list}}), "p/");
+    let (planned, _) = dry_run(&site, &job).await;
+    let failed = planned
+        .iter()
+        .filter(|one| one.action == PlannedAction::Fail);
+    assert_eq!(
+        failed.map(|one| one.key.as_str()).collect::<Vec<_>>(),
+        ["x", "p/z"]
+    );
+    let working = work(&site);
+    assert_eq!(done(&site, &job).await["failures"], 2);
+    working.abort();
+    for (key, expected) in [("p/x", "p/x"), ("p/p/x", "p/x"), ("p/y", "y"), ("p/z", "z")] {
+        assert_eq!(content(&site, key).await, expected);
+    }
+}
