@@ -3,6 +3,7 @@
 mod overlap;
 
 use async_trait::async_trait;
+use cairn_data::error;
 use cairn_data::layout::crc64nvme;
 use cairn_data::readability::Readability;
 use cairn_identity::Origin;
@@ -142,7 +143,7 @@ impl Specification {
             && batch.work.dry_run.is_none()
     }
 
-    /// Copies all items of a fork in one commit. This is refused if one of them is encrypted, or exists in the target.
+    /// Copies all items of a fork in one commit. This is refused if one of them is encrypted or lost, or exists in the target.
     async fn copy_at_once(
         &self,
         batch: &Batch<'_>,
@@ -166,6 +167,7 @@ impl Specification {
             .map(operation)
             .collect::<Result<_, S3Error>>()?;
         let service = batch.work.service;
+        check_none_is_lost(batch, items).await?;
         let target = self.to.open(service, batch.work.origin).await?;
         let committed = service.commit_operations(&target, &operations, None).await;
         let outcomes = committed.map_err(|refused| refused.error)?.outcomes;
@@ -349,6 +351,23 @@ impl Specification {
             .await?;
         Ok(Some((key, row)))
     }
+}
+
+/// Refuses items of which one is known to be lost. A healthy store needs one query for all of them.
+async fn check_none_is_lost(batch: &Batch<'_>, items: &[Item]) -> Result<(), S3Error> {
+    let service = batch.work.service;
+    let is_doubtful = service.path.may_have_unreadable_data().await;
+    if !is_doubtful.map_err(error::of_query)? {
+        return Ok(());
+    }
+    for item in items {
+        if let Some(row) = batch.row(item).await?
+            && service.readability(&batch.access, &row).await? == Readability::Lost
+        {
+            return Err(S3Error::new(Code::DataLost));
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether a lookup has found nothing, or a delete marker.

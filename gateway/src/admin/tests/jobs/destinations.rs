@@ -136,3 +136,19 @@ async fn a_copy_of_a_list_replaces_no_listed_object_and_copies_no_copy() {
         assert_eq!(content(&site, key).await, expected);
     }
 }
+
+#[tokio::test]
+async fn a_fork_fails_for_lost_data() {
+    let site = with_objects(&[]).await;
+    lose(&site, &["lost"]).await;
+    put(&site, "good", "good").await;
+    snapshot(&site).await;
+    let target = "/v1/buckets/bucket/snapshots/monday/fork";
+    let got = must(&site, Method::POST, target, r#"{"to": "trial"}"#).await;
+    let job: Value = serde_json::from_slice(&got.body).unwrap();
+    let working = work(&site);
+    let job = until(&site, job["name"].as_str().unwrap(), "done").await;
+    working.abort();
+    assert!(report(&site, &job).await.contains("lost,,DataLost"));
+    assert_eq!(keys(&site, "trial").await, ["good"]);
+}
