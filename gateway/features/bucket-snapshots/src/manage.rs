@@ -198,7 +198,10 @@ impl<'a> BucketSnapshots<'a> {
         if let Some(to) = to {
             query.to = Some(self.service.snapshot_id(&self.access, to, prefix).await?);
         }
-        let page = self.service.diff_snapshot(&self.access, query).await?;
+        let mut page = self.service.diff_snapshot(&self.access, query).await?;
+        self.service
+            .equate_encrypted_copies(&self.access, &mut page)
+            .await?;
         Ok(messages::diff(&page))
     }
 }

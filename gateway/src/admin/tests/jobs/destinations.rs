@@ -152,3 +152,30 @@ async fn a_fork_fails_for_lost_data() {
     assert!(report(&site, &job).await.contains("lost,,DataLost"));
     assert_eq!(keys(&site, "trial").await, ["good"]);
 }
+
+#[tokio::test]
+async fn a_restored_object_with_a_stronger_encryption_does_not_differ() {
+    let site = with_objects(&["a"]).await;
+    let job = snapshot(&site).await;
+    let kms = [("x-amz-server-side-encryption", "aws:kms")];
+    assert_eq!(
+        site.call_with(Method::PUT, "/bucket/a", &kms, "b")
+            .await
+            .status,
+        200
+    );
+    let differing = async || {
+        let got = must(
+            &site,
+            Method::GET,
+            "/v1/buckets/bucket/snapshots/monday/diff",
+            "",
+        )
+        .await;
+        let diff: Value = serde_json::from_slice(&got.body).unwrap();
+        diff["keys"].as_array().unwrap().len()
+    };
+    assert_eq!(differing().await, 1);
+    assert!(failed_keys(&site, &job).await.is_empty());
+    assert_eq!(differing().await, 0);
+}

@@ -4,6 +4,7 @@
 //! the default of the bucket or the server. Among equals the old version decides, because other callers may be allowed to
 //! use another KMS key.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::layout::crc64nvme;
 use cairn_model::kms_key::DEFAULT_KEY;
@@ -15,6 +16,7 @@ use cairn_wire::metadata::find_version::Which;
 
 use super::step::{annotated, copied};
 use crate::access::Encrypted;
+use crate::listings::to_text;
 use crate::objects::to_bytes;
 use crate::{BucketAccess, Service};
 
@@ -79,6 +81,37 @@ pub(super) fn is_encrypted_copy(then: &wire::Object, now: &wire::Object) -> bool
 }
 
 impl Service {
+    /// Marks the objects of a comparison as equal that have only got a stronger encryption, as a restore gives it.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn equate_encrypted_copies(
+        &self,
+        access: &BucketAccess,
+        page: &mut wire::BucketSnapshotDiff,
+    ) -> Result<(), S3Error> {
+        for one in &mut page.keys {
+            let (Some(from), Some(to)) = (&one.from, &one.to) else {
+                continue;
+            };
+            if one.is_equal || from.length != to.length || from.encryption() == to.encryption() {
+                continue;
+            }
+            let key = ObjectKey::parse(to_text(one.key.clone())?)?;
+            let (then, now) = (
+                Which::Version(from.version.clone()),
+                Which::Version(to.version.clone()),
+            );
+            let then = self.find_row(access, &key, Some(then)).await?;
+            let now = self.find_row(access, &key, Some(now)).await?;
+            one.is_equal = then
+                .zip(now)
+                .is_some_and(|(then, now)| is_encrypted_copy(&then, &now));
+        }
+        Ok(())
+    }
+
     /// Returns the encryption that the copy of `then` needs, unless its own is strong enough.
     ///
     /// # Errors
