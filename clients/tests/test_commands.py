@@ -60,7 +60,8 @@ def read(folder):
 
 
 def only_reads(proxy):
-    return all(request.startswith(("GET", "HEAD")) for request in proxy.requests)
+    reads = ("GET", "HEAD", "POST /v1/permissions", "POST /v1/dry-runs")
+    return all(request.startswith(reads) for request in proxy.requests)
 
 
 def policy(**statement):

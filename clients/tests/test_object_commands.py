@@ -70,10 +70,11 @@ def test_history_is_deleted_only_on_request_and_no_object_returns(command, proxy
     everything = ["rb", url, "--force", "--all-versions"]
     assert "snapshots" in command(*everything, code=1).stderr and only_reads(proxy)
     cairn("snapshot", "delete", name, "kept")
-    assert b"4 deleted" in command(*everything, "--dry-run").stdout and only_reads(proxy)
-    assert b"2 deleted" in command(*everything, code=1).stdout
-    assert "Contents" not in s3.list_objects_v2(Bucket=name)
+    for mode in [["--dry-run"], []]:
+        assert "nothing is deleted" in command(*everything, *mode, code=1).stderr and only_reads(proxy)
+        assert "AccessDenied" in command("rm", f"{url}/a", "--version-id", held, *mode, code=1).stderr
     s3.put_object_legal_hold(Bucket=name, Key="a", VersionId=held, LegalHold={"Status": "OFF"})
+    assert b"4 deleted" in command(*everything, "--dry-run").stdout and only_reads(proxy)
     assert b"remove_bucket" in command(*everything).stdout
 
 

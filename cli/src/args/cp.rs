@@ -87,7 +87,7 @@ pub(crate) struct OutputArgs {
 pub(crate) struct TransferArgs {
     #[command(flatten)]
     pub(crate) filter: FilterArgs,
-    /// Show what would be done, without changing anything
+    /// Show what would be done, without changing anything. A refusal that the store does not predict shows only in the real run, which then does less
     #[arg(long, alias = "dryrun")]
     pub(crate) dry_run: bool,
     #[command(flatten)]

@@ -77,7 +77,7 @@ pub(crate) struct RbArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct DeletionArgs {
-    /// Show what would be deleted, without changing anything
+    /// Show what would be deleted, without changing anything. A refusal that the store does not predict shows only in the real run, which then deletes less
     #[arg(long, alias = "dryrun")]
     pub(crate) dry_run: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `cairn rm`, `cat`, `stat`, `mb`, `rb` and `versioning`, which use only requests of S3.
+//! `cairn rm`, `cat`, `stat`, `mb`, `rb` and `versioning`, which work with any S3 store.
 
 use std::io::{self, ErrorKind, Write};
 

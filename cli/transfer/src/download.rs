@@ -50,7 +50,11 @@ pub(crate) fn file(
     let old = old.as_ref();
     let differs = listed_size != old.map(OpenFile::size);
     let download = match listed_size {
-        Some(size) if differs && run.is_dry => return Ok(pretend(run, target, size)),
+        Some(size) if differs && run.is_dry => {
+            // The listing does not show whether the user may read the object, and has its key.
+            run.head(object)?;
+            return Ok(pretend(run, target, size));
+        }
         Some(..=SMALL_LEN_MAX) if differs => Download::at_once(run, object)?,
         _ => Download::begin(run, object)?,
     };

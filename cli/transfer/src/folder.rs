@@ -1,6 +1,7 @@
 //! Copies everything in a folder, or below a prefix.
 
 mod deletion;
+mod history;
 mod obstacles;
 
 use std::collections::BTreeMap;
@@ -100,6 +101,9 @@ impl TransferRun<'_> {
                 is_complete && listed.is_none(),
             )
         })?;
+        if let Err(error) = self.check_quotas(&to.bucket) {
+            self.progress.fail(&error);
+        }
         if copy.may_delete() {
             self.delete_all(&surplus)?;
         }
@@ -121,6 +125,7 @@ impl TransferRun<'_> {
             .map_err(|error| TransferError::new(from, error))?;
         let surplus = copy.surplus_files()?;
         copy.check_source(surplus.len())?;
+        let surplus = copy.without_last_copies(surplus)?;
         copy.check_deletions(surplus.len())?;
         let (in_the_way, surplus): (Vec<_>, Vec<_>) = surplus
             .into_iter()

@@ -21,6 +21,7 @@ mod equal_files;
 mod files;
 mod filter;
 mod folder;
+mod forecast;
 mod head;
 mod listing;
 mod plain;
@@ -58,6 +59,7 @@ pub use upload::digest_by_rule;
 pub use workers::REQUESTS_MAX;
 
 use self::files::about;
+use self::forecast::Forecast;
 use self::progress::TransferProgress;
 
 /// Why something was not transferred, in a sentence for the user.
@@ -93,6 +95,7 @@ pub struct TransferRun<'a> {
     store: &'a RemoteStore<'a>,
     wanted: WantedAttributes,
     is_dry: bool,
+    forecast: Forecast,
     progress: TransferProgress<'a>,
 }
 
@@ -110,6 +113,7 @@ impl<'a> TransferRun<'a> {
             store,
             wanted,
             is_dry,
+            forecast: Forecast::default(),
             progress: TransferProgress::new(store.output),
         }
     }
@@ -119,6 +123,11 @@ impl<'a> TransferRun<'a> {
     /// # Errors
     /// The object does not have the content of the file.
     pub fn upload_file(&self, from: &Path, to: &ObjectName) -> Result<()> {
+        self.upload_one(from, to)?;
+        self.check_quotas(&to.bucket)
+    }
+
+    fn upload_one(&self, from: &Path, to: &ObjectName) -> Result<()> {
         let found = from.metadata().map_err(about(from))?;
         if !found.is_file() {
             let why = "it is not a file. A folder needs --recursive, and - reads standard input";
@@ -142,7 +151,8 @@ impl<'a> TransferRun<'a> {
         if to.is_folder() {
             return Err(TransferError::new(to, "standard input needs a whole key"));
         }
-        self.count(to, upload::stream(self, from, to))
+        self.count(to, upload::stream(self, from, to))?;
+        self.check_quotas(&to.bucket)
     }
 
     /// Downloads an object. A folder gets the name of the object.

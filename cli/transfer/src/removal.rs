@@ -1,7 +1,9 @@
 //! Deletes objects and versions, for `cairn rm`, `cairn rb` and `cairn sync`.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
+use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use serde::Deserialize;
 
 use crate::store::NO_HEADERS;
@@ -37,6 +39,15 @@ impl DeletionTarget {
     }
 }
 
+impl fmt::Display for DeletionTarget {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.version_id {
+            Some(id) => write!(to, "{} (version {id})", self.object),
+            None => write!(to, "{}", self.object),
+        }
+    }
+}
+
 /// Whether an XML parser can drop or change a character. A carriage return becomes a line feed, which names another object.
 fn is_fragile(letter: char) -> bool {
     letter.is_control() || letter.is_whitespace()
@@ -59,12 +70,25 @@ fn outline(key: &str) -> String {
     key.replace(is_fragile, "")
 }
 
+/// Refuses the alias of a snapshot. Its objects are read-only, and DeleteBucket would delete the snapshot.
+pub(crate) fn check_is_no_snapshot(name: &str) -> Result<()> {
+    let Some(alias) = BucketSnapshotAlias::split(name) else {
+        return Ok(());
+    };
+    let why = format!(
+        "it is a read-only snapshot. `cairn snapshot delete {} {}` deletes the whole snapshot",
+        alias.bucket, alias.name
+    );
+    Err(TransferError::new(format!("s3://{name}"), why))
+}
+
 impl TransferRun<'_> {
     /// Deletes an object, or the version in the options of the store. As in S3, an absent one is no error.
     ///
     /// # Errors
     /// The store has not confirmed the deletion.
     pub fn remove_object(&self, object: &ObjectName) -> Result<()> {
+        check_is_no_snapshot(&object.bucket)?;
         // Without a key, the request would delete the bucket.
         if object.key.is_empty() {
             return object.check_is_object();
@@ -86,6 +110,15 @@ impl TransferRun<'_> {
             self.store.output.note(&format!("{object}: {text}"));
             return Ok(());
         }
+        if self.is_dry {
+            let target = DeletionTarget {
+                object: object.clone(),
+                version_id: version_id.map(str::to_owned),
+            };
+            if let Some(refusal) = self.foresee_deletions(&[target])?.pop().flatten() {
+                return Err(TransferError::new(object, refusal));
+            }
+        }
         self.delete_alone(object, version_id)
     }
 
@@ -95,6 +128,7 @@ impl TransferRun<'_> {
     /// # Errors
     /// The listing has failed, or the store is unavailable.
     pub fn remove_folder(&self, folder: &ObjectName, filter: &NameFilter) -> Result<()> {
+        check_is_no_snapshot(&folder.bucket)?;
         let folder = folder.as_folder();
         if self.delete_listed(&folder, filter)? == 0 {
             let why = if folder.key.is_empty() {
@@ -136,6 +170,12 @@ impl TransferRun<'_> {
     /// Deletes objects of one bucket. Those that the store refuses are reported and counted.
     pub(crate) fn delete_all(&self, targets: &[DeletionTarget]) -> Result<()> {
         for targets in targets.chunks(DELETED_TOGETHER) {
+            if self.is_dry {
+                for target in self.without_refused(targets)? {
+                    self.report_deletion(&target.object, target.version_id.as_deref());
+                }
+                continue;
+            }
             let refused = self.delete_together(targets)?;
             // A second deletion of the others would give each one a second delete marker.
             let (unconfirmed, deleted): (Vec<_>, Vec<_>) = targets.iter().partition(|target| {
@@ -160,6 +200,21 @@ impl TransferRun<'_> {
                 .status(&format!("{} deleted", self.totals().deleted));
         }
         Ok(())
+    }
+
+    /// Reports and counts the deletions that the store would refuse, and returns the others.
+    pub(crate) fn without_refused<'t>(
+        &self,
+        targets: &'t [DeletionTarget],
+    ) -> Result<Vec<&'t DeletionTarget>> {
+        let mut allowed = Vec::new();
+        for (target, refusal) in targets.iter().zip(self.foresee_deletions(targets)?) {
+            match refusal {
+                Some(refusal) => self.progress.fail(&TransferError::new(target, refusal)),
+                None => allowed.push(target),
+            }
+        }
+        Ok(allowed)
     }
 
     fn delete_alone(&self, object: &ObjectName, version_id: Option<&str>) -> Result<()> {
@@ -189,7 +244,7 @@ impl TransferRun<'_> {
             #[serde(default, rename = "Error")]
             errors: Vec<Refused>,
         }
-        let Some(first) = targets.first().filter(|_| !self.is_dry) else {
+        let Some(first) = targets.first() else {
             return Ok(Some(BTreeSet::new()));
         };
         let elements: String = targets.iter().map(DeletionTarget::element).collect();

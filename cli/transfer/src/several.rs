@@ -32,10 +32,10 @@ impl TransferRun<'_> {
         check_distinct(from.iter().filter_map(|path| files::name(path).ok()))?;
         for path in from {
             self.check_store(to)?;
-            self.upload_file(path, to)
+            self.upload_one(path, to)
                 .unwrap_or_else(|error| self.progress.fail(&error));
         }
-        Ok(())
+        self.check_quotas(&to.bucket)
     }
 
     /// Downloads objects under the last parts of their keys. Those that fail are reported and [counted](Self::failures).

@@ -256,7 +256,7 @@ impl StoreAnswer {
 }
 
 /// What holds for all requests of a command.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct StoreOptions {
     /// For how long a failed request is repeated.
     pub retry_for: Duration,
@@ -293,6 +293,19 @@ impl<'a> RemoteStore<'a> {
             outage: Mutex::default(),
             waiting_noted: Once::new(),
         }
+    }
+
+    pub(crate) fn as_of(&self) -> Option<&str> {
+        self.options.as_of.as_deref()
+    }
+
+    /// Returns the same store for requests that do not read the past.
+    pub(crate) fn in_present(&self) -> Self {
+        let options = StoreOptions {
+            as_of: None,
+            ..self.options.clone()
+        };
+        Self::new(self.line, self.output, options)
     }
 
     /// Returns the path that reads an object. Further parameters can be appended.

@@ -1,6 +1,7 @@
 //! Runs the commands that delete or replace many objects on random folders and buckets, with random refusals.
 
 mod fake_store;
+mod history;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -67,6 +68,8 @@ impl TransferOutput for RecordedOutput {
 #[derive(Debug)]
 struct Outcome {
     has_failed: bool,
+    /// Whether the dry run has named exactly this outcome.
+    was_foreseen: bool,
     changes: BTreeSet<(String, Effect)>,
     totals: TransferTotals,
     notes: Vec<String>,
@@ -162,9 +165,11 @@ impl Scene {
         let exclusion = rng
             .chance(1, 3)
             .then(|| NameRule::new("*.tmp", false).unwrap());
+        let mut bucket = random_bucket(rng, &prefix.as_folder().key);
+        bucket.foresees = !seed.is_multiple_of(3);
         Self {
             folder,
-            store: FakeStore(Mutex::new(random_bucket(rng, &prefix.as_folder().key))),
+            store: FakeStore(Mutex::new(bucket)),
             prefix,
             options: FolderOptions {
                 filter: NameFilter(exclusion.into_iter().collect()),
@@ -210,6 +215,7 @@ impl Scene {
         let ended = command(&run).inspect_err(|error| output.failure(error));
         Outcome {
             has_failed: ended.is_err() || run.failures() > 0,
+            was_foreseen: false,
             changes: lock(&output.changes).clone(),
             totals: run.totals(),
             notes: lock(&output.notes).clone(),
@@ -226,7 +232,7 @@ impl Scene {
         let (before, lost) = (self.contents(), self.bucket().unreadable);
         let planned = self.run(true, &command);
         assert_eq!(self.contents(), before, "seed {seed}: the dry run");
-        let done = self.run(false, &command);
+        let mut done = self.run(false, &command);
         let (after, bucket) = (self.contents(), self.bucket());
         let healed: BTreeSet<_> = lost
             .difference(&bucket.unreadable)
@@ -262,12 +268,14 @@ impl Scene {
             bucket.deleted.len(),
             "{context}"
         );
-        // A dry run cannot foresee the refusal of a write.
+        // A dry run cannot foresee every refusal.
         assert!(done.changes.is_subset(&planned.changes), "{context}");
         assert!(
             done.has_failed || (!planned.has_failed && done.changes == planned.changes),
             "{context}"
         );
+        done.was_foreseen =
+            (planned.has_failed, &planned.changes) == (done.has_failed, &done.changes);
         done
     }
 
@@ -304,11 +312,15 @@ fn check_variety(outcomes: &[Outcome]) {
 fn an_upload_does_what_its_dry_run_names_and_deletes_nothing_after_a_failure() {
     let check = |seed| {
         let scene = Scene::new(seed);
+        let has_lost = !scene.bucket().unreadable.is_empty();
         let is_empty = scene.side(&scene.local()).is_empty();
         let done = scene.check(seed, &scene.remote(), |run| {
             run.upload_folder(scene.folder.path(), &scene.prefix, &scene.options)
         });
         scene.check_sync(seed, &done);
+        let bucket = scene.bucket();
+        let is_certain = bucket.foresees && bucket.quota.is_none() && !has_lost;
+        assert!(done.was_foreseen || !is_certain, "seed {seed}: {done:?}");
         let has_warned = done
             .notes
             .iter()
@@ -348,6 +360,7 @@ fn a_removal_does_what_its_dry_run_names_and_stays_in_its_folder() {
         let done = scene.check(seed, &scene.remote(), |run| {
             run.remove_folder(&scene.prefix, &scene.options.filter)
         });
+        assert!(done.was_foreseen || !scene.bucket().foresees, "seed {seed}");
         assert!(
             done.has_failed || scene.side(&scene.remote()).is_empty(),
             "seed {seed}"
@@ -360,6 +373,42 @@ fn a_removal_does_what_its_dry_run_names_and_stays_in_its_folder() {
         done
     };
     check_variety(&(0..SEEDS).map(check).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_dry_run_foresees_a_full_quota_and_a_missing_key() {
+    let scene = Scene {
+        folder: tempfile::tempdir().unwrap(),
+        store: FakeStore(Mutex::new(FakeBucket {
+            objects: Contents::from([("old".to_owned(), b"old".to_vec())]),
+            sealed: BTreeSet::from(["old".to_owned()]),
+            foresees: true,
+            quota: Some(5),
+            ..FakeBucket::default()
+        })),
+        prefix: ObjectName {
+            bucket: BUCKET.to_owned(),
+            key: String::new(),
+        },
+        options: FolderOptions {
+            deletes: true,
+            ..FolderOptions::default()
+        },
+    };
+    let (folder, prefix, options) = (scene.folder.path(), &scene.prefix, &scene.options);
+    for (content, fits) in [("12", true), ("123", false)] {
+        std::fs::write(folder.join("new"), content).unwrap();
+        let planned = scene.run(true, |run| run.upload_folder(folder, prefix, options));
+        assert_eq!(
+            (planned.has_failed, planned.totals.deleted),
+            (!fits, u64::from(fits))
+        );
+    }
+    let planned = scene.run(true, |run| run.download_folder(prefix, folder, options));
+    assert!(
+        planned.has_failed && planned.changes.is_empty(),
+        "{planned:?}"
+    );
 }
 
 /// The fake store denies jobs, so these moves rename each object from here.

@@ -21,6 +21,7 @@ use crate::attributes::{CONTENT_TYPE, ENCRYPTION, METADATA, TAG_COUNT};
 use crate::comparison::{ComparedStream, ContentComparison, USUAL_PARTS_MIB};
 use crate::equal_files::EqualFile;
 use crate::files::{OpenFile, about};
+use crate::forecast::Replaced;
 use crate::head::ObjectHead;
 use crate::listing::{ChunkList, IS_DENIED, IS_ENCRYPTED, ObjectPiece};
 use crate::plain::{OldObject, PART_LEN};
@@ -38,6 +39,8 @@ struct ObjectUpload<'a> {
     /// The length of the file, or of what is known of the stream.
     size: u64,
     old: Option<ObjectHead>,
+    /// What the quotas get back in a bucket without versions.
+    replaced: Replaced,
     chunks: ChunkList,
     /// Where the old object has the chunk with a hash.
     old_offsets: BTreeMap<String, u64>,
@@ -95,9 +98,10 @@ pub(crate) fn stream(
         content: start.chain(content.take(if size > PART_LEN { u64::MAX } else { 0 })),
         comparison: upload.comparison(),
     };
+    let mut length = size;
     let (sent, hash) = if run.is_dry {
-        run.progress
-            .add(io::copy(&mut stream, &mut io::sink()).map_err(failed)?, 0);
+        length = io::copy(&mut stream, &mut io::sink()).map_err(failed)?;
+        run.progress.add(length, 0);
         (None, None)
     } else {
         let sent = upload.send_and_hash(&mut stream, upload.route());
@@ -110,6 +114,9 @@ pub(crate) fn stream(
     {
         upload.end_leases();
         return upload.keep(old).map(drop);
+    }
+    if run.is_dry {
+        upload.foresee(length)?;
     }
     upload.set_hash(hash);
     upload
@@ -131,6 +138,7 @@ impl<'a> ObjectUpload<'a> {
             file,
             size,
             old: None,
+            replaced: Replaced::Nothing,
             chunks: ChunkList::default(),
             old_offsets: BTreeMap::new(),
             has_leases: AtomicBool::new(false),
@@ -153,11 +161,15 @@ impl<'a> ObjectUpload<'a> {
     fn look_at_old(&mut self) -> Result<()> {
         match self.run.old_object(self.object)? {
             OldObject::Absent => {}
-            OldObject::Hidden => self.run.progress.explain(
-                self.object,
-                "you may not read it or see that it is absent, so it is written without a comparison, and encrypted only if an option or its bucket says so",
-            ),
+            OldObject::Hidden => {
+                self.replaced = Replaced::Unknown;
+                self.run.progress.explain(
+                    self.object,
+                    "you may not read it or see that it is absent, so it is written without a comparison, and encrypted only if an option or its bucket says so",
+                );
+            }
             OldObject::Found(old) => {
+                self.replaced = Replaced::Bytes(old.size);
                 self.headers = self.headers_after(&old.headers);
                 self.old = Some(old);
             }
@@ -223,6 +235,7 @@ impl<'a> ObjectUpload<'a> {
             self.old = None;
         }
         if self.run.is_dry {
+            self.foresee(self.size)?;
             self.run.progress.add(self.size, 0);
             return self.finish(None);
         }
@@ -250,6 +263,20 @@ impl<'a> ObjectUpload<'a> {
             }
             outcome => outcome,
         }
+    }
+
+    /// Checks the upload of a dry run, and counts it for the quotas.
+    fn foresee(&self, size: u64) -> Result<()> {
+        // The run may heal the object instead of writing it.
+        if self.is_old_unreadable() && self.old.as_ref().is_some_and(|old| old.size == size) {
+            return Ok(());
+        }
+        // A policy can demand headers, which the question cannot name.
+        if !self.has_headers_of_s3() {
+            self.run.check_permission("s3:PutObject", self.object)?;
+        }
+        self.run.plan_write(size, self.replaced);
+        Ok(())
     }
 
     fn write(&mut self, file: &OpenFile<'_>, route: UploadRoute) -> Result<Option<String>> {

@@ -83,6 +83,7 @@ impl<'a> Obstacles<'a> {
         match self.staged.get(name) {
             Some(path) if !run.is_dry => download::staged(run, &prefix.joined(name), path),
             _ => {
+                run.head(&prefix.joined(name))?;
                 run.progress
                     .add(objects.get(name).map_or(0, |object| object.size), 0);
                 Ok(())

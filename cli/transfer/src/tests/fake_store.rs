@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use cairn_digest::{Md5, Sha256};
 use cairn_world::lock;
 use serde::Deserialize;
+use serde_json::{Value, json};
 
 use crate::listing::decoded;
 use crate::{HeaderList, LineFault, StoreAnswer, StoreLine, StoreRequest, escaped};
@@ -24,6 +25,10 @@ pub(super) struct FakeBucket {
     pub(super) denied: BTreeSet<String>,
     /// The keys that cannot be deleted.
     pub(super) locked: BTreeSet<String>,
+    /// The keys whose objects need a key that the user lacks.
+    pub(super) sealed: BTreeSet<String>,
+    /// Whether the store answers questions about permissions and usage, as Cairn does.
+    pub(super) foresees: bool,
     /// The most bytes of all objects.
     pub(super) quota: Option<usize>,
     /// A page of a listing fails if it would have this key.
@@ -36,7 +41,7 @@ pub(super) struct FakeBucket {
 
 pub(super) struct FakeStore(pub(super) Mutex<FakeBucket>);
 
-fn answer(status: u16, body: impl Into<Vec<u8>>) -> StoreAnswer {
+pub(super) fn answer(status: u16, body: impl Into<Vec<u8>>) -> StoreAnswer {
     let headers = HeaderList::from([("x-amz-request-id".into(), "1".into())]);
     StoreAnswer {
         status,
@@ -45,23 +50,30 @@ fn answer(status: u16, body: impl Into<Vec<u8>>) -> StoreAnswer {
     }
 }
 
-fn refusal(status: u16, code: &str) -> StoreAnswer {
+pub(super) fn refusal(status: u16, code: &str) -> StoreAnswer {
     answer(status, format!("<Error><Code>{code}</Code></Error>"))
 }
 
-fn etag(content: &[u8]) -> String {
+pub(super) fn etag(content: &[u8]) -> String {
     hex::encode(Md5::of(content))
+}
+
+/// Splits the target of a request into its path and its parameters.
+pub(super) fn parse(target: &str) -> (&str, HeaderList) {
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let pairs = query
+        .split('&')
+        .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    let query = pairs.map(|(name, value)| (name.to_owned(), decoded(value)));
+    (path, query.collect())
 }
 
 impl StoreLine for FakeStore {
     fn exchange(&self, request: &StoreRequest<'_>) -> Result<StoreAnswer, LineFault> {
-        let (path, query) = request.path.split_once('?').unwrap_or((request.path, ""));
-        let pairs = query
-            .split('&')
-            .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        let query: HeaderList = pairs
-            .map(|(name, value)| (name.to_owned(), decoded(value)))
-            .collect();
+        let (path, query) = parse(request.path);
+        if let Some(answer) = lock(&self.0).forecast(path, request.body) {
+            return Ok(answer);
+        }
         let Some(rest) = path.strip_prefix(&format!("/{BUCKET}")) else {
             return Ok(refusal(403, "AccessDenied"));
         };
@@ -80,6 +92,33 @@ impl StoreLine for FakeStore {
 }
 
 impl FakeBucket {
+    fn forecast(&self, path: &str, body: &[u8]) -> Option<StoreAnswer> {
+        let document = match path {
+            "/v1/permissions" if self.foresees => {
+                let question: Value = serde_json::from_slice(body).unwrap();
+                let refused = match question["actions"][0].as_str().unwrap() {
+                    "s3:PutObject" => &self.denied,
+                    _ => &self.locked,
+                };
+                if refused.contains(question["key"].as_str().unwrap()) {
+                    json!({ "allowed": [] })
+                } else {
+                    json!({ "allowed": question["actions"] })
+                }
+            }
+            "/v1/buckets/bucket/usage" if self.foresees => json!({
+                "name": BUCKET, "account": "root", "objects": 0, "versions": 0, "delete_markers": 0,
+                "bytes": self.used(), "quota": { "bytes": self.quota }, "counting": false,
+            }),
+            _ => return None,
+        };
+        Some(answer(200, document.to_string()))
+    }
+
+    fn used(&self) -> usize {
+        self.objects.values().map(Vec::len).sum()
+    }
+
     fn list(&self, query: &HeaderList) -> StoreAnswer {
         let after = query.get("continuation-token");
         let mut rest = self
@@ -122,6 +161,9 @@ impl FakeBucket {
         let Some(content) = self.objects.get(key) else {
             return refusal(404, "NoSuchKey");
         };
+        if self.sealed.contains(key) {
+            return refusal(400, "InvalidRequest");
+        }
         let is_lost = self.unreadable.contains(key);
         if is_lost && request.method == "GET" {
             return refusal(422, "DataLost");
@@ -155,7 +197,7 @@ impl FakeBucket {
         if let Some(refused) = self.refusal_of_write(&key, request) {
             return refused;
         }
-        let used: usize = self.objects.values().map(Vec::len).sum();
+        let used = self.used();
         if self
             .quota
             .is_some_and(|quota| used + request.body.len() > quota)

@@ -1,0 +1,222 @@
+//! Foresees the refusals of a store, for dry runs and for the checks of `cairn rb`.
+//!
+//! A refusal counts only if it is certain. If the store does not tell, the change counts as allowed, so a dry run can name
+//! more changes than the run makes, but never fewer.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use cairn_api::caller::{PermissionQuestion, Permissions};
+use cairn_api::jobs::{DryRun, DryRunPage, PlannedAction};
+use cairn_api::usage::Usage;
+use cairn_objects::Timestamp;
+use cairn_world::real::RealClock;
+use cairn_world::{Clock as _, lock};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::removal::DeletionTarget;
+use crate::store::NO_HEADERS;
+use crate::{
+    BucketVersioning, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped, workers,
+};
+
+/// The run can do without these answers, so it does not wait long for them.
+const ATTEMPTS: u32 = 2;
+
+/// The reasons why a delete job would fail, by key and version.
+type JobFailures = BTreeMap<(String, Option<String>), String>;
+
+/// What a dry run has learnt so far.
+#[derive(Default)]
+pub(crate) struct Forecast {
+    /// Whether a question about permissions got no answer, as with other stores.
+    lacks_permissions: AtomicBool,
+    writes: Mutex<PlannedWrites>,
+}
+
+/// The uploads that a dry run has pretended.
+#[derive(Clone, Copy, Default)]
+struct PlannedWrites {
+    objects: u64,
+    bytes: u64,
+    replaced_objects: u64,
+    replaced_bytes: u64,
+    /// Whether an upload replaces an object of unknown length.
+    has_unknown: bool,
+}
+
+/// What a pretended upload replaces.
+#[derive(Clone, Copy)]
+pub(crate) enum Replaced {
+    Nothing,
+    Bytes(u64),
+    Unknown,
+}
+
+impl RemoteStore<'_> {
+    /// Returns a document of Cairn's JSON API, or `None` if the store does not provide it.
+    fn look_up<T: DeserializeOwned>(&self, method: &str, path: &str, body: &[u8]) -> Option<T> {
+        let answer = self.send_at_most(ATTEMPTS, method, path, NO_HEADERS, body);
+        serde_json::from_slice(&answer.ok()?.success().ok()?.body).ok()
+    }
+
+    fn ask<T: DeserializeOwned>(&self, path: &str, question: &impl Serialize) -> Option<T> {
+        self.look_up("POST", path, &serde_json::to_vec(question).ok()?)
+    }
+
+    /// Asks what a delete job would do. Either all targets have a version, or none has.
+    fn job_failures(&self, targets: &[DeletionTarget]) -> Option<JobFailures> {
+        let first = targets.first()?;
+        let mut text = String::from(match first.version_id {
+            Some(_) => "key,version_id\n",
+            None => "key\n",
+        });
+        for target in targets {
+            text += &format!("\"{}\"", escaped(&target.object.key));
+            text.extend(
+                target
+                    .version_id
+                    .iter()
+                    .map(|id| format!(",{}", escaped(id))),
+            );
+            text.push('\n');
+        }
+        let list = json!({ "text": text, "keys": "encoded" });
+        let mut question = DryRun {
+            kind: "delete".to_owned(),
+            specification: json!({ "objects": { "bucket": first.object.bucket, "list": list } }),
+            after: None,
+        };
+        let mut failures = JobFailures::new();
+        loop {
+            let page: DryRunPage = self.ask("/v1/dry-runs", &question)?;
+            for change in page.changes {
+                if change.action == PlannedAction::Fail {
+                    let reason = change.reason.unwrap_or_default();
+                    failures.insert((change.key, change.version_id), reason);
+                }
+            }
+            if page.next.is_none() || page.next == question.after {
+                return Some(failures);
+            }
+            question.after = page.next;
+        }
+    }
+
+    /// Returns the refusal that the Object Lock settings of a version would cause.
+    fn lock_of(&self, object: &ObjectName, version_id: &str) -> Option<TransferError> {
+        let path = object.path_of_version(Some(version_id));
+        let found = self.send_at_most(ATTEMPTS, "HEAD", &path, NO_HEADERS, &[]);
+        let headers = found.ok()?.headers;
+        let header = |name: &str| headers.get(name).map(String::as_str);
+        let until = header("x-amz-object-lock-retain-until-date").and_then(Timestamp::from_rfc3339);
+        let now = header("date").and_then(Timestamp::from_http_date);
+        let now = now.unwrap_or_else(|| Timestamp::from_millis(RealClock::new().wall()));
+        let is_locked = header("x-amz-object-lock-legal-hold") == Some("ON")
+            || until.is_some_and(|until| until.seconds() > now.seconds());
+        is_locked.then(|| TransferError::new("AccessDenied", "Object Lock protects the version"))
+    }
+}
+
+impl TransferRun<'_> {
+    /// Fails if the store says that it denies an action on an object, or on a bucket if the key is empty.
+    pub(crate) fn check_permission(&self, action: &str, object: &ObjectName) -> Result<()> {
+        let is_unknown = &self.forecast.lacks_permissions;
+        if is_unknown.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let question = PermissionQuestion {
+            actions: vec![action.to_owned()],
+            bucket: Some(object.bucket.clone()),
+            key: Some(object.key.clone()).filter(|key| !key.is_empty()),
+            resource: None,
+        };
+        match self.store.ask::<Permissions>("/v1/permissions", &question) {
+            Some(answer) if answer.allowed.is_empty() && answer.upload_headers.is_empty() => {
+                let why = format!("you lack the permission {action}");
+                return Err(TransferError::new("AccessDenied", why));
+            }
+            Some(_) => {}
+            None => is_unknown.store(true, Ordering::Relaxed),
+        }
+        Ok(())
+    }
+
+    /// Returns for each target why the store would refuse to delete it.
+    pub(crate) fn foresee_deletions(
+        &self,
+        targets: &[DeletionTarget],
+    ) -> Result<Vec<Option<TransferError>>> {
+        let failures = self.store.job_failures(targets);
+        workers::map(targets.iter(), |DeletionTarget { object, version_id }| {
+            let name = (object.key.clone(), version_id.clone());
+            Ok(
+                match (failures.as_ref().map(|all| all.get(&name)), version_id) {
+                    (Some(None), _) => None,
+                    // A job deletes objects with a condition, so it can fail where a plain deletion succeeds.
+                    (_, None) => self.check_permission("s3:DeleteObject", object).err(),
+                    (Some(Some(reason)), Some(_)) => reason
+                        .split_once(": ")
+                        .filter(|(code, _)| *code == "AccessDenied")
+                        .map(|(code, message)| TransferError::new(code, message)),
+                    (None, Some(id)) => self.store.lock_of(object, id),
+                },
+            )
+        })
+    }
+
+    /// Counts an upload of a dry run for [`Self::check_quotas`].
+    pub(crate) fn plan_write(&self, size: u64, replaced: Replaced) {
+        let mut writes = lock(&self.forecast.writes);
+        writes.objects += 1;
+        writes.bytes += size;
+        match replaced {
+            Replaced::Nothing => {}
+            Replaced::Bytes(old) => {
+                writes.replaced_objects += 1;
+                writes.replaced_bytes += old;
+            }
+            Replaced::Unknown => writes.has_unknown = true,
+        }
+    }
+
+    /// Fails if the uploads of a dry run would exceed a quota, in whichever order they arrive.
+    pub(crate) fn check_quotas(&self, bucket: &str) -> Result<()> {
+        let writes = *lock(&self.forecast.writes);
+        if writes.objects == 0 {
+            return Ok(());
+        }
+        let usage = |kind: &str, name: &str| {
+            let path = format!("/v1/{kind}/{}/usage", escaped(name));
+            self.store.look_up::<Usage>("GET", &path, &[])
+        };
+        let Some(of_bucket) = usage("buckets", bucket) else {
+            return Ok(());
+        };
+        let of_account = usage("accounts", &of_bucket.account);
+        let (versions, bytes) = match self.store.versioning(bucket) {
+            Ok(BucketVersioning::Enabled) => (writes.objects, writes.bytes),
+            _ if writes.has_unknown => return Ok(()),
+            _ => (
+                writes.objects - writes.replaced_objects,
+                writes.bytes.saturating_sub(writes.replaced_bytes),
+            ),
+        };
+        let exceeds = |used: u64, added: u64, most: Option<u64>| {
+            added > 0 && most.is_some_and(|most| used.saturating_add(added) > most)
+        };
+        for (whose, usage) in [("bucket", Some(of_bucket)), ("account", of_account)] {
+            if let Some(usage) = usage
+                && (exceeds(usage.bytes, bytes, usage.quota.bytes)
+                    || exceeds(usage.versions, versions, usage.quota.versions))
+            {
+                let why = format!("the uploads would exceed the quota of the {whose}");
+                return Err(TransferError::new("QuotaExceeded", why));
+            }
+        }
+        Ok(())
+    }
+}
