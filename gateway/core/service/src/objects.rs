@@ -4,6 +4,7 @@ mod attributes;
 mod delete;
 mod find;
 mod get;
+mod inherited_md5;
 mod put;
 mod text;
 

@@ -416,3 +416,31 @@ async fn every_write_of_a_part_is_in_the_session_that_wrote_its_chunks() {
         "a stamp of another session would be refused"
     );
 }
+
+#[tokio::test]
+async fn the_md5_for_rclone_does_not_outlive_its_content() {
+    let site = Site::new(1, 0).with_bucket().await;
+    for is_multipart in [false, true] {
+        for (body, md5, shown) in [
+            ("old", "of-old", "of-old"),
+            ("old", "of-old", "of-old"),
+            ("new", "of-old", ""),
+            ("new", "of-new", "of-new"),
+        ] {
+            let headers = [("x-amz-meta-md5chksum", md5)];
+            if is_multipart {
+                let id = create(&site, &headers).await;
+                let etag = upload(&site, &id, 1, body).await;
+                complete(&site, &id, &[(1, &etag)]).await;
+            } else {
+                site.call_with(Method::PUT, "/bucket/key", &headers, body)
+                    .await;
+            }
+            let got = site.call(Method::GET, "/bucket/key", "").await;
+            assert_eq!(
+                (got.text().as_str(), got.header("x-amz-meta-md5chksum")),
+                (body, shown)
+            );
+        }
+    }
+}

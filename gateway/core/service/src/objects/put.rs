@@ -257,10 +257,12 @@ impl Service {
             .await
             .map_err(WriteError::Body)?;
         let (length, digest) = (object.written.length, object.written.digest.clone());
-        let attributes = wire::Attributes {
+        let mut attributes = wire::Attributes {
             acl: object.decided.acl,
             ..object.attributes
         };
+        let checked = self.drop_inherited_md5(access, key, &mut attributes);
+        checked.await.map_err(WriteError::Body)?;
         let expires = !access.settings().rules.actions.is_empty();
         let judged = expires.then(|| attributes.clone());
         let command = wire::PutObject {

@@ -156,7 +156,11 @@ impl Service {
             let controls = self.ownership_of(Some(access)).await?;
             let new = acls::of_upload(&controls, &access.bucket().owner, &upload.row);
             let attributes = upload.row.attributes.clone().unwrap_or_default();
-            let command = selection.to_command(access.bucket().id, &complete, upload.row, new)?;
+            let mut command =
+                selection.to_command(access.bucket().id, &complete, upload.row, new)?;
+            if let Some(new) = &mut command.attributes {
+                self.drop_inherited_md5(access, key, new).await?;
+            }
             let session = self.enter().await?;
             #[cfg(debug_assertions)]
             self.simulate_late_complete().await;
