@@ -361,6 +361,8 @@ async fn advance(
         }
         match page.next {
             Some(next) => cursor = next,
+            // The next step fails the job, after the counts of this step are stored.
+            None if objects.is_gone(&batch).await => break 'pages End::OfTime,
             None => break 'pages End::OfPass,
         }
         if page.items.is_empty() && !work.goes_on().await {

@@ -260,6 +260,15 @@ impl Objects {
         Ok(access)
     }
 
+    /// Returns whether the bucket was deleted during a step, to which it then looks empty.
+    pub(super) async fn is_gone(&self, batch: &Batch<'_>) -> bool {
+        if batch.access.snapshot().is_some() {
+            return false;
+        }
+        let access = self.access(batch.work.service, batch.work.origin).await;
+        access.is_err_and(|error| error.code() == Code::NoSuchBucket)
+    }
+
     /// Returns which listing has the objects with the prefix.
     pub(super) fn listed_as(&self) -> Listed {
         match self.versions {

@@ -1,12 +1,14 @@
 //! What copies, moves and forks must not write.
 
 use cairn_api::jobs::PlannedAction;
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::entry::Command;
 use http::Method;
 use serde_json::{Value, json};
 
 use super::restores::{dry_run, must, report, snapshot};
 use super::{done, keys, put, submit, until, with_objects, work};
-use crate::fakes::{DiskFault, Site, pattern};
+use crate::fakes::{Call, DiskFault, Site, pattern};
 
 async fn content(site: &Site, key: &str) -> String {
     must(site, Method::GET, &format!("/bucket/{key}"), "")
@@ -178,4 +180,40 @@ async fn a_restored_object_with_a_stronger_encryption_does_not_differ() {
     assert_eq!(differing().await, 1);
     assert!(failed_keys(&site, &job).await.is_empty());
     assert_eq!(differing().await, 0);
+}
+
+#[tokio::test]
+async fn a_job_fails_if_its_bucket_is_deleted_during_the_last_step() {
+    let site = with_objects(&["a"]).await;
+    let found = site
+        .gateway
+        .inner
+        .service
+        .bucket_snapshots("bucket", "")
+        .await;
+    let bucket = found.unwrap().bucket.unwrap().id;
+    let is_deletion = |call: Call<'_>| matches!(call, Call::Propose(Command::DeleteObjects(_)));
+    site.metadata.before(is_deletion, move |metadata| {
+        let items = vec![wire::DeleteItem {
+            key: "a".into(),
+            conditions: None,
+        }];
+        metadata.run(Command::DeleteObjects(wire::DeleteObjects {
+            bucket,
+            items,
+            ..Default::default()
+        }));
+        let name = "bucket".to_owned();
+        metadata.run(Command::DeleteBucket(wire::DeleteBucket {
+            name,
+            bucket,
+            origin: None,
+        }));
+    });
+    let job = json!({"kind": "delete", "name": "late", "specification": {"objects": {"bucket": "bucket"}}});
+    assert_eq!(submit(&site, "alice", &job).await.status, 201);
+    let working = work(&site);
+    let failed = until(&site, "late", "failed").await;
+    working.abort();
+    assert!(failed.to_string().contains("NoSuchBucket"), "{failed}");
 }
