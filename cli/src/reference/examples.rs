@@ -207,8 +207,8 @@ mod tests {
                 "`cairn admin cluster` has no subcommand show",
             ),
             (
-                "cairn admin --json cluster",
-                "`cairn admin` has no option --json",
+                "cairn admin --force cluster",
+                "`cairn admin` has no option --force",
             ),
             ("cairn cp -rx a b", "`cairn cp` has no option -rx"),
         ] {
