@@ -79,6 +79,9 @@ pub struct Job {
     /// The objects that the job has replaced. Earlier releases do not count them.
     #[serde(default)]
     pub replaced: Option<u64>,
+    /// Whether the job was interrupted, so that it may have changed more objects than it has counted.
+    #[serde(default)]
+    pub undercounted: bool,
     /// The skipped objects that were kept because a change could have done harm. The report has the reasons.
     #[serde(default)]
     pub kept: u64,

@@ -98,6 +98,9 @@ pub(super) fn changes(job: &Job) -> Option<String> {
             text.push_str(&format!(", {count} {what}"));
         }
     }
+    if job.undercounted {
+        text.push_str("; the job was interrupted, and may have changed more");
+    }
     Some(text)
 }
 

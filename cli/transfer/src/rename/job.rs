@@ -85,6 +85,9 @@ impl MoveOrder<'_> {
         {
             output.note(&format!("the failures of {name} cannot be read: {error}"));
         }
+        if job.undercounted {
+            output.note(&format!("{name} was interrupted, and may have moved and replaced more objects than it has counted"));
+        }
         let problem =
             (job.status != "done").then(|| format!("the job {name} has ended as {}", state(&job)));
         Ok(MovedFolder {

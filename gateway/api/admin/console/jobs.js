@@ -56,7 +56,7 @@ const progress = (job) => {
   const skipped = job.kind === 'move' && job.skipped > 0 && `${number(job.skipped)} skipped`
   const changes = [[job.replaced, 'replaced'], [job.deleted, 'deleted'], [job.kept, 'left unchanged'], [job.failures, 'failed']]
     .map(([count, what]) => count > 0 && `${number(count)} ${what}`)
-  const more = [job.bytes > 0 && bytes(job.bytes), skipped, ...changes, left].filter(Boolean)
+  const more = [job.bytes > 0 && bytes(job.bytes), skipped, ...changes, job.undercounted && 'possibly more', left].filter(Boolean)
   return h('div', { class: 'usage' }, h('span', {}, [count, ...more].map((part, index) => [index > 0 && ' · ', h('span', { class: 'unbroken' }, part)])),
     job.expected > 0 && !ENDED.includes(job.status) && h('progress', { max: job.expected, value: String(looked), 'aria-label': count }),
     job.problem && h('span', { class: 'small bad wrap' }, job.problem))

@@ -69,9 +69,10 @@ async function* dryRun(specification, signal) {
   } while (after)
 }
 
-const summary = ({ objects, deleted, replaced, kept }) => {
+const summary = ({ objects, deleted, replaced, kept, undercounted }) => {
   const restored = `${plural(objects - (deleted ?? 0), 'object')} restored${replaced ? `, of which ${number(replaced)} replaced` : ''}`
-  return [restored, `${number(deleted)} deleted`, kept > 0 && `${number(kept)} left unchanged`].filter(Boolean).join('; ')
+  const doubt = undercounted && 'the job was interrupted, and may have changed more'
+  return [restored, `${number(deleted)} deleted`, kept > 0 && `${number(kept)} left unchanged`, doubt].filter(Boolean).join('; ')
 }
 
 // Asks, and submits a restore job. `specification` returns its specification for the present inputs in `content`.

@@ -138,6 +138,9 @@ impl Held<'_> {
         if let Some(saved) = saved {
             self.progress = saved;
         }
+        if let Err(Stopped::Failed(_) | Stopped::Steered) = &done {
+            self.progress.lose_step();
+        }
         self.lease.settled().await;
         done
     }

@@ -5,7 +5,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::JobState;
 use serde_json::Value;
 
-use super::progress::{self, Order, Progress};
+use super::progress::{self, Accuracy, Order, Progress};
 use super::submitter::KeyRule;
 
 /// What a job is doing.
@@ -99,6 +99,8 @@ pub struct JobInfo {
     pub replaced: u64,
     /// The skipped objects for which its report has a reason.
     pub kept: u64,
+    /// How well these counts describe its changes.
+    pub accuracy: Accuracy,
     /// The objects that it will have looked at when it is complete, if this is known.
     pub expected: Option<u64>,
     /// The bytes of shards that repair or balancing has yet to write, if this is known.
@@ -141,6 +143,7 @@ impl JobInfo {
             deleted: 0,
             replaced: 0,
             kept: 0,
+            accuracy: Accuracy::Unknown,
             expected: None,
             bytes_left: None,
             seconds_left: None,
@@ -192,6 +195,7 @@ impl JobInfo {
             deleted: progress.deleted,
             replaced: progress.replaced,
             kept: progress.kept,
+            accuracy: progress.accuracy,
             expected: progress.expected,
             bytes_left: None,
             seconds_left: None,

@@ -41,7 +41,7 @@ pub use kind::{
     Submission, Tally, Work,
 };
 pub use manage::{JobError, NewJob, Steer};
-pub use progress::Destination;
+pub use progress::{Accuracy, Destination};
 pub use report::ENCODED;
 pub use rows::{
     UnfinishedJob, describe_unchecked, names_of_kind, open_jobs, open_of_kind, unfinished,

@@ -24,7 +24,7 @@ use serde_json::Value;
 
 use super::info::{JobInfo, JobStatus};
 use super::kind::{Kind, Prepared, Submission};
-use super::progress::{self, Destination, Order, Progress};
+use super::progress::{self, Accuracy, Destination, Order, Progress};
 use super::submitter::{KeyRule, Standing, Submitter};
 use super::{Jobs, pages, report, rows, submitter, system};
 
@@ -263,6 +263,7 @@ impl Jobs {
         let progress = |is_incomplete| {
             progress::write(&Progress {
                 is_incomplete,
+                accuracy: Accuracy::Exact,
                 ..Progress::default()
             })
         };

@@ -43,6 +43,19 @@ pub struct Destination {
     pub prefix: String,
 }
 
+/// How well the counts of a job describe what it has changed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Accuracy {
+    /// Deletions and replacements were not counted, as in earlier releases.
+    #[default]
+    Unknown,
+    /// All changes were counted.
+    Exact,
+    /// A step ended before it was counted. Its repetition finds the changes done, and cannot count them either.
+    LowerBound,
+}
+
 /// How far a job is. Each step replaces it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -57,6 +70,7 @@ pub(super) struct Progress {
     pub(super) deleted: u64,
     pub(super) replaced: u64,
     pub(super) kept: u64,
+    pub(super) accuracy: Accuracy,
     pub(super) expected: Option<u64>,
     /// The rates of the last steps.
     pub(super) objects_per_second: f64,
@@ -104,6 +118,13 @@ impl Progress {
                 self.has_rested = true;
             }
             Next::Done => self.is_complete = true,
+        }
+    }
+
+    /// Notes that a step may have made changes which are not counted.
+    pub(super) fn lose_step(&mut self) {
+        if self.accuracy == Accuracy::Exact {
+            self.accuracy = Accuracy::LowerBound;
         }
     }
 

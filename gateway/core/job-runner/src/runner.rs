@@ -339,7 +339,10 @@ impl Jobs {
         };
         let order: Order = progress::read(&job.specification)?;
         let mut progress: Progress = progress::read(&job.progress)?;
-        progress.is_partial |= is_interrupted;
+        if is_interrupted {
+            progress.is_partial = true;
+            progress.lose_step();
+        }
         let report = Report::open(&self.service, name, progress.report).await?;
         Ok(Some(Held {
             service: &self.service,

@@ -19,9 +19,9 @@ use std::sync::Arc;
 use cairn_service::spare_copies::CopyKeeper;
 
 pub use cairn_job_runner::{
-    AfterRest, Destination, DryRunStep, Effect, Failure, JobError, JobInfo, JobStatus, Jobs, Kind,
-    NewJob, Next, ObjectChange, Prepared, Steer, Step, Submission, Tally, UnfinishedJob, Work,
-    names_of_kind, unfinished,
+    Accuracy, AfterRest, Destination, DryRunStep, Effect, Failure, JobError, JobInfo, JobStatus,
+    Jobs, Kind, NewJob, Next, ObjectChange, Prepared, Steer, Step, Submission, Tally,
+    UnfinishedJob, Work, names_of_kind, unfinished,
 };
 pub use compression::{CompressedBytes, CompressionControl};
 pub use import::{Compare, Import, ImportSettings, PassedOn};

@@ -6,6 +6,8 @@ mod safety;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_s3::Timestamp;
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::entry::Command;
 use http::Method;
 use serde_json::{Value, json};
 
@@ -334,13 +336,41 @@ async fn a_paused_job_waits_and_another_gateway_goes_on() {
     let another = site.another_gateway();
     let working = work(&another);
     assert_eq!(steer(&another, "job", "resume").await, 200);
-    until(&another, "job", "done").await;
+    assert_eq!(until(&another, "job", "done").await["undercounted"], false);
     assert!(keys(&another, "bucket").await.is_empty());
     for change in ["pause", "resume", "cancel"] {
         assert_eq!(steer(&another, "job", change).await, 409);
     }
     assert_eq!(steer(&another, "nothing", "pause").await, 404);
     assert_eq!(steer(&another, "job", "stop").await, 404);
+    working.abort();
+}
+
+#[tokio::test]
+async fn a_job_that_has_lost_a_step_says_that_its_counts_are_too_low() {
+    let site = with_objects(&["a", "b"]).await;
+    let job = json!({
+        "kind": "delete", "name": "job",
+        "specification": { "objects": { "bucket": "bucket" } },
+    });
+    assert_eq!(submit(&site, "alice", &job).await.status, 201);
+    // The gateway takes the job, deletes one object, and ends before it has stored the step.
+    let take = Command::StepJob(wire::StepJob {
+        name: "job".to_owned(),
+        ..wire::StepJob::default()
+    });
+    let session = site.gateway.inner.service.enter().await.unwrap();
+    session.propose(take).await.unwrap();
+    drop(session);
+    site.call(Method::DELETE, "/bucket/a", "").await;
+    site.gateway.close().await;
+    let another = site.another_gateway();
+    let working = work(&another);
+    let ended = until(&another, "job", "done").await;
+    assert_eq!(
+        (&ended["deleted"], &ended["undercounted"]),
+        (&json!(1), &json!(true))
+    );
     working.abort();
 }
 

@@ -9,7 +9,7 @@ use cairn_api::jobs::{
     DryRun, DryRunPage, Job, JobList, NewJob, PlannedAction, PlannedChange, PlannedTotals,
 };
 use cairn_identity::{OperatorAction, Origin, Scope};
-use cairn_jobs::{Destination, Effect, JobError, JobInfo, Steer, Tally};
+use cairn_jobs::{Accuracy, Destination, Effect, JobError, JobInfo, Steer, Tally};
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_model::limits;
 use cairn_requests::json;
@@ -95,8 +95,9 @@ pub(super) fn render(job: &JobInfo) -> Job {
         bytes: job.bytes,
         skipped: job.skipped,
         failures: job.failures,
-        deleted: Some(job.deleted),
-        replaced: Some(job.replaced),
+        deleted: (job.accuracy != Accuracy::Unknown).then_some(job.deleted),
+        replaced: (job.accuracy != Accuracy::Unknown).then_some(job.replaced),
+        undercounted: job.accuracy == Accuracy::LowerBound,
         kept: job.kept,
         healed: job.healed,
         expected: job.expected,
