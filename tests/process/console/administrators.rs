@@ -54,7 +54,10 @@ fn a_read_only_administrator_sees_the_cluster_and_no_objects() {
     assert_eq!(browser.run(script, &json!([])), json!(["viewer", "Close"]));
     keep_picture(&browser, "read-only-users.png");
     browser.click("//nav//a[normalize-space()='Access keys']");
-    browser.find("//main[.//li[contains(., 'Active')]][not(.//button)]");
+    // Every user may create service accounts, which have no more rights than the user.
+    browser.find(
+        "//main[.//li[contains(., 'Active')]][count(.//button) = 1][.//button[normalize-space()='Create a service account']]",
+    );
     browser.open(&format!("{console}#/settings?bucket=photos&part=quota"));
     browser.find("//main[contains(., 'The bucket has')][contains(., 'but not change it')]");
     server.stop();
