@@ -350,6 +350,17 @@ impl Metadata {
         answer.map_err(query_error)
     }
 
+    /// Brings the rows of a command into the cache, so that `apply` does not wait for the disk.
+    async fn read_ahead(&self, command: &Command) {
+        if self.host.exceeds_cache()
+            && let Some(rows) = apply::ReadAhead::of(command)
+        {
+            let view = self.host.stale_view();
+            let read = move || rows.read(view.as_ref());
+            Box::pin(self.host.read_rows(ReadKind::Lookup, read)).await;
+        }
+    }
+
     /// Whether this replica has recorded an outcome of the command.
     fn is_carried_out(&self, session: u64, operation: u64) -> bool {
         let outcome = OutcomeKey { session, operation }.encode();
@@ -463,6 +474,7 @@ impl MetadataService for Metadata {
         {
             return Err(MetadataError::Full);
         }
+        self.read_ahead(&command).await;
         let begins = if let Command::BeginSession(begin) = &command {
             Some(begin.level)
         } else {

@@ -71,6 +71,7 @@ mod objects;
 mod open_uploads;
 mod pins;
 mod pools;
+mod read_ahead;
 mod recodings;
 mod repairs;
 pub(crate) mod replication;
@@ -91,6 +92,7 @@ mod users;
 mod versions;
 
 pub use errors::ApplyError;
+pub use read_ahead::ReadAhead;
 pub use uploads::parts_digest;
 
 pub(crate) use transaction::Transaction;

@@ -9,13 +9,13 @@
 //! ended before it was opened, and uses only slots whose last commit is among them. It sees that commit, and no later one
 //! has touched the slot, so the row in the slot is the one that the engine would return.
 
-use std::hash::{DefaultHasher, Hasher as _};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cairn_world::lock;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
     Batch, Change, OldFiles, OrderedStore, Scan, See, StoreError, StoreImage, StoredTable, View,
@@ -51,9 +51,7 @@ fn fits(key: &[u8], value: &[u8]) -> bool {
 
 impl Slots {
     fn of(&self, key: &[u8]) -> Option<&Mutex<Slot>> {
-        let mut hasher = DefaultHasher::new();
-        hasher.write(key);
-        let index = hasher.finish().checked_rem(self.0.len() as u64)?;
+        let index = xxh3_64(key).checked_rem(self.0.len() as u64)?;
         self.0.get(usize::try_from(index).ok()?)
     }
 
@@ -142,6 +140,10 @@ impl OrderedStore for CachedRows {
 
     fn tables(&self) -> Vec<Arc<dyn StoredTable>> {
         self.engine.tables()
+    }
+
+    fn exceeds_cache(&self) -> bool {
+        self.engine.exceeds_cache()
     }
 }
 

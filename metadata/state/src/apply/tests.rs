@@ -29,6 +29,7 @@ mod object_access;
 mod objects;
 mod pins;
 mod pools;
+mod read_ahead;
 mod recodings;
 mod repairs;
 mod replication;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard};
 
 use cairn_world::{ignore_poison, is_shortage, lock};
-use lsm_tree::{AbstractTree, SequenceNumberCounter};
+use lsm_tree::{AbstractTree, InternalValue, SequenceNumberCounter, ValueType};
 
 use super::blobs::StoredBlob;
 use super::checkpoint::{self, Checkpoint, SavedCheckpoint};
@@ -37,6 +37,8 @@ pub(super) struct Engine {
     flushes: Mutex<u32>,
     /// Set when the store closes. The merge in progress is the last one.
     closing: AtomicBool,
+    /// See [`Trees::exceed_cache`]. Callers ask for every write, and must not wait for the lock of a tree.
+    exceeds_cache: AtomicBool,
     /// The lock against other processes.
     _lock: File,
 }
@@ -113,6 +115,7 @@ impl Engine {
         Ok(Self {
             home: home.to_owned(),
             sizes: MergeSizes::new(settings.merge_threads),
+            exceeds_cache: AtomicBool::new(trees.exceed_cache()),
             trees,
             readers,
             next,
@@ -160,14 +163,28 @@ impl Engine {
         state.unsaved = true;
         let number = self.next.next();
         let mut full = false;
-        for (key, change) in &batch.changes {
-            let tree = self.trees.of(key);
-            let (_, filled) = match change {
-                Change::Put(value) => tree.lsm.insert(key.as_slice(), value.as_ref(), number),
-                Change::Delete => tree.lsm.remove(key.as_slice(), number),
-            };
-            tree.changes.fetch_add(1, Ordering::Relaxed);
-            full |= filled >= tree.buffer;
+        for tree in self.trees.all() {
+            // Buffers are sealed only under the lock of the state, so this buffer stays the active one.
+            let buffer = tree.lsm.active_memtable();
+            let mut count = 0;
+            for (key, change) in &batch.changes {
+                if !std::ptr::eq(self.trees.of(key), tree) {
+                    continue;
+                }
+                let key = key.as_slice();
+                buffer.insert(match change {
+                    Change::Put(value) => InternalValue::from_components(
+                        key,
+                        value.as_ref(),
+                        number,
+                        ValueType::Value,
+                    ),
+                    Change::Delete => InternalValue::new_tombstone(key, number),
+                });
+                count += 1;
+            }
+            tree.changes.fetch_add(count, Ordering::Relaxed);
+            full |= count > 0 && buffer.size() >= tree.buffer;
         }
         self.readers.publish(number + 1);
         if full && !state.saving {
@@ -301,6 +318,10 @@ impl Engine {
         self.closing.load(Ordering::Relaxed)
     }
 
+    pub(super) fn exceeds_cache(&self) -> bool {
+        self.exceeds_cache.load(Ordering::Relaxed)
+    }
+
     /// Called after the tables have changed. Commits can continue, and buffers that no view needs
     /// are dropped.
     pub(super) fn settle<T>(&self, done: Result<T, StoreError>) -> Result<T, StoreError> {
@@ -316,6 +337,8 @@ impl Engine {
         state.must_wait = self.is_backlogged(&state);
         drop(state);
         self.can_continue.notify_all();
+        let exceeds_cache = self.trees.exceed_cache();
+        self.exceeds_cache.store(exceeds_cache, Ordering::Relaxed);
         for tree in self.trees.all() {
             let dir = &tree.lsm.tree_config().path;
             let mut versions = tree.lsm.get_version_history_lock();
