@@ -222,7 +222,7 @@ impl Record {
     }
 
     /// Appends the encoded record to `out`.
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+    pub(super) fn encode(&self, out: &mut impl BufMut) {
         let body = u32::try_from(self.encoded_len() - RECORD_HEAD).unwrap_or(u32::MAX);
         let tag = match self {
             Self::Vote(_) => TAG_VOTE,
@@ -252,7 +252,7 @@ impl Record {
     }
 }
 
-fn put_position(out: &mut Vec<u8>, position: &LogPosition) {
+fn put_position(out: &mut impl BufMut, position: &LogPosition) {
     out.put_u64_le(position.term);
     out.put_u64_le(position.leader);
     out.put_u64_le(position.index);

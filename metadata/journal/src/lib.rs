@@ -20,7 +20,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`log`], [`reading`] | the handle for callers, and its reads |
-//! | [`driver`], [`writer`] | collect changes, and write them in groups |
+//! | [`driver`], [`writer`], [`group_buffer`] | collect changes, and write them in groups |
 //! | [`opening`], [`recovery`], [`sweep`] | open a journal, and read it back |
 //! | [`survey`], [`copies`] | read a damaged journal, and combine its copies |
 //! | [`scrubbing`] | finds damage in an open journal |
@@ -33,6 +33,7 @@
 mod copies;
 mod driver;
 mod format;
+mod group_buffer;
 mod identity;
 mod index;
 mod log;

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::format::{self, BLOCK, GroupHeader, HEADER_LEN, Place, Record, Seed};
+use super::group_buffer::GroupBuffer;
 use super::identity::Keeper;
 use super::index::{Index, LapRuns, Location};
 use super::segments::Segments;
@@ -86,6 +87,7 @@ pub(super) fn recover(
         last_turn,
         sealed: false,
         short_of_space: false,
+        buffer: GroupBuffer::default(),
     };
     // The last group is durable now: a later group proves it, or it was written again.
     writer.seal()?;

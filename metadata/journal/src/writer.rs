@@ -1,11 +1,12 @@
 //! Builds, writes and syncs one group at a time.
 
 use cairn_model::planted::{Bug, planted};
-use cairn_world::{AlignedBuf, DiskFile, buggify, is_shortage};
+use cairn_world::{DiskFile, buggify, is_shortage};
 use std::collections::VecDeque;
 use std::io;
 
 use super::format::{self, BLOCK, GroupHeader, HEADER_LEN, Place, Record, Seed, Summary};
+use super::group_buffer::GroupBuffer;
 use super::identity::Keeper;
 use super::index::{LapRuns, Location, Pointers, Serial};
 use super::log::Done;
@@ -58,6 +59,7 @@ pub(super) struct Writer {
     pub(super) sealed: bool,
     /// Whether a shortage prevents another segment.
     pub(super) short_of_space: bool,
+    pub(super) buffer: GroupBuffer,
 }
 
 impl Writer {
@@ -99,6 +101,7 @@ impl Writer {
             durable_oldest: newest_lap + 1,
             sealed: false,
             short_of_space: false,
+            buffer: GroupBuffer::default(),
         }
     }
 
@@ -126,14 +129,13 @@ impl Writer {
             file: self.current,
             offset: self.at,
         };
-        let waiting: usize = queue.iter().map(|next| next.record.encoded_len()).sum();
-        let mut payload = Vec::with_capacity(waiting.min(self.group_len) + COMMITTED_LEN);
+        self.buffer.clear();
         if first {
             for record in self.pointers.records() {
-                record.encode(&mut payload);
+                self.buffer.push(&record);
             }
         }
-        let state_len = payload.len();
+        let state_len = self.buffer.payload().len();
         let limit = self
             .room()
             .unwrap_or(0)
@@ -145,30 +147,31 @@ impl Writer {
             limit
         };
         while let Some(pending) = queue.front() {
-            if payload.len() - state_len + pending.record.encoded_len() > limit {
+            if self.buffer.payload().len() - state_len + pending.record.encoded_len() > limit {
                 break;
             }
             let Some(pending) = queue.pop_front() else {
                 break;
             };
-            self.take(pending, place, &mut payload, written);
+            self.take(pending, place, written);
         }
         if let Some(committed) = committed
             && self.pointers.committed != Some(committed)
             && self.runs.reaches(committed.index)
         {
             self.apply(&Record::Committed(committed));
-            Record::Committed(committed).encode(&mut payload);
+            self.buffer.push(&Record::Committed(committed));
         }
         written.committed = self.pointers.committed;
-        self.put(place, first, &payload)
+        self.put(place, first)
     }
 
-    fn take(&mut self, pending: Pending, place: Place, payload: &mut Vec<u8>, out: &mut Written) {
+    fn take(&mut self, pending: Pending, place: Place, out: &mut Written) {
         self.apply(&pending.record);
-        pending.record.encode(payload);
+        self.buffer.push(&pending.record);
         if let Record::Entry(position, bytes) = &pending.record {
-            let offset = place.offset + (HEADER_LEN + payload.len() - bytes.len()) as u64;
+            let end = HEADER_LEN + self.buffer.payload().len();
+            let offset = place.offset + (end - bytes.len()) as u64;
             let location = Location {
                 file: place.file,
                 offset,
@@ -195,7 +198,8 @@ impl Writer {
         }
     }
 
-    fn put(&mut self, place: Place, first: bool, payload: &[u8]) -> Result<(), JournalError> {
+    fn put(&mut self, place: Place, first: bool) -> Result<(), JournalError> {
+        let payload = self.buffer.payload();
         let header = GroupHeader {
             lap: self.lap,
             number: self.next_number,
@@ -209,7 +213,7 @@ impl Writer {
             first,
             summary: Some(self.summary()),
         };
-        self.write_durably(place, &header, payload)
+        self.write_durably(place, &header)
             .map_err(|error| JournalError::failed("write a group", &error))?;
         if first && let Some(keeper) = &mut self.keeper {
             keeper
@@ -245,28 +249,20 @@ impl Writer {
             first: false,
             summary: Some(self.summary()),
         };
-        self.write_durably(place, &header, &[])
+        self.buffer.clear();
+        self.write_durably(place, &header)
             .map_err(|error| JournalError::failed("seal the journal", &error))?;
         self.sealed = true;
         Ok(())
     }
 
-    fn write_durably(&self, place: Place, header: &GroupHeader, payload: &[u8]) -> io::Result<()> {
-        let mut buf = AlignedBuf::zeroed(HEADER_LEN + payload.len());
-        let head = header.encode(&self.seed, place);
-        for (to, from) in buf.as_mut_slice().iter_mut().zip(&head) {
-            *to = *from;
-        }
-        if let Some(body) = buf
-            .as_mut_slice()
-            .get_mut(HEADER_LEN..HEADER_LEN + payload.len())
-        {
-            body.copy_from_slice(payload);
-        }
+    /// Writes the buffer with this header.
+    fn write_durably(&mut self, place: Place, header: &GroupHeader) -> io::Result<()> {
+        let blocks = self.buffer.finish(&header.encode(&self.seed, place));
         let Some(segment) = self.segments.get(place.file) else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "segment is gone"));
         };
-        write_synced(segment.file.as_ref(), buf.as_slice(), place.offset)
+        write_synced(segment.file.as_ref(), blocks, place.offset)
     }
 
     /// Whether the simulation wants the next segment before this one is full. It must be half full, so that the journal
