@@ -27,6 +27,7 @@ use super::log_storage::LogStorage;
 use super::lost_rows;
 use super::network::Network;
 use super::opening::Opened;
+use super::proposals::Proposals;
 use super::readers::Readers;
 use super::reads::Reads;
 use super::rejoin;
@@ -65,6 +66,7 @@ pub(super) struct Inner {
     pub(super) settings: RaftSettings,
     pub(super) reads: Reads,
     pub(super) readers: Readers,
+    pub(super) proposals: Proposals,
     pub(super) transfers: Transfers,
     pub(super) waiting: WaitingRequests,
     pub(super) peers: Arc<Peers>,
@@ -193,6 +195,7 @@ impl RaftHost {
         };
         let reads = Reads::start(raft.clone(), peers.clone());
         let inner = Inner {
+            proposals: Proposals::start(raft.clone()),
             disk,
             factory,
             raft,

@@ -18,6 +18,8 @@ pub(super) const APPLY_BYTES: usize = 4 * limits::MIB as usize;
 pub(super) const HASHES_KEPT: u64 = 64;
 /// Most reads that wait for one confirmation.
 pub(super) const READS_WAITING: usize = 65_536;
+/// Most proposals that wait to be passed to openraft. Further callers wait for a place.
+pub(super) const PROPOSALS_WAITING: usize = 4_096;
 /// Pause between two rounds of the housekeeper.
 pub(super) const HOUSEKEEPING_EVERY: Duration = Duration::from_millis(500);
 /// Most requests with entries that wait for the disk. A leader repeats a request that timed out, and the first one
