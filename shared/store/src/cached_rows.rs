@@ -2,12 +2,15 @@
 //!
 //! ```text
 //!   key ── hash ──> slot:  the number of the last commit that has changed a key of this slot
-//!                          one row, as it is after that commit
+//!                          up to four rows, as they are after that commit
 //! ```
 //!
 //! A commit writes its number into the slots of its keys before the engine gets it. A view knows how many commits had
 //! ended before it was opened, and uses only slots whose last commit is among them. It sees that commit, and no later one
-//! has touched the slot, so the row in the slot is the one that the engine would return.
+//! has touched the slot, so the rows in the slot are those that the engine would return.
+//!
+//! With a single row in each slot, rows would evict each other long before the cache is full: a tenth of the reads would
+//! miss when a quarter of it is in use.
 
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,7 +25,9 @@ use crate::{
 };
 
 /// The number of slots. Together they hold at most 40 MiB.
-const SLOTS: usize = 8_192;
+const SLOTS: usize = 2_048;
+/// The rows of one slot.
+const WAYS: usize = 4;
 /// The longest key and value of a cached row. It suffices for the bytes of an object that are stored in the metadata.
 const ROW_LEN_MAX: usize = 5 << 10;
 
@@ -42,31 +47,90 @@ struct Slots(Box<[Mutex<Slot>]>);
 struct Slot {
     /// The number of the last commit that has changed a key of this slot, or is about to.
     changed: u64,
-    row: Option<(Box<[u8]>, Bytes)>,
+    /// The number of accesses so far.
+    uses: u64,
+    rows: [Option<CachedRow>; WAYS],
+}
+
+struct CachedRow {
+    hash: u64,
+    /// The number of the last access to this row.
+    used: u64,
+    key: Box<[u8]>,
+    value: Bytes,
+}
+
+/// A key with its hash, which tells most keys apart without reading them.
+#[derive(Clone, Copy)]
+struct HashedKey<'a> {
+    hash: u64,
+    key: &'a [u8],
+}
+
+impl<'a> HashedKey<'a> {
+    fn of(key: &'a [u8]) -> Self {
+        let hash = xxh3_64(key);
+        Self { hash, key }
+    }
+
+    fn names(self, row: &CachedRow) -> bool {
+        row.hash == self.hash && *row.key == *self.key
+    }
 }
 
 fn fits(key: &[u8], value: &[u8]) -> bool {
     key.len() + value.len() <= ROW_LEN_MAX
 }
 
+impl Slot {
+    fn get(&mut self, key: HashedKey<'_>) -> Option<Bytes> {
+        let row = self.rows.iter_mut().flatten().find(|row| key.names(row))?;
+        self.uses += 1;
+        row.used = self.uses;
+        Some(row.value.clone())
+    }
+
+    /// Adds a row in a free place, or instead of the least recently used row.
+    fn add(&mut self, key: HashedKey<'_>, value: &Bytes) {
+        // Another reader may have added the row since this one looked.
+        if self.rows.iter().flatten().any(|row| key.names(row)) {
+            return;
+        }
+        self.uses += 1;
+        let places = self.rows.iter_mut();
+        if let Some(place) = places.min_by_key(|place| place.as_ref().map(|row| row.used)) {
+            *place = Some(CachedRow {
+                hash: key.hash,
+                used: self.uses,
+                key: key.key.into(),
+                value: value.clone(),
+            });
+        }
+    }
+}
+
 impl Slots {
-    fn of(&self, key: &[u8]) -> Option<&Mutex<Slot>> {
-        let index = xxh3_64(key).checked_rem(self.0.len() as u64)?;
+    fn of(&self, key: HashedKey<'_>) -> Option<&Mutex<Slot>> {
+        // This maps the hash evenly onto the slots, without a division.
+        let index = (u128::from(key.hash) * self.0.len() as u128) >> u64::BITS;
         self.0.get(usize::try_from(index).ok()?)
     }
 
     /// Notes that commit `number` changes a key. A cached row gets the new value, because it is likely to be read again.
     fn change(&self, number: u64, key: &[u8], change: &Change) {
-        let Some(mut slot) = self.of(key).map(lock) else {
+        let hashed = HashedKey::of(key);
+        let Some(mut slot) = self.of(hashed).map(lock) else {
             return;
         };
         slot.changed = number;
-        let Some((_, cached)) = slot.row.as_mut().filter(|(cached, _)| **cached == *key) else {
-            return;
-        };
-        match change {
-            Change::Put(value) if fits(key, value) => *cached = value.clone(),
-            Change::Put(_) | Change::Delete => slot.row = None,
+        for place in &mut slot.rows {
+            let Some(row) = place.as_mut().filter(|row| hashed.names(row)) else {
+                continue;
+            };
+            match change {
+                Change::Put(value) if fits(key, value) => row.value = value.clone(),
+                Change::Put(_) | Change::Delete => *place = None,
+            }
         }
     }
 }
@@ -81,7 +145,7 @@ impl CachedRows {
     /// Like [`CachedRows::new`], with fewer slots if their rows could take more than `bytes`.
     #[must_use]
     pub fn within(engine: Arc<dyn OrderedStore>, bytes: usize) -> Self {
-        Self::with_slots(engine, (bytes / ROW_LEN_MAX).clamp(1, SLOTS))
+        Self::with_slots(engine, (bytes / (WAYS * ROW_LEN_MAX)).min(SLOTS))
     }
 
     fn with_slots(engine: Arc<dyn OrderedStore>, slots: usize) -> Self {
@@ -156,19 +220,17 @@ struct CachedView {
 
 impl View for CachedView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let slot = self.slots.of(key);
+        let hashed = HashedKey::of(key);
+        let slot = self.slots.of(hashed);
         let usable = || slot.map(lock).filter(|slot| slot.changed <= self.commits);
-        if let Some(slot) = usable()
-            && let Some((cached, value)) = &slot.row
-            && **cached == *key
-        {
-            return Ok(Some(value.clone()));
+        if let Some(value) = usable().and_then(|mut slot| slot.get(hashed)) {
+            return Ok(Some(value));
         }
         let value = self.view.get(key)?;
         if let Some(value) = value.as_ref().filter(|value| fits(key, value))
             && let Some(mut slot) = usable()
         {
-            slot.row = Some((key.into(), value.clone()));
+            slot.add(hashed, value);
         }
         Ok(value)
     }

@@ -155,9 +155,26 @@ fn a_commit_that_was_refused_is_not_taken_for_done() {
 }
 
 #[test]
+fn rows_hardly_evict_each_other_while_a_quarter_of_the_cache_is_in_use() {
+    let (engine, store) = watched();
+    let keys: Vec<_> = (0..SLOTS * WAYS / 4).map(usize::to_be_bytes).collect();
+    let mut batch = Batch::default();
+    for key in &keys {
+        batch.put(*key, b"row".to_vec());
+    }
+    store.commit(&batch).unwrap();
+    for key in keys.iter().chain(&keys) {
+        assert_eq!(read(&store, key).unwrap(), "row");
+    }
+    let again = engine.asked.load(Ordering::Relaxed) - keys.len() as u64;
+    assert!(again < keys.len() as u64 / 20, "{again}");
+}
+
+#[test]
 fn long_rows_are_not_cached() {
     let (_, store) = watched();
-    let is_cached = || lock(store.slots.of(b"a").unwrap()).row.is_some();
+    let key = HashedKey::of(b"a");
+    let is_cached = || lock(store.slots.of(key).unwrap()).get(key).is_some();
     for (len, expected) in [(ROW_LEN_MAX - 1, true), (ROW_LEN_MAX, false)] {
         put(&store, b"a", &vec![7; len]).unwrap();
         assert_eq!(read(&store, b"a").unwrap().len(), len);
