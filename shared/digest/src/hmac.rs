@@ -3,9 +3,18 @@
 use crate::Sha256;
 use crate::chain::BLOCK;
 
+/// The states of SHA-256 after the inner and the outer pad of a key. They are as secret as the key.
+pub type HmacPads = [[u32; 8]; 2];
+
 /// The message authentication code of a message. The key can have any length.
 #[must_use]
 pub fn hmac_sha256(key: &[u8], message: &[u8]) -> [u8; 32] {
+    hmac_with_pads(&hmac_pads(key), message)
+}
+
+/// Prepares a key for many messages, which saves two blocks for each of them.
+#[must_use]
+pub fn hmac_pads(key: &[u8]) -> HmacPads {
     let hashed;
     let key = if key.len() > BLOCK {
         hashed = Sha256::of(key);
@@ -20,13 +29,22 @@ pub fn hmac_sha256(key: &[u8], message: &[u8]) -> [u8; 32] {
         }
         let mut chain = Sha256::new();
         chain.update(block);
-        chain
+        chain.state
     };
-    let mut inner = padded(0x36);
-    inner.update(message);
-    let mut outer = padded(0x5c);
-    outer.update(inner.finish());
-    outer.finish()
+    [padded(0x36), padded(0x5c)]
+}
+
+/// The message authentication code of a message under a prepared key.
+#[must_use]
+pub fn hmac_with_pads([inner, outer]: &HmacPads, message: &[u8]) -> [u8; 32] {
+    let digest = |state: &[u32; 8], bytes: &[u8]| {
+        let mut chain = Sha256::new();
+        chain.state = *state;
+        chain.length = BLOCK as u64;
+        chain.update(bytes);
+        chain.finish()
+    };
+    digest(outer, &digest(inner, message))
 }
 
 #[cfg(test)]

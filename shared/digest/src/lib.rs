@@ -29,7 +29,7 @@ mod vectors;
 pub use both::{add_both, has_both};
 pub use chain::{BLOCK, Chain, Rounds};
 pub use crc64::Crc64;
-pub use hmac::hmac_sha256;
+pub use hmac::{HmacPads, hmac_pads, hmac_sha256, hmac_with_pads};
 pub use salts::Salts;
 pub use together::{Addition, add_together};
 

@@ -23,36 +23,35 @@ const MONTHS: [&str; 12] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
 ];
 
-/// Writes the fields of a date without `format!`. Every response contains two dates and a listing
-/// contains one per key, and `format!` took a sixth of the time of a listing.
-struct Digits<'a>(&'a mut String);
+/// Returns the last two decimal digits of a number. Every response contains two dates and a listing contains one per key,
+/// and `format!` took a sixth of the time of a listing.
+fn two(number: u8) -> [u8; 2] {
+    [b'0' + number / 10 % 10, b'0' + number % 10]
+}
 
-impl Digits<'_> {
-    fn put(&mut self, text: &str) -> &mut Self {
-        self.0.push_str(text);
-        self
-    }
+/// Returns the digits of a year from 1970 to 9999.
+fn four(year: i32) -> [u8; 4] {
+    let ([a, b], [c, d]) = (two((year / 100) as u8), two((year % 100) as u8));
+    [a, b, c, d]
+}
 
-    /// Writes the last `places` decimal digits of a number.
-    fn number(&mut self, number: u32, places: u32) -> &mut Self {
-        for place in (0..places).rev() {
-            let digit = number / 10_u32.pow(place) % 10;
-            self.0.push(char::from_digit(digit, 10).unwrap_or('0'));
+/// Puts fields at their positions into a pattern of ASCII characters.
+#[inline]
+fn filled<const N: usize, const M: usize>(
+    mut pattern: [u8; N],
+    fields: [(usize, &[u8]); M],
+) -> [u8; N] {
+    for (at, field) in fields {
+        if let Some(place) = pattern.get_mut(at..at + field.len()) {
+            place.copy_from_slice(field);
         }
-        self
     }
+    pattern
+}
 
-    fn two(&mut self, number: u8) -> &mut Self {
-        let digit = |digit: u8| char::from(b'0' + digit % 10);
-        self.0.push(digit(number / 10));
-        self.0.push(digit(number));
-        self
-    }
-
-    /// Writes a year from 1970 to 9999.
-    fn year(&mut self, year: i32) -> &mut Self {
-        self.number(year.unsigned_abs(), 4)
-    }
+/// Returns the text of a filled pattern.
+fn ascii(bytes: &[u8]) -> &str {
+    str::from_utf8(bytes).unwrap_or_default()
 }
 
 impl Timestamp {
@@ -81,16 +80,26 @@ impl Timestamp {
     /// Formats the time as `Sun, 06 Nov 1994 08:49:37 GMT`.
     #[must_use]
     pub fn to_http_date(self) -> String {
+        ascii(&self.http_date_bytes()).to_owned()
+    }
+
+    /// Returns the bytes of [`Timestamp::to_http_date`].
+    #[must_use]
+    pub fn http_date_bytes(self) -> [u8; 29] {
         let at = self.calendar();
-        let mut written = String::with_capacity(29);
-        let mut text = Digits(&mut written);
-        text.put(named(&DAYS, at.weekday().number_days_from_monday()));
-        text.put(", ").two(at.day()).put(" ");
-        text.put(named(&MONTHS, u8::from(at.month()) - 1));
-        text.put(" ").year(at.year()).put(" ");
-        text.two(at.hour()).put(":").two(at.minute());
-        text.put(":").two(at.second()).put(" GMT");
-        written
+        let (year, month, day) = at.to_calendar_date();
+        filled(
+            *b"Www, DD Mmm YYYY hh:mm:ss GMT",
+            [
+                (0, &named(&DAYS, at.weekday().number_days_from_monday())),
+                (5, &two(day)),
+                (8, &named(&MONTHS, u8::from(month) - 1)),
+                (12, &four(year)),
+                (17, &two(at.hour())),
+                (20, &two(at.minute())),
+                (23, &two(at.second())),
+            ],
+        )
     }
 
     /// Returns the time rounded down to a whole second.
@@ -110,25 +119,45 @@ impl Timestamp {
     /// Appends the text of [`Timestamp::to_iso8601`] to `out`.
     pub fn write_iso8601(self, out: &mut String) {
         let at = self.calendar();
-        let mut text = Digits(out);
-        text.year(at.year()).put("-").two(u8::from(at.month()));
-        text.put("-").two(at.day()).put("T");
-        text.two(at.hour()).put(":").two(at.minute());
-        text.put(":").two(at.second()).put(".");
-        text.number((self.0 % 1_000) as u32, 3).put("Z");
+        let (year, month, day) = at.to_calendar_date();
+        let [_, millis @ ..] = four((self.0 % 1_000) as i32);
+        out.push_str(ascii(&filled(
+            *b"YYYY-MM-DDThh:mm:ss.fffZ",
+            [
+                (0, &four(year)),
+                (5, &two(u8::from(month))),
+                (8, &two(day)),
+                (11, &two(at.hour())),
+                (14, &two(at.minute())),
+                (17, &two(at.second())),
+                (20, &millis),
+            ],
+        )));
     }
 
     /// Formats the time as `20130524T000000Z`. The first eight characters are the date of a
     /// credential scope.
     #[must_use]
     pub fn to_basic(self) -> String {
+        ascii(&self.basic_bytes()).to_owned()
+    }
+
+    /// Returns the bytes of [`Timestamp::to_basic`].
+    #[must_use]
+    pub fn basic_bytes(self) -> [u8; 16] {
         let at = self.calendar();
-        let mut written = String::with_capacity(16);
-        let mut text = Digits(&mut written);
-        text.year(at.year()).two(u8::from(at.month())).two(at.day());
-        text.put("T").two(at.hour()).two(at.minute());
-        text.two(at.second()).put("Z");
-        written
+        let (year, month, day) = at.to_calendar_date();
+        filled(
+            *b"YYYYMMDDThhmmssZ",
+            [
+                (0, &four(year)),
+                (4, &two(u8::from(month))),
+                (6, &two(day)),
+                (9, &two(at.hour())),
+                (11, &two(at.minute())),
+                (13, &two(at.second())),
+            ],
+        )
     }
 
     /// Parses an HTTP date in any of its three formats. Returns `None` for other text and for times
@@ -224,14 +253,20 @@ impl Timestamp {
     /// Parses `20130524T000000Z`.
     #[must_use]
     pub fn from_basic(text: &str) -> Option<Self> {
-        let (date, clock) = text.strip_suffix('Z')?.split_once('T')?;
-        if date.len() != 8 || clock.len() != 6 || !all_digits(date) || !all_digits(clock) {
+        let (date, [b'T', clock @ .., b'Z']) = text.as_bytes().split_at_checked(8)? else {
+            return None;
+        };
+        let number = |digits: &[u8], at: usize| match *digits.get(at..at + 2)? {
+            [tens @ b'0'..=b'9', ones @ b'0'..=b'9'] => Some((tens - b'0') * 10 + (ones - b'0')),
+            _ => None,
+        };
+        if clock.len() != 6 {
             return None;
         }
-        let two = |text: &str, at: usize| -> Option<u8> { text.get(at..at + 2)?.parse().ok() };
-        let month = Month::try_from(two(date, 4)?).ok()?;
-        let clock = Time::from_hms(two(clock, 0)?, two(clock, 2)?, two(clock, 4)?).ok()?;
-        from_parts(decimal(date.get(..4)?, 4)?, month, two(date, 6)?, clock, 0)
+        let year = i32::from(number(date, 0)?) * 100 + i32::from(number(date, 2)?);
+        let month = Month::try_from(number(date, 4)?).ok()?;
+        let clock = Time::from_hms(number(clock, 0)?, number(clock, 2)?, number(clock, 4)?).ok()?;
+        from_parts(year, month, number(date, 6)?, clock, 0)
     }
 
     /// Returns the calendar date and the time of day, in whole seconds.
@@ -246,8 +281,9 @@ impl Timestamp {
 
 /// Returns an entry of `DAYS` or `MONTHS`. The index comes from a calendar date and is always in
 /// range.
-fn named(table: &[&'static str], index: u8) -> &'static str {
-    table.get(usize::from(index)).copied().unwrap_or_default()
+fn named(table: &[&'static str], index: u8) -> [u8; 3] {
+    let name = table.get(usize::from(index)).copied().unwrap_or_default();
+    name.as_bytes().try_into().unwrap_or_default()
 }
 
 fn all_digits(text: &str) -> bool {

@@ -26,6 +26,16 @@ pub struct Head {
     query: Query,
     headers: HeaderMap,
     hoisted: Vec<HeaderName>,
+    /// The bits of the names of the headers, see [`name_bit`]. Most lookups are for headers that the request does not
+    /// have, and end here.
+    names: u128,
+}
+
+/// Returns the bit that stands for a header name. Different names can have the same bit.
+#[inline]
+fn name_bit(name: &str) -> u128 {
+    let last = name.bytes().next_back().unwrap_or_default();
+    1 << ((name.len() * 27 + usize::from(last)) % 128)
 }
 
 /// A type that is parsed from the head of a request. The types in `cairn-objects` do not depend on
@@ -93,8 +103,11 @@ impl Head {
             query,
             headers,
             hoisted: Vec::new(),
+            names: 0,
         };
         head.hoist()?;
+        let names = head.headers.keys();
+        head.names = names.fold(0, |all, name| all | name_bit(name.as_str()));
         Ok(head)
     }
 
@@ -163,7 +176,11 @@ impl Head {
     ///
     /// # Errors
     /// `InvalidArgument` if the header is repeated or is not visible ASCII.
+    #[inline]
     pub fn header(&self, name: &str) -> Result<Option<&str>, S3Error> {
+        if self.names & name_bit(name) == 0 {
+            return Ok(None);
+        }
         single(&self.headers, name)
     }
 
@@ -251,7 +268,7 @@ pub(crate) fn single<'h>(headers: &'h HeaderMap, name: &str) -> Result<Option<&'
             "A header must not be given more than once.",
         ));
     }
-    let text = value.to_str().map(str::trim);
+    let text = value.to_str().map(str::trim_ascii);
     text.map(Some)
         .map_err(|_| S3Error::argument(name, "", "A header value must be ASCII."))
 }

@@ -42,6 +42,9 @@ impl Query {
     }
 
     fn parse_with(raw: &str, is_list: impl Fn(&str) -> bool) -> Result<Self, S3Error> {
+        if raw.is_empty() {
+            return Ok(Self::default());
+        }
         let mut pairs: Vec<(String, String)> = Vec::new();
         for pair in raw.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -108,6 +111,9 @@ impl Query {
     /// omitted.
     #[must_use]
     pub fn canonical(&self, without: &str) -> String {
+        if self.pairs.is_empty() {
+            return String::new();
+        }
         let kept = self.pairs.iter().filter(|(name, _)| name != without);
         let mut encoded: Vec<_> = kept
             .map(|(name, value)| (uri::encode(name), uri::encode(value)))

@@ -65,6 +65,9 @@ impl Hosts {
     /// Returns the bucket in a host below a base domain. If several base domains match, the longest
     /// one applies.
     pub(crate) fn bucket_of<'h>(&self, host: &'h str) -> Option<&'h str> {
+        if self.bases.is_empty() {
+            return None;
+        }
         let host = without_port(host).unwrap_or(host);
         // A host that is itself a base domain means the service, even if it is below another base
         // domain.

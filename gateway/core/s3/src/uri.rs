@@ -38,6 +38,18 @@ pub fn encode_path(text: &str) -> Cow<'_, str> {
     utf8_percent_encode(text, RESERVED_BUT_SLASH).into()
 }
 
+/// Decodes a path and encodes it again with [`encode_path`]. A path that cannot be decoded is only encoded.
+pub(crate) fn canonical_path(raw: &str) -> Cow<'_, str> {
+    match encode_path(raw) {
+        // Nothing was encoded, so there is no `%` either.
+        same if same == raw => same,
+        encoded => match decode(raw, false) {
+            Ok(decoded) => encode_path(&decoded).into_owned().into(),
+            Err(_) => encoded,
+        },
+    }
+}
+
 /// Encodes only the characters that no URL can contain. The text is already a URL, or a part of one.
 pub(crate) fn encode_url(text: &str) -> Cow<'_, str> {
     utf8_percent_encode(text, NOT_IN_URLS).into()
@@ -48,10 +60,8 @@ pub(crate) fn encode_url(text: &str) -> Cow<'_, str> {
 /// # Errors
 /// `InvalidURI` for a `%` without two hexadecimal digits, and for bytes that are not UTF-8.
 pub(crate) fn decode(text: &str, plus_is_blank: bool) -> Result<String, S3Error> {
-    if !text
-        .bytes()
-        .any(|byte| byte == b'%' || (byte == b'+' && plus_is_blank))
-    {
+    let plus = if plus_is_blank { b'+' } else { b'%' };
+    if memchr::memchr2(b'%', plus, text.as_bytes()).is_none() {
         return Ok(text.to_owned());
     }
     let mut bytes = Vec::with_capacity(text.len());

@@ -129,11 +129,9 @@ impl ObjectOutput {
 
     fn write_validators(&self, headers: &mut HeaderMap) {
         reply::set_etag(headers, &self.etag);
-        reply::set(
-            headers,
-            LAST_MODIFIED.as_str(),
-            &self.last_modified.to_http_date(),
-        );
+        if let Ok(date) = HeaderValue::from_bytes(&self.last_modified.http_date_bytes()) {
+            headers.insert(LAST_MODIFIED, date);
+        }
         reply::set_version(headers, self.version_id.as_deref());
     }
 }

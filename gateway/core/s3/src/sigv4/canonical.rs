@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use cairn_digest::Sha256;
 use http::header::{ACCEPT_ENCODING, HOST, HeaderName};
 
-use super::{ALGORITHM, Place, Presented};
+use super::keys::hex_of;
+use super::{ALGORITHM, Place, Presented, TERMINATOR};
 use crate::as_of;
-use crate::digest::hex_digits;
 use crate::error::{Code, S3Error};
 use crate::head::Head;
 use crate::target::without_port;
@@ -17,17 +17,22 @@ use crate::uri;
 const IDENTITY: &str = "identity";
 /// The query parameter that contains the signature. It is not signed.
 const SIGNATURE: &str = "X-Amz-Signature";
+/// The capacity for the tail of a canonical request, and for a string to sign. Most of them are shorter.
+const TAIL_LEN: usize = 512;
 
 /// The parts of a canonical request.
 #[derive(Debug)]
 pub(super) struct Canonical<'h> {
     head: &'h Head,
     presigned: bool,
-    /// The path and the query in the encoding that the specification requires.
-    path: String,
+    /// The canonical request that the specification requires.
+    text: Vec<u8>,
+    /// The path and the query in its encoding.
+    path: Cow<'h, str>,
     query: String,
-    /// The canonical headers, an empty line, the names of the headers, and the hash of the payload.
-    tail: Vec<u8>,
+    /// Where the tail of the text begins: the canonical headers, an empty line, the names of the headers, and the hash
+    /// of the payload.
+    tail_at: usize,
 }
 
 impl<'h> Canonical<'h> {
@@ -42,33 +47,49 @@ impl<'h> Canonical<'h> {
         payload_hash: &str,
     ) -> Result<Self, S3Error> {
         check_coverage(head, &presented.signed_headers)?;
-        let mut tail = Vec::with_capacity(512);
+        let presigned = presented.place != Place::Header;
+        let path = uri::canonical_path(head.path());
+        let query = head
+            .query()
+            .canonical(if presigned { SIGNATURE } else { "" });
+        let mut text = begin(head.method().as_str(), &path, &query, TAIL_LEN);
+        let tail_at = text.len();
         for (index, name) in presented.signed_headers.iter().enumerate() {
-            let before = presented.signed_headers.iter().take(index);
-            if before.clone().any(|other| other == name) {
+            let mut before = presented.signed_headers.iter().take(index);
+            if before.any(|other| other == name) {
                 return Err(missing_header(name));
             }
-            tail.extend_from_slice(name.as_bytes());
-            tail.push(b':');
-            append_values(head, name, &mut tail)?;
-            tail.push(b'\n');
+            text.extend_from_slice(name.as_bytes());
+            text.push(b':');
+            append_values(head, name, &mut text)?;
+            text.push(b'\n');
         }
-        tail.push(b'\n');
-        tail.extend_from_slice(presented.signed_headers.join(";").as_bytes());
-        tail.push(b'\n');
-        tail.extend_from_slice(payload_hash.as_bytes());
-        let presigned = presented.place != Place::Header;
-        let raw_path = head.path();
-        let decoded = uri::decode(raw_path, false).unwrap_or_else(|_| raw_path.to_owned());
+        text.push(b'\n');
+        for (index, name) in presented.signed_headers.iter().enumerate() {
+            if index > 0 {
+                text.push(b';');
+            }
+            text.extend_from_slice(name.as_bytes());
+        }
+        text.push(b'\n');
+        text.extend_from_slice(payload_hash.as_bytes());
         Ok(Self {
             head,
             presigned,
-            path: uri::encode_path(&decoded).into_owned(),
-            query: head
-                .query()
-                .canonical(if presigned { SIGNATURE } else { "" }),
-            tail,
+            text,
+            path,
+            query,
+            tail_at,
         })
+    }
+
+    /// Returns the canonical request of the specification.
+    pub(super) fn specified(&self) -> &[u8] {
+        &self.text
+    }
+
+    fn specified_tail(&self) -> &[u8] {
+        self.text.get(self.tail_at..).unwrap_or_default()
     }
 
     /// Returns the head from which the canonical request was built.
@@ -76,12 +97,12 @@ impl<'h> Canonical<'h> {
         self.head
     }
 
-    /// Returns the canonical requests that a client may have signed for this request. The one in
-    /// the specification comes first. Each is created only when the iterator reaches it. All have
-    /// the method, the host name, the decoded path and the parameters of the received request.
-    pub(super) fn forms(&self) -> impl Iterator<Item = Vec<u8>> + '_ {
+    /// Returns the other canonical requests that a client may have signed for this request. Each
+    /// is created only when the iterator reaches it. All have the method, the host name, the
+    /// decoded path and the parameters of the received request.
+    pub(super) fn other_forms(&self) -> impl Iterator<Item = Vec<u8>> + '_ {
         let (raw_path, raw_query) = (self.head.path(), self.head.query().raw());
-        let paths = [Some(self.path.as_str()), Some(raw_path)];
+        let paths = [Some(&*self.path), Some(raw_path)];
         // A presigned query contains the signature, so no client can sign it as it was sent.
         let queries = [
             Some(self.query.as_str()),
@@ -91,16 +112,18 @@ impl<'h> Canonical<'h> {
         let targets =
             distinct(queries).flat_map(move |query| distinct(paths).map(move |path| (path, query)));
         let tails = TAILS.into_iter().filter_map(|tail| self.tail(tail));
-        tails.flat_map(move |tail| {
+        let forms = tails.flat_map(move |tail| {
             let targets = targets.clone();
             targets.map(move |(path, query)| render(method, path, query, &tail))
-        })
+        });
+        // The first combination is the specified form.
+        forms.skip(1)
     }
 
     /// Returns the tail with the header lines that the client may have signed instead, or `None` if
     /// they are the same.
     fn tail(&self, changed: Changed) -> Option<Cow<'_, [u8]>> {
-        let mut tail = Cow::Borrowed(self.tail.as_slice());
+        let mut tail = Cow::Borrowed(self.specified_tail());
         if changed.host {
             tail = replace_line(&tail, b"host:", without_port(self.head.host())?).into();
         }
@@ -117,17 +140,17 @@ impl<'h> Canonical<'h> {
     /// Returns the canonical request of the specification with one part replaced.
     pub(super) fn with(&self, part: &Part<'_>) -> Vec<u8> {
         let path = match part {
-            Part::Path(path) => path,
-            _ => self.path.as_str(),
+            Part::Path(path) => *path,
+            _ => &*self.path,
         };
         let method = match part {
             Part::Method(method) => method,
             _ => self.head.method().as_str(),
         };
         let tail = match part {
-            Part::Host(host) => replace_line(&self.tail, b"host:", host),
-            Part::Payload(hash) => replace_line(&self.tail, b"", hash),
-            _ => self.tail.clone(),
+            Part::Host(host) => replace_line(self.specified_tail(), b"host:", host),
+            Part::Payload(hash) => replace_line(self.specified_tail(), b"", hash),
+            _ => self.specified_tail().to_vec(),
         };
         render(method, path, &self.query, &tail)
     }
@@ -179,12 +202,18 @@ pub(super) enum Part<'p> {
     Payload(&'static str),
 }
 
-fn render(method: &str, path: &str, query: &str, tail: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(path.len() + query.len() + tail.len() + 16);
+/// Returns the first lines of a canonical request, with capacity for its tail.
+fn begin(method: &str, path: &str, query: &str, tail_len: usize) -> Vec<u8> {
+    let mut out = Vec::with_capacity(path.len() + query.len() + tail_len + 16);
     for part in [method, path, query] {
         out.extend_from_slice(part.as_bytes());
         out.push(b'\n');
     }
+    out
+}
+
+fn render(method: &str, path: &str, query: &str, tail: &[u8]) -> Vec<u8> {
+    let mut out = begin(method, path, query, tail.len());
     out.extend_from_slice(tail);
     out
 }
@@ -205,10 +234,21 @@ fn replace_line(tail: &[u8], begins: &[u8], value: &str) -> Vec<u8> {
 }
 
 /// Returns the string to sign for a canonical request.
-pub(super) fn string_to_sign(canonical: &[u8], presented: &Presented<'_>) -> String {
-    let at = presented.at.to_basic();
-    let hash = hex_digits(&Sha256::of(canonical));
-    [ALGORITHM, &at, &presented.scope.text(), &hash].join("\n")
+pub(super) fn string_to_sign(canonical: &[u8], presented: &Presented<'_>) -> Vec<u8> {
+    let scope = presented.scope;
+    let mut text = Vec::with_capacity(TAIL_LEN);
+    text.extend_from_slice(ALGORITHM.as_bytes());
+    text.push(b'\n');
+    text.extend_from_slice(&presented.at.basic_bytes());
+    text.push(b'\n');
+    for part in [scope.date, scope.region, scope.service] {
+        text.extend_from_slice(part.as_bytes());
+        text.push(b'/');
+    }
+    text.extend_from_slice(TERMINATOR.as_bytes());
+    text.push(b'\n');
+    text.extend_from_slice(&hex_of(&Sha256::of(canonical)));
+    text
 }
 
 /// Checks that `host` and every `x-amz-*` and `x-cairn-*` header are signed. Headers from the query are
@@ -271,6 +311,9 @@ fn missing_header(name: &str) -> S3Error {
 
 /// Appends a value without leading and trailing blanks. Sequences of blanks become a single space.
 fn append_trimmed(value: &[u8], out: &mut Vec<u8>) {
+    if memchr::memchr2(b' ', b'\t', value).is_none() {
+        return out.extend_from_slice(value);
+    }
     let words = value
         .split(|byte| matches!(byte, b' ' | b'\t'))
         .filter(|word| !word.is_empty());

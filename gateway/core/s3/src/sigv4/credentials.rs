@@ -153,9 +153,8 @@ impl Credentials {
         payload_hash: &str,
     ) -> Result<String, S3Error> {
         let canonical = Canonical::new(head, presented, payload_hash)?;
-        let specified = canonical.forms().next().unwrap_or_default();
-        let text = string_to_sign(&specified, presented);
-        Ok(SigningKey::derive(&self.secret, presented.scope).sign(text.as_bytes()))
+        let text = string_to_sign(canonical.specified(), presented);
+        Ok(SigningKey::derive(&self.secret, presented.scope).sign(&text))
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) fn differs(
 ) -> String {
     let fits = |part: &Part<'_>| {
         let text = string_to_sign(&canonical.with(part), presented);
-        key.accepts(text.as_bytes(), presented.signature)
+        key.accepts(&text, presented.signature)
     };
     let method = METHODS.into_iter().map(Part::Method);
     if let Some(Part::Method(signed)) = method.into_iter().find(&fits) {
@@ -64,9 +64,8 @@ pub(super) fn differs(
             signed_headers: presented.signed_headers.clone(),
             ..*presented
         };
-        let as_sent = canonical.forms().next().unwrap_or_default();
-        let text = string_to_sign(&as_sent, &moved);
-        if key.accepts(text.as_bytes(), presented.signature) {
+        let text = string_to_sign(canonical.specified(), &moved);
+        if key.accepts(&text, presented.signature) {
             let (signed, sent) = (date.to_basic(), presented.at.to_basic());
             return format!("date: signed for {signed}, x-amz-date says {sent}");
         }

@@ -68,7 +68,7 @@ struct Fields<'h> {
 impl<'h> Fields<'h> {
     fn split(text: &'h str) -> Result<Self, S3Error> {
         let (mut credential, mut signed_headers, mut signature) = (None, None, None);
-        for field in text.split(',').map(str::trim) {
+        for field in text.split(',').map(str::trim_ascii) {
             let (name, value) = field.split_once('=').ok_or_else(|| {
                 malformed("the authorization header requires three components: Credential, SignedHeaders, and Signature.")
             })?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Mutex;
 
-use cairn_digest::hmac_sha256 as mac;
+use cairn_digest::{HmacPads, hmac_pads, hmac_sha256 as mac, hmac_with_pads};
 pub use cairn_objects::SecretKey;
 use cairn_world::lock;
 use subtle::ConstantTimeEq;
@@ -17,7 +17,7 @@ const CACHED_KEYS_MAX: usize = 1_024;
 
 /// A signing key, which is derived from a secret key, a date, a region and a service.
 #[derive(Clone)]
-pub(super) struct SigningKey(Zeroizing<[u8; 32]>);
+pub(super) struct SigningKey(Zeroizing<HmacPads>);
 
 impl fmt::Debug for SigningKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -33,20 +33,43 @@ impl SigningKey {
         for step in [scope.region, scope.service, TERMINATOR] {
             key = Zeroizing::new(mac(key.as_slice(), step.as_bytes()));
         }
-        Self(key)
+        Self(Zeroizing::new(hmac_pads(key.as_slice())))
     }
 
     /// Returns whether `signature`, in lower-case hexadecimal, is the MAC of `message`.
     pub(super) fn accepts(&self, message: &[u8], signature: &str) -> bool {
-        let mut expected = [0; 64];
-        let written = hex::encode_to_slice(mac(self.0.as_slice(), message), &mut expected);
-        written.is_ok() && bool::from(expected.as_slice().ct_eq(signature.as_bytes()))
+        let expected = hex_of(&hmac_with_pads(&self.0, message));
+        is_same_secret(&expected, signature.as_bytes())
     }
 
     /// Returns the MAC of `message` in lower-case hexadecimal.
     pub(super) fn sign(&self, message: &[u8]) -> String {
-        hex::encode(mac(self.0.as_slice(), message))
+        hex::encode(hmac_with_pads(&self.0, message))
     }
+}
+
+/// Returns a digest in lower-case hexadecimal, without a branch or a table that depends on it.
+pub(super) fn hex_of(digest: &[u8; 32]) -> [u8; 64] {
+    let digit = |half: u8| b'0' + half + u8::from(half > 9) * (b'a' - b'0' - 10);
+    let mut digits = [0; 64];
+    for (pair, byte) in digits.as_chunks_mut().0.iter_mut().zip(digest) {
+        *pair = [digit(byte >> 4), digit(byte & 15)];
+    }
+    digits
+}
+
+/// Compares in constant time. `subtle` makes calls for each element, so the elements are words instead of bytes.
+fn is_same_secret(one: &[u8], other: &[u8]) -> bool {
+    if one.len() != other.len() {
+        return false;
+    }
+    let (words, rest) = one.as_chunks::<8>();
+    let (other_words, other_rest) = other.as_chunks::<8>();
+    let mut same = rest.ct_eq(other_rest);
+    for (word, other) in words.iter().zip(other_words) {
+        same &= u64::from_ne_bytes(*word).ct_eq(&u64::from_ne_bytes(*other));
+    }
+    same.into()
 }
 
 /// The signing keys of verified requests. A key is only added after its signature matched, so only
@@ -71,10 +94,10 @@ impl KeyCache {
         secret: &SecretKey,
         scope: Scope<'_>,
     ) -> Option<SigningKey> {
+        let name = cache_key(access_key, scope);
         let keys = lock(&self.keys);
-        let cached = keys.get(&cache_key(access_key, scope))?;
-        let same = cached.secret.as_bytes().ct_eq(secret.as_bytes());
-        bool::from(same).then(|| cached.key.clone())
+        let cached = keys.get(&name)?;
+        is_same_secret(cached.secret.as_bytes(), secret.as_bytes()).then(|| cached.key.clone())
     }
 
     pub(super) fn put(
@@ -167,6 +190,18 @@ mod tests {
         let at = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_369_353_600);
         let official = aws_sigv4::sign::v4::generate_signing_key(secret, at, "us-east-1", "s3");
         let ours = SigningKey::derive(&SecretKey::new(secret), SCOPE);
-        assert_eq!(ours.0.as_slice(), official.as_ref());
+        assert_eq!(*ours.0, hmac_pads(official.as_ref()));
+    }
+
+    #[test]
+    fn secrets_differ_by_any_byte_and_by_their_length() {
+        let secret = [7; 21];
+        assert!(is_same_secret(&secret, &secret));
+        for at in 0..secret.len() {
+            let mut other = secret;
+            other[at] ^= 1;
+            assert!(!is_same_secret(&secret, &other), "{at}");
+            assert!(!is_same_secret(&secret, &secret[..at]), "{at}");
+        }
     }
 }

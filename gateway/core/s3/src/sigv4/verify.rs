@@ -238,16 +238,12 @@ impl Verifier {
         let cached = self.keys.get(presented.access_key, secret, presented.scope);
         let is_cached = cached.is_some();
         let key = cached.unwrap_or_else(|| SigningKey::derive(secret, presented.scope));
-        let accepted = |form: Vec<u8>| {
-            key.accepts(
-                string_to_sign(&form, presented).as_bytes(),
-                presented.signature,
-            )
-        };
-        if !canonical.forms().any(accepted) {
-            let specified = canonical.forms().next().unwrap_or_default();
+        let accepts =
+            |form: &[u8]| key.accepts(&string_to_sign(form, presented), presented.signature);
+        let specified = canonical.specified();
+        if !accepts(specified) && !canonical.other_forms().any(|form| accepts(&form)) {
             let differs = diagnosis::differs(canonical.head(), presented, canonical, &key);
-            return Err(mismatch(presented, &specified).noting(differs));
+            return Err(mismatch(presented, specified).noting(differs));
         }
         if !is_cached {
             self.keys
@@ -444,8 +440,8 @@ fn check_scope(presented: &Presented<'_>, expected: &str) -> Result<(), S3Error>
             format!("incorrect service \"{service}\". This endpoint belongs to \"{expected}\".");
         return Err(presented.malformed(&what));
     }
-    let at = presented.at.to_basic();
-    if at.get(..8) != Some(scope.date) {
+    if presented.at.basic_bytes().get(..8) != Some(scope.date.as_bytes()) {
+        let at = presented.at.to_basic();
         let what = format!(
             "Invalid credential date \"{}\". This date is not the same as X-Amz-Date: \"{at}\".",
             scope.date
@@ -511,10 +507,10 @@ fn session_token(head: &Head) -> Result<Option<&str>, S3Error> {
 /// that the client can find the difference. None of it is secret.
 fn mismatch(presented: &Presented<'_>, canonical: &[u8]) -> S3Error {
     let signed = string_to_sign(canonical, presented);
-    let bytes = bytes_of(signed.as_bytes());
+    let bytes = bytes_of(&signed);
     S3Error::new(Code::SignatureDoesNotMatch)
         .with("AWSAccessKeyId", presented.access_key)
-        .with("StringToSign", signed)
+        .with("StringToSign", String::from_utf8_lossy(&signed))
         .with("SignatureProvided", presented.signature)
         .with("StringToSignBytes", bytes)
         .with("CanonicalRequest", String::from_utf8_lossy(canonical))
