@@ -226,13 +226,17 @@ pub(crate) fn refuse<B>(
 }
 
 fn stamp(inner: &AppState, id: RequestId, headers: &mut HeaderMap) {
-    let date = Timestamp::from_millis(inner.clock.wall()).to_http_date();
+    let date = Timestamp::from_millis(inner.clock.wall()).http_date_bytes();
     let host_id = request_log::host_id(&inner.settings.name, id);
     headers.insert(SERVER, HeaderValue::from_static("Cairn"));
-    for (name, value) in [(REQUEST_ID, id.short()), (HOST_ID, host_id), (DATE, date)] {
-        if let Ok(value) = HeaderValue::try_from(value) {
-            headers.insert(name, value);
-        }
+    if let Ok(id) = HeaderValue::from_bytes(&id.short_digits()) {
+        headers.insert(REQUEST_ID, id);
+    }
+    if let Ok(host_id) = HeaderValue::try_from(host_id) {
+        headers.insert(HOST_ID, host_id);
+    }
+    if let Ok(date) = HeaderValue::from_bytes(&date) {
+        headers.insert(DATE, date);
     }
 }
 

@@ -47,11 +47,18 @@ pub(crate) struct Metrics {
 }
 
 /// The series for the responses to one operation with one status.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Answers {
     count: Counter,
     /// The histogram, which all statuses of an operation share.
     took: Histogram,
+}
+
+impl Answers {
+    fn add(&self, took: Duration) {
+        self.count.increment();
+        self.took.observe_duration(took);
+    }
 }
 
 impl Metrics {
@@ -71,18 +78,14 @@ impl Metrics {
     /// Counts a response. The operations are constants, so the number of series is limited.
     pub(crate) fn answered(&self, operation: &'static str, status: u16, took: Duration) {
         let key = (operation, status);
-        let answers = self.known_answers(key).unwrap_or_else(|| {
-            let made = self.answers_of(operation, status);
-            let mut all = write_lock(&self.answers);
-            all.entry(key).or_insert(made).clone()
-        });
-        answers.count.increment();
-        answers.took.observe_duration(took);
-    }
-
-    fn known_answers(&self, key: (&'static str, u16)) -> Option<Answers> {
-        let all = read_lock(&self.answers);
-        all.get(&key).cloned()
+        if let Some(answers) = read_lock(&self.answers).get(&key) {
+            return answers.add(took);
+        }
+        let made = self.answers_of(operation, status);
+        write_lock(&self.answers)
+            .entry(key)
+            .or_insert(made)
+            .add(took);
     }
 
     fn answers_of(&self, operation: &'static str, status: u16) -> Answers {

@@ -45,7 +45,8 @@ pub(crate) struct Shown {
 
 /// Returns the value of `x-amz-id-2`, which tells the gateway besides the request.
 pub(crate) fn host_id(gateway: &str, id: RequestId) -> String {
-    [gateway, "/", &id.to_string()].concat()
+    let digits = id.digits();
+    [gateway, "/", str::from_utf8(&digits).unwrap_or_default()].concat()
 }
 
 impl Asked {

@@ -34,6 +34,8 @@ use std::sync::atomic::Ordering;
 
 use cairn_admin::Console;
 use cairn_boxed::boxed;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
@@ -166,6 +168,16 @@ impl Gateway {
     }
 }
 
+/// Waits until a flag is true. Returns `None` if its sender is dropped first.
+///
+/// A connection polls this future with each request, and a receiver takes a lock that all connections share whenever it is
+/// polled. The set polls the receiver only after a change.
+async fn raised(flag: &mut watch::Receiver<bool>) -> Option<()> {
+    let mut set = FuturesUnordered::new();
+    set.push(async { flag.wait_for(|flag| *flag).await.ok().map(drop) });
+    set.next().await.flatten()
+}
+
 /// Accepts connections to the console, if there is one. It never returns.
 async fn accept_console(console: Option<&(Port, TcpListener)>, stopping: &watch::Receiver<bool>) {
     match console {
@@ -227,10 +239,11 @@ impl Port {
             let mut ending = self.ending.clone();
             tokio::spawn(async move {
                 tokio::select! {
+                    biased;
                     ended = connection => if let Err(error) = ended {
                         tracing::debug!(%error, "a connection ended with an error");
                     },
-                    Ok(_) = ending.wait_for(|end| *end) => {}
+                    Some(()) = raised(&mut ending) => {}
                 }
                 drop((place, open, large));
             });

@@ -103,6 +103,9 @@ struct State {
     /// The task that waits to read. hyper asks for the next head before it has sent the current
     /// response.
     reader: Option<Waker>,
+    /// Until this time the reader need not be woken for an idle connection: the socket wakes it when data arrives, and its
+    /// timer wakes it no later than the idle timeout.
+    wakes_itself_until: Duration,
 }
 
 impl State {
@@ -142,6 +145,7 @@ impl Exchange {
             since: clock.monotonic(),
             open: 0,
             reader: None,
+            wakes_itself_until: Duration::ZERO,
         };
         Self {
             state: Arc::new(Mutex::new(state)),
@@ -228,6 +232,10 @@ impl Exchange {
                 state.phase = Phase::Head;
             }
         }
+        // The reader of HTTP/1 is the current task. Waking it would poll it again, and rouse another thread for that.
+        if state.phase == Phase::Idle && state.since < state.wakes_itself_until {
+            return;
+        }
         if let Some(reader) = state.reader.take() {
             reader.wake();
         }
@@ -274,13 +282,21 @@ struct LingeringClose {
     sends: bool,
 }
 
+/// The timer for reading.
+struct ReadTimer {
+    phase: Phase,
+    /// The timer does not fire before this time.
+    due: Duration,
+    sleep: Sleep,
+}
+
 /// A socket with timeouts.
 pub(super) struct Connection<S> {
     inner: S,
     exchange: Exchange,
     /// Data that has been read but not passed to hyper yet.
     kept: BytesMut,
-    reading: Option<(Phase, Sleep)>,
+    reading: Option<ReadTimer>,
     writing: Option<Sleep>,
     lingering: Option<LingeringClose>,
 }
@@ -322,22 +338,21 @@ impl<S> Connection<S> {
             Phase::Idle => limits::IDLE_TIMEOUT_SECS,
         };
         let clock = &self.exchange.clock;
-        let left = || {
-            let passed = clock.monotonic().saturating_sub(now.since);
-            Duration::from_secs(patience).saturating_sub(passed)
+        let due = now.since + Duration::from_secs(patience);
+        let start = || ReadTimer {
+            phase: now.phase,
+            due,
+            sleep: clock.sleep(due.saturating_sub(clock.monotonic())),
         };
-        let mut sleep = match self.reading.take() {
-            Some((phase, sleep)) if phase == now.phase => sleep,
-            _ => clock.sleep(left()),
-        };
-        while sleep.as_mut().poll(context).is_ready() {
-            let left = left();
-            if left.is_zero() {
+        let kept = self.reading.take().filter(|timer| timer.phase == now.phase);
+        let mut timer = kept.unwrap_or_else(start);
+        while timer.sleep.as_mut().poll(context).is_ready() {
+            if clock.monotonic() >= due {
                 return Poll::Ready(io::ErrorKind::TimedOut.into());
             }
-            sleep = clock.sleep(left);
+            timer = start();
         }
-        self.reading = Some((now.phase, sleep));
+        self.reading = Some(timer);
         Poll::Pending
     }
 
@@ -448,12 +463,24 @@ impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        if let Poll::Ready(Some(outcome)) = this.poll_passing(context, buffer) {
-            return Poll::Ready(outcome);
-        }
+        let awaits_socket = match this.poll_passing(context, buffer) {
+            Poll::Ready(Some(outcome)) => return Poll::Ready(outcome),
+            Poll::Ready(None) => false,
+            Poll::Pending => true,
+        };
         let now = {
             let mut state = this.exchange.state();
-            state.reader = Some(context.waker().clone());
+            match &mut state.reader {
+                Some(reader) => reader.clone_from(context.waker()),
+                None => state.reader = Some(context.waker().clone()),
+            }
+            // The timer of another phase is about to be replaced, except during a request.
+            let stays = |timer: &&ReadTimer| [timer.phase, Phase::Busy].contains(&state.phase);
+            let timer = this
+                .reading
+                .as_ref()
+                .filter(|timer| awaits_socket && stays(timer));
+            state.wakes_itself_until = timer.map_or(Duration::ZERO, |timer| timer.due);
             Reading {
                 phase: state.phase,
                 is_h2: matches!(state.protocol, Protocol::Http2),

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use super::connection::{Connection, Exchange, Spoken, TLS_HANDSHAKE};
 use super::http2::{self, Streams};
 use super::request::{self, Handler};
-use super::{BufferSizes, Port};
+use super::{BufferSizes, Port, raised};
 
 /// The maximum size of a head. hyper also counts the request line and the separators between
 /// headers.
@@ -259,8 +259,9 @@ async fn drive(
 ) -> Result<(), Ended> {
     let mut connection = pin!(connection);
     tokio::select! {
+        biased;
         ended = &mut connection => return Ok(ended?),
-        _ = stopping.wait_for(|stop| *stop) => {}
+        _ = raised(&mut stopping) => {}
         () = idle => {}
     }
     connection.as_mut().drain();

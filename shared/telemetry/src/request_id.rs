@@ -25,9 +25,29 @@ impl RequestId {
     /// digits.
     #[must_use]
     pub fn short(&self) -> String {
-        let mut digits = self.to_string();
-        digits.truncate(16);
-        digits.make_ascii_uppercase();
+        self.short_digits().into_iter().map(char::from).collect()
+    }
+
+    /// The bytes of [`RequestId::short`].
+    #[must_use]
+    pub fn short_digits(&self) -> [u8; 16] {
+        self.first_digits(b'A')
+    }
+
+    /// The bytes of the whole text.
+    #[must_use]
+    pub fn digits(&self) -> [u8; 32] {
+        self.first_digits(b'a')
+    }
+
+    /// Returns the first hexadecimal digits, with `ten` as the first letter. Every response has both forms, so
+    /// they bypass the formatting machinery.
+    fn first_digits<const N: usize>(&self, ten: u8) -> [u8; N] {
+        let digit = |half: u8| half + if half < 10 { b'0' } else { ten - 10 };
+        let mut digits = [0; N];
+        for (pair, byte) in digits.as_chunks_mut().0.iter_mut().zip(self.0) {
+            *pair = [digit(byte >> 4), digit(byte & 15)];
+        }
         digits
     }
 
@@ -75,9 +95,7 @@ impl RequestIds {
 
 impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // `hex::encode` gives the same text, but takes several times as long.
-        let mut digits = [b'0'; 32];
-        hex::encode_to_slice(self.0, &mut digits).map_err(|_| fmt::Error)?;
+        let digits = self.digits();
         f.write_str(std::str::from_utf8(&digits).map_err(|_| fmt::Error)?)
     }
 }

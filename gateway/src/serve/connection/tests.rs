@@ -1,5 +1,7 @@
 use super::*;
 use crate::fakes::HandClock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Wake;
 use tokio::io::AsyncWriteExt as _;
 
 fn exchange() -> (Arc<HandClock>, Exchange) {
@@ -113,6 +115,46 @@ async fn idle_time_counts_from_the_last_answer() {
     clock.advance(Duration::from_secs(1));
     let ended = reading.await.unwrap().unwrap_err();
     assert_eq!(ended.kind(), io::ErrorKind::TimedOut);
+}
+
+#[derive(Default)]
+struct Wakes(AtomicUsize);
+
+impl Wake for Wakes {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[tokio::test]
+async fn the_end_of_a_response_wakes_the_reader_only_for_a_new_timer() {
+    let (clock, exchange) = exchange();
+    exchange.http1();
+    let (_client, server) = tokio::io::duplex(64);
+    let mut socket = Connection::new(server, exchange.clone());
+    let wakes = Arc::new(Wakes::default());
+    let waker = Waker::from(Arc::clone(&wakes));
+    let mut read = || {
+        let mut context = Context::from_waker(&waker);
+        Pin::new(&mut socket).poll_read(&mut context, &mut ReadBuf::new(&mut [0; 8]))
+    };
+    let minute = Duration::from_secs(limits::IDLE_TIMEOUT_SECS);
+    assert!(read().is_pending());
+    exchange.begin();
+    assert!(read().is_pending());
+    exchange.end();
+    assert_eq!(wakes.0.load(Ordering::Relaxed), 0);
+
+    // The timer fires during this request.
+    exchange.begin();
+    assert!(read().is_pending());
+    clock.advance(minute * 2);
+    wakes.0.store(0, Ordering::Relaxed);
+    exchange.end();
+    assert_eq!(wakes.0.load(Ordering::Relaxed), 1);
+    assert!(read().is_pending());
+    clock.advance(minute);
+    assert!(matches!(read(), Poll::Ready(Err(_))));
 }
 
 /// hyper considers a response sent as soon as the rest of it is in its buffer.
