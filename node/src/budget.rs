@@ -4,6 +4,7 @@
 
 use cairn_gateway::{ConnectionLimits, RequestMemory, Settings as S3Settings};
 use cairn_model::limits::{self, GIB, KIB, MIB};
+use cairn_rpc::quic::TransportLimits;
 use cairn_store::LsmSettings;
 use rustix::process::{Resource, getrlimit};
 
@@ -44,6 +45,8 @@ const FILES_FIXED: u64 = 64;
 /// The locks of a data directory, and the segments and tables that are being written in it.
 const FILES_OF_DIRECTORY: u64 = 20;
 
+/// The most TCP connections for shards in each direction. Linux has 28,000 ports for connections to one address.
+const SHARD_CONNECTIONS_MAX: usize = 16_384;
 /// The most tables of a store that stay open. Those of a billion objects are fewer.
 const OPEN_TABLES_MAX: usize = 32_768;
 /// The most merges of one tree of the metadata at a time. Each needs four processors.
@@ -127,9 +130,23 @@ impl ProcessBudget {
         count(2 * self.eighth_of_files() / caches, 2, most)
     }
 
-    /// The TCP connections that a storage node accepts from other members.
-    pub(crate) fn member_connections(self) -> usize {
-        count(5 * self.eighth_of_files(), 8, limits::RPC_CONNECTIONS_MAX)
+    /// The limits of the connections between members.
+    pub(crate) fn transport(self) -> TransportLimits {
+        // A transfer has reserved at least two cells for each of its shards, and a shard takes one connection.
+        let by_memory = self.share(UPLOADS) / (2 * u64::from(limits::CELL_LEN));
+        // Members get the files that clients cannot use, and compete with clients for the first thousand.
+        let incoming = 5 * self.eighth_of_files();
+        let spare = incoming.saturating_sub(self.connections().clients as u64);
+        let least = count(incoming, 8, limits::RPC_CONNECTIONS_MAX);
+        TransportLimits {
+            memory: self.memory,
+            tcp_outgoing: count(
+                by_memory.min(self.eighth_of_files()),
+                8,
+                SHARD_CONNECTIONS_MAX,
+            ),
+            tcp_incoming: count(by_memory.min(spare), least, SHARD_CONNECTIONS_MAX),
+        }
     }
 
     fn connections(self) -> ConnectionLimits {
@@ -256,6 +273,19 @@ mod tests {
     }
 
     #[test]
+    fn connections_for_shards_follow_memory_and_files() {
+        let limits = |memory, files| {
+            let transport = budget(memory, files, 4).transport();
+            (transport.tcp_outgoing, transport.tcp_incoming)
+        };
+        assert_eq!(limits(64 * GIB, 1_024), (110, 550));
+        assert_eq!(limits(64 * GIB, 65_536), (8_174, SHARD_CONNECTIONS_MAX));
+        let (outgoing, incoming) = limits(MEMORY_MIN, 65_536);
+        assert!((64..1_024).contains(&outgoing), "{outgoing}");
+        assert_eq!(incoming, 1_024);
+    }
+
+    #[test]
     fn connections_leave_the_storage_its_files() {
         for files in [256, 1_024, 4_096, 16_384] {
             for directories in [1, 3, 6] {
@@ -265,7 +295,7 @@ mod tests {
                 let storage = cached + directories * FILES_OF_DIRECTORY + FILES_FIXED / 2;
                 let left = (files - storage) as usize;
                 assert!(connections.clients + connections.console < left);
-                assert!(budget.member_connections() < left);
+                assert!(budget.transport().tcp_incoming < left);
             }
         }
     }

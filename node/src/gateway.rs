@@ -34,7 +34,9 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     let mut s3 = notifications::with_credentials(&settings.serve)?;
     vault::complete(&mut s3, &settings.serve)?;
     s3.metrics_token = metrics_token::given(&settings.serve)?;
-    ProcessBudget::establish(settings.memory, 0).limit_gateway(&mut s3);
+    let budget = ProcessBudget::establish(settings.memory, 0);
+    budget.limit_gateway(&mut s3);
+    let world = world.within(budget);
     let port = S3Port::bind(&settings.serve).await?;
     file_permissions::check(std::slice::from_ref(&settings.dir))?;
     let newcomer = Newcomer {
@@ -104,6 +106,7 @@ pub(crate) fn open(
         metadata,
         Arc::new(disks),
     );
+    member.resources.export_metrics(gateway.registry());
     gateway.set_node(member.node.0);
     gateway.watch_members(Arc::new(member.peers.clone()));
     gateway.watch_health(member.node, Arc::clone(&world.health));

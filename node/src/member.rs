@@ -37,12 +37,15 @@ use std::time::Duration;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
 use cairn_rpc::MetadataService;
-use cairn_rpc::quic::{Dispatcher, Endpoint, LocalNode, Pool, Versions};
+use cairn_rpc::quic::{
+    Dispatcher, Endpoint, LocalNode, Pool, Resources, TransportLimits, Versions,
+};
 use cairn_wire::metadata::{BuildName, MembersAnswer};
 use cairn_world::real::{OsEntropy, RealClock};
 use cairn_world::{Clock, Entropy, HealthBoard, lock};
 
 use crate::Fatal;
+use crate::budget::ProcessBudget;
 use crate::descriptors::DESCRIPTORS;
 use cluster_clock::ClusterClock;
 use links::Links;
@@ -70,6 +73,7 @@ pub(crate) struct Member {
     pub(crate) metadata: Arc<dyn MetadataService>,
     /// The clock for everything that clients notice.
     pub(crate) clock: Arc<ClusterClock>,
+    pub(crate) resources: Arc<Resources>,
     endpoint: Arc<Endpoint>,
     /// When the metadata last named the members, on the monotonic clock.
     metadata_at: Arc<Mutex<Duration>>,
@@ -81,6 +85,8 @@ pub(crate) struct World {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) health: Arc<HealthBoard>,
+    /// The limits of the connections to other members.
+    pub(crate) transport: TransportLimits,
 }
 
 impl World {
@@ -92,6 +98,15 @@ impl World {
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),
             health,
+            transport: TransportLimits::default(),
+        }
+    }
+
+    /// Returns this world with the connections that the budget allows.
+    pub(crate) fn within(&self, budget: ProcessBudget) -> Self {
+        Self {
+            transport: budget.transport(),
+            ..self.clone()
         }
     }
 }
@@ -116,6 +131,7 @@ impl Member {
             members: Arc::clone(&members),
         });
         world.health.watch(&clock);
+        let resources = Arc::new(Resources::new(world.transport));
         let party = LocalNode {
             identity: node_dir.identity()?,
             members: Arc::clone(&members) as _,
@@ -124,6 +140,7 @@ impl Member {
             clock: Arc::clone(&world.clock),
             entropy: Arc::clone(&world.entropy),
             health: Arc::clone(&world.health),
+            resources: Arc::clone(&resources),
         };
         let endpoint = Endpoint::bind(listen, party, dispatcher)
             .map_err(|error| Fatal::new(format!("cannot listen on {listen} (UDP)"), error))?;
@@ -156,6 +173,7 @@ impl Member {
             pool,
             links,
             clock,
+            resources,
             endpoint,
             metadata_at: Arc::new(Mutex::new(world.clock.monotonic())),
         })

@@ -280,7 +280,6 @@ impl ClusterNode {
         let locator = Arc::new(Locator::new(address.clone(), port.contacts));
         dispatcher = heartbeats(dispatcher, profile.node, metadata.as_ref(), &locator);
         dispatcher = dispatcher.tracing(port.recorder).with_tcp(port.tcp_port);
-        dispatcher = dispatcher.with_tcp_connections(services.budget.member_connections());
         let own = metadata.clone().map(|own| own as Arc<dyn MetadataService>);
         let member = Member::connect(
             node_dir,
@@ -289,7 +288,7 @@ impl ClusterNode {
             own,
             members,
             Some(port.build),
-            world,
+            &world.within(services.budget),
         )?;
         locator.connect(&member);
         world.health.watch(&locator);

@@ -303,6 +303,7 @@ fn join(
         clock: Arc::new(RealClock::new()),
         entropy: Arc::new(OsEntropy),
         health: Arc::default(),
+        resources: Arc::default(),
     };
     let any: SocketAddr = (Ipv4Addr::LOCALHOST, 0).into();
     Ok(Endpoint::bind(any, local_node, dispatcher)?)

@@ -30,11 +30,11 @@ pub const DATA_FRAME_LEN: u64 = 256 * KIB;
 pub const WIRE_PAYLOAD_MAX: u64 = MIB;
 /// Maximum length of the answer to a call between processes, over all of its frames.
 pub const RPC_ANSWER_LEN_MAX: usize = 16 << 20;
-/// Calls in progress in a process, from all peers together. Further calls are refused.
+/// Calls in progress in a process with up to 4 GiB of memory, from all peers together. Further calls are refused.
 pub const RPC_CALLS_MAX: usize = 8_192;
-/// Calls in progress on one connection. Further calls wait at the caller.
+/// Calls in progress on one connection to such a process. Further calls wait at the caller.
 pub const RPC_CALLS_PER_CONNECTION_MAX: u32 = 4_096;
-/// Connections that a process accepts from its peers.
+/// QUIC connections that a process accepts from its peers.
 pub const RPC_CONNECTIONS_MAX: usize = 1_024;
 /// Tunnels that a process relays for other members or accepts from a relay. Each has about 512 KiB of buffers.
 pub const RPC_TUNNELS_MAX: usize = 512;

@@ -69,6 +69,9 @@ catalog! {
             "Object bytes received from clients.";
         SENT_BYTES_TOTAL: Counter "cairn_sent_bytes_total" []
             "Object bytes sent to clients, counted when a response starts.";
+        SHARD_BYTES_TOTAL: Counter "cairn_shard_bytes_total" ["transport", "direction"]
+            "Shard bytes that this process has `sent` to other nodes or `received` from them in its own calls. `transport` \
+            is `tcp`, or `quic`, which costs more CPU time. Exported only in a cluster.";
         CONNECTIONS: Gauge "cairn_connections" []
             "Open client connections.";
         TLS_CERTIFICATE_EXPIRY_TIMESTAMP_SECONDS: Gauge "cairn_tls_certificate_expiry_timestamp_seconds" []

@@ -14,7 +14,6 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_model::limits;
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::Trace;
 use cairn_world::Clock;
@@ -168,17 +167,9 @@ pub struct Dispatcher {
     admission: Option<Arc<dyn Admission>>,
     recorder: Option<Arc<Recorder>>,
     tcp_port: TcpPort,
-    tcp_connections: Option<usize>,
 }
 
 impl Dispatcher {
-    /// Limits the connections to the TCP port, each of which is an open file.
-    #[must_use]
-    pub fn with_tcp_connections(mut self, most: usize) -> Self {
-        self.tcp_connections = Some(most);
-        self
-    }
-
     /// Chooses the TCP port for the cells of shards.
     #[must_use]
     pub fn with_tcp(mut self, port: TcpPort) -> Self {
@@ -215,7 +206,6 @@ pub(crate) struct Server {
     handlers: BTreeMap<FrameType, Arc<dyn Handler>>,
     pub(crate) admission: Option<Arc<dyn Admission>>,
     pub(crate) tcp_port: TcpPort,
-    pub(crate) tcp_connections: usize,
     pub(crate) callers: Callers,
     recorder: Option<Arc<Recorder>>,
     clock: Arc<dyn Clock>,
@@ -232,22 +222,12 @@ pub(crate) struct Bounds {
     pub(crate) bytes: u64,
 }
 
-impl Bounds {
-    pub(crate) const HERE: Self = Self {
-        calls: limits::RPC_CALLS_MAX,
-        bytes: limits::RPC_REQUEST_BYTES_MAX,
-    };
-}
-
 impl Server {
     pub(crate) fn new(dispatcher: Dispatcher, clock: Arc<dyn Clock>, bounds: Bounds) -> Self {
         Self {
             handlers: dispatcher.handlers,
             admission: dispatcher.admission,
             tcp_port: dispatcher.tcp_port,
-            tcp_connections: dispatcher
-                .tcp_connections
-                .unwrap_or(limits::RPC_CONNECTIONS_MAX),
             callers: Callers::default(),
             recorder: dispatcher.recorder,
             clock,

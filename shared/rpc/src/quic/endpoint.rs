@@ -24,6 +24,7 @@ use super::not_accepted::NotAccepted;
 use super::paths::Paths;
 use super::peer::RemotePeer;
 use super::relay::PathHandler;
+use super::resources::Resources;
 use super::tcp::{self, Listener};
 use super::tls::Identity;
 use super::transport::Port;
@@ -47,6 +48,8 @@ pub struct LocalNode {
     pub entropy: Arc<dyn Entropy>,
     /// The health of this process, which its heartbeats report.
     pub health: Arc<HealthBoard>,
+    /// The limits and the counters of the connections.
+    pub resources: Arc<Resources>,
 }
 
 /// A connection after HELLO.
@@ -90,7 +93,11 @@ impl Endpoint {
         serves: Option<Dispatcher>,
     ) -> io::Result<Self> {
         let clock = Arc::clone(&local.clock);
-        let server = serves.map(|dispatcher| Server::new(dispatcher, clock, Bounds::HERE));
+        let bounds = Bounds {
+            calls: local.resources.limits.calls(),
+            bytes: limits::RPC_REQUEST_BYTES_MAX,
+        };
+        let server = serves.map(|dispatcher| Server::new(dispatcher, clock, bounds));
         Self::bind_server(address, local, server)
     }
 
@@ -263,6 +270,7 @@ impl Dialer {
                 close.close(&connection);
                 failed(&close.reason())
             })?;
+        transport::widen(&connection, self.local.resources.limits);
         let tcp_port = u16::try_from(theirs.tcp_port).ok().filter(|port| *port > 0);
         let tcp = tcp_port
             .map(|port| tcp::Connections::new(&self.local, &connection, peer, agreed, port));
@@ -396,7 +404,7 @@ pub(super) async fn welcome(
     let mut ours = hello::hello(&me, local.versions);
     ours.tcp_port = tcp_port.into();
     hello::say(&mut answer, ours).await?;
-    transport::welcome(&connection);
+    transport::welcome(&connection, local.resources.limits);
     Ok(Client::Member(Link {
         connection,
         peer,

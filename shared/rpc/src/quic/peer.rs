@@ -17,7 +17,8 @@ use super::deadline::Deadline;
 use super::endpoint::{Dialer, Link, NotConnected};
 use super::error::{CallError, StreamError};
 use super::frames::{Frame, FrameReader, FrameWriter};
-use super::tcp::{self, TcpConnection};
+use super::resources::{Direction, Transport};
+use super::tcp::{self, IfNoneIdle, TcpConnection};
 use crate::liveness::PING_TIMEOUT;
 
 /// A client of one node.
@@ -179,18 +180,25 @@ impl RemotePeer {
         self.dialer.local.health.clocks.note(self.node, sample);
     }
 
-    /// Begins a call over an idle TCP connection, if there is one.
+    /// Counts bytes of cells that a call has moved.
+    pub(crate) fn count_cells(&self, call: &ClientCall, direction: Direction, bytes: u64) {
+        let resources = &self.dialer.local.resources;
+        resources.count_cells(call.transport(), direction, bytes);
+    }
+
+    /// Begins a call over a TCP connection, if one is free.
     pub(crate) async fn begin_over_tcp(
         &self,
         kind: FrameType,
         deadline: &Deadline,
+        if_none: IfNoneIdle,
     ) -> Option<ClientCall> {
         let tcp = self.link(deadline).await.ok()?.tcp?;
         let TcpConnection {
             reader,
             writer,
             place,
-        } = tcp.take()?;
+        } = tcp.take(if_none).await?;
         Some(ClientCall {
             kind,
             writer,
@@ -261,8 +269,11 @@ pub(crate) struct ClientCall {
 }
 
 impl ClientCall {
-    pub(crate) fn is_over_tcp(&self) -> bool {
-        self.tcp.is_some()
+    pub(crate) fn transport(&self) -> Transport {
+        match self.tcp {
+            Some(_) => Transport::Tcp,
+            None => Transport::Quic,
+        }
     }
 
     /// Notes that the whole answer was received. The next call can use the TCP connection.

@@ -3,13 +3,14 @@
 //! ```text
 //!   ShardClient ─ an idle connection? ─ yes ─> request and answer, then the connection is idle again
 //!                    │ no
-//!                    ├─> this call uses QUIC
-//!                    └─> in the background: connect, TLS, HELLO ─> an idle connection
+//!                    ├─> in the background: connect, TLS, HELLO ─> an idle connection
+//!                    └─> the upload of a long shard waits briefly for it, and any other call uses QUIC
 //! ```
 //!
 //! The kernel divides what is sent over TCP into packets, and joins them at the receiver. QUIC does this in the process,
 //! which took several times as much processor time for each byte. A call has a connection for itself, so a slow disk
-//! delays no other call.
+//! delays no other call. The connections therefore grow with the load, up to a [limit](super::TransportLimits) for the
+//! whole process, and are closed when they have been idle for a while.
 //!
 //! The accepting side names its port in HELLO of the QUIC connection. If the port cannot be reached, for example because
 //! of a firewall, all calls use QUIC. They do so too with older processes, which name no port. HELLO fills whole packets
@@ -60,7 +61,7 @@ impl TcpPort {
 }
 
 pub(crate) use callers::Callers;
-pub(crate) use pool::{Connections, Place, TcpConnection};
+pub(crate) use pool::{Connections, IfNoneIdle, Place, TcpConnection};
 pub(crate) use records::{RecordReader, RecordWriter};
 pub(crate) use server::Listener;
 

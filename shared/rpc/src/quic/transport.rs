@@ -16,6 +16,7 @@ use quinn::{
 };
 
 use super::reset::ResetSecret;
+use super::resources::TransportLimits;
 use super::socket::Socket;
 use super::{tuning, tunnel};
 
@@ -117,9 +118,16 @@ fn is_local(peer: SocketAddr) -> bool {
     peer.ip().to_canonical().is_loopback()
 }
 
-/// Enlarges the receive window of a connection to that of a member.
-pub(crate) fn welcome(connection: &Connection) {
-    connection.set_receive_window(VarInt::from_u32(tuning::CONNECTION_WINDOW));
+/// Enlarges the windows of a connection to those of a member.
+pub(crate) fn widen(connection: &Connection, limits: TransportLimits) {
+    connection.set_receive_window(VarInt::from_u64(limits.window()).unwrap_or(VarInt::MAX));
+    connection.set_send_window(limits.window());
+}
+
+/// Gives an accepted connection the windows and the streams of a member.
+pub(crate) fn welcome(connection: &Connection, limits: TransportLimits) {
+    widen(connection, limits);
+    connection.set_max_concurrent_bi_streams(VarInt::from_u32(limits.streams()));
 }
 
 /// The settings for a connection through a relay.

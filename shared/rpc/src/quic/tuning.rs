@@ -31,7 +31,9 @@ const OVERHEAD: usize = 64;
 pub(crate) const RECEIVE_BUFFER: usize = 32 * 11 * MTU_MAX as usize;
 /// The receive window of one stream.
 pub(crate) const STREAM_WINDOW: u32 = 16 << 20;
-/// The receive window and the send window of one connection.
+/// The calls in progress on one connection to the largest machine. quinn keeps a table entry for each.
+pub(crate) const STREAMS_MAX: u32 = 32_768;
+/// The least receive window and send window of one connection. They grow with the memory of a process.
 ///
 /// All uploads must fit into it. If streams have to wait for the window, quinn serves the last one
 /// first, and the others starve.
@@ -99,10 +101,14 @@ pub(crate) const TCP_KEEP_ALIVE_PROBES: u32 = 2;
 pub(crate) const TCP_IDLE: Duration = Duration::from_secs(30);
 /// After this time a server closes an idle TCP connection. Its client has closed it before.
 pub(crate) const TCP_IDLE_SERVER: Duration = Duration::from_secs(90);
-/// The number of TCP connections to a process. Further calls use QUIC.
-pub(crate) const TCP_CONNECTIONS_MAX: usize = 64;
 /// The number of TCP connections to a process that are established at the same time.
-pub(crate) const TCP_CONNECTING_MAX: usize = 4;
+pub(crate) const TCP_CONNECTING_MAX: usize = 32;
+/// How many of them may be for later calls, rather than for calls that wait.
+pub(crate) const TCP_CONNECTING_AHEAD: usize = 4;
+/// How long the upload of a long shard waits for a new TCP connection. The gateway gives a disk one second to respond.
+pub(crate) const TCP_WAIT: Duration = Duration::from_millis(400);
+/// The length from which a shard is long. A shorter shard costs less over QUIC than the handshake does.
+pub(crate) const TCP_WAIT_FROM: u64 = 256 << 10;
 /// The padding of HELLO on a TCP connection, which is more than a jumbo frame.
 pub(crate) const TCP_PADDING: usize = 10_000;
 /// If a call has kept a TCP connection for this long, a new connection tests the path.
@@ -128,7 +134,9 @@ const _: () = {
     assert!(TCP_IDLE.as_secs() * 2 < TCP_IDLE_SERVER.as_secs());
     assert!(UNVALIDATED_MAX * 8 <= limits::RPC_CONNECTIONS_MAX);
     assert!(limits::RPC_UPLOAD_WINDOW < STREAM_WINDOW as u64);
+    assert!(limits::RPC_CALLS_PER_CONNECTION_MAX <= STREAMS_MAX);
     assert!(
-        limits::UPLOADS_MAX as u64 * limits::RPC_UPLOAD_WINDOW_MIN <= CONNECTION_WINDOW as u64 / 2
+        CONNECTION_WINDOW as u64
+            <= limits::RPC_CALLS_PER_CONNECTION_MAX as u64 * limits::RPC_UPLOAD_WINDOW_MIN
     );
 };

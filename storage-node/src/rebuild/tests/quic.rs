@@ -78,6 +78,7 @@ impl Cluster {
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),
             health: Arc::default(),
+            resources: Arc::default(),
         };
         let any: SocketAddr = (Ipv4Addr::LOCALHOST, 0).into();
         Endpoint::bind(any, local_node, dispatcher).unwrap()

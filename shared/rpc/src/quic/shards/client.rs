@@ -18,6 +18,8 @@ use super::failure::{from_wire, of_call, unexpected};
 use super::upload::{SendWindow, Upload};
 use crate::quic::deadline::Deadline;
 use crate::quic::peer::{ClientCall, RemotePeer};
+use crate::quic::resources::Direction;
+use crate::quic::tcp::IfNoneIdle;
 use crate::quic::tuning;
 use crate::{
     ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardInventory, ShardRead,
@@ -59,11 +61,12 @@ impl ShardClient {
     async fn ask_for_cells(
         &self,
         requested: RequestCall,
-        is_whole: bool,
+        if_none: IfNoneIdle,
     ) -> Result<(ClientCall, Outcome), ShardError> {
+        let is_whole = !matches!(requested, RequestCall::Prepare(_));
         let request = encoded(requested);
         let deadline = self.peer.deadline(self.timeout);
-        let over_tcp = self.peer.begin_over_tcp(FrameType::Storage, &deadline);
+        let over_tcp = (self.peer).begin_over_tcp(FrameType::Storage, &deadline, if_none);
         if let Some(mut call) = over_tcp.await
             && call.send(request.clone()).await.is_ok()
             && let Ok(reply) = call.expect().await
@@ -86,7 +89,7 @@ impl ShardClient {
 
     /// Sends `request`, which encodes `read`, and receives the cells.
     async fn read_cells(&self, read: ShardRead, request: Read) -> Result<ShardCells, ShardError> {
-        let asked = self.ask_for_cells(RequestCall::Read(request), true);
+        let asked = self.ask_for_cells(RequestCall::Read(request), IfNoneIdle::UseQuic);
         let (mut call, Outcome::Cells(head)) = asked.await? else {
             return Err(unexpected());
         };
@@ -96,6 +99,7 @@ impl ShardClient {
         } else {
             None
         };
+        (self.peer).count_cells(&call, Direction::Received, cutter.missing());
         let mut cells = Vec::new();
         while cutter.missing() > 0 {
             let pieces = call.expect_pieces().await.map_err(of_call)?;
@@ -170,7 +174,12 @@ impl ShardService for ShardClient {
         let active = self.peer.count_upload();
         let window = SendWindow::among(active.among);
         let prepare = convert::header_to(&header, window.step);
-        let asked = self.ask_for_cells(RequestCall::Prepare(prepare), false);
+        let if_none = if header.coding.shard_len(header.chunk_len) >= tuning::TCP_WAIT_FROM {
+            IfNoneIdle::Wait
+        } else {
+            IfNoneIdle::UseQuic
+        };
+        let asked = self.ask_for_cells(RequestCall::Prepare(prepare), if_none);
         let (call, Outcome::Accepted(accepted)) = asked.await? else {
             return Err(unexpected());
         };

@@ -19,6 +19,7 @@ use super::convert;
 use super::failure::{of_call, unexpected};
 use crate::quic::error::CallError;
 use crate::quic::peer::{ActiveUpload, ClientCall, RemotePeer};
+use crate::quic::resources::{Direction, Transport};
 use crate::quic::tuning;
 use crate::{ShardError, ShardHeader, ShardReceipt, ShardTrailer, ShardUpload};
 
@@ -160,7 +161,7 @@ impl ShardUpload for Upload {
             return Err(ShardError::Refused("more bytes than the shard has"));
         }
         // The kernel fills the packets of a TCP connection. Frames of whole cells need no copies at the node.
-        let (leaving, most) = if self.call.is_over_tcp() {
+        let (leaving, most) = if self.call.transport() == Transport::Tcp {
             (pieces.to_vec(), self.window.len - self.window.step)
         } else {
             let leaving = self.waiting.pass(pieces, given == self.total);
@@ -172,6 +173,7 @@ impl ShardUpload for Upload {
                 self.hear().await?;
             }
             self.send_cells(frame).await?;
+            (self.peer).count_cells(&self.call, Direction::Sent, sent - self.sent);
             self.sent = sent;
         }
         Ok(())
@@ -219,9 +221,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_uploads_together_leave_room_on_their_connection() {
+    fn hundreds_of_uploads_leave_room_in_the_least_window() {
         let mut together = 0;
-        for uploads in 1..=limits::UPLOADS_MAX {
+        for uploads in 1..=512 {
             let window = SendWindow::among(uploads);
             assert!(window.step + window.frame() <= window.len, "{window:?}");
             assert!(window.frame() >= length(tuning::BURST), "{window:?}");

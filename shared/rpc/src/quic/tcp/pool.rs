@@ -1,5 +1,6 @@
 //! The TCP connections to one process.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use quinn::Connection;
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::super::deadline::Deadline;
 use super::super::echo;
@@ -31,8 +32,6 @@ pub(crate) struct Connections {
     peer: Peer,
     agreed: Agreed,
     address: SocketAddr,
-    /// Limits the connections, because each has buffers.
-    places: Arc<Semaphore>,
     state: Mutex<State>,
 }
 
@@ -47,17 +46,31 @@ pub(crate) struct TcpConnection {
 /// Counts a connection against the limit.
 pub(crate) type Place = Arc<OwnedSemaphorePermit>;
 
+/// What a call does if no connection is idle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfNoneIdle {
+    UseQuic,
+    /// It waits briefly while connections are being established.
+    Wait,
+}
+
 #[derive(Debug, Default)]
 struct State {
+    /// The most recently used connection comes last and is taken first, so that surplus connections expire.
     idle: Vec<Idle>,
+    /// The calls that wait for a connection, the oldest first.
+    waiting: VecDeque<oneshot::Sender<TcpConnection>>,
+    /// Whether the last attempt to connect has failed. No call waits for the next attempt then.
+    has_failed: bool,
     /// Attempts to connect.
     connecting: usize,
     /// No attempt is made before this time.
     not_before: Duration,
     /// Whether a task closes connections that are idle for long.
     is_expiring: bool,
-    /// The connections that calls have taken and not returned, also those that they have dropped.
-    lent: Vec<Lent>,
+    /// The connections that calls have taken and not returned, also those that they have dropped, by the [`key`] of
+    /// their place.
+    lent: BTreeMap<usize, Lent>,
     /// Whether a task looks at the lent connections.
     is_checking: bool,
 }
@@ -69,13 +82,26 @@ struct Lent {
     is_old: bool,
 }
 
+/// Identifies a connection. The address is not used again while a [`Lent`] refers to it.
+fn key(place: &Place) -> usize {
+    Arc::as_ptr(place).addr()
+}
+
 impl State {
+    /// Gives a connection to the call that has waited longest. Returns the connection if no call waits.
+    fn hand_over(&mut self, mut connection: TcpConnection) -> Option<TcpConnection> {
+        while let Some(call) = self.waiting.pop_front() {
+            connection = call.send(connection).err()?;
+        }
+        Some(connection)
+    }
+
     /// Whether a call has been running since the last look, or was given up.
     fn has_slow_call(&mut self) -> bool {
-        let has_slow_call = self.lent.iter().any(|lent| lent.is_old);
+        let has_slow_call = self.lent.values().any(|lent| lent.is_old);
         self.lent
-            .retain(|lent| !lent.is_old || lent.place.strong_count() > 0);
-        for lent in &mut self.lent {
+            .retain(|_, lent| !lent.is_old || lent.place.strong_count() > 0);
+        for lent in self.lent.values_mut() {
             lent.is_old = true;
         }
         has_slow_call
@@ -104,7 +130,6 @@ impl Connections {
             peer,
             agreed,
             address: beside(quic.remote_address(), port),
-            places: Arc::new(Semaphore::new(tuning::TCP_CONNECTIONS_MAX)),
             state: Mutex::default(),
         }
     }
@@ -114,27 +139,51 @@ impl Connections {
     }
 
     /// Returns an idle connection. If there is none, one is established in the background.
-    pub(crate) fn take(self: &Arc<Self>) -> Option<TcpConnection> {
-        let mut state = self.state();
-        if let Some(idle) = state.idle.pop() {
-            state.lent.push(Lent {
-                place: Arc::downgrade(&idle.connection.place),
-                is_old: false,
-            });
-            if !std::mem::replace(&mut state.is_checking, true) {
-                tokio::spawn(check(Arc::downgrade(self)));
+    pub(crate) async fn take(self: &Arc<Self>, if_none: IfNoneIdle) -> Option<TcpConnection> {
+        let arrival = {
+            let mut state = self.state();
+            if let Some(idle) = state.idle.pop() {
+                return Some(self.lend(&mut state, idle.connection));
             }
-            return Some(idle.connection);
+            let gone = state.waiting.iter().take_while(|call| call.is_closed());
+            let gone = gone.count();
+            state.waiting.drain(..gone);
+            if state.connecting < state.waiting.len() + tuning::TCP_CONNECTING_AHEAD {
+                self.begin_attempt(&mut state);
+            }
+            if if_none == IfNoneIdle::UseQuic || state.has_failed || state.connecting == 0 {
+                return None;
+            }
+            let (call, arrival) = oneshot::channel();
+            state.waiting.push_back(call);
+            arrival
+        };
+        let deadline = Deadline::after(&self.local.clock, tuning::TCP_WAIT);
+        let connection = deadline.bound(arrival).await?.ok()?;
+        Some(self.lend(&mut self.state(), connection))
+    }
+
+    fn lend(self: &Arc<Self>, state: &mut State, connection: TcpConnection) -> TcpConnection {
+        let lent = Lent {
+            place: Arc::downgrade(&connection.place),
+            is_old: false,
+        };
+        state.lent.insert(key(&connection.place), lent);
+        if !std::mem::replace(&mut state.is_checking, true) {
+            tokio::spawn(check(Arc::downgrade(self)));
         }
-        let now = self.local.clock.monotonic();
+        connection
+    }
+
+    /// Establishes a connection in the background, if the limits permit it.
+    fn begin_attempt(self: &Arc<Self>, state: &mut State) {
         if state.connecting < tuning::TCP_CONNECTING_MAX
-            && now >= state.not_before
-            && let Ok(place) = Arc::clone(&self.places).try_acquire_owned()
+            && self.local.clock.monotonic() >= state.not_before
+            && let Some(place) = self.local.resources.tcp_place()
         {
             state.connecting += 1;
             tokio::spawn(Arc::clone(self).add(place));
         }
-        None
     }
 
     /// Returns the number of idle connections, and establishes none.
@@ -146,11 +195,13 @@ impl Connections {
     /// Takes back a connection after a complete call. Closes it if its keys have encrypted enough.
     pub(crate) fn put(self: &Arc<Self>, connection: TcpConnection) {
         let mut state = self.state();
-        let place = Arc::as_ptr(&connection.place);
-        state.lent.retain(|lent| lent.place.as_ptr() != place);
+        state.lent.remove(&key(&connection.place));
         if !connection.reader.is_reusable() || !connection.writer.is_reusable() {
             return;
         }
+        let Some(connection) = state.hand_over(connection) else {
+            return;
+        };
         let since = self.local.clock.monotonic();
         state.idle.push(Idle { connection, since });
         if !std::mem::replace(&mut state.is_expiring, true) {
@@ -163,20 +214,51 @@ impl Connections {
         let deadline = Deadline::after(&self.local.clock, tuning::CONNECT_TIMEOUT);
         let connected = deadline.bound(self.connect()).await;
         let late = || Err(NotConnected("the connection timed out".to_owned()));
-        let connected = connected.unwrap_or_else(late);
-        self.state().connecting -= 1;
-        match connected {
-            Ok((reader, writer)) => self.put(TcpConnection {
-                reader,
-                writer,
-                place: Arc::new(place),
-            }),
-            Err(NotConnected(why)) => {
-                let now = self.local.clock.monotonic();
-                self.state().not_before = now.saturating_add(tuning::TCP_RETRY);
-                tracing::info!(node = self.peer.node.0, address = %self.address, why,
-                    "shards are sent over QUIC, because the TCP port cannot be reached");
+        match connected.unwrap_or_else(late) {
+            Ok((reader, writer)) => {
+                self.state().has_failed = false;
+                self.put(TcpConnection {
+                    reader,
+                    writer,
+                    place: Arc::new(place),
+                });
             }
+            Err(NotConnected(why)) => self.note_failure(&why),
+        }
+        self.end_attempt();
+    }
+
+    fn note_failure(&self, why: &str) {
+        let now = self.local.clock.monotonic();
+        let mut state = self.state();
+        state.has_failed = true;
+        state.waiting.clear();
+        if !state.idle.is_empty() || !state.lent.is_empty() {
+            // The port can be reached, so the node has too many connections or is too busy.
+            state.not_before = state
+                .not_before
+                .max(now.saturating_add(tuning::BACKOFF_MAX));
+            tracing::debug!(
+                node = self.peer.node.0,
+                why,
+                "a further TCP connection has failed"
+            );
+        } else if now >= state.not_before {
+            state.not_before = now.saturating_add(tuning::TCP_RETRY);
+            tracing::info!(node = self.peer.node.0, address = %self.address, why,
+                "shards are sent over QUIC, because the TCP port cannot be reached");
+        }
+    }
+
+    /// Begins the next attempt if calls still wait for one. Without any attempt, these calls use QUIC.
+    fn end_attempt(self: &Arc<Self>) {
+        let mut state = self.state();
+        state.connecting -= 1;
+        if state.connecting < state.waiting.len() {
+            self.begin_attempt(&mut state);
+        }
+        if state.connecting == 0 {
+            state.waiting.clear();
         }
     }
 

@@ -62,7 +62,7 @@ impl Listener {
         server: Arc<Server>,
         mut ending: watch::Receiver<()>,
     ) {
-        let places = Arc::new(Semaphore::new(server.tcp_connections));
+        let places = Arc::new(Semaphore::new(local.resources.limits.tcp_incoming));
         let mut connections = JoinSet::new();
         loop {
             let accepted = tokio::select! {

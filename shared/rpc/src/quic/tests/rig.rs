@@ -55,6 +55,7 @@ impl Cluster {
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),
             health: Arc::default(),
+            resources: Arc::default(),
         }
     }
 

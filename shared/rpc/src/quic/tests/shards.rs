@@ -35,15 +35,22 @@ fn scene_of(roles: &[Role], within: Duration) -> Scene {
 
 /// Creates a server, and a caller that supports `versions`. All calls use QUIC.
 fn scene_between(versions: Versions, roles: &[Role], within: Duration) -> Scene {
-    scene_with(TcpPort::Off, versions, roles, within)
+    let adapt = |local| LocalNode { versions, ..local };
+    scene_with(TcpPort::Off, adapt, roles, within)
 }
 
 /// Creates a server with a TCP port.
 pub(super) fn scene_with_tcp() -> Scene {
-    scene_with(TcpPort::Any, Versions::HERE, &Role::ALL, LONG)
+    scene_with(TcpPort::Any, |local| local, &Role::ALL, LONG)
 }
 
-fn scene_with(port: TcpPort, versions: Versions, roles: &[Role], within: Duration) -> Scene {
+/// `adapt` changes the caller.
+pub(super) fn scene_with(
+    port: TcpPort,
+    adapt: impl FnOnce(LocalNode) -> LocalNode,
+    roles: &[Role],
+    within: Duration,
+) -> Scene {
     let cluster = Cluster::new(1);
     let store = Arc::new(Store::new());
     let handler = ShardHandler::new(store.clone(), store.clone());
@@ -52,10 +59,7 @@ fn scene_with(port: TcpPort, versions: Versions, roles: &[Role], within: Duratio
     let server = cluster.local(cluster.identity(SERVER, &Role::ALL));
     let (server, address) = serve(server, dispatcher);
     let caller = cluster.identity(CALLER, roles);
-    let caller = call_as(LocalNode {
-        versions,
-        ..cluster.local(caller)
-    });
+    let caller = call_as(adapt(cluster.local(caller)));
     let peer = caller.peer(SERVER, &[address]);
     Scene {
         store,
