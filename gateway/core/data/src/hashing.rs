@@ -11,11 +11,17 @@
 //! the SHA-256 of its chunks, which together take hardly longer than the MD5. An upload therefore passes the pieces of
 //! all its digests to the queue at once. The chunks of an encrypted body consist of other bytes than the body.
 //!
+//! A thread hashes a short slice of each piece at a time. Pieces that arrive meanwhile join the next slice, so the lanes
+//! stay full although the pieces have different lengths, and a short body does not wait for the end of a long piece.
+//!
+//! A processor without instructions for SHA-256 cannot compute both kinds of digests in one loop. There each thread has
+//! one [kind](Duty), so that the digests of an upload run side by side, and those of the same kind meet in one vector.
+//!
 //! Without threads, each upload hashes its body itself. Simulations need this, and short bodies are faster that way.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use cairn_boxed::boxed;
 use cairn_digest::{Addition, Chain, Rounds, add_both, has_both, md5, sha256};
 use cairn_model::limits;
@@ -30,6 +36,8 @@ const SHORT: u64 = limits::CELL_LEN as u64;
 const PIECES: usize = 2;
 /// The most bodies that are hashed side by side, which is the number of lanes of the widest vectors.
 const TOGETHER: usize = 16;
+/// The bytes of each piece that a thread hashes before it looks for further pieces.
+const SLICE: usize = 32 << 10;
 
 /// The threads that hash. They end when this is dropped.
 #[derive(Debug)]
@@ -47,7 +55,8 @@ impl Default for Hashing {
 impl Drop for Hashing {
     fn drop(&mut self) {
         self.queue.waiting().is_closed = true;
-        self.queue.arrived.notify_all();
+        self.queue.for_sha256.notify_all();
+        self.queue.for_md5.notify_all();
     }
 }
 
@@ -55,17 +64,29 @@ impl Hashing {
     /// Starts this number of threads.
     #[must_use]
     pub fn start(threads: usize) -> Self {
-        let queue = Arc::new(Queue::default());
-        let start = |_: &usize| {
-            let queue = Arc::clone(&queue);
+        Self::start_with(threads, Duty::all(threads))
+    }
+
+    /// Starts threads that have these duties in turn.
+    fn start_with(threads: usize, duties: &'static [Duty]) -> Self {
+        let queue = Arc::new(Queue::new(duties));
+        let start = |duty: &&Duty| {
+            let (queue, duty) = (Arc::clone(&queue), **duty);
             let thread = std::thread::Builder::new().name("cairn-hash".to_owned());
-            let started = thread.spawn(move || queue.run());
+            let started = thread.spawn(move || queue.run(duty));
             if let Err(error) = &started {
                 tracing::warn!(%error, "a thread for checksums could not be started");
             }
             started.is_ok()
         };
-        let threads = (0..threads).filter(start).count();
+        let started = duties
+            .iter()
+            .cycle()
+            .take(threads)
+            .take_while(start)
+            .count();
+        // If a duty has no thread, the uploads hash their bodies themselves.
+        let threads = if started < duties.len() { 0 } else { started };
         Self { queue, threads }
     }
 
@@ -120,7 +141,7 @@ impl Hashing {
         add_both(add_now(&mut md5), add_now(&mut sha256));
         let md5 = pieces(&mut md5).await;
         let sha256 = pieces(&mut sha256).await;
-        self.queue.push(md5, sha256);
+        self.queue.push(Pieces { md5, sha256 });
     }
 }
 
@@ -186,26 +207,100 @@ impl BodyHashes {
     }
 }
 
-#[derive(Debug, Default)]
-struct Queue {
-    waiting: Mutex<Waiting>,
-    arrived: Condvar,
+/// The digests that a thread computes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Duty {
+    Both,
+    Sha256,
+    Md5,
 }
 
-/// The pieces that no thread has taken.
+impl Duty {
+    /// Returns the duties among which this number of threads is divided.
+    fn all(threads: usize) -> &'static [Self] {
+        if has_both() || threads < 2 {
+            &[Self::Both]
+        } else {
+            &[Self::Sha256, Self::Md5]
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Queue {
+    duties: &'static [Duty],
+    waiting: Mutex<Waiting>,
+    /// Wakes a thread that computes SHA-256s, and possibly MD5s too.
+    for_sha256: Condvar,
+    /// Wakes a thread that computes only MD5s.
+    for_md5: Condvar,
+}
+
 #[derive(Debug, Default)]
 struct Waiting {
-    md5: Vec<Piece<md5::Rounds>>,
-    sha256: Vec<Piece<sha256::Rounds>>,
+    /// The pieces that no thread has taken.
+    pieces: Pieces,
+    /// The threads that wait for [`Queue::for_sha256`] and for [`Queue::for_md5`].
+    idle_for_sha256: usize,
+    idle_for_md5: usize,
     is_closed: bool,
 }
 
-/// The pieces that a thread has taken.
-type Batches = (Vec<Piece<md5::Rounds>>, Vec<Piece<sha256::Rounds>>);
+impl Waiting {
+    fn idle(&mut self, duty: Duty) -> &mut usize {
+        match duty {
+            Duty::Both | Duty::Sha256 => &mut self.idle_for_sha256,
+            Duty::Md5 => &mut self.idle_for_md5,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Pieces {
+    md5: Vec<Piece<md5::Rounds>>,
+    sha256: Vec<Piece<sha256::Rounds>>,
+}
+
+impl Pieces {
+    fn len(&self) -> usize {
+        self.md5.len() + self.sha256.len()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Whether a thread with this duty computes any of the pieces.
+    fn concern(&self, duty: Duty) -> bool {
+        match duty {
+            Duty::Both => !self.is_empty(),
+            Duty::Sha256 => !self.sha256.is_empty(),
+            Duty::Md5 => !self.md5.is_empty(),
+        }
+    }
+
+    /// Fills the free lanes with pieces from `waiting`.
+    fn take_from(&mut self, waiting: &mut Self, duty: Duty) {
+        if duty != Duty::Sha256 {
+            take_ready(&mut self.md5, &mut waiting.md5);
+        }
+        if duty != Duty::Md5 {
+            take_ready(&mut self.sha256, &mut waiting.sha256);
+        }
+    }
+
+    /// Hashes the next slice of each piece, and removes the pieces that are complete.
+    fn advance(&mut self) {
+        add_both(slices(&mut self.md5), slices(&mut self.sha256));
+        pass_on(&mut self.md5);
+        pass_on(&mut self.sha256);
+    }
+}
 
 /// The next bytes of a body, for one of its digests.
 #[derive(Debug)]
 struct Piece<R: Rounds> {
+    /// The bytes that are not hashed yet.
     bytes: Bytes,
     /// Receives the digest of the bytes before these.
     before: oneshot::Receiver<Chain<R>>,
@@ -217,70 +312,101 @@ struct Piece<R: Rounds> {
 }
 
 impl Queue {
+    fn new(duties: &'static [Duty]) -> Self {
+        Self {
+            duties,
+            waiting: Mutex::default(),
+            for_sha256: Condvar::new(),
+            for_md5: Condvar::new(),
+        }
+    }
+
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
         lock(&self.waiting)
     }
 
-    /// Adds pieces that one thread can take together.
-    fn push(&self, md5: Vec<Piece<md5::Rounds>>, sha256: Vec<Piece<sha256::Rounds>>) {
-        if md5.is_empty() && sha256.is_empty() {
-            return;
-        }
-        let mut waiting = self.waiting();
-        if !waiting.is_closed {
-            waiting.md5.extend(md5);
-            waiting.sha256.extend(sha256);
-            self.arrived.notify_one();
+    fn arrived(&self, duty: Duty) -> &Condvar {
+        match duty {
+            Duty::Both | Duty::Sha256 => &self.for_sha256,
+            Duty::Md5 => &self.for_md5,
         }
     }
 
+    /// Adds the pieces of one upload, and wakes a thread of each duty that they concern.
+    fn push(&self, pieces: Pieces) {
+        if pieces.is_empty() {
+            return;
+        }
+        let mut waiting = self.waiting();
+        if waiting.is_closed {
+            return;
+        }
+        for &duty in self.duties {
+            if pieces.concern(duty) && *waiting.idle(duty) > 0 {
+                self.arrived(duty).notify_one();
+            }
+        }
+        waiting.pieces.md5.extend(pieces.md5);
+        waiting.pieces.sha256.extend(pieces.sha256);
+    }
+
     /// Waits for pieces whose digests are not in use by another thread. Returns `None` when the queue is closed.
-    ///
-    /// If `both` is false, they are for digests of one kind, and another thread is woken for those of the other kind.
-    fn take(&self, both: bool) -> Option<Batches> {
+    fn take(&self, duty: Duty) -> Option<Pieces> {
+        let mut taken = Pieces::default();
         let mut waiting = self.waiting();
         loop {
-            let md5 = ready(&mut waiting.md5);
-            if !both && !md5.is_empty() {
-                self.arrived.notify_one();
-                return Some((md5, Vec::new()));
-            }
-            let sha256 = ready(&mut waiting.sha256);
-            if !md5.is_empty() || !sha256.is_empty() {
-                return Some((md5, sha256));
+            taken.take_from(&mut waiting.pieces, duty);
+            if !taken.is_empty() {
+                return Some(taken);
             }
             if waiting.is_closed {
                 return None;
             }
-            waiting = ignore_poison(self.arrived.wait(waiting));
+            *waiting.idle(duty) += 1;
+            waiting = ignore_poison(self.arrived(duty).wait(waiting));
+            *waiting.idle(duty) -= 1;
         }
     }
 
-    fn run(&self) {
-        while let Some((mut md5, mut sha256)) = self.take(has_both()) {
-            add_both(additions(&mut md5), additions(&mut sha256));
-            pass_on(md5);
-            pass_on(sha256);
+    /// Hashes one slice of a thread's pieces, and fills its free lanes.
+    fn advance(&self, taken: &mut Pieces, duty: Duty) {
+        let before = taken.len();
+        taken.advance();
+        let mut waiting = self.waiting();
+        // A new piece is left to an idle thread, which was woken for it. Nobody is woken for the successor of a piece.
+        if taken.len() < before || *waiting.idle(duty) == 0 {
+            taken.take_from(&mut waiting.pieces, duty);
+        }
+    }
+
+    fn run(&self, duty: Duty) {
+        while let Some(mut taken) = self.take(duty) {
+            while !taken.is_empty() {
+                self.advance(&mut taken, duty);
+            }
         }
     }
 }
 
-/// Removes the first pieces whose digests are not in use.
-fn ready<R: Rounds>(pieces: &mut Vec<Piece<R>>) -> Vec<Piece<R>> {
-    let ready = pieces.extract_if(.., Piece::is_ready);
-    ready.take(TOGETHER).collect()
+/// Moves the first pieces whose digests are not in use from `waiting` to `taken`, until that has a piece for each lane.
+fn take_ready<R: Rounds>(taken: &mut Vec<Piece<R>>, waiting: &mut Vec<Piece<R>>) {
+    let free = TOGETHER.saturating_sub(taken.len());
+    taken.extend(waiting.extract_if(.., Piece::is_ready).take(free));
 }
 
-fn additions<R: Rounds>(pieces: &mut [Piece<R>]) -> Vec<Addition<'_, R>> {
+fn slices<R: Rounds>(pieces: &mut [Piece<R>]) -> Vec<Addition<'_, R>> {
     let pieces = pieces.iter_mut();
     pieces
-        .filter_map(|piece| Some((piece.chain.as_mut()?, piece.bytes.as_ref())))
+        .filter_map(|piece| Some((piece.chain.as_mut()?, piece.bytes.chunks(SLICE).next()?)))
         .collect()
 }
 
-/// Passes each digest on to the next piece of its body.
-fn pass_on<R: Rounds>(pieces: Vec<Piece<R>>) {
-    for piece in pieces {
+/// Drops the slice that was hashed. If a piece is complete, passes its digest on to the next piece of the body.
+fn pass_on<R: Rounds>(pieces: &mut Vec<Piece<R>>) {
+    for piece in pieces.iter_mut() {
+        piece.bytes.advance(SLICE.min(piece.bytes.len()));
+    }
+    for piece in pieces.extract_if(.., |piece| piece.bytes.is_empty()) {
         if let Some(chain) = piece.chain {
             // The receiver is gone if the upload was given up.
             let _ = piece.after.send(chain);
@@ -337,6 +463,8 @@ mod tests {
     use super::*;
 
     const LONG: u64 = 1 << 20;
+    const BOTH: &[Duty] = &[Duty::Both];
+    const APART: &[Duty] = &[Duty::Sha256, Duty::Md5];
 
     fn body(number: usize) -> Bytes {
         (0..1_000_000 + number * 77_777)
@@ -379,8 +507,8 @@ mod tests {
     /// On several threads and in any order, each body and each chunk gets its own digests.
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
     async fn each_body_gets_its_own_digests() {
-        for threads in [0, 1, 3] {
-            let hashing = Arc::new(Hashing::start(threads));
+        for (threads, duties) in [(0, BOTH), (1, BOTH), (3, BOTH), (2, APART), (5, APART)] {
+            let hashing = Arc::new(Hashing::start_with(threads, duties));
             let tasks: Vec<_> = (0..16)
                 .map(|number| tokio::spawn(hash(Arc::clone(&hashing), number)))
                 .collect();
@@ -388,11 +516,7 @@ mod tests {
                 task.await.unwrap();
             }
             // The last pieces of the uploads that ended early are taken too.
-            let is_empty = || {
-                let waiting = hashing.queue.waiting();
-                waiting.md5.is_empty() && waiting.sha256.is_empty()
-            };
-            while !is_empty() {
+            while !hashing.queue.waiting().pieces.is_empty() {
                 tokio::task::yield_now().await;
             }
         }
@@ -425,8 +549,8 @@ mod tests {
             }
         }
         // The second pieces wait for the first ones.
-        let (_, first) = hashing.queue.take(true).unwrap();
-        let (_, others) = hashing.queue.take(true).unwrap();
+        let first = hashing.queue.take(Duty::Both).unwrap().sha256;
+        let others = hashing.queue.take(Duty::Both).unwrap().sha256;
         assert_eq!((first.len(), others.len()), (TOGETHER, 2));
         let mut taken = first.iter().chain(&others);
         assert!(taken.all(|piece| piece.bytes == "one"));
@@ -436,7 +560,7 @@ mod tests {
     /// that, two threads do.
     #[tokio::test]
     async fn both_digests_of_an_upload_are_taken_at_once() {
-        for both in [true, false] {
+        for duty in [Duty::Both, Duty::Md5] {
             let hashing = queue();
             let mut hashes = BodyHashes {
                 md5: Some(hashing.digest(LONG)),
@@ -448,14 +572,35 @@ mod tests {
             hashing
                 .push_stored(Some(&mut hashes), None, &body, pushed)
                 .await;
-            let (md5, mut sha256) = hashing.queue.take(both).unwrap();
-            assert_eq!((md5.len(), sha256.len()), (1, usize::from(both)));
-            if !both {
-                sha256 = hashing.queue.take(both).unwrap().1;
+            let Pieces { md5, mut sha256 } = hashing.queue.take(duty).unwrap();
+            assert_eq!(
+                (md5.len(), sha256.len()),
+                (1, usize::from(duty == Duty::Both))
+            );
+            if duty == Duty::Md5 {
+                sha256 = hashing.queue.take(Duty::Sha256).unwrap().sha256;
             }
             let bytes = (&md5[0].bytes, &sha256[0].bytes);
             assert_eq!(bytes, (&body, &stored));
         }
+    }
+
+    #[tokio::test]
+    async fn a_short_piece_joins_a_long_one_and_ends_before_it() {
+        let hashing = queue();
+        let (mut long, mut short) = (hashing.digest(LONG), hashing.digest(LONG));
+        let bytes = Bytes::from(vec![7; 3 * SLICE]);
+        hashing
+            .push_stored(None, None, &Bytes::new(), Some((&mut long, &bytes)))
+            .await;
+        let mut taken = hashing.queue.take(Duty::Sha256).unwrap();
+        push(&hashing, &mut short, "short").await;
+        for pieces in [2, 1, 0] {
+            hashing.queue.advance(&mut taken, Duty::Sha256);
+            assert_eq!(taken.len(), pieces);
+        }
+        assert_eq!(short.finish().await.unwrap().finish(), Sha256::of("short"));
+        assert_eq!(long.finish().await.unwrap().finish(), Sha256::of(&bytes));
     }
 
     #[tokio::test]
@@ -468,7 +613,7 @@ mod tests {
         let mut third = std::pin::pin!(push(&hashing, &mut chunk, "piece"));
         let mut context = Context::from_waker(Waker::noop());
         assert!(third.as_mut().poll(&mut context).is_pending());
-        drop(hashing.queue.take(true));
+        drop(hashing.queue.take(Duty::Both));
         assert!(third.as_mut().poll(&mut context).is_ready());
     }
 
@@ -479,9 +624,9 @@ mod tests {
         let (mut lost, mut late) = (hashing.digest(LONG), hashing.digest(LONG));
         push(&hashing, &mut lost, "first").await;
         push(&hashing, &mut lost, "second").await;
-        drop(hashing.queue.take(true));
+        drop(hashing.queue.take(Duty::Both));
         hashing.queue.waiting().is_closed = true;
-        hashing.queue.run();
+        hashing.queue.run(Duty::Both);
         assert!(lost.finish().await.is_none());
         push(&hashing, &mut late, "late").await;
         assert!(late.finish().await.is_none());

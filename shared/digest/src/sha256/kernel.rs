@@ -4,7 +4,7 @@
 //! Some processors have instructions for SHA-256. There the crate `sha2` computes a single digest
 //! and this module computes two at a time. Many processors do not have them, such as Intel's
 //! servers before 2021. There this module takes a little over half of the time of portable code for
-//! one digest, and a twelfth per digest for sixteen.
+//! one digest, less than that with AVX-512, and a twelfth per digest for sixteen.
 //!
 //! The functions that are compiled for these processor features, and their calls, are the only
 //! unsafe code.
@@ -13,8 +13,8 @@
     target_arch = "x86_64",
     expect(
         unsafe_code,
-        reason = "functions compiled for instructions that were found at run time, and an empty \
-                  assembler statement"
+        reason = "functions compiled for instructions that were found at run time, and \
+                  assembler statements"
     )
 )]
 
@@ -22,6 +22,8 @@
 mod alone;
 #[cfg(target_arch = "x86_64")]
 mod batch;
+#[cfg(target_arch = "x86_64")]
+mod halves;
 #[cfg(target_arch = "x86_64")]
 mod instructions;
 
@@ -34,10 +36,30 @@ use crate::lanes::spread;
 pub(super) fn one(state: &mut [u32; 8], blocks: &[[u8; BLOCK]]) {
     #[cfg(target_arch = "x86_64")]
     if !has_instructions() && has_vectors() {
+        if blocks.len() >= LONG && in_halves(std::slice::from_mut(state), &[blocks]) {
+            return;
+        }
         // SAFETY: the features that it needs were detected.
         return unsafe { alone::add(state, blocks) };
     }
     sha2::block_api::compress256(state, blocks);
+}
+
+/// From this number of blocks on, the vectors of AVX-512 are faster for one digest than the integer
+/// units.
+#[cfg(target_arch = "x86_64")]
+const LONG: usize = 8;
+
+/// Adds to each of a few states as many blocks as the shortest input has. Returns false and changes
+/// nothing if the states are too many, or if the processor lacks AVX-512.
+#[cfg(target_arch = "x86_64")]
+pub(super) fn in_halves(states: &mut [[u32; 8]], inputs: &[&[[u8; BLOCK]]]) -> bool {
+    let is_possible = states.len() <= halves::MOST && Lanes::detect() == Some(Lanes::Sixteen);
+    if is_possible {
+        // SAFETY: `Sixteen` is only detected with the features that it needs.
+        unsafe { halves::few(states, inputs) };
+    }
+    is_possible
 }
 
 /// The signature of [`one`].
@@ -95,6 +117,13 @@ pub(super) fn update_batch(states: &mut [[u32; 8]], inputs: &[&[u8]]) {
     #[cfg(target_arch = "x86_64")]
     if has_instructions() && states.len() < MANY {
         return two_by_two(states, inputs);
+    }
+    #[cfg(target_arch = "x86_64")]
+    if states.len() <= halves::MOST {
+        let blocks: Vec<_> = inputs.iter().map(|input| input.as_chunks().0).collect();
+        if in_halves(states, &blocks) {
+            return;
+        }
     }
     if let Some(lanes) = Lanes::detect() {
         advance(lanes.fit(states.len()), states, inputs);

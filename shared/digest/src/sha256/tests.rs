@@ -57,6 +57,22 @@ proptest! {
         }
     }
 
+    /// The inputs have different lengths, and end anywhere within the blocks of one schedule.
+    #[test]
+    #[cfg(target_arch = "x86_64")]
+    fn two_lanes_for_each_digest_make_the_same_states(blocks in 0_usize..20, chains in 1_usize..5, seed: u64) {
+        let bodies: Vec<_> = (0..chains).map(|chain| bytes((blocks + chain) * BLOCK, seed.rotate_left(chain as u32))).collect();
+        let inputs: Vec<&[[u8; BLOCK]]> = bodies.iter().map(|body| body.as_chunks().0).collect();
+        let mut states: Vec<_> = (0..chains as u32).map(|chain| Rounds::INITIAL.map(|word| word ^ chain)).collect();
+        let mut expected = states.clone();
+        if kernel::in_halves(&mut states, &inputs) {
+            for (state, input) in expected.iter_mut().zip(&inputs) {
+                sha2::block_api::compress256(state, &input[..blocks]);
+            }
+        }
+        prop_assert_eq!(states, expected);
+    }
+
     #[test]
     fn every_set_of_lanes_makes_the_same_states(blocks in 1_usize..5, chains in 1_usize..17, seed: u64) {
         let bytes = bytes(chains * blocks * BLOCK, seed);
