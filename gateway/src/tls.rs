@@ -230,18 +230,26 @@ fn check_pair(
     Err(TlsError::Pair(why.to_owned()))
 }
 
+fn is_aes_128(cipher: CipherSuite) -> bool {
+    (cipher.as_str()).is_some_and(|name| name.contains("_AES_128_"))
+}
+
 fn config(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 ) -> Result<ServerConfig, TlsError> {
     let refused = |error: rustls::Error| TlsError::Pair(error.to_string());
-    let mut config = ServerConfig::builder_with_provider(provider())
+    let mut provider = cairn_tls::provider();
+    (provider.cipher_suites).sort_by_key(|suite| !is_aes_128(suite.suite()));
+    let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()
         .map_err(refused)?
         .with_no_client_auth()
         .with_single_cert(chain, key)
         .map_err(refused)?;
     config.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec()];
+    // Most clients name AES-256 first, which costs both sides up to 40 % more CPU time than AES-128.
+    config.ignore_client_order = true;
     config.max_fragment_size = Some(RECORD_LEN);
     config.ticketer = aws_lc_rs::Ticketer::new().map_err(refused)?;
     Ok(config)

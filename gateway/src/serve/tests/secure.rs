@@ -39,6 +39,9 @@ async fn both_versions_and_both_protocols_are_spoken() {
         let client = Trusting::new(&pair, is_old, &[b"http/1.1"]);
         let mut stream = shake(&served, &client).await.unwrap();
         assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"http/1.1"[..]));
+        let cipher = stream.get_ref().1.negotiated_cipher_suite().unwrap();
+        let cipher = cipher.suite().as_str().unwrap();
+        assert!(cipher.contains("AES_128_GCM"), "{cipher}");
         assert!(live(&mut stream).await.starts_with("HTTP/1.1 200"));
     }
     let preferring = trusting(&pair, &[b"h2", b"http/1.1"]);
