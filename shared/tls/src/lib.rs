@@ -10,6 +10,7 @@
 //! Peers cannot notice the difference.
 
 pub mod aes_gcm;
+mod encrypter;
 pub mod records;
 
 use rustls::SupportedCipherSuite;
@@ -22,6 +23,8 @@ pub fn provider() -> CryptoProvider {
     let mut provider = aws_lc_rs::default_provider();
     if prefers_ring() {
         take_aes_gcm(&mut provider.cipher_suites, ring::ALL_CIPHER_SUITES);
+    } else {
+        take_aes_gcm(&mut provider.cipher_suites, encrypter::suite().as_slice());
     }
     provider
 }
