@@ -527,7 +527,7 @@ pub const IDLE_TIMEOUT_SECS: u64 = 60;
 pub const BODY_RATE_MIN: u64 = KIB;
 /// The period in seconds over which the transfer rate is measured.
 pub const BODY_RATE_WINDOW_SECS: u64 = 30;
-/// Open client connections of a gateway.
+/// Open client connections of a gateway. A process derives this limit and the next from its memory and open files.
 pub const CONNECTIONS_MAX: usize = 10_000;
 /// HTTP/2 requests in progress, on all connections together. Further requests get SlowDown. With
 /// HTTP/1, each connection has only one request.
@@ -537,7 +537,8 @@ pub const STREAMS_PER_CONNECTION_MAX: u32 = 100;
 /// Timeout in seconds for a TLS handshake.
 pub const TLS_HANDSHAKE_TIMEOUT_SECS: u64 = 10;
 /// Requests in progress with a body longer than one cell ([`CELL_LEN`]). Further requests get
-/// SlowDown. One account alone can use at most seven eighths of this and of the following limits.
+/// SlowDown. A process raises this limit and the next two as far as its memory allows. One account
+/// alone can use at most seven eighths of this and of the following limits.
 pub const UPLOADS_MAX: usize = 512;
 /// Requests in progress with a body of at most one cell. Such a body is received completely before
 /// anything is sent to a disk. Further requests get SlowDown.

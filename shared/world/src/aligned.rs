@@ -4,7 +4,9 @@
 //! reused. Otherwise the kernel would have to allocate and clear them each time, although they are
 //! overwritten at once.
 
-use std::sync::{Mutex, MutexGuard};
+use std::collections::VecDeque;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::lock;
 
@@ -13,8 +15,10 @@ use bytemuck::{Pod, Zeroable};
 const PAGE_LEN: usize = 4_096;
 /// Shorter buffers are not kept.
 const SPARE_MIN: usize = 16;
-/// Maximum number of kept pages.
+/// Longer buffers are not kept.
 const SPARE_MAX: usize = 4_096;
+/// The lists of spare buffers. There are four for each doubling of the length.
+const CLASSES: usize = class_of(SPARE_MAX) + 1;
 
 #[derive(Clone, Copy, Pod, Zeroable)]
 #[repr(C, align(4096))]
@@ -29,43 +33,83 @@ pub struct AlignedBuf {
 }
 
 /// The pages of dropped buffers.
-static SPARE: Mutex<Spare> = Mutex::new(Spare {
-    buffers: Vec::new(),
-    pages: 0,
-});
+static SPARE: Spare = Spare::new();
 
-struct Spare {
-    buffers: Vec<Vec<Page>>,
-    /// The number of pages in all buffers.
-    pages: usize,
+/// Lets the process keep this many bytes of dropped buffers, and at least 16 MiB.
+pub fn keep_spare_buffers(bytes: u64) {
+    let pages = usize::try_from(bytes / PAGE_LEN as u64).unwrap_or(usize::MAX);
+    SPARE.limit.store(pages.max(SPARE_MAX), Ordering::Relaxed);
 }
 
-fn spare() -> MutexGuard<'static, Spare> {
-    lock(&SPARE)
+/// Spare buffers by their length. One thread fills a buffer and another one drops it, so they cannot be kept by thread.
+struct Spare {
+    /// Each list has its own lock, and its oldest buffer first.
+    classes: [Mutex<VecDeque<Vec<Page>>>; CLASSES],
+    /// The number of pages in all buffers.
+    pages: AtomicUsize,
+    limit: AtomicUsize,
+    /// Selects the list that gives up a buffer next.
+    evictions: AtomicUsize,
+}
+
+/// Returns the list for buffers of at least [`SPARE_MIN`] pages.
+const fn class_of(pages: usize) -> usize {
+    let log = pages.ilog2();
+    // The two bits after the leading one.
+    let quarter = (pages >> (log - 2)) & 3;
+    (log - SPARE_MIN.ilog2()) as usize * 4 + quarter
 }
 
 impl Spare {
+    const fn new() -> Self {
+        Self {
+            classes: [const { Mutex::new(VecDeque::new()) }; CLASSES],
+            pages: AtomicUsize::new(0),
+            limit: AtomicUsize::new(SPARE_MAX),
+            evictions: AtomicUsize::new(0),
+        }
+    }
+
     /// Returns the most recent buffer of a suitable length. It keeps its length, so that it still suits
     /// its earlier use when it comes back.
-    fn take(&mut self, pages: usize) -> Option<Vec<Page>> {
-        let fits = |spare: &Vec<Page>| (pages..=pages + pages / 4).contains(&spare.len());
-        let at = self.buffers.iter().rposition(fits)?;
-        let taken = self.buffers.remove(at);
-        self.pages -= taken.len();
+    fn take(&self, pages: usize) -> Option<Vec<Page>> {
+        if !(SPARE_MIN..=SPARE_MAX).contains(&pages) {
+            return None;
+        }
+        let longest = (pages + pages / 4).min(SPARE_MAX);
+        let fits = |spare: &Vec<Page>| (pages..=longest).contains(&spare.len());
+        let classes = self.classes.get(class_of(pages)..=class_of(longest))?;
+        let taken = classes.iter().find_map(|class| {
+            let mut class = lock(class);
+            let at = class.iter().rposition(fits)?;
+            class.remove(at)
+        })?;
+        self.pages.fetch_sub(taken.len(), Ordering::Relaxed);
         Some(taken)
     }
 
-    /// Keeps a buffer and drops the oldest ones if there are too many, so that unused lengths do
+    /// Keeps a buffer. If there are too many, the lists give up their oldest buffers in turn, so that unused lengths do
     /// not stay forever.
-    fn keep(&mut self, pages: Vec<Page>) {
+    fn keep(&self, pages: Vec<Page>) {
         if !(SPARE_MIN..=SPARE_MAX).contains(&pages.len()) {
             return;
         }
-        self.pages += pages.len();
-        self.buffers.push(pages);
-        while self.pages > SPARE_MAX {
-            self.pages -= self.buffers.remove(0).len();
+        let Some(class) = self.classes.get(class_of(pages.len())) else {
+            return;
+        };
+        self.pages.fetch_add(pages.len(), Ordering::Relaxed);
+        lock(class).push_back(pages);
+        while self.pages.load(Ordering::Relaxed) > self.limit.load(Ordering::Relaxed) {
+            let Some(oldest) = (0..CLASSES).find_map(|_| self.evict()) else {
+                return;
+            };
+            self.pages.fetch_sub(oldest.len(), Ordering::Relaxed);
         }
+    }
+
+    fn evict(&self) -> Option<Vec<Page>> {
+        let next = self.evictions.fetch_add(1, Ordering::Relaxed) % CLASSES;
+        lock(self.classes.get(next)?).pop_front()
     }
 }
 
@@ -85,7 +129,7 @@ impl AlignedBuf {
     #[must_use]
     pub fn unfilled(len: usize) -> Self {
         let count = len.div_ceil(PAGE_LEN);
-        let kept = (count >= SPARE_MIN).then(|| spare().take(count)).flatten();
+        let kept = SPARE.take(count);
         kept.map_or_else(|| Self::zeroed(len), |pages| Self { pages, count })
     }
 
@@ -98,6 +142,11 @@ impl AlignedBuf {
     /// Returns all bytes.
     pub fn as_mut_slice(&mut self) -> &mut [u8] {
         bytemuck::cast_slice_mut(self.pages.split_at_mut(self.count).0)
+    }
+
+    /// Shortens the buffer to the whole pages among its first `len` bytes. The memory of the others stays allocated.
+    pub fn truncate(&mut self, len: usize) {
+        self.count = self.count.min(len / PAGE_LEN);
     }
 
     /// The length in bytes, a multiple of the page length.
@@ -115,9 +164,7 @@ impl AlignedBuf {
 
 impl Drop for AlignedBuf {
     fn drop(&mut self) {
-        if self.pages.len() >= SPARE_MIN {
-            spare().keep(std::mem::take(&mut self.pages));
-        }
+        SPARE.keep(std::mem::take(&mut self.pages));
     }
 }
 
@@ -150,31 +197,34 @@ mod tests {
     #[test]
     fn pages_of_a_buffer_that_is_gone_are_used_again_where_they_fit() {
         let pages = |count| vec![Page([7; PAGE_LEN]); count];
-        let mut spare = Spare {
-            buffers: Vec::new(),
-            pages: 0,
-        };
+        let spare = Spare::new();
+        let kept = || spare.pages.load(Ordering::Relaxed);
         spare.keep(pages(SPARE_MIN - 1));
-        assert!(spare.buffers.is_empty(), "not worth it");
+        assert_eq!(kept(), 0, "not worth it");
         spare.keep(pages(100));
         assert!(spare.take(101).is_none(), "too short");
         assert!(spare.take(79).is_none(), "too long");
         let taken = spare.take(80).unwrap();
         assert_eq!((taken.len(), taken[79].0[0]), (100, 7));
         assert!(spare.take(80).is_none(), "one buffer is used by one");
-        assert_eq!(spare.pages, 0);
+        assert_eq!(kept(), 0);
         (0..100).for_each(|_| spare.keep(pages(100)));
-        assert_eq!(spare.pages, spare.buffers.len() * 100);
-        assert_eq!(spare.pages, SPARE_MAX / 100 * 100, "no more than so many");
-        spare.keep(pages(500));
-        assert_eq!(
-            spare.take(500).map(|taken| taken.len()),
-            Some(500),
-            "the last"
-        );
-        assert!(spare.take(100).is_some() && spare.pages < SPARE_MAX);
+        assert_eq!(kept(), SPARE_MAX / 100 * 100, "no more than so many");
+        for _ in 0..9 {
+            spare.keep(spare.take(500).unwrap_or_else(|| pages(500)));
+        }
+        assert!(spare.take(500).is_some(), "a new length finds room");
+        assert!(spare.take(100).is_some() && kept() < SPARE_MAX);
         spare.keep(pages(SPARE_MAX + 1));
         assert!(spare.take(SPARE_MAX + 1).is_none(), "longer than all");
+    }
+
+    #[test]
+    fn a_higher_limit_keeps_more_buffers() {
+        let spare = Spare::new();
+        spare.limit.store(2 * SPARE_MAX, Ordering::Relaxed);
+        (0..9).for_each(|_| spare.keep(vec![Page::zeroed(); SPARE_MAX / 4]));
+        assert_eq!(std::iter::from_fn(|| spare.take(SPARE_MAX / 4)).count(), 8);
     }
 
     /// Buffers on several threads must never share pages.
