@@ -23,8 +23,8 @@ use cairn_rpc::quic::{
     Role, Roles, ShardClient, ShardHandler, Versions,
 };
 use cairn_rpc::{
-    ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardInventory, ShardRead,
-    ShardReceipt, ShardService, ShardTrailer, ShardUpload,
+    ReadHint, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardInventory,
+    ShardRead, ShardReceipt, ShardService, ShardTrailer, ShardUpload,
 };
 use cairn_storage_node::{DiskSource, Settings, StorageNode};
 use cairn_store::MemoryStore;
@@ -193,6 +193,7 @@ impl Workload {
                 first_cell,
                 cells: u32::try_from(STRIPES).unwrap_or(1),
                 with_table: false,
+                hint: ReadHint::default(),
             };
             let found = service.read(read).await?;
             if found.cells.len() != STRIPES {

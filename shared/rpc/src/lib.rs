@@ -22,7 +22,7 @@ pub use metadata::{MetadataError, MetadataService};
 pub use release::{DiskSlots, ReleasedShard, ShardRelease, StrayPage};
 pub use routes::{DiskRoute, Distance, ShardRoutes};
 pub use shards::{
-    ChunkInspection, Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardFound,
+    ChunkInspection, ReadHint, Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardFound,
     ShardHeader, ShardInventory, ShardRead, ShardRebuild, ShardReceipt, ShardService, ShardTrailer,
     ShardUpload, StoredForm,
 };

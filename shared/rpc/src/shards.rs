@@ -65,6 +65,17 @@ pub struct ShardRead {
     pub cells: u32,
     /// Whether to return the chunk's cell table too.
     pub with_table: bool,
+    /// What the caller does before and after this read.
+    pub hint: ReadHint,
+}
+
+/// Tells a node how to use its page cache for a read. It never changes the result, and release 0.2.0 ignores it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReadHint {
+    /// The number of further cells that the caller will read next.
+    pub ahead: u32,
+    /// The number of cells, up to the last requested one, that are unlikely to be read again.
+    pub behind: u32,
 }
 
 /// Cells that were verified against their checksums.
@@ -138,6 +149,23 @@ pub enum ShardError {
     Refused(&'static str),
 }
 
+impl ShardError {
+    /// Only this text crosses the network. Release 0.2.0 sends the same text.
+    const QUEUE_FULL: &str = "too many requests are waiting for the disk";
+
+    /// The error of a disk that works, but has more requests than it can serve in time.
+    #[must_use]
+    pub fn queue_full() -> Self {
+        Self::Unavailable(Self::QUEUE_FULL.to_owned())
+    }
+
+    /// Whether this is [`ShardError::queue_full`].
+    #[must_use]
+    pub fn is_queue_full(&self) -> bool {
+        matches!(self, Self::Unavailable(why) if why == Self::QUEUE_FULL)
+    }
+}
+
 /// The shard store of one node.
 #[async_trait]
 pub trait ShardService: Send + Sync + std::fmt::Debug {
@@ -147,7 +175,8 @@ pub trait ShardService: Send + Sync + std::fmt::Debug {
     /// `Full`, `Filled`, `Failed`, `NotMine`, `StaleEpoch`, `Unavailable`, `Refused`.
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError>;
 
-    /// Reads cells. Each of them is verified before it is returned.
+    /// Reads cells. Each of them is verified before it is returned. If the future is dropped, a read that still waits
+    /// for the disk is not carried out.
     ///
     /// # Errors
     /// All except `Full`.

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use cairn_erasure::CellTable;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{ChunkId, DiskId};
-use cairn_rpc::{Rebuild, ShardCells, ShardError, ShardFound, ShardRead, ShardTrailer};
+use cairn_rpc::{ReadHint, Rebuild, ShardCells, ShardError, ShardFound, ShardRead, ShardTrailer};
 use cairn_world::buggify;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -225,6 +225,7 @@ impl Repair {
             first_cell: cells.start,
             cells: u32::try_from(cells.end - cells.start).unwrap_or(u32::MAX),
             with_table,
+            hint: ReadHint::default(),
         };
         let entry = *entry;
         let found = self

@@ -7,7 +7,9 @@ use cairn_compression::FrameVerifier;
 use cairn_digest::Sha256;
 use cairn_erasure::CellTable;
 use cairn_model::DiskId;
-use cairn_rpc::{ChunkInspection, Rebuild, ShardError, ShardRead, ShardService as _, StoredForm};
+use cairn_rpc::{
+    ChunkInspection, ReadHint, Rebuild, ShardError, ShardRead, ShardService as _, StoredForm,
+};
 use futures_util::future::try_join_all;
 
 use super::sources::Sources;
@@ -65,6 +67,7 @@ impl Rebuilder {
             first_cell: 0,
             cells: 0,
             with_table: true,
+            hint: ReadHint::default(),
         };
         let entries = self.node.read_for_repair(read).await?.cell_table;
         CellTable::new(shape.coding, shape.chunk_len, entries.unwrap_or_default())

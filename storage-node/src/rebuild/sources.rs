@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use cairn_erasure::{CellTable, StripeDecoder};
 use cairn_model::DiskId;
-use cairn_rpc::{Rebuild, ShardCells, ShardError, ShardRead, ShardService};
+use cairn_rpc::{ReadHint, Rebuild, ShardCells, ShardError, ShardRead, ShardService};
 use cairn_world::{Clock, lock};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
@@ -208,6 +208,7 @@ impl Sources {
             first_cell: stripes.start,
             cells: u32::try_from(stripes.end - stripes.start).unwrap_or(u32::MAX),
             with_table: self.decoder.is_none(),
+            hint: ReadHint::default(),
         };
         let timeout = self.clock.sleep(SOURCE_TIMEOUT);
         let clock = Arc::clone(&self.clock);

@@ -17,7 +17,7 @@ use cairn_compression::FrameVerifier;
 use cairn_digest::Sha256;
 use cairn_erasure::{CellTable, ShardCell, StripeDecoder};
 use cairn_model::{ChunkId, Coding, DiskId, Incarnation};
-use cairn_rpc::{ShardCells, ShardError, ShardRead, StoredForm};
+use cairn_rpc::{ReadHint, ShardCells, ShardError, ShardRead, StoredForm};
 use cairn_store::{Batch, OrderedStore, StoreError, prefix_end};
 use cairn_world::{Disk, DiskFile, lock};
 
@@ -340,6 +340,7 @@ impl OfflineShards {
                 first_cell,
                 cells,
                 with_table: cells == 0,
+                hint: ReadHint::default(),
             };
             self.read(&read).ok()
         };

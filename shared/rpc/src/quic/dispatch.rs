@@ -77,6 +77,15 @@ impl ServerCall {
         self.is_cut_short = true;
     }
 
+    /// Waits for `work`, after the whole request has arrived. Drops it if the caller closes its TCP connection.
+    pub(crate) async fn unless_gone<F: Future>(&mut self, work: F) -> Result<F::Output, Abort> {
+        tokio::select! {
+            biased;
+            done = work => Ok(done),
+            () = self.reader.closed() => Err(Abort::Gone),
+        }
+    }
+
     /// Both directions of the call after its first frame, for a handler that uses them at the same time.
     pub(super) fn directions(&mut self) -> (&mut FrameReader, &mut FrameWriter) {
         (&mut self.reader, &mut self.writer)

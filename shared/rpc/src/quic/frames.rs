@@ -125,6 +125,11 @@ impl FrameReader {
         self.stream.is_reusable()
     }
 
+    /// Completes when the sender has closed its TCP connection.
+    pub(crate) async fn closed(&mut self) {
+        self.stream.closed().await;
+    }
+
     /// Tells the sender to stop.
     pub(crate) fn refuse(&mut self, refusal: Refusal) {
         self.stream.stop(refusal.code());

@@ -72,6 +72,15 @@ impl Receiver {
         matches!(self, Self::Tcp(records, _) if !records.is_worn())
     }
 
+    /// Completes when the sender has closed its TCP connection. Over QUIC, [`Sender::stopped`] shows that a call is
+    /// cancelled.
+    pub(crate) async fn closed(&mut self) {
+        match self {
+            Self::Quic(_) => std::future::pending().await,
+            Self::Tcp(records, _) => records.closed().await,
+        }
+    }
+
     /// Tells the sender to stop. A TCP connection is closed when the call is dropped.
     pub(crate) fn stop(&mut self, code: VarInt) {
         if let Self::Quic(stream) = self {

@@ -12,6 +12,7 @@ mod file;
 mod full;
 mod in_place;
 mod probe;
+mod request_len;
 
 use crate::disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 use crate::{is_shortage, name};
@@ -21,7 +22,7 @@ use full::full;
 use rustix::fs::{FlockOperation, OFlags};
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt as _, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -37,6 +38,8 @@ pub struct RealDisk {
     /// Names the file system when no descriptor is free.
     root_handle: File,
     capabilities: Capabilities,
+    /// The longest request of the device, in bytes.
+    request_len: u64,
     early_syncs: Arc<EarlySyncs>,
 }
 
@@ -49,7 +52,8 @@ impl RealDisk {
     /// system is no error.
     pub fn open(path: impl Into<PathBuf>) -> io::Result<Self> {
         let root = path.into();
-        if !fs::metadata(&root)?.is_dir() {
+        let found = fs::metadata(&root)?;
+        if !found.is_dir() {
             return Err(io::ErrorKind::NotADirectory.into());
         }
         let capabilities = probe::probe(&root)?;
@@ -57,6 +61,7 @@ impl RealDisk {
             root_handle: File::open(&root)?,
             root,
             capabilities,
+            request_len: request_len::of_device(found.dev()),
             early_syncs: Arc::default(),
         })
     }
@@ -98,6 +103,7 @@ impl Disk for RealDisk {
             direct,
             access,
             self.capabilities,
+            self.request_len,
             Arc::clone(&self.early_syncs),
         )))
     }

@@ -7,8 +7,8 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, NodeId, SessionId, Sha256};
 use cairn_rpc::{
-    ShardDelete, ShardError, ShardHeader, ShardRead, ShardReceipt, ShardService, ShardTrailer,
-    ShardUpload,
+    ReadHint, ShardDelete, ShardError, ShardHeader, ShardRead, ShardReceipt, ShardService,
+    ShardTrailer, ShardUpload,
 };
 use cairn_store::MemoryStore;
 use cairn_world::Entropy;
@@ -127,6 +127,7 @@ impl Name {
             first_cell: 0,
             cells: u32::MAX,
             with_table: true,
+            hint: ReadHint::default(),
         }
     }
 

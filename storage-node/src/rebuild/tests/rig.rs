@@ -10,8 +10,8 @@ use bytes::{Bytes, BytesMut};
 use cairn_erasure::{CellTable, StripeEncoder};
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, NodeId, SessionId, Sha256};
 use cairn_rpc::{
-    Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead, ShardRebuild,
-    ShardRoutes, ShardService, ShardTrailer, ShardUpload,
+    ReadHint, Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead,
+    ShardRebuild, ShardRoutes, ShardService, ShardTrailer, ShardUpload,
 };
 use cairn_store::MemoryStore;
 use cairn_world::Entropy;
@@ -107,6 +107,7 @@ impl Chunk {
             first_cell: 0,
             cells: u32::MAX,
             with_table: true,
+            hint: ReadHint::default(),
         }
     }
 }

@@ -241,6 +241,7 @@ impl<'a> Waves<'a> {
             first_cell: stripes.start,
             cells: u32::try_from(stripes.end - stripes.start).unwrap_or(u32::MAX),
             with_table: self.with_table,
+            hint: cairn_rpc::ReadHint::default(),
         };
         self.asked.insert(shard, stripes);
         let patience = if buggify("hedge-at-once") {

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use cairn_model::{ChunkId, DiskId, Incarnation, limits};
 use cairn_wire::storage as wire;
 
-use crate::{ShardDelete, ShardFound, ShardHeader, ShardRead, ShardReceipt, ShardTrailer};
+use crate::{
+    ReadHint, ShardDelete, ShardFound, ShardHeader, ShardRead, ShardReceipt, ShardTrailer,
+};
 
 /// The maximum number of cells in a cell table. All cells have at least 4 KiB, except for those of
 /// the last stripe.
@@ -106,6 +108,8 @@ pub(super) fn read_to(read: &ShardRead) -> wire::Read {
         cells: read.cells,
         with_table: read.with_table,
         for_repair: false,
+        ahead: read.hint.ahead,
+        behind: read.hint.behind,
     }
 }
 
@@ -119,6 +123,10 @@ pub(super) fn read_of(read: &wire::Read) -> Option<ShardRead> {
         first_cell: read.first_cell,
         cells: read.cells,
         with_table: read.with_table,
+        hint: ReadHint {
+            ahead: read.ahead,
+            behind: read.behind,
+        },
     })
 }
 

@@ -79,11 +79,12 @@ impl ShardHandler {
             }
             RequestCall::Read(requested) => {
                 let read = convert::read_of(&requested).ok_or_else(malformed)?;
-                let found = if requested.for_repair {
-                    self.shards.read_for_repair(read).await
+                let reading = if requested.for_repair {
+                    self.shards.read_for_repair(read)
                 } else {
-                    self.shards.read(read).await
+                    self.shards.read(read)
                 };
+                let found = call.unless_gone(reading).await?;
                 Self::send_cells(found, call).await
             }
             RequestCall::Delete(delete) => {

@@ -145,6 +145,13 @@ impl RecordReader {
         }
     }
 
+    /// Completes when the sender has closed the connection without sending anything more. It consumes no bytes.
+    pub(crate) async fn closed(&mut self) {
+        if let Ok(1..) = self.tcp.peek(&mut [0]).await {
+            std::future::pending::<()>().await;
+        }
+    }
+
     /// Whether the connection should be replaced before the next call.
     pub(crate) fn is_worn(&self) -> bool {
         self.opener.is_worn()

@@ -199,6 +199,7 @@ fn read() -> ShardRead {
         first_cell: 0,
         cells: 4,
         with_table: false,
+        hint: ReadHint::default(),
     }
 }
 

@@ -141,6 +141,7 @@ pub(super) fn read(header: &ShardHeader, first_cell: u64, count: u32) -> ShardRe
         first_cell,
         cells: count,
         with_table: true,
+        hint: ReadHint::default(),
     }
 }
 

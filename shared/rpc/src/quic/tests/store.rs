@@ -36,6 +36,8 @@ pub(crate) struct Store {
     state: Arc<Mutex<State>>,
     /// A write needs one permit per cell.
     pub(crate) gate: Arc<Semaphore>,
+    /// A read waits while this is locked.
+    pub(crate) read_gate: tokio::sync::RwLock<()>,
     pub(crate) begun: Arc<Notify>,
     pub(crate) dropped: Arc<Notify>,
 }
@@ -45,6 +47,7 @@ impl Store {
         Self {
             state: Arc::default(),
             gate: Arc::new(Semaphore::new(1 << 20)),
+            read_gate: tokio::sync::RwLock::default(),
             begun: Arc::default(),
             dropped: Arc::default(),
         }
@@ -152,6 +155,14 @@ impl ShardUpload for Taking {
     }
 }
 
+struct NotifyOnDrop<'a>(&'a Notify);
+
+impl Drop for NotifyOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.notify_one();
+    }
+}
+
 #[async_trait]
 impl ShardService for Store {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
@@ -168,6 +179,11 @@ impl ShardService for Store {
     }
 
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
+        if self.read_gate.try_read().is_err() {
+            let _dropped = NotifyOnDrop(&self.dropped);
+            self.begun.notify_one();
+            drop(self.read_gate.read().await);
+        }
         self.check()?;
         let state = self.state();
         let stored = state

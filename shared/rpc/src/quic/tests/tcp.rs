@@ -107,6 +107,24 @@ async fn a_dropped_upload_over_tcp_gives_its_space_back() {
     assert_eq!(scene.store.stored(), []);
 }
 
+#[tokio::test]
+async fn a_waiting_read_is_dropped_when_its_caller_has_gone() {
+    let scene = scene_with_tcp();
+    let header = header(Coding::new(1, 0).unwrap(), 300_000);
+    let _busy = scene.store.read_gate.write().await;
+    let abandon = async || {
+        tokio::select! {
+            outcome = scene.client.read(read(&header, 0, 1)) => panic!("{outcome:?}"),
+            () = scene.store.begun.notified() => {}
+        }
+        timeout(LONG, scene.store.dropped.notified()).await.unwrap();
+    };
+    // The first call finds no TCP connection, and uses QUIC.
+    abandon().await;
+    connected(&scene).await;
+    abandon().await;
+}
+
 /// The kernel keeps the TCP connections of a frozen process open. Only its QUIC connections end.
 #[tokio::test]
 async fn an_upload_over_tcp_gives_its_space_back_when_the_quic_connections_end() {

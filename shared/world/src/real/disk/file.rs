@@ -11,6 +11,8 @@ use rustix::fs::{Advice, FallocateFlags};
 use rustix::io::{Errno, ReadWriteFlags};
 use std::fs::File;
 use std::io;
+use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, RwLock};
 
@@ -25,6 +27,8 @@ pub(super) struct RealFile {
     cached: Option<File>,
     access: Access,
     capabilities: Capabilities,
+    /// The longest request of the device, in bytes.
+    request_len: u64,
     /// Writes and truncations take a shared lock. Writing zeros takes an exclusive one, because the
     /// zeros must not overwrite data that is written at the same time.
     growth: RwLock<()>,
@@ -40,6 +44,7 @@ impl RealFile {
         direct: Option<File>,
         access: Access,
         capabilities: Capabilities,
+        request_len: u64,
         early_syncs: Arc<EarlySyncs>,
     ) -> Self {
         let (file, cached) = match direct {
@@ -51,6 +56,7 @@ impl RealFile {
             cached,
             access,
             capabilities,
+            request_len,
             growth: RwLock::new(()),
             early_syncs,
         }
@@ -147,6 +153,21 @@ impl DiskFile for RealFile {
                 Err(io::ErrorKind::WouldBlock.into())
             }
             Err(error) => Err(error.into()),
+        }
+    }
+
+    fn read_ahead(&self, Range { mut start, end }: Range<u64>) {
+        while let Some(len) = NonZeroU64::new(end.saturating_sub(start).min(self.request_len)) {
+            // The reads that follow report any fault of the device.
+            let _ = rustix::fs::fadvise(self.cached(), start, Some(len), Advice::WillNeed);
+            start += len.get();
+        }
+    }
+
+    fn drop_behind(&self, Range { start, end }: Range<u64>) {
+        if let Some(len) = NonZeroU64::new(end.saturating_sub(start)) {
+            // Pages that stay do no harm.
+            let _ = rustix::fs::fadvise(self.cached(), start, Some(len), Advice::DontNeed);
         }
     }
 
