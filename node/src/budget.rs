@@ -49,6 +49,12 @@ const FILES_OF_DIRECTORY: u64 = 20;
 const SHARD_CONNECTIONS_MAX: usize = 16_384;
 /// The most tables of a store that stay open. Those of a billion objects are fewer.
 const OPEN_TABLES_MAX: usize = 32_768;
+/// The most segments of a disk that stay open, which are 32 TiB.
+const OPEN_SEGMENTS_MAX: usize = 131_072;
+/// One segment may stay open for so much memory of the index. The kernel needs a quarter of that for its files.
+const MEMORY_PER_OPEN_SEGMENT: u64 = 8 * KIB;
+/// A disk may have one reader thread for so much memory. The thread needs about a hundredth of that.
+const MEMORY_PER_READER: u64 = 16 * MIB;
 /// The most merges of one tree of the metadata at a time. Each needs four processors.
 const MERGE_THREADS_MAX: usize = 4;
 
@@ -147,6 +153,21 @@ impl ProcessBudget {
             ),
             tcp_incoming: count(by_memory.min(spare), least, SHARD_CONNECTIONS_MAX),
         }
+    }
+
+    /// The sealed segments of one disk that stay open.
+    pub(crate) fn open_segments(self) -> usize {
+        let by_memory = self.share(INDEXES) / self.directories.max(1) / MEMORY_PER_OPEN_SEGMENT;
+        self.cached_files(count(by_memory, 256, OPEN_SEGMENTS_MAX))
+    }
+
+    /// The most reader threads of one disk.
+    pub(crate) fn readers_of_disk(self, most: usize) -> usize {
+        count(
+            self.memory / self.directories.max(1) / MEMORY_PER_READER,
+            1,
+            most,
+        )
     }
 
     fn connections(self) -> ConnectionLimits {
@@ -262,6 +283,15 @@ mod tests {
             );
         }
         assert_eq!(budget(GIB, 65_536, 1).metadata_store().open_tables, 4_090);
+    }
+
+    #[test]
+    fn open_segments_and_readers_follow_the_limits() {
+        assert_eq!(budget(64 * GIB, 524_288, 12).open_segments(), 3_540);
+        assert_eq!(budget(64 * GIB, 1_024, 12).open_segments(), 4);
+        assert_eq!(budget(MEMORY_MIN, 524_288, 12).open_segments(), 256);
+        assert_eq!(budget(4 * GIB, 1_024, 6).readers_of_disk(32), 32);
+        assert_eq!(budget(MEMORY_MIN, 1_024, 4).readers_of_disk(32), 4);
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod inventory;
 mod isolation;
 mod maintenance;
 mod partitions;
+mod reads;
 mod release;
 mod reopen;
 mod repair;
@@ -19,7 +20,7 @@ mod upload;
 mod watch;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::time::Duration;
 
@@ -578,24 +579,7 @@ impl ShardService for StorageNode {
 
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
         let disk = self.disk_to_read(&read)?;
-        // This saves popular objects the way to a reader thread and back. Such a read may start the kernel's read-ahead,
-        // which blocks when the queue of a stalled device is full.
-        let may_read_now = !disk.is_waiting.load(Ordering::Relaxed);
-        let cached = may_read_now.then(|| disk.volume.read_now(&read));
-        let (found, rest) = match cached.flatten() {
-            Some((found, None)) => return Ok(found),
-            Some((found, Some(rest))) => (Some(found), rest),
-            None => (None, read),
-        };
-        // The job holds the request, because it runs even if the client no longer waits.
-        let request = disk.share.begin_request();
-        let job = move |volume: &Volume| Ok((volume.read(&rest, Source::Cache), request));
-        let (others, _request) = disk.on_reader(job).await?;
-        let others = others?;
-        Ok(match found {
-            Some(found) => found.followed_by(others),
-            None => others,
-        })
+        disk.read_for_client(read, &self.clock).await
     }
 
     async fn read_for_repair(&self, read: ShardRead) -> Result<ShardCells, ShardError> {

@@ -28,6 +28,8 @@ pub struct Settings {
     pub keep_free: u8,
     /// Reader threads per disk.
     pub readers: usize,
+    /// The number to which they grow on a disk that serves concurrent reads quickly.
+    pub readers_max: usize,
     /// Threads per disk that write large records.
     pub writers: usize,
     /// The bytes for the uploads to one disk. The more uploads share them, the shorter are their writes.
@@ -51,6 +53,7 @@ impl Default for Settings {
             segment_len: 256 << 20,
             keep_free: KEEP_FREE_PERCENT,
             readers: 4,
+            readers_max: 32,
             writers: 3,
             upload_memory: u64::MAX,
             open_segments: FILES_OPEN,

@@ -1,15 +1,47 @@
 //! A thread pool for blocking jobs, which run in the order of their arrival.
 
+mod concurrency;
+
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
 use cairn_rpc::{ShardError, trace};
-use cairn_world::{ignore_poison, lock};
+use cairn_world::real::RealClock;
+use cairn_world::{Clock as _, ignore_poison, lock};
 use tokio::sync::oneshot;
 
-type Work = Box<dyn FnOnce() + Send>;
+use self::concurrency::Concurrency;
+
+/// What happens to a queued job when its caller no longer waits for the result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfAbandoned {
+    Run,
+    Skip,
+}
+
+trait Job: Send {
+    fn is_skipped(&self) -> bool;
+    fn run(self: Box<Self>);
+}
+
+struct Call<F, T> {
+    work: F,
+    result: oneshot::Sender<T>,
+    if_abandoned: IfAbandoned,
+}
+
+impl<F: FnOnce() -> T + Send, T: Send> Job for Call<F, T> {
+    fn is_skipped(&self) -> bool {
+        self.if_abandoned == IfAbandoned::Skip && self.result.is_closed()
+    }
+
+    fn run(self: Box<Self>) {
+        let Self { work, result, .. } = *self;
+        let _gone = result.send(work());
+    }
+}
 
 /// Tells whether the threads that serve a queue get anything done.
 #[derive(Debug, Default)]
@@ -39,18 +71,25 @@ impl Workers {
 #[derive(Debug)]
 pub(crate) struct ThreadPool {
     shared: Arc<Shared>,
-    threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
 struct Shared {
-    queue: Mutex<VecDeque<Work>>,
+    name: String,
+    state: Mutex<State>,
     arrived: Condvar,
-    stopped: AtomicBool,
     bound: usize,
-    threads: usize,
     workers: Workers,
     /// Set while all threads wait for a disk that hangs.
     is_shedding: AtomicBool,
+}
+
+struct State {
+    queue: VecDeque<Box<dyn Job>>,
+    running: usize,
+    concurrency: Concurrency,
+    /// As many threads as the highest limit so far has allowed.
+    threads: Vec<JoinHandle<()>>,
+    is_stopped: bool,
 }
 
 impl std::fmt::Debug for Shared {
@@ -59,26 +98,66 @@ impl std::fmt::Debug for Shared {
     }
 }
 
+impl State {
+    fn may_begin(&self) -> bool {
+        self.running < self.concurrency.limit() || self.is_stopped
+    }
+}
+
 impl Shared {
-    fn queue(&self) -> MutexGuard<'_, VecDeque<Work>> {
-        lock(&self.queue)
+    fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
     }
 
-    fn run(&self) {
+    fn add_thread(self: &Arc<Self>, state: &mut State) -> std::io::Result<()> {
+        let shared = Arc::clone(self);
+        let thread = std::thread::Builder::new().name(self.name.clone());
+        state.threads.push(thread.spawn(move || shared.run())?);
+        Ok(())
+    }
+
+    fn run(self: &Arc<Self>) {
+        let clock = RealClock::new();
+        let mut state = self.state();
         loop {
-            let mut queue = self.queue();
-            let work = loop {
-                if let Some(work) = queue.pop_front() {
-                    break work;
-                }
-                if self.stopped.load(Ordering::SeqCst) {
+            let job = if state.may_begin() {
+                state.queue.pop_front()
+            } else {
+                None
+            };
+            let Some(job) = job else {
+                if state.is_stopped {
                     return;
                 }
-                queue = ignore_poison(self.arrived.wait(queue));
+                state = ignore_poison(self.arrived.wait(state));
+                continue;
             };
-            drop(queue);
-            self.workers.work(work);
+            if job.is_skipped() {
+                continue;
+            }
+            state.running += 1;
+            drop(state);
+            let began = clock.monotonic();
+            self.workers.work(|| job.run());
+            let took = clock.monotonic().saturating_sub(began);
             self.is_shedding.store(false, Ordering::SeqCst);
+            state = self.state();
+            state.running -= 1;
+            let (before, queued) = (state.concurrency.limit(), state.queue.len());
+            state.concurrency.note(took, queued);
+            if state.concurrency.limit() > before {
+                self.grow(&mut state);
+            }
+        }
+    }
+
+    /// Lets one more thread work.
+    fn grow(self: &Arc<Self>, state: &mut State) {
+        if state.is_stopped || state.threads.len() >= state.concurrency.limit() {
+            self.arrived.notify_one();
+        } else if let Err(error) = self.add_thread(state) {
+            tracing::warn!(%error, name = self.name, "a pool could not start another thread");
+            state.concurrency = Concurrency::fixed(state.threads.len());
         }
     }
 }
@@ -87,33 +166,34 @@ impl ThreadPool {
     /// Starts `threads` threads. At most `bound` jobs can wait in the queue.
     pub(crate) fn start(name: &str, threads: usize, bound: usize) -> std::io::Result<Self> {
         let shared = Arc::new(Shared {
-            queue: Mutex::default(),
+            name: name.to_owned(),
+            state: Mutex::new(State {
+                queue: VecDeque::new(),
+                running: 0,
+                concurrency: Concurrency::fixed(threads),
+                threads: Vec::new(),
+                is_stopped: false,
+            }),
             arrived: Condvar::new(),
-            stopped: AtomicBool::new(false),
             bound,
-            threads,
             workers: Workers::default(),
             is_shedding: AtomicBool::new(false),
         });
-        let thread_pool = Self {
-            shared: Arc::clone(&shared),
-            threads: Mutex::default(),
-        };
+        let thread_pool = Self { shared };
         for _ in 0..threads {
-            let shared = Arc::clone(&shared);
-            let thread = std::thread::Builder::new()
-                .name(name.to_owned())
-                .spawn(move || shared.run())?;
-            thread_pool.threads().push(thread);
+            let mut state = thread_pool.shared.state();
+            thread_pool.shared.add_thread(&mut state)?;
         }
         Ok(thread_pool)
     }
 
-    fn threads(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
-        lock(&self.threads)
+    /// Allows up to `most` threads, as far as the disk gains by them.
+    pub(crate) fn growing_to(self, most: usize) -> Self {
+        self.shared.state().concurrency.allow(most);
+        self
     }
 
-    /// Adds a job to the queue. The receiver gets its result.
+    /// Adds a job that runs even if the caller no longer waits. The receiver gets its result.
     ///
     /// # Errors
     /// `Unavailable` if the queue is full, the threads are stuck, or the pool has stopped.
@@ -121,25 +201,44 @@ impl ThreadPool {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<oneshot::Receiver<T>, ShardError> {
+        self.submit(IfAbandoned::Run, work)
+    }
+
+    /// Like [`ThreadPool::send`]. The caller abandons the job by dropping the receiver.
+    pub(crate) fn submit<T: Send + 'static>(
+        &self,
+        if_abandoned: IfAbandoned,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<oneshot::Receiver<T>, ShardError> {
+        let (result, receiver) = oneshot::channel();
+        self.enqueue(Box::new(Call {
+            work: trace::carry(work),
+            result,
+            if_abandoned,
+        }))?;
+        Ok(receiver)
+    }
+
+    fn enqueue(&self, job: Box<dyn Job>) -> Result<(), ShardError> {
         self.check()?;
-        let (sender, receiver) = oneshot::channel();
-        let work = trace::carry(work);
-        let mut queue = self.shared.queue();
-        if self.shared.stopped.load(Ordering::SeqCst) {
+        let mut state = self.shared.state();
+        if state.is_stopped {
             return Err(ShardError::Unavailable("the disk is closing".to_owned()));
         }
-        if queue.len() >= self.shared.bound {
-            return Err(ShardError::Unavailable(
-                "too many requests are waiting for the disk".to_owned(),
-            ));
+        if state.queue.len() >= self.shared.bound {
+            state.queue.retain(|job| !job.is_skipped());
+            if state.queue.len() >= self.shared.bound {
+                return Err(ShardError::queue_full());
+            }
         }
-        queue.push_back(Box::new(move || {
-            // The job runs even if the caller no longer waits for its result.
-            let _gone = sender.send(work());
-        }));
-        drop(queue);
-        self.shared.arrived.notify_one();
-        Ok(receiver)
+        state.queue.push_back(job);
+        // Otherwise a thread takes the job when it has finished its present one.
+        let may_begin = state.may_begin();
+        drop(state);
+        if may_begin {
+            self.shared.arrived.notify_one();
+        }
+        Ok(())
     }
 
     /// Returns an error while the threads are stuck.
@@ -154,10 +253,11 @@ impl ThreadPool {
     /// and refuses new ones until a job ends. Returns whether it did.
     pub(crate) fn shed_if_stuck(&self, is_hung: bool) -> bool {
         let shared = &self.shared;
-        let is_stuck = shared.workers.are_stuck(shared.threads) && is_hung;
+        let limit = shared.state().concurrency.limit();
+        let is_stuck = shared.workers.are_stuck(limit) && is_hung;
         shared.is_shedding.store(is_stuck, Ordering::SeqCst);
         if is_stuck {
-            let queued = std::mem::take(&mut *shared.queue());
+            let queued = std::mem::take(&mut shared.state().queue);
             drop(queued);
         }
         is_stuck
@@ -165,11 +265,11 @@ impl ThreadPool {
 
     /// Finishes the queued jobs and ends the threads.
     pub(crate) fn stop(&self) {
-        let queue = self.shared.queue();
-        self.shared.stopped.store(true, Ordering::SeqCst);
+        let mut state = self.shared.state();
+        state.is_stopped = true;
+        let threads = std::mem::take(&mut state.threads);
+        drop(state);
         self.shared.arrived.notify_all();
-        drop(queue);
-        let threads: Vec<JoinHandle<()>> = self.threads().drain(..).collect();
         for thread in threads {
             // One of the pool's own jobs may drop the pool. That thread cannot join itself.
             if thread.thread().id() != std::thread::current().id() {
@@ -208,6 +308,39 @@ mod tests {
             thread_pool.send(|| ()),
             Err(ShardError::Unavailable(_))
         ));
+    }
+
+    #[test]
+    fn abandoned_jobs_are_skipped_on_request_and_leave_a_full_queue() {
+        let thread_pool = ThreadPool::start("test", 1, 3).unwrap();
+        let (block, blocked) = std::sync::mpsc::channel::<()>();
+        let (began, begun) = std::sync::mpsc::channel::<()>();
+        let first = thread_pool.send(move || (began.send(()), blocked.recv()));
+        begun.recv().unwrap();
+        let done = Arc::new(Mutex::new(Vec::new()));
+        let submit = |if_abandoned, name: &'static str| {
+            let done = Arc::clone(&done);
+            let work = move || done.lock().unwrap().push(name);
+            thread_pool.submit(if_abandoned, work).unwrap()
+        };
+        drop(submit(IfAbandoned::Run, "needed"));
+        let _awaited = submit(IfAbandoned::Skip, "awaited");
+        (0..9).for_each(|_| drop(submit(IfAbandoned::Skip, "abandoned")));
+        drop((block, first));
+        thread_pool.stop();
+        assert_eq!(*done.lock().unwrap(), ["needed", "awaited"]);
+    }
+
+    #[test]
+    fn a_pool_grows_while_its_jobs_queue() {
+        let thread_pool = ThreadPool::start("test", 1, 1_000).unwrap().growing_to(3);
+        let job = || {
+            std::thread::sleep(std::time::Duration::from_micros(200));
+            std::thread::current().id()
+        };
+        let jobs: Vec<_> = (0..300).map(|_| thread_pool.send(job).unwrap()).collect();
+        let threads = jobs.into_iter().map(|job| job.blocking_recv().unwrap());
+        assert_eq!(threads.collect::<std::collections::HashSet<_>>().len(), 3);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! A disk that records each of its operations in an [`Activity`].
 
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -90,6 +91,16 @@ impl DiskFile for WatchedFile {
     fn read_cached(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.activity
             .during(Operation::Read, || self.inner.read_cached(buf, offset))
+    }
+
+    fn read_ahead(&self, bytes: Range<u64>) {
+        self.activity
+            .during(Operation::Read, || self.inner.read_ahead(bytes));
+    }
+
+    fn drop_behind(&self, bytes: Range<u64>) {
+        self.activity
+            .during(Operation::File, || self.inner.drop_behind(bytes));
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {

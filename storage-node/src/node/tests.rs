@@ -9,6 +9,7 @@ mod groups;
 mod hangs;
 mod lost_files;
 mod older_files;
+mod reads;
 mod real;
 mod recovery;
 mod release;

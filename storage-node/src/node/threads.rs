@@ -62,7 +62,8 @@ impl DiskThreads {
         let settings = &volume.settings;
         // Each upload has at most one run and one reservation in the queue, and a few have more runs.
         let threads = Self {
-            readers: ThreadPool::start("cairn-read", settings.readers, READ_QUEUE)?,
+            readers: ThreadPool::start("cairn-read", settings.readers, READ_QUEUE)?
+                .growing_to(settings.readers_max),
             writers: ThreadPool::start("cairn-write", settings.writers, WRITE_QUEUE)?,
             repair_reader: ThreadPool::start("cairn-repair", 1, READ_QUEUE)?,
             volume: Arc::clone(volume),

@@ -36,7 +36,7 @@ pub(crate) fn number(name: &str) -> Option<u64> {
         .flatten()
 }
 
-/// Open files. Of sealed segments, the least recently used file is closed first.
+/// Open files. Of sealed segments, a file that was not used lately is closed first.
 #[derive(Debug)]
 pub(crate) struct Files {
     disk: Arc<dyn Disk>,
@@ -50,11 +50,33 @@ pub(crate) struct Files {
 struct Open {
     /// The files of segments that are not sealed yet.
     written: BTreeMap<u64, Arc<dyn DiskFile>>,
-    tick: u64,
-    /// The files of sealed segments, each with the time of its last use.
-    files: BTreeMap<u64, (u64, Arc<dyn DiskFile>)>,
+    /// The files of sealed segments.
+    files: BTreeMap<u64, Sealed>,
+    /// The segment at which the search for an unused file continues.
+    hand: u64,
     /// Segments that could not be accessed when their files were last opened.
     refused: BTreeSet<u64>,
+}
+
+#[derive(Debug)]
+struct Sealed {
+    file: Arc<dyn DiskFile>,
+    /// Whether the file was used since the last search has passed it.
+    is_used: bool,
+}
+
+impl Open {
+    /// Removes an unused file by the clock algorithm, whose average cost does not grow with the number of files.
+    fn evict(&mut self) -> Option<Sealed> {
+        loop {
+            let next = self.files.range(self.hand..).next();
+            let number = *next.or_else(|| self.files.first_key_value())?.0;
+            self.hand = number.wrapping_add(1);
+            if !std::mem::take(&mut self.files.get_mut(&number)?.is_used) {
+                return self.files.remove(&number);
+            }
+        }
+    }
 }
 
 impl Files {
@@ -95,14 +117,12 @@ impl Files {
         if let Some(file) = open.written.get(&number) {
             return Some(Arc::clone(file));
         }
-        open.tick += 1;
-        let tick = open.tick;
         if buggify("segment-file-reopened") {
             open.files.remove(&number);
         }
-        let (used, file) = open.files.get_mut(&number)?;
-        *used = tick;
-        Some(Arc::clone(file))
+        let sealed = open.files.get_mut(&number)?;
+        sealed.is_used = true;
+        Some(Arc::clone(&sealed.file))
     }
 
     /// Returns the file of a segment and opens it if necessary.
@@ -146,19 +166,15 @@ impl Files {
 
     fn keep(&self, number: u64, file: &Arc<dyn DiskFile>) {
         let mut open = self.open();
-        open.tick += 1;
-        let tick = open.tick;
         if open.refused.remove(&number) {
             tracing::info!(segment = number, "a segment is accessible again");
         }
-        let replaced = open.files.insert(number, (tick, Arc::clone(file)));
-        let mut evicted = None;
-        if open.files.len() > self.sealed_max {
-            let oldest = open.files.iter().min_by_key(|(_, (used, _))| *used);
-            if let Some(oldest) = oldest.map(|(number, _)| *number) {
-                evicted = open.files.remove(&oldest);
-            }
-        }
+        let sealed = Sealed {
+            file: Arc::clone(file),
+            is_used: true,
+        };
+        let replaced = open.files.insert(number, sealed);
+        let evicted = (open.files.len() > self.sealed_max).then(|| open.evict());
         drop(open);
         drop((replaced, evicted));
     }
@@ -207,6 +223,24 @@ mod tests {
         assert!(files.get(0).is_ok());
         files.remove(0).unwrap();
         assert_eq!(files.get(0).unwrap_err().kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_file_in_use_stays_open_while_others_come_and_go() {
+        let disk = SimDisk::new(1);
+        disk.create_dir(DIR).unwrap();
+        let files = Files::new(Arc::new(disk)).keeping(5);
+        let add = |number| {
+            files.create(number).unwrap();
+            files.sealed(number);
+        };
+        (0..10).for_each(add);
+        let popular = files.get(9).unwrap();
+        let reopened = (10..100).filter(|number| {
+            add(*number);
+            !Arc::ptr_eq(&popular, &files.get(9).unwrap())
+        });
+        assert_eq!(reopened.count(), 0);
     }
 
     /// Linux reports a failed write of the page cache once, and only to handles that were open at

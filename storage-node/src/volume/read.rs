@@ -5,9 +5,13 @@
 //! first cell also checks the record's header, and a read that asks for the cell table checks the
 //! trailer. Small records, and short ones of which everything is needed, are read in one piece.
 //!
-//! Clients read through the page cache. It serves popular objects from memory, and for others the
-//! kernel reads ahead, so that the disk works while cells are checked and sent. Writes, scrubbing,
+//! Clients read through the page cache, which serves popular objects from memory. Writes, scrubbing,
 //! repair and compaction bypass it.
+//!
+//! A download asks for a few cells at a time, and concurrent downloads would make a hard disk seek
+//! for each step. So a read that needs the disk has the kernel load the cells that its
+//! [hint](cairn_rpc::ReadHint) announces, in large requests. After a long download, the pages of a
+//! record that is not popular are dropped, so that they do not displace metadata and indexes.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,12 +23,13 @@ use cairn_rpc::{ShardCells, ShardError, ShardRead};
 use cairn_world::DiskFile;
 
 use super::index::Entry;
+use super::recent::Known;
 use super::span::{self, Source};
 use super::verify::{self, StoredCell, stored_cell};
 use super::{Unreadable, Volume};
 use crate::format::record::{decode_header, decode_trailer};
 use crate::format::{HEADER_LEN, Salt, cell};
-use crate::tuning::{READ_CACHED_LEN, READ_LEN, READ_NOW_LEN, SMALL_UNITS};
+use crate::tuning::{READ_AHEAD_LEN, READ_CACHED_LEN, READ_LEN, READ_NOW_LEN, SMALL_UNITS};
 
 /// How often a read is repeated if the record moves at the same time.
 const TRIES: usize = 4;
@@ -34,14 +39,24 @@ impl Volume {
     /// is left for [`Volume::read`], which also finds out why a cell cannot be read. `None` means that
     /// all of it is left.
     pub(crate) fn read_now(&self, read: &ShardRead) -> Option<(ShardCells, Option<ShardRead>)> {
-        let entry = self.recent.get(read.incarnation, read.shard)?;
-        let is_long = u64::from(read.cells).min(entry.shape.cells())
-            * u64::from(entry.shape.coding.cell())
-            > READ_NOW_LEN;
-        if is_long || entry.chunk != read.chunk || self.closed.load(Ordering::Relaxed) {
+        let known = self.recent.get(read.incarnation, read.shard, read.cells)?;
+        if is_long(&known.entry, read) {
             return None;
         }
-        let reader = self.reader(&entry, Source::Memory).ok()?;
+        self.read_from_memory(&known, read)
+    }
+
+    fn read_from_memory(
+        &self,
+        known: &Known,
+        read: &ShardRead,
+    ) -> Option<(ShardCells, Option<ShardRead>)> {
+        // Dropping pages can block, so a reader thread does it.
+        let drops_pages = read.hint.behind > 0 && !known.is_popular();
+        if drops_pages || known.entry.chunk != read.chunk || self.closed.load(Ordering::Relaxed) {
+            return None;
+        }
+        let reader = self.reader(&known.entry, Source::Memory).ok()?;
         if reader.takes_one_piece(read) {
             return Some((reader.whole(read).ok()?, None));
         }
@@ -70,6 +85,14 @@ impl Volume {
     }
 
     fn follow(&self, read: &ShardRead, source: Source) -> Result<ShardCells, ShardError> {
+        // `read_now` has not tried a long read. Announcing cells that are cached would cost a tenth of their copy.
+        if source == Source::Cache
+            && let Some(known) = self.recent.get(read.incarnation, read.shard, 0)
+            && is_long(&known.entry, read)
+            && let Some((cells, None)) = self.read_from_memory(&known, read)
+        {
+            return Ok(cells);
+        }
         let mut problem = String::new();
         for _ in 0..TRIES {
             let entry = self
@@ -83,7 +106,8 @@ impl Volume {
             match self.read_or_reread(&entry, read, source) {
                 Ok(cells) if source == Source::Disk => return Ok(cells),
                 Ok(cells) => {
-                    self.remember(&entry)?;
+                    self.remember(&entry, read)?;
+                    self.drop_behind(&entry, read);
                     return Ok(cells);
                 }
                 Err(Unreadable::Damaged(found)) => problem = found,
@@ -101,16 +125,31 @@ impl Volume {
     }
 
     /// Lets the next reads of a record find it without the index.
-    fn remember(&self, entry: &Entry) -> Result<(), ShardError> {
-        let (incarnation, shard) = (entry.shape.incarnation, entry.shape.shard);
-        if self.recent.get(incarnation, shard).as_ref() == Some(entry) {
+    fn remember(&self, entry: &Entry, read: &ShardRead) -> Result<(), ShardError> {
+        let known = self.recent.get(read.incarnation, read.shard, 0);
+        if known.is_some_and(|known| known.entry == *entry) {
             return Ok(());
         }
-        self.recent.add(entry);
+        self.recent.add(entry, read.cells);
         if !self.is_live(entry)? {
             self.recent.remove(entry);
         }
         Ok(())
+    }
+
+    /// Frees the page cache of the cells that a long download has passed, unless the record is popular.
+    fn drop_behind(&self, entry: &Entry, read: &ShardRead) {
+        if read.hint.behind == 0 {
+            return;
+        }
+        let known = self.recent.get(read.incarnation, read.shard, 0);
+        if !known.is_some_and(|known| known.is_popular())
+            && let Ok(reader) = self.reader(entry, Source::Memory)
+        {
+            let end = reader.range(read).end;
+            let cells = end.saturating_sub(read.hint.behind.into())..end;
+            reader.file.drop_behind(reader.bytes_of(cells));
+        }
     }
 
     /// Reads cells. If those from the page cache fail their check, a page in memory may be damaged
@@ -159,6 +198,12 @@ impl Volume {
     }
 }
 
+/// Whether the read would keep its caller's thread for too long.
+fn is_long(entry: &Entry, read: &ShardRead) -> bool {
+    let cells = u64::from(read.cells).min(entry.shape.cells());
+    cells * u64::from(entry.shape.coding.cell()) > READ_NOW_LEN
+}
+
 /// Only cells with a correct checksum are returned.
 fn passes_check(stored: &StoredCell) -> bool {
     stored.fits || planted(Bug::CellsUnchecked)
@@ -187,10 +232,38 @@ impl Reader<'_> {
         if self.takes_one_piece(read) {
             return self.whole(read);
         }
+        if self.source == Source::Cache {
+            self.read_ahead(read);
+        }
         let table = self.table(read);
         let mut cells = Vec::new();
         self.cells(self.range(read), &mut cells)?;
         Ok(given(cells, table?))
+    }
+
+    /// Has the kernel load the requested and the announced cells, unless one read gets them all. The windows are fixed
+    /// parts of the shard: a window that moved with each step would be filled in requests as short as the steps.
+    fn read_ahead(&self, read: &ShardRead) {
+        let shape = &self.entry.shape;
+        let wanted = self.range(read);
+        let window = (READ_AHEAD_LEN / u64::from(shape.coding.cell())).max(1);
+        let announced = (wanted.end + u64::from(read.hint.ahead)).min(shape.cells());
+        let bytes = self.bytes_of(wanted.start..announced.min(wanted.end.next_multiple_of(window)));
+        if bytes.end.saturating_sub(bytes.start) > READ_CACHED_LEN {
+            self.file.read_ahead(bytes);
+        }
+    }
+
+    /// The place of cells in the segment. The first cell includes the header, and the last cell the rest of the record.
+    fn bytes_of(&self, cells: Range<u64>) -> Range<u64> {
+        let shape = &self.entry.shape;
+        let offset = |cell: u64| match cell {
+            0 => 0,
+            _ if cell >= shape.cells() => shape.padded_len() as u64,
+            _ => shape.cell_offset(cell),
+        };
+        let at = self.entry.place.offset();
+        at + offset(cells.start)..at + offset(cells.end)
     }
 
     /// Whether the record is read completely, in one piece.
@@ -212,8 +285,12 @@ impl Reader<'_> {
         if !read.with_table {
             return Ok(None);
         }
-        let ends = verify::read_ends(self.file.as_ref(), self.salt, self.entry, self.source);
-        Ok(Some(ends?.table))
+        let (file, salt, entry) = (self.file.as_ref(), self.salt, self.entry);
+        let trailer = match self.source {
+            Source::Disk => verify::read_ends(file, salt, entry, self.source),
+            Source::Cache | Source::Memory => verify::read_trailer(file, salt, entry, self.source),
+        };
+        Ok(Some(trailer?.table))
     }
 
     fn span(&self, from: u64, len: u64) -> std::io::Result<Bytes> {

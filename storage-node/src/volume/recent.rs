@@ -3,6 +3,8 @@
 //! With them, a read of bytes that are in the page cache needs neither the index, which may have to
 //! wait for the disk, nor a reader thread. An outdated place does no harm: a record proves which
 //! shard it is, and if it does not, the index is asked.
+//!
+//! The table also counts the cells that were read, which tells a popular record from one that is downloaded once.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -13,7 +15,21 @@ use cairn_world::lock;
 use super::index::Entry;
 use crate::tuning::RECENT_RECORDS;
 
-type Places = BTreeMap<(Incarnation, u8), Entry>;
+type Places = BTreeMap<(Incarnation, u8), Known>;
+
+/// A record that was read lately.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Known {
+    pub(super) entry: Entry,
+    cells_read: u64,
+}
+
+impl Known {
+    /// Whether clients have read more than one download would. The steps of a download can share a few cells.
+    pub(super) fn is_popular(&self) -> bool {
+        self.cells_read > self.entry.shape.cells() * 3 / 2
+    }
+}
 
 /// A bounded table of records. When the newer half is full, it replaces the older half.
 #[derive(Debug, Default)]
@@ -26,11 +42,11 @@ struct Halves {
 }
 
 impl Halves {
-    fn add(&mut self, entry: Entry) {
+    fn add(&mut self, known: Known) {
         if self.newer.len() >= RECENT_RECORDS {
             self.older = std::mem::take(&mut self.newer);
         }
-        self.newer.insert(key(&entry), entry);
+        self.newer.insert(key(&known.entry), known);
     }
 }
 
@@ -43,21 +59,27 @@ impl Recent {
         lock(&self.0)
     }
 
-    pub(super) fn get(&self, incarnation: Incarnation, shard: u8) -> Option<Entry> {
+    /// Returns the record of a shard, and counts `cells` as read.
+    pub(super) fn get(&self, incarnation: Incarnation, shard: u8, cells: u32) -> Option<Known> {
         let key = (incarnation, shard);
         let mut halves = self.halves();
-        if let Some(entry) = halves.newer.get(&key) {
-            return Some(*entry);
+        if let Some(known) = halves.newer.get_mut(&key) {
+            known.cells_read = known.cells_read.saturating_add(cells.into());
+            return Some(*known);
         }
-        let entry = halves.older.remove(&key)?;
-        halves.add(entry);
-        Some(entry)
+        let mut known = halves.older.remove(&key)?;
+        known.cells_read = known.cells_read.saturating_add(cells.into());
+        halves.add(known);
+        Some(known)
     }
 
     /// Adds a record. The caller must then remove it if it is no longer live. Without this, the
     /// change that replaced or deleted the record could have looked for it too early.
-    pub(super) fn add(&self, entry: &Entry) {
-        self.halves().add(*entry);
+    pub(super) fn add(&self, entry: &Entry, cells: u32) {
+        self.halves().add(Known {
+            entry: *entry,
+            cells_read: cells.into(),
+        });
     }
 
     /// Forgets the record of a shard, which is no longer live.

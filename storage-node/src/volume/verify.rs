@@ -9,7 +9,7 @@ use super::index::Entry;
 use super::span::{self, Source};
 use super::{Damage, Unreadable, Volume};
 use crate::format::checksum::{Crc32c, crc32c};
-use crate::format::record::{decode_header, decode_trailer};
+use crate::format::record::{decode_header, decode_trailer, encode_header};
 use crate::format::{HEADER_LEN, Salt, Shape, Trailer, cell};
 use crate::tuning::SCAN_WINDOW;
 
@@ -103,9 +103,21 @@ pub(crate) fn read_ends(
     if decode_header(header, salt, entry.place.unit).as_ref() != Some(shape) {
         return Err("the header is invalid".into());
     }
+    read_trailer(file, salt, entry, source)
+}
+
+/// Reads the trailer of a record. Its checksum covers the header, which follows from `entry` and need not be read.
+pub(crate) fn read_trailer(
+    file: &dyn DiskFile,
+    salt: Salt,
+    entry: &Entry,
+    source: Source,
+) -> Result<Trailer, Unreadable> {
+    let shape = &entry.shape;
+    let header = &encode_header(shape, salt, entry.place.unit);
     let trailer = span::read(
         file,
-        at + shape.trailer_offset(),
+        entry.place.offset() + shape.trailer_offset(),
         shape.trailer_len() as u64,
         source,
     )
