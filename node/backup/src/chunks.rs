@@ -108,6 +108,7 @@ impl ChunkSource {
             return match failure {
                 // Without the metadata, nothing is known about the chunk.
                 ReadError::Query(error) => Err(error::of_query(error).into()),
+                ReadError::Busy => Err(error::of_read(ReadError::Busy).into()),
                 ReadError::Lost | ReadError::Unavailable if row.live => Ok(None),
                 ReadError::Lost | ReadError::Unavailable => Err(BackupError::Outdated),
             };

@@ -553,12 +553,6 @@ pub const DOCUMENT_LEN_FREE: usize = 16 << 10;
 pub const CHANGE_READERS_MAX: usize = 1_000;
 /// Seconds for which one request can wait for changes, unless it is a stream.
 pub const CHANGES_WAIT_SECS: u64 = 60;
-/// Responses longer than [`DATA_FRAME_LEN`] that read ahead of their clients. Each may buffer
-/// [`STRIPES_PER_REQUEST`] in addition to what is being sent. All other responses buffer one stripe
-/// at a time, or the same amount in short ones.
-pub const READING_AHEAD_MAX: usize = 512;
-/// Responses among them that buffer four times as much. Each call then moves more, which takes less processor time.
-pub const READING_FAR_AHEAD_MAX: usize = 8;
 /// Stripes that one request may buffer. An upload may hold as many again until they are hashed.
 /// Stripes shorter than [`DATA_FRAME_LEN`] count together as one of that length.
 pub const STRIPES_PER_REQUEST: usize = 4;

@@ -7,7 +7,10 @@
 //! ```
 //!
 //! The chunk row has the incarnation, the coding, the length, the list of missing shards and the digest of the cell
-//! table. The table itself comes with the first shard whose copy matches the digest.
+//! table. The table itself comes from the [cache](crate::table_cache), or with a shard whose copy matches the digest.
+//!
+//! Busy disks must not get extra reads. A late shard causes a second wave only within a budget, or if its disk is much
+//! slower than the others. A read that finds the queue of a disk too long is refused, or repeated after a pause.
 //!
 //! The shards of a compressed chunk hold its frames. A range is read as whole frames, which are then decompressed.
 //!
@@ -33,7 +36,7 @@ use cairn_erasure::{CellTable, RangePlan, StripeDecoder};
 use cairn_model::frame_index::FrameIndex;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256, limits};
 use cairn_placement::{PartitionRow, Slot};
-use cairn_rpc::trace;
+use cairn_rpc::{ReadHint, trace};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use futures_util::StreamExt;
@@ -152,6 +155,26 @@ impl ChunkRow {
     }
 }
 
+/// Whether a read may be refused because the disks are busy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Admission {
+    /// The read continues a response or belongs to a job, so it waits for the disks.
+    #[default]
+    Granted,
+    /// The client can still be told to slow down.
+    Refusable,
+}
+
+/// What a reader knows about its next step. The positions are those of plain bytes in the chunk.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StepContext {
+    pub(crate) admission: Admission,
+    /// The end of what later steps will read, if the disks should read it ahead.
+    pub(crate) read_ahead_to: Option<u64>,
+    /// The start of the bytes that can leave the page cache after this step.
+    pub(crate) drop_from: Option<u64>,
+}
+
 /// Reads one chunk.
 #[derive(Debug)]
 pub(crate) struct ChunkReader {
@@ -160,12 +183,15 @@ pub(crate) struct ChunkReader {
     row: ChunkRow,
     decoder: Option<StripeDecoder>,
     reported: bool,
+    context: StepContext,
 }
 
 /// Why an attempt returned no bytes.
 enum AttemptError {
     /// The partition table in the cached view is outdated.
     Stale,
+    /// Too many reads are waiting for a disk.
+    Busy,
     /// Too few intact shards could be read.
     Short(Shortfall),
 }
@@ -188,7 +214,29 @@ impl ChunkReader {
             session: session.clone(),
             reported: row.suspect,
             decoder: None,
+            context: StepContext::default(),
             row,
+        }
+    }
+
+    /// Describes the next step.
+    pub(crate) fn prepare(&mut self, context: StepContext) {
+        self.context = context;
+    }
+
+    /// Tells the disks which stripes around `range` belong to the same download.
+    fn hint(&self, range: &Range<u64>) -> ReadHint {
+        let (coding, frames) = (self.row.coding, self.row.frames());
+        let stripes_of = |range: Range<u64>| {
+            let plan = RangePlan::new(coding, frames.stored_len(), frames.stored_range(range));
+            let stripes = plan.stripes();
+            u32::try_from(stripes.end - stripes.start).unwrap_or(u32::MAX)
+        };
+        let ahead = |end| stripes_of(range.start..end).saturating_sub(stripes_of(range.clone()));
+        let ahead_to = self.context.read_ahead_to.filter(|end| *end > range.end);
+        ReadHint {
+            ahead: ahead_to.map_or(0, ahead),
+            behind: (self.context.drop_from).map_or(0, |start| stripes_of(start..range.end)),
         }
     }
 
@@ -250,7 +298,7 @@ impl ChunkReader {
                 view = self.path.views.newer_than(Some(&view)).await?;
                 continue;
             };
-            let mut outcome = self.attempt(partition, &plan).await;
+            let mut outcome = self.attempt(partition, &plan, self.hint(&range)).await;
             if let Err(AttemptError::Short(short)) = &outcome
                 && plan.stripes().count() > 1
                 && self.is_lost(&view, short)
@@ -259,6 +307,7 @@ impl ChunkReader {
             }
             match outcome {
                 Ok(pieces) => return Ok(pieces),
+                Err(AttemptError::Busy) => return Err(ReadError::Busy),
                 Err(AttemptError::Stale) => view = self.path.views.newer_than(Some(&view)).await?,
                 Err(AttemptError::Short(short)) if self.is_lost(&view, &short) => {
                     view = Box::pin(self.confirm_loss(&view, &short)).await?;
@@ -352,18 +401,57 @@ impl ChunkReader {
         while !stored.is_empty() {
             let end = (stored.start + 1).next_multiple_of(coding.stripe_len());
             let plan = RangePlan::new(coding, length, stored.start..end.min(stored.end));
-            pieces.extend(self.attempt(partition, &plan).await?);
+            pieces.extend(self.attempt(partition, &plan, ReadHint::default()).await?);
             stored.start = end;
         }
         Ok(pieces)
     }
 
+    /// Reads the stripes of `plan`. A read that may not be refused is repeated while the disks are busy.
     async fn attempt(
         &mut self,
         partition: &PartitionRow,
         plan: &RangePlan,
+        hint: ReadHint,
     ) -> Result<Vec<Bytes>, AttemptError> {
-        let mut waves = Waves::new(&self.path, &self.row, partition, self.decoder.is_none());
+        let mut deadline = None;
+        loop {
+            match self.gather(partition, plan, hint).await {
+                Err(AttemptError::Busy) if self.context.admission == Admission::Granted => {}
+                outcome => return outcome,
+            }
+            let now = self.path.clock.monotonic();
+            if now >= *deadline.get_or_insert(now + tuning::BUSY_PATIENCE) {
+                return Err(AttemptError::Busy);
+            }
+            self.path.clock.sleep(tuning::BUSY_PAUSE).await;
+        }
+    }
+
+    /// Whether the cell table is worth caching. A node reads a shorter chunk and its table in one piece.
+    fn caches_table(&self) -> bool {
+        self.row.frames().stored_len() > limits::DATA_FRAME_LEN
+    }
+
+    fn cached_decoder(&self) -> Option<StripeDecoder> {
+        let (coding, length) = (self.row.coding, self.row.frames().stored_len());
+        let entries = self.path.tables.get(&self.row.table_digest)?;
+        let table = CellTable::checked(coding, length, entries, &self.row.table_digest).ok()?;
+        StripeDecoder::new(coding, length, table).ok()
+    }
+
+    async fn gather(
+        &mut self,
+        partition: &PartitionRow,
+        plan: &RangePlan,
+        hint: ReadHint,
+    ) -> Result<Vec<Bytes>, AttemptError> {
+        if self.decoder.is_none() && self.caches_table() {
+            self.decoder = self.cached_decoder();
+        }
+        let needs_table = self.decoder.is_none();
+        let mut waves = Waves::new(&self.path, &self.row, partition, needs_table);
+        waves.send_first(plan, hint, self.context.admission)?;
         let data = self.row.coding.data();
         let mut gather = Gather::new(
             plan.clone(),
@@ -371,8 +459,10 @@ impl ChunkReader {
             self.decoder.take(),
             waves.known_missing(),
         );
-        waves.send_first(plan);
         let complete = loop {
+            if waves.is_held_up(&gather) {
+                break false;
+            }
             waves.send_needed(plan, &gather);
             let due = waves.due();
             tokio::select! {
@@ -382,7 +472,7 @@ impl ChunkReader {
                     gather.take(read, &self.row);
                 }
                 () = self.path.clock.sleep(due.unwrap_or_default()), if due.is_some() => {
-                    waves.hedge(plan);
+                    waves.hedge(plan, &gather);
                 }
                 else => break false,
             }
@@ -392,9 +482,17 @@ impl ChunkReader {
         };
         drop(waves);
         self.decoder = gather.decoder.take();
+        if let Some(decoder) = &self.decoder
+            && needs_table
+            && self.caches_table()
+        {
+            (self.path.tables).add(self.row.table_digest, decoder.table().entries());
+        }
         if !complete {
             return Err(if gather.stale {
                 AttemptError::Stale
+            } else if !gather.busy.is_empty() {
+                AttemptError::Busy
             } else {
                 AttemptError::Short(Shortfall {
                     missing: gather.missing,

@@ -214,6 +214,10 @@ pub fn of_read(error: ReadError) -> S3Error {
             "Too few shards of the data are available now. Please try again. The operator can see the cause with \
              `cairn admin repair`.",
         ),
+        ReadError::Busy => S3Error::because(
+            Code::SlowDown,
+            "Too many reads are waiting for the disks. Send fewer at the same time.",
+        ),
         ReadError::Query(error) => of_query(error),
     }
 }

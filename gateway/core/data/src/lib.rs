@@ -45,6 +45,7 @@ mod rig;
 pub mod session;
 pub mod stored_chunk;
 pub mod stored_form;
+mod table_cache;
 pub mod takeover;
 mod traced_shards;
 pub mod tuning;
@@ -57,7 +58,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_model::{DiskId, limits};
+use cairn_model::DiskId;
 use cairn_rpc::{ShardError, ShardRoutes};
 use cairn_world::Clock;
 use tokio::sync::Semaphore;
@@ -90,15 +91,15 @@ pub struct DataPath {
     pub(crate) memory: MemoryPools,
     /// The chunks with proven cell tables.
     pub(crate) proven: proven::ProvenTables,
+    /// The cell tables of recent reads.
+    pub(crate) tables: table_cache::TableCache,
     /// The chunks and manifests in which reads have met lost data.
     pub(crate) losses: readability::KnownLosses,
     /// The lost chunks for which clients wait.
     pub wanted: wanted_chunks::WantedChunks,
     /// The checksums up to places inside of chunks.
     pub(crate) cuts: range_checksum::KnownCuts,
-    /// Limits how many responses read ahead of their clients.
-    pub(crate) reading_ahead: Arc<Semaphore>,
-    /// The responses that read in longer steps.
+    /// The KiB that responses may take for longer steps.
     pub(crate) reading_far_ahead: Arc<Semaphore>,
 }
 
@@ -120,18 +121,22 @@ impl DataPath {
             uploading: Arc::default(),
             memory: MemoryPools::new(RequestMemory::default()),
             proven: proven::ProvenTables::default(),
+            tables: table_cache::TableCache::new(tuning::TABLE_CACHE_MAX),
             losses: readability::KnownLosses::default(),
             wanted: wanted_chunks::WantedChunks::default(),
             cuts: range_checksum::KnownCuts::default(),
-            reading_ahead: Arc::new(Semaphore::new(limits::READING_AHEAD_MAX)),
-            reading_far_ahead: Arc::new(Semaphore::new(limits::READING_FAR_AHEAD_MAX)),
+            reading_far_ahead: read_body::far_ahead_pool(RequestMemory::default()),
             metadata,
         }
     }
 
     /// Limits the memory of uploads and downloads.
     #[must_use]
-    pub fn with_memory(mut self, memory: RequestMemory) -> Self {
+    pub fn with_memory(mut self, mut memory: RequestMemory) -> Self {
+        let tables = (memory.read_ahead / 8).min(tuning::TABLE_CACHE_MAX);
+        memory.read_ahead -= tables;
+        self.tables = table_cache::TableCache::new(tables);
+        self.reading_far_ahead = read_body::far_ahead_pool(memory);
         self.memory = MemoryPools::new(memory);
         self
     }
@@ -203,6 +208,9 @@ pub enum ReadError {
     /// Too few intact shards of a chunk can be read now, or its bytes fail a check. It may be readable later.
     #[error("too few shards of a chunk can be read")]
     Unavailable,
+    /// The disks work, but have more reads than they can serve in time.
+    #[error("too many reads are waiting for the disks")]
+    Busy,
     /// A query to the metadata failed, or its answer is malformed.
     #[error(transparent)]
     Query(#[from] QueryError),

@@ -180,7 +180,7 @@ impl<'a> LostChunks<'a> {
             return Ok(false);
         };
         match stored_chunk::read(self.path, self.session, row).await {
-            Ok(_) | Err(ReadError::Unavailable) => Ok(false),
+            Ok(_) | Err(ReadError::Unavailable | ReadError::Busy) => Ok(false),
             Err(ReadError::Lost) => Ok(true),
             Err(ReadError::Query(error)) => Err(error),
         }

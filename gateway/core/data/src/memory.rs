@@ -31,7 +31,7 @@ pub fn without_waiting<F: Future>(work: F) -> impl Future<Output = F::Output> {
 pub struct RequestMemory {
     /// For the stripes and shards of uploads.
     pub uploads: u64,
-    /// For what downloads read ahead of their clients.
+    /// For what downloads read ahead of their clients, and for cell tables.
     pub read_ahead: u64,
     /// For bodies of XML and JSON.
     pub documents: usize,

@@ -1,8 +1,10 @@
 //! The storage nodes by disk, with a short memory of failures and latencies. The memory decides which disks to avoid,
 //! and how long to wait for one.
 
+mod backlog;
 mod hedge_budget;
 mod latency;
+mod reads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -15,8 +17,9 @@ use cairn_rpc::{Distance, ShardError, ShardRoutes, ShardService};
 use cairn_world::{Clock, buggify, lock};
 use futures_util::future::poll_immediate;
 
+pub(crate) use self::backlog::{Backlog, slow_shards};
 use self::hedge_budget::HedgeBudget;
-use self::latency::Latencies;
+use self::reads::DiskReads;
 use crate::{traced_shards, tuning};
 
 /// What is wrong with a disk, from the least to the most severe.
@@ -67,14 +70,6 @@ struct Down {
     begun: Duration,
 }
 
-/// What is known of the read latency of a disk.
-#[derive(Clone, Debug, Default)]
-struct ReadLatency {
-    latencies: Latencies,
-    /// Reads do not wait for the disk until this time. Then they try it again.
-    slow_until: Duration,
-}
-
 /// The storage nodes by disk, with a short memory of failures and latencies.
 ///
 /// The memory only chooses between disks: new writes avoid a disk that has failed while other disks suffice, and reads
@@ -90,7 +85,7 @@ pub struct Nodes {
     unresponsive: Mutex<BTreeSet<DiskId>>,
     /// When each disk last accepted cells or sealed a shard.
     accepted: Mutex<BTreeMap<DiskId, Duration>>,
-    latencies: Mutex<BTreeMap<DiskId, ReadLatency>>,
+    reads: Mutex<BTreeMap<DiskId, DiskReads>>,
     pub(crate) hedges: HedgeBudget,
 }
 
@@ -103,7 +98,7 @@ impl Nodes {
             late: Mutex::default(),
             unresponsive: Mutex::default(),
             accepted: Mutex::default(),
-            latencies: Mutex::default(),
+            reads: Mutex::default(),
             hedges: HedgeBudget::default(),
         }
     }
@@ -379,84 +374,6 @@ impl Nodes {
             Some(down) if down.is_write => down.failure = Failure::Unwritable,
             _ => drop(all.remove(&disk)),
         }
-    }
-
-    fn latencies(&self) -> MutexGuard<'_, BTreeMap<DiskId, ReadLatency>> {
-        lock(&self.latencies)
-    }
-
-    /// Returns how long to wait for about `bytes` bytes from a disk before reading other shards too.
-    pub(crate) fn hedge_after(&self, disk: DiskId, bytes: u64) -> Duration {
-        let all = self.latencies();
-        all.get(&disk).map_or(tuning::HEDGE_START, |known| {
-            known.latencies.of(bytes).hedge_after()
-        })
-    }
-
-    /// Returns whether the disk is so slow that reads do not wait for it.
-    pub(crate) fn is_slow(&self, disk: DiskId) -> bool {
-        let now = self.clock.monotonic();
-        let all = self.latencies();
-        all.get(&disk).is_some_and(|known| now < known.slow_until)
-    }
-
-    /// Begins to measure a read of about `bytes` bytes.
-    pub(crate) fn reading(&self, disk: DiskId, bytes: u64) -> Reading<'_> {
-        Reading {
-            nodes: self,
-            disk,
-            bytes,
-            begun: self.clock.monotonic(),
-            is_answered: false,
-        }
-    }
-
-    fn note(&self, reading: &Reading<'_>) {
-        let took = self.clock.monotonic().saturating_sub(reading.begun);
-        let mut all = self.latencies();
-        if all.len() >= limits::DISKS_MAX && !all.contains_key(&reading.disk) {
-            // Forget the disks that have left the cluster.
-            let here: BTreeSet<DiskId> = self.routes.disks().into_iter().collect();
-            all.retain(|disk, _| here.contains(disk));
-        }
-        let known = all.entry(reading.disk).or_default();
-        let latency = known.latencies.of_mut(reading.bytes);
-        if reading.is_answered {
-            latency.answered(took);
-        } else {
-            latency.given_up(took);
-        }
-        if took >= tuning::HEDGE_MAX && latency.is_slow() {
-            known.slow_until = self.clock.monotonic() + tuning::SLOW_FOR;
-        }
-    }
-}
-
-/// Measures one read. If it is dropped without an answer, the time until then is recorded as given up.
-#[derive(Debug)]
-pub(crate) struct Reading<'a> {
-    nodes: &'a Nodes,
-    disk: DiskId,
-    bytes: u64,
-    begun: Duration,
-    is_answered: bool,
-}
-
-impl Reading<'_> {
-    /// Records that the cells have arrived.
-    pub(crate) fn answered(mut self) {
-        self.is_answered = true;
-    }
-
-    /// Records that the read failed.
-    pub(crate) fn failed(self, failure: Failure) {
-        (self.nodes).note_failure(self.disk, failure, false, self.begun);
-    }
-}
-
-impl Drop for Reading<'_> {
-    fn drop(&mut self) {
-        self.nodes.note(self);
     }
 }
 

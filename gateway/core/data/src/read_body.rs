@@ -1,9 +1,8 @@
 //! The body of a GET response as a stream. It ends successfully only after the announced number of bytes.
 //!
-//! A background task reads the object in steps of a few stripes, as the body requests them. A body with a permit
-//! requests up to two steps beyond the one that is being sent. The number of permits is limited; a body without one
-//! reads shorter steps and requests the next only when the last has been sent. If the [memory](crate::memory) for
-//! that is in use too, a step is a single cell.
+//! A background task reads the object in steps of a few stripes, as the body requests them. If there is enough
+//! [memory](crate::memory), a body requests up to two steps beyond the one that is being sent. With less, it reads shorter
+//! steps and requests the next only when the last has been sent. Without any, a step is a single cell.
 //!
 //! If a chunk cannot be read, or the client receives slower than the minimum rate, the stream ends with an error. The
 //! HTTP layer must then close the connection: the client sees an aborted transfer, never wrong or missing bytes.
@@ -19,13 +18,14 @@ use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_rpc::trace;
 use futures_util::Stream;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::memory::stripe_memory;
+use crate::chunk_reader::Admission;
+use crate::memory::{RequestMemory, stripe_memory};
 use crate::reader::Reader;
 use crate::{DataPath, ReadError, tuning};
 
-/// Steps that a body with a permit requests beyond the one that is being sent.
+/// Steps that a body with enough memory requests beyond the one that is being sent.
 const AHEAD: usize = 2;
 
 /// Why a transfer was aborted.
@@ -50,10 +50,20 @@ pub struct ReadBody {
     _permits: Permits,
 }
 
+/// Returns the KiB for long steps. They only save processor time, so they leave half of the memory to further downloads.
+pub(crate) fn far_ahead_pool(memory: RequestMemory) -> Arc<Semaphore> {
+    Arc::new(Semaphore::new(kib(memory.read_ahead / 2) as usize))
+}
+
+fn kib(bytes: u64) -> u32 {
+    u32::try_from(bytes.div_ceil(limits::KIB)).unwrap_or(u32::MAX)
+}
+
 /// What a body holds until it is dropped.
 #[derive(Debug, Default)]
 struct Permits {
-    ahead: Option<OwnedSemaphorePermit>,
+    /// How many steps to request while one is being sent.
+    ahead: usize,
     far_ahead: Option<OwnedSemaphorePermit>,
     memory: Option<OwnedSemaphorePermit>,
     /// The further bytes that long steps would need.
@@ -71,33 +81,34 @@ impl Permits {
         if length > limits::DATA_FRAME_LEN {
             let stripe = stripe_memory(path.views.get().await?.coding_of(""));
             let steps_of = |stripes: u64| length.min((AHEAD as u64 + 1) * stripes * stripe);
-            permits.ahead = Arc::clone(&path.reading_ahead).try_acquire_owned().ok();
-            if permits.ahead.is_some() {
-                needed = steps_of(tuning::READ_STRIPES);
+            needed = steps_of(tuning::READ_STRIPES);
+            permits.memory = path.memory.for_download(needed);
+            if permits.memory.is_some() {
+                permits.ahead = AHEAD;
                 permits.far_memory = steps_of(tuning::READ_STRIPES_FAR) - needed;
                 if needed == length {
                     // It has memory for all its bytes, so each disk is asked only once.
                     reader.in_long_steps();
                 }
-            } else {
-                // The end of one step is still being sent when the next is read.
-                needed = length.min(2 * stripe);
-                reader.in_short_steps();
+                return Ok(permits);
             }
+            // The end of one step is still being sent when the next is read.
+            needed = length.min(2 * stripe);
+            reader.in_short_steps();
         }
         permits.memory = path.memory.for_download(needed);
         if permits.memory.is_none() {
-            permits.ahead = None;
             reader.in_cells();
         }
         Ok(permits)
     }
 
-    /// Lets a reader that reads ahead take long steps, if a place and the memory are free.
+    /// Lets a reader that reads ahead take long steps, if the memory is free.
     fn extend(&mut self, path: &DataPath, reader: &mut Reader) {
-        if self.ahead.is_some()
+        if self.ahead > 0
             && let Some(memory) = &mut self.memory
-            && let Ok(place) = Arc::clone(&path.reading_far_ahead).try_acquire_owned()
+            && let Ok(place) =
+                Arc::clone(&path.reading_far_ahead).try_acquire_many_owned(kib(self.far_memory))
             && let Some(more) = path.memory.for_download(self.far_memory)
         {
             memory.merge(more);
@@ -150,7 +161,9 @@ impl ReadBody {
         length: u64,
     ) -> Result<Self, ReadError> {
         let mut permits = Permits::take(path, &mut reader, length).await?;
+        reader.admit(Admission::Refusable);
         let ready: VecDeque<Bytes> = reader.next().await?.unwrap_or_default().into();
+        reader.admit(Admission::Granted);
         let first: u64 = ready.iter().map(len).sum();
         if first < length {
             reader.check_ahead().await?;
@@ -164,7 +177,7 @@ impl ReadBody {
                 wanted,
                 steps,
                 asked: 0,
-                ahead: if permits.ahead.is_some() { AHEAD } else { 0 },
+                ahead: permits.ahead,
             };
             rest.ask(rest.ahead);
             rest

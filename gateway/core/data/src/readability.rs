@@ -207,7 +207,9 @@ impl<'a> ReadabilityCheck<'a> {
             match reader.read_stored(range.start..end.min(range.end)).await {
                 Ok(_) => range.start = end,
                 Err(ReadError::Lost) => return Ok(Readability::Lost),
-                Err(ReadError::Unavailable) => return Ok(Readability::Unavailable),
+                Err(ReadError::Unavailable | ReadError::Busy) => {
+                    return Ok(Readability::Unavailable);
+                }
                 Err(ReadError::Query(error)) => return Err(error),
             }
         }

@@ -16,7 +16,7 @@ use cairn_world::buggify;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use crc_fast::checksum;
 
-use crate::chunk_reader::{ChunkReader, ChunkRow};
+use crate::chunk_reader::{Admission, ChunkReader, ChunkRow, StepContext};
 use crate::decryption::{Decryption, EncryptedRange};
 use crate::layout::{ChunkRun, Layout, Run};
 use crate::readability::{Readability, ReadabilityCheck};
@@ -42,6 +42,8 @@ struct Open {
     reader: ChunkReader,
     /// The range that is still to be read.
     left: Range<u64>,
+    /// The start of the range, if its pages should leave the page cache after the last step.
+    streamed_from: Option<u64>,
     /// The proof of the cell table, if the whole chunk is read and no earlier read has proven it.
     proof: Option<TableProof>,
     /// The SHA-256 so far, if the whole chunk is read for `/cas`.
@@ -81,6 +83,8 @@ pub struct Reader {
     rows: BTreeMap<ChunkId, ChunkRow>,
     open: Option<Open>,
     step: StepLen,
+    admission: Admission,
+    object_len: u64,
     /// The key of an encrypted object.
     key: Option<DataKey>,
     /// Whether encrypted bodies are returned as they are stored.
@@ -111,6 +115,8 @@ impl Reader {
             rows: BTreeMap::new(),
             open: None,
             step: StepLen::Stripes(tuning::READ_STRIPES),
+            admission: Admission::Granted,
+            object_len: object.length,
             key: None,
             is_encrypted: false,
             is_shared: false,
@@ -137,6 +143,11 @@ impl Reader {
     pub fn in_bucket(mut self, bucket: &wire::Bucket) -> Self {
         self.is_shared = !bucket.is_local;
         self
+    }
+
+    /// Sets whether the following steps may fail because the disks are busy.
+    pub(crate) fn admit(&mut self, admission: Admission) {
+        self.admission = admission;
     }
 
     /// Reads single cells from now on, to use as little memory as possible.
@@ -176,6 +187,7 @@ impl Reader {
         reader.open = Some(Open {
             reader: ChunkReader::new(path, &reader.session, row),
             left: range,
+            streamed_from: None,
             // The SHA-256 proves more.
             proof: None,
             sha256: whole.then(cairn_digest::Sha256::new),
@@ -203,7 +215,7 @@ impl Reader {
                         StepLen::Cell => self.path.memory.cell_reads.acquire().await.ok(),
                         StepLen::Stripes(_) => None,
                     };
-                    let stored = open.read(self.step).await;
+                    let stored = open.read(self.step, self.admission).await;
                     drop(turn);
                     if matches!(stored, Err(ReadError::Lost)) {
                         if self.is_shared {
@@ -361,7 +373,10 @@ impl Reader {
         };
         let whole = run.offset == 0 && run.length == run.chunk_length;
         let proof = TableProof::begin(&self.path, &row).filter(|_| whole);
+        let is_streamed = self.object_len >= tuning::STREAMED_OBJECT_LEN
+            && run.length >= tuning::STREAMED_RANGE_LEN;
         Ok(Open {
+            streamed_from: is_streamed.then_some(run.offset),
             reader: ChunkReader::new(&self.path, &self.session, row),
             left: run.offset..run.offset + run.length,
             proof,
@@ -397,13 +412,20 @@ fn needs(domain: DomainId, object: &wire::Object) -> Needs {
 
 impl Open {
     /// Reads the next stripes. The last stripes are returned only if the digests of the whole chunk match.
-    async fn read(&mut self, step: StepLen) -> Result<Vec<Bytes>, ReadError> {
+    async fn read(&mut self, step: StepLen, admission: Admission) -> Result<Vec<Bytes>, ReadError> {
         let end = match step {
             StepLen::Cell => self.reader.cell_end(self.left.start),
             StepLen::Stripes(stripes) => self.reader.piece_end(self.left.start, stripes),
         };
         let end = end.min(self.left.end);
         let range = self.left.start..end;
+        // Steps are short if memory is scarce. The page cache would then lose the cells before they are read.
+        let reads_ahead = matches!(step, StepLen::Stripes(tuning::READ_STRIPES..));
+        self.reader.prepare(StepContext {
+            admission,
+            read_ahead_to: reads_ahead.then_some(self.left.end),
+            drop_from: self.streamed_from.filter(|_| end == self.left.end),
+        });
         let pieces = self.reader.read(range.clone()).await?;
         let length: usize = pieces.iter().map(Bytes::len).sum();
         if u64::try_from(length).ok() != Some(range.end - range.start) {

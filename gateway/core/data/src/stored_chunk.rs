@@ -7,7 +7,7 @@ use cairn_boxed::boxed;
 use cairn_compression::FrameVerifier;
 use cairn_digest::Crc64;
 
-use crate::chunk_reader::{ChunkReader, ChunkRow};
+use crate::chunk_reader::{ChunkReader, ChunkRow, StepContext};
 use crate::session::Entered;
 use crate::{DataPath, ReadError, tuning};
 
@@ -48,6 +48,11 @@ async fn read_incarnation(reader: &mut ChunkReader) -> Result<Option<Bytes>, Rea
     let mut start = 0;
     while start < length {
         let end = reader.piece_end(start, tuning::READ_STRIPES).min(length);
+        reader.prepare(StepContext {
+            read_ahead_to: Some(length),
+            drop_from: (end == length && length >= tuning::STREAMED_RANGE_LEN).then_some(0),
+            ..StepContext::default()
+        });
         pieces.extend(reader.read_stored(start..end).await?);
         if reader.row().incarnation != incarnation {
             return Ok(None);

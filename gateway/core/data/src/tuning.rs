@@ -66,14 +66,23 @@ pub(crate) const HEDGE_START: Duration = Duration::from_millis(250);
 /// Shortest wait before other shards are read too. With a shorter one, a busy processor of the gateway would look like
 /// a slow disk.
 pub(crate) const HEDGE_MIN: Duration = Duration::from_millis(20);
-/// Longest wait before other shards are read too. It also applies to a disk that always takes longer.
+/// Longest wait before other shards are read too, besides the time in the queue of the disk. No shorter wait makes a
+/// disk slow.
 pub(crate) const HEDGE_MAX: Duration = Duration::from_millis(250);
-/// One of so many reads may ask other shards before [`HEDGE_MAX`].
+/// Hedges may add one shard read to so many needed ones, unless they bypass a slow disk.
 pub(crate) const READS_PER_HEDGE: u32 = 20;
-/// Reads in a row that may do so after a quiet time.
-pub(crate) const HEDGE_BURST: u32 = 16;
-/// How long reads do not wait for a disk that is known to be slow.
+/// Shard reads that hedges may add at once after a quiet time.
+pub(crate) const HEDGE_BURST: u32 = 64;
+/// A disk is slow if it needs this many times as long as other disks, or as it usually does between two answers.
+pub(crate) const SLOWER_BY: u32 = 4;
+/// Longest time for which reads do not try a slow disk.
 pub(crate) const SLOW_FOR: Duration = Duration::from_secs(10);
+/// A new download is refused if a disk needs this long for the reads that wait already.
+pub(crate) const READ_QUEUE_MAX: Duration = Duration::from_secs(6);
+/// Pause before a read that cannot be refused asks a disk with a full queue again.
+pub(crate) const BUSY_PAUSE: Duration = Duration::from_millis(250);
+/// For how long such a read is repeated. Clients give up after a minute.
+pub(crate) const BUSY_PATIENCE: Duration = Duration::from_secs(40);
 /// Answers of a disk after which the wait is derived from its latencies.
 pub(crate) const HEDGE_SAMPLES: u32 = 32;
 /// Chunks of one upload that may be sealed in the background while the next chunk is written.
@@ -85,12 +94,18 @@ pub(crate) const SUSPECT_PROBES: usize = 2;
 pub(crate) const KNOWN_LOSSES: usize = 1 << 14;
 /// Chunk rows that one query reads ahead.
 pub(crate) const CHUNK_ROWS_AHEAD: usize = 64;
-/// Fewest stripes that one step of a reader reads, unless many readers are active.
+/// Fewest stripes that one step of a reader reads, unless memory is scarce.
 pub(crate) const READ_STRIPES: u64 = 2;
-/// The same for the first few readers of long ranges, from their second step on.
+/// The same for readers of long ranges from their second step on, as far as the memory allows.
 pub(crate) const READ_STRIPES_FAR: u64 = 4 * READ_STRIPES;
 /// Chunks of which a gateway remembers that their cell tables are proven. They take 3 MiB.
 pub(crate) const PROVEN_TABLES: usize = 1 << 16;
+/// The most memory for cell tables. It is enough for those of 3 TiB.
+pub(crate) const TABLE_CACHE_MAX: u64 = 256 << 20;
+/// A download leaves the page cache behind it if its object has at least this length.
+pub(crate) const STREAMED_OBJECT_LEN: u64 = 256 << 20;
+/// Shorter ranges of the chunks of such an object stay in the page cache.
+pub(crate) const STREAMED_RANGE_LEN: u64 = 4 << 20;
 /// Attempts at one piece, each with a newer view or a newer chunk row.
 pub(crate) const READ_ATTEMPTS: u32 = 4;
 
@@ -116,6 +131,7 @@ pub(crate) const UPLOADS_FEW: usize = 8;
 pub(crate) const MEMORY_PATIENCE: Duration = Duration::from_secs(50);
 
 const _: () = assert!(PREPARE_PATIENCE.as_millis() < OPEN_PATIENCE.as_millis());
+const _: () = assert!(READ_QUEUE_MAX.as_secs() < SHARD_READ_PATIENCE.as_secs());
 const _: () = assert!(KEEP_ALIVE.as_secs() * 4 < limits::SESSION_EXPIRY_SECS);
 const _: () = assert!(LATE_BY.as_millis() < SHARD_FINISH_GRACE.as_millis());
 

@@ -95,7 +95,9 @@ impl From<RecodeError> for RewriteError {
         match error {
             RecodeError::Read(ReadError::Lost | ReadError::Unavailable) => Self::Lost,
             RecodeError::Changed => Self::Changed,
-            RecodeError::Read(ReadError::Query(_)) | RecodeError::Write(_) => Self::failed(error),
+            RecodeError::Read(ReadError::Busy | ReadError::Query(_)) | RecodeError::Write(_) => {
+                Self::failed(error)
+            }
         }
     }
 }

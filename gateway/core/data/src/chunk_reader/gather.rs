@@ -44,6 +44,8 @@ pub(super) struct Gather {
     known_missing: ShardSet,
     /// Shards that returned nothing, or a wrong cell or table.
     pub(super) failed: ShardSet,
+    /// Those of them whose disks have too many reads.
+    pub(super) busy: ShardSet,
     /// For the shards that gave no good cells, the disks that may still have them.
     pub(super) places_left: BTreeMap<u8, Vec<DiskId>>,
     /// Whether anything failed, so that the first wave is not enough.
@@ -62,6 +64,7 @@ impl Gather {
         Self {
             known_missing,
             failed: ShardSet::EMPTY,
+            busy: ShardSet::EMPTY,
             places_left: BTreeMap::new(),
             plan,
             data,
@@ -99,6 +102,9 @@ impl Gather {
                 self.places_left.insert(shard, silent);
                 self.has_failures = true;
                 self.failed.insert(shard);
+                if error.is_queue_full() {
+                    self.busy.insert(shard);
+                }
                 match error {
                     ShardError::StaleEpoch { .. } | ShardError::NotMine => self.stale = true,
                     ShardError::Missing => {

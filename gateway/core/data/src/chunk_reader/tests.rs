@@ -5,7 +5,6 @@ use cairn_rpc::Distance;
 use cairn_wire::metadata::entry::Command;
 
 use super::*;
-use crate::nodes::Reading;
 use crate::rig::{Rig, Script, pattern};
 use crate::tuning;
 use cairn_fakes::keyspace::chunk::ChunkKey;
@@ -129,7 +128,9 @@ async fn a_slow_disk_is_not_waited_for_unless_most_are_slow() {
             let readings = disks.map(|disk| rig.path.nodes.reading(disk, 64 << 10));
             let readings: Vec<_> = readings.collect();
             rig.clock.advance(2 * tuning::HEDGE_MAX);
-            readings.into_iter().for_each(Reading::answered);
+            for reading in readings {
+                reading.answered();
+            }
         }
     };
     assert_eq!(asked().await, 1);
@@ -146,12 +147,7 @@ async fn a_slow_disk_is_not_waited_for_unless_most_are_slow() {
 
 #[tokio::test]
 async fn any_loss_of_m_shards_is_read_around_and_reported() {
-    let faults = [
-        DiskFault::Missing,
-        DiskFault::Corrupt,
-        DiskFault::FlipsBits,
-        DiskFault::WrongTable,
-    ];
+    let faults = [DiskFault::Missing, DiskFault::Corrupt, DiskFault::FlipsBits];
     for fault in faults {
         for (one, two) in [(0, 1), (0, 5), (3, 4), (1, 3)] {
             let rig = rig(4, 2).await;
@@ -169,26 +165,69 @@ async fn any_loss_of_m_shards_is_read_around_and_reported() {
 
 #[tokio::test]
 async fn more_than_m_lost_shards_give_an_error_and_never_a_wrong_byte() {
-    let faults = [
-        DiskFault::Missing,
-        DiskFault::Corrupt,
-        DiskFault::FlipsBits,
-        DiskFault::WrongTable,
-    ];
+    let faults = [DiskFault::Missing, DiskFault::Corrupt, DiskFault::FlipsBits];
     for fault in faults {
         let rig = rig(2, 1).await;
         strike(&rig, 0, fault);
         strike(&rig, 1, fault);
         let (sent, outcome) = rig.read("key", 0..LENGTH as u64).await;
-        // A repair can use the cells of a shard with a wrong table.
-        let expected = match fault {
-            DiskFault::WrongTable => ReadError::Unavailable,
-            _ => ReadError::Lost,
-        };
-        assert_eq!(outcome, Err(expected), "{fault:?}");
+        assert_eq!(outcome, Err(ReadError::Lost), "{fault:?}");
         assert!(pattern(LENGTH).starts_with(&sent));
         assert_eq!(suspects(&rig).await.len(), 1);
     }
+}
+
+#[tokio::test]
+async fn a_wrong_cell_table_is_replaced_and_reported() {
+    for (data, parity) in [(1, 2), (2, 1), (4, 2)] {
+        let rig = rig(data, parity).await;
+        (0..data + parity).for_each(|shard| strike(&rig, shard, DiskFault::WrongTable));
+        // A repair can use the cells of a shard with a wrong table, so nothing is lost.
+        let unread = rig.read("key", 0..LENGTH as u64).await;
+        assert_eq!(unread, (Vec::new(), Err(ReadError::Unavailable)));
+        assert_eq!(suspects(&rig).await.len(), 1);
+        rig.disks.heal();
+        (0..parity).for_each(|shard| strike(&rig, shard, DiskFault::WrongTable));
+        assert_reads(&rig, &ranges()).await;
+    }
+}
+
+#[tokio::test]
+async fn one_shard_is_asked_for_the_cell_table_and_none_for_that_of_a_known_chunk() {
+    let rig = rig(4, 2).await;
+    (1..6).for_each(|shard| strike(&rig, shard, DiskFault::WrongTable));
+    assert_read(&rig, 0..262_144).await;
+    strike(&rig, 0, DiskFault::WrongTable);
+    assert_read(&rig, 262_144..524_288).await;
+    assert_eq!(rig.disks.reads().0, 8);
+    assert_eq!(suspects(&rig).await, []);
+}
+
+#[tokio::test]
+async fn a_cached_table_with_a_flipped_bit_blames_no_shard() {
+    let rig = rig(4, 2).await;
+    assert_read(&rig, 0..1).await;
+    let row = ChunkRow::read(&rig.metadata.chunks()[0]).unwrap();
+    let mut entries = rig.path.tables.get(&row.table_digest).unwrap().to_vec();
+    entries[0] ^= 1;
+    rig.path.tables.add(row.table_digest, &entries.into());
+    assert_read(&rig, 0..1).await;
+    assert_eq!(suspects(&rig).await, []);
+}
+
+#[tokio::test]
+async fn the_hint_names_the_stripes_of_the_download() {
+    let rig = rig(4, 2).await;
+    let row = ChunkRow::read(&rig.metadata.chunks()[0]).unwrap();
+    let mut reader = ChunkReader::new(&rig.path, &rig.sessions.enter().await.unwrap(), row);
+    assert_eq!(reader.hint(&(0..4_096)), ReadHint::default());
+    reader.prepare(StepContext {
+        read_ahead_to: Some(800_000),
+        drop_from: Some(100),
+        ..StepContext::default()
+    });
+    let hint = reader.hint(&(262_144..524_288));
+    assert_eq!((hint.ahead, hint.behind), (2, 2));
 }
 
 #[tokio::test]
@@ -350,4 +389,5 @@ async fn a_shard_that_is_being_rebuilt_is_replaced_by_one_other() {
     assert_eq!(rig.disks.reads().0 - before, 4);
 }
 
+mod load;
 mod missing_shards;

@@ -1,4 +1,7 @@
 //! Sends the shard reads of one attempt in up to three waves.
+//!
+//! The first wave asks one shard for the cell table, which costs its disk another access. If the table is still unknown,
+//! later waves ask every shard for it. Any k shards that can restore the range then include one with the table.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,16 +10,16 @@ use std::time::Duration;
 use cairn_erasure::{RangePlan, ShardSet};
 use cairn_model::DiskId;
 use cairn_placement::{PartitionRow, Slot};
-use cairn_rpc::{ShardCells, ShardError, ShardRead};
+use cairn_rpc::{ReadHint, ShardCells, ShardError, ShardRead};
 use cairn_world::buggify;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 
 use super::choice::{Candidate, Choice, Condition};
 use super::gather::Gather;
-use super::{ChunkRow, MissingShard};
+use super::{Admission, AttemptError, ChunkRow, MissingShard};
 use crate::DataPath;
-use crate::nodes::Failure;
+use crate::nodes::{Backlog, Failure, slow_shards};
 use crate::tuning;
 
 /// The outcome of one shard read.
@@ -53,6 +56,7 @@ pub(super) struct Waves<'a> {
     row: &'a ChunkRow,
     epoch: u64,
     slots: Vec<Slot>,
+    /// Whether the next read asks for the cell table.
     with_table: bool,
     /// Shards that are not on the disks that a reader asks, according to the chunk row.
     known_missing: ShardSet,
@@ -60,11 +64,10 @@ pub(super) struct Waves<'a> {
     wave: Wave,
     /// The stripes that each shard has been asked for.
     asked: BTreeMap<u8, Range<u64>>,
-    /// The shards of the latest wave that have not answered, each with the time at which the next wave is sent if the
-    /// shard has not answered by then.
+    /// The shards of the latest wave that have not answered, each with the time from which it is late.
     due: BTreeMap<u8, Duration>,
-    /// The time from which the attempt hedges even if many others do.
-    overdue: Duration,
+    /// When the disks of these shards are compared with the others again.
+    next_review: Duration,
     pub(super) reads: FuturesUnordered<BoxFuture<'a, Read>>,
 }
 
@@ -91,7 +94,7 @@ impl<'a> Waves<'a> {
             wave: Wave::Wanted,
             asked: BTreeMap::new(),
             due: BTreeMap::new(),
-            overdue: path.clock.monotonic() + tuning::HEDGE_MAX,
+            next_review: path.clock.monotonic() + tuning::HEDGE_MAX,
             reads: FuturesUnordered::new(),
         }
     }
@@ -105,13 +108,13 @@ impl<'a> Waves<'a> {
         0..u8::try_from(self.slots.len()).unwrap_or(u8::MAX)
     }
 
-    fn candidate(&self, shard: u8, slot: &Slot) -> Candidate {
+    fn candidate(&self, shard: u8, slot: &Slot, slow: ShardSet) -> Candidate {
         let nodes = &self.path.nodes;
         let condition = if self.known_missing.contains(shard) {
             Condition::Missing
         } else if !slot.read_disks().any(|disk| nodes.is_up(disk)) {
             Condition::Down
-        } else if nodes.is_slow(slot.current) || !nodes.is_up(slot.current) {
+        } else if slow.contains(shard) || !nodes.is_up(slot.current) {
             // The next disk of a lost one may not have the shard yet, and asking it in vain costs a second wave.
             Condition::Slow
         } else {
@@ -125,26 +128,67 @@ impl<'a> Waves<'a> {
     }
 
     /// Sends the first wave, and the second one too if the first cannot be expected to suffice.
-    pub(super) fn send_first(&mut self, plan: &RangePlan) {
-        self.path.nodes.hedges.earn();
+    ///
+    /// # Errors
+    /// `Busy` if the read may be refused and needs an overloaded disk. Nothing is sent then.
+    pub(super) fn send_first(
+        &mut self,
+        plan: &RangePlan,
+        hint: ReadHint,
+        admission: Admission,
+    ) -> Result<(), AttemptError> {
+        let (nodes, data) = (&self.path.nodes, self.row.coding.data());
+        let backlogs = nodes.backlogs(self.slots.iter().map(|slot| slot.current));
+        let slow = slow_shards(&backlogs, data);
         let candidates = (0..).zip(&self.slots);
-        let candidates = candidates.map(|(shard, slot)| self.candidate(shard, slot));
-        match Choice::new(plan, self.row.coding.data(), candidates.collect()) {
-            Choice::Holders => {
-                for shard in self.shards() {
-                    let stripes = plan.stripes_of(shard);
-                    if !stripes.is_empty() {
-                        self.ask(shard, stripes);
-                    }
-                }
-            }
-            Choice::Stripes(shards) => {
-                for shard in shards.iter() {
-                    self.ask(shard, plan.stripes());
-                }
-            }
-            Choice::All => self.send_next(plan),
+        let candidates = candidates.map(|(shard, slot)| self.candidate(shard, slot, slow));
+        let choice = Choice::new(plan, data, candidates.collect());
+        if choice == Choice::All {
+            self.send_next(plan);
+            return Ok(());
         }
+        let stripes_of = |shard: u8| match choice {
+            Choice::Holders => plan.stripes_of(shard),
+            Choice::Stripes(shards) if shards.contains(shard) => plan.stripes(),
+            Choice::Stripes(_) | Choice::All => 0..0,
+        };
+        let holds_up = |(shard, backlog): (u8, &Backlog)| {
+            backlog.is_overloaded && !stripes_of(shard).is_empty()
+        };
+        if admission == Admission::Refusable && (0..).zip(&backlogs).any(holds_up) {
+            return Err(AttemptError::Busy);
+        }
+        for shard in self.shards() {
+            let stripes = stripes_of(shard);
+            if !stripes.is_empty() {
+                nodes.hedges.earn();
+                self.ask(shard, stripes, hint);
+                self.with_table = false;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the shards that should be bypassed now, whichever of their disks is being asked.
+    fn slow_shards(&self) -> ShardSet {
+        let worst = |(shard, slot): (u8, &Slot)| {
+            let disks = slot.read_disks().chain(self.found_elsewhere(shard));
+            let backlogs = self.path.nodes.backlogs(disks).into_iter();
+            backlogs
+                .max_by_key(|backlog| backlog.wait)
+                .unwrap_or_default()
+        };
+        let backlogs: Vec<Backlog> = (0..).zip(&self.slots).map(worst).collect();
+        slow_shards(&backlogs, self.row.coding.data())
+    }
+
+    /// Whether a shard of the first wave was refused by a busy disk, and the other disks are no better.
+    pub(super) fn is_held_up(&self, gather: &Gather) -> bool {
+        if self.wave != Wave::Wanted || gather.busy.is_empty() {
+            return false;
+        }
+        let slow = self.slow_shards();
+        gather.busy.iter().any(|shard| !slow.contains(shard))
     }
 
     /// Returns how many bytes of a shard these stripes have.
@@ -160,6 +204,7 @@ impl<'a> Waves<'a> {
     /// latest wave have answered.
     pub(super) fn send_needed(&mut self, plan: &RangePlan, gather: &Gather) {
         while self.has_next() && (self.due.is_empty() || self.cannot_suffice(gather)) {
+            self.with_table = gather.decoder.is_none();
             self.send_next(plan);
         }
     }
@@ -182,10 +227,14 @@ impl<'a> Waves<'a> {
         }
     }
 
-    /// Returns how long to wait before the next wave is sent, or `None` if there is no next wave.
+    /// Returns how long to wait before [`Waves::hedge`], or `None` if there is no next wave.
     pub(super) fn due(&self) -> Option<Duration> {
         let due = self.due.values().min().filter(|_| self.has_next())?;
-        Some(due.saturating_sub(self.path.clock.monotonic()))
+        Some(
+            (*due)
+                .min(self.next_review)
+                .saturating_sub(self.path.clock.monotonic()),
+        )
     }
 
     /// Records that a shard has answered.
@@ -195,27 +244,48 @@ impl<'a> Waves<'a> {
         }
     }
 
-    /// Sends the next wave because a shard is late, or waits longer if too many reads have done that lately.
-    pub(super) fn hedge(&mut self, plan: &RangePlan) {
-        if self.path.nodes.hedges.spend() || self.path.clock.monotonic() >= self.overdue {
-            self.send_next(plan);
-        } else {
-            for due in self.due.values_mut() {
-                *due = self.overdue;
-            }
+    /// Sends the next wave if it bypasses a slow disk, or if a shard is late and the budget allows it. Otherwise the
+    /// attempt waits until the next review.
+    pub(super) fn hedge(&mut self, plan: &RangePlan, gather: &Gather) {
+        let now = self.path.clock.monotonic();
+        let mut slow = ShardSet::EMPTY;
+        if now >= self.next_review {
+            self.next_review = now + tuning::HEDGE_MAX;
+            slow = self.slow_shards();
+        }
+        let is_late = self.due.values().any(|due| *due <= now);
+        if self.due.keys().any(|shard| slow.contains(*shard))
+            || (is_late && self.path.nodes.hedges.spend(self.next_shards(plan).len()))
+        {
+            self.with_table = gather.decoder.is_none();
+            return self.send_next(plan);
+        }
+        for due in self.due.values_mut().filter(|due| **due <= now) {
+            *due = self.next_review;
         }
     }
 
-    /// Sends the next wave: asks its shards for the stripes that they have not been asked for.
-    fn send_next(&mut self, plan: &RangePlan) {
+    /// Returns the shards of the next wave that have not been asked for all stripes.
+    fn next_shards(&self, plan: &RangePlan) -> ShardSet {
         let is_last = self.wave != Wave::Wanted;
-        self.wave = if is_last { Wave::All } else { Wave::Expected };
+        let is_next = |shard: &u8| {
+            let is_asked = self.asked.get(shard) == Some(&plan.stripes());
+            self.known_missing.contains(*shard) == is_last && !is_asked
+        };
+        self.shards().filter(is_next).collect()
+    }
+
+    /// Sends the next wave. Its disks read nothing ahead, because the next step may not need them.
+    fn send_next(&mut self, plan: &RangePlan) {
+        let shards = self.next_shards(plan);
+        self.wave = match self.wave {
+            Wave::Wanted => Wave::Expected,
+            Wave::Expected | Wave::All => Wave::All,
+        };
         self.due.clear();
-        for shard in self.shards() {
-            let is_asked = self.asked.get(&shard) == Some(&plan.stripes());
-            if self.known_missing.contains(shard) == is_last && !is_asked {
-                self.ask(shard, plan.stripes());
-            }
+        self.next_review = self.path.clock.monotonic() + tuning::HEDGE_MAX;
+        for shard in shards.iter() {
+            self.ask(shard, plan.stripes(), ReadHint::default());
         }
     }
 
@@ -225,7 +295,7 @@ impl<'a> Waves<'a> {
         listed.found.filter(|_| self.known_missing.contains(shard))
     }
 
-    fn ask(&mut self, shard: u8, stripes: Range<u64>) {
+    fn ask(&mut self, shard: u8, stripes: Range<u64>, hint: ReadHint) {
         let Some(slot) = self.slots.get(usize::from(shard)).copied() else {
             return;
         };
@@ -241,7 +311,7 @@ impl<'a> Waves<'a> {
             first_cell: stripes.start,
             cells: u32::try_from(stripes.end - stripes.start).unwrap_or(u32::MAX),
             with_table: self.with_table,
-            hint: cairn_rpc::ReadHint::default(),
+            hint,
         };
         self.asked.insert(shard, stripes);
         let patience = if buggify("hedge-at-once") {
@@ -300,9 +370,17 @@ async fn read_shard(
                 path.nodes.served_read(disk);
                 return Ok(cells);
             }
-            Err(failed) => {
-                if matches!(failed, ShardError::Failed(_) | ShardError::Unavailable(_)) {
-                    reading.failed(Failure::of(&failed));
+            Err(mut failed) => {
+                if matches!(failed, ShardError::Unavailable(_)) && reading.has_expired_in_queue() {
+                    failed = ShardError::queue_full();
+                }
+                match &failed {
+                    // A disk with a long queue has not failed.
+                    busy if busy.is_queue_full() => drop(reading),
+                    ShardError::Failed(_) | ShardError::Unavailable(_) => {
+                        reading.failed(Failure::of(&failed));
+                    }
+                    _ => reading.answered(),
                 }
                 if !matches!(failed, ShardError::Missing | ShardError::Corrupt(_)) {
                     silent.push(disk);

@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::tuning::{HEDGE_BURST, READS_PER_HEDGE};
 
-/// Counts the reads that are needed to pay for the hedges so far.
+/// Counts the shard reads that are needed to pay for the hedges so far.
 #[derive(Debug, Default)]
 pub(crate) struct HedgeBudget {
     owed: AtomicU32,
 }
 
 impl HedgeBudget {
-    /// Records that a read begins.
+    /// Records a shard read that a request needs.
     pub(crate) fn earn(&self) {
         let _ = self
             .owed
@@ -23,10 +23,10 @@ impl HedgeBudget {
             });
     }
 
-    /// Returns whether a read may hedge now, and records that it does.
-    pub(crate) fn spend(&self) -> bool {
+    /// Returns whether a request may read this many further shards now, and records that it does.
+    pub(crate) fn spend(&self, shards: usize) -> bool {
         let more = |owed: u32| {
-            let owed = owed + READS_PER_HEDGE;
+            let owed = owed + u32::try_from(shards).ok()? * READS_PER_HEDGE;
             (owed <= HEDGE_BURST * READS_PER_HEDGE).then_some(owed)
         };
         self.owed
@@ -43,12 +43,12 @@ mod tests {
     fn after_a_burst_only_a_small_share_of_the_reads_hedges() {
         let budget = HedgeBudget::default();
         (0..10_000).for_each(|_| budget.earn());
-        assert!((0..HEDGE_BURST).all(|_| budget.spend()));
-        assert!(!budget.spend(), "quiet times save up no more");
+        assert!((0..HEDGE_BURST).all(|_| budget.spend(1)));
+        assert!(!budget.spend(1), "quiet times save up no more");
         let hedged = (0..10 * READS_PER_HEDGE).filter(|_| {
             budget.earn();
-            budget.spend()
+            budget.spend(5)
         });
-        assert_eq!(hedged.count(), 10);
+        assert_eq!(hedged.count(), 2);
     }
 }

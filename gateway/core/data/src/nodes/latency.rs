@@ -92,11 +92,6 @@ impl Latency {
             p95.clamp(tuning::HEDGE_MIN, tuning::HEDGE_MAX)
         })
     }
-
-    /// Returns whether most answers take longer than the longest delay before hedging.
-    pub(super) fn is_slow(&self) -> bool {
-        self.time_of(10).is_some_and(|p50| p50 > tuning::HEDGE_MAX)
-    }
 }
 
 /// Returns the bucket of a duration.

@@ -295,7 +295,7 @@ fn disks_that_left_are_forgotten_once_there_are_too_many() {
     for disk in here {
         read(&scene, disk, 100, Duration::from_millis(40));
     }
-    let held = || scene.nodes.latencies().len();
+    let held = || scene.nodes.reads().len();
     for number in 0..2 * limits::DISKS_MAX as u64 {
         let mut id = [0xee; 16];
         id[..8].copy_from_slice(&number.to_be_bytes());

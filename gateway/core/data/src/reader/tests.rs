@@ -313,7 +313,7 @@ async fn a_client_that_does_not_read_holds_two_steps_and_then_no_session() {
 }
 
 #[tokio::test]
-async fn with_very_many_readers_each_holds_one_stripe() {
+async fn with_little_memory_a_reader_holds_one_stripe() {
     let rig = Rig::new(1, 0, 1).await;
     let body = pattern(3 << 20);
     rig.put("key", Script::new(body.clone())).await.unwrap();
@@ -326,28 +326,23 @@ async fn with_very_many_readers_each_holds_one_stripe() {
         }
         (body, rig.disks.reads().0 - before)
     };
-    let places = || rig.path.reading_ahead.available_permits();
-    let all = places();
-    let (little, _) = open(limits::DATA_FRAME_LEN).await;
-    assert_eq!(places(), all, "it holds no more than any other");
     let (first, steps) = open(3 << 20).await;
-    assert_eq!((places(), steps), (all - 1, 3));
-    let (second, _) = open(limits::DATA_FRAME_LEN + 1).await;
-    assert_eq!(places(), all - 2, "all of it is held");
-    let others = u32::try_from(places()).unwrap();
-    let others = rig.path.reading_ahead.try_acquire_many(others).unwrap();
+    assert_eq!(steps, 3);
+    drop(first);
+    let all = crate::memory::RequestMemory::default().read_ahead;
+    let others = rig.path.memory.for_download(all - (1 << 20)).unwrap();
     let (late, steps) = open(3 << 20).await;
     assert_eq!(steps, 1, "nothing is read before it is asked for");
     let before = rig.disks.reads().0;
     let sent: Vec<Bytes> = late.try_collect().await.unwrap();
     assert!(sent.concat() == body);
     assert_eq!(rig.disks.reads().0 - before, 11, "each of 256 KiB");
-    drop((little, first, second, others));
-    assert_eq!(places(), all);
+    drop(others);
+    assert!(rig.path.memory.for_download(all).is_some());
 }
 
 #[tokio::test]
-async fn the_first_readers_of_long_ranges_take_long_steps() {
+async fn readers_of_long_ranges_take_long_steps_while_the_memory_lasts() {
     let rig = Rig::new(1, 0, 1).await;
     let body = pattern(3 << 20);
     rig.put("key", Script::new(body.clone())).await.unwrap();

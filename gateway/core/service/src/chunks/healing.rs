@@ -50,7 +50,7 @@ impl Service {
             Err(ReadError::Lost | ReadError::Unavailable) => {
                 Ok(self.stored_chunk(chunk).await?.is_some())
             }
-            Err(ReadError::Query(failure)) => Err(error::of_query(failure)),
+            Err(failure @ (ReadError::Busy | ReadError::Query(_))) => Err(error::of_read(failure)),
         }
     }
 

@@ -84,7 +84,9 @@ impl Service {
         // The other site has to ask again later, because an upload can still heal the chunk.
         let failed = |failure| match failure {
             ReadError::Lost => S3Error::because(Code::ServiceUnavailable, Code::DataLost.message()),
-            ReadError::Unavailable | ReadError::Query(_) => error::of_read(failure),
+            ReadError::Unavailable | ReadError::Busy | ReadError::Query(_) => {
+                error::of_read(failure)
+            }
         };
         while let Some(more) = reader.next().await.map_err(failed)? {
             pieces.extend(more);
