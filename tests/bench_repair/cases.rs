@@ -27,7 +27,7 @@ const MEASURED: Duration = Duration::from_secs(15);
 const LIMITED: Duration = Duration::from_secs(30);
 
 /// The names of the cases, in the order in which they run.
-pub(crate) const NAMES: [&str; 9] = [
+pub(crate) const NAMES: [&str; 11] = [
     "writes",
     "scaling",
     "get-10",
@@ -37,6 +37,8 @@ pub(crate) const NAMES: [&str; 9] = [
     "busy",
     "busy-large",
     "limit",
+    "ranges",
+    "cold-ranges",
 ];
 
 /// Runs the case with one of the [`NAMES`].
@@ -62,6 +64,8 @@ pub(crate) async fn run(name: &str) -> bool {
             .await
         }
         "limit" => rate_limit().await,
+        "ranges" => ranges().await,
+        "cold-ranges" => cold_ranges().await,
         _ => unreachable!("the name was checked"),
     }
 }
@@ -192,6 +196,50 @@ async fn rate_limit() -> bool {
             "  limit {rate} B/s: {found:.0} B/s, ratio {ratio:.2}"
         ));
         holds &= (0.9..=1.1).contains(&ratio);
+    }
+    holds
+}
+
+async fn ranges() -> bool {
+    say(
+        "Ever more clients read ranges of 4 KiB from 6 hard disks. Target: from 128 clients on, 90 % of the peak rate.",
+    );
+    let objects = Objects {
+        small: 0,
+        large: 24,
+    };
+    let (cluster, clients) = filled(6, objects, Speed::Seeking).await;
+    let (mut peak, mut holds) = (0.0_f64, true);
+    for count in [8, 16, 64, 128, 256] {
+        let waiting = cluster.clock.sleep(MEASURED);
+        let before = cluster.reads();
+        let ((), times) = clients.read_during(Load::AtOnce(count), waiting).await;
+        let each = (cluster.reads() - before) as f64 / times.count as f64;
+        show_gets(&format!("{count} clients, {each:.2} reads each"), times);
+        peak = peak.max(times.per_second);
+        holds &= count < 128 || times.per_second >= 0.9 * peak;
+    }
+    holds
+}
+
+async fn cold_ranges() -> bool {
+    say(
+        "Ranges of 4 KiB, 64 KiB and 1 MiB are read. Target: 2, 3 and 6 disk reads, and one fewer for a known chunk.",
+    );
+    let objects = Objects { small: 0, large: 3 };
+    let (cluster, clients) = filled(6, objects, Speed::Seeking).await;
+    let mut holds = true;
+    for (number, len, most) in [(0, 4 << 10, 2), (1, 64 << 10, 3), (2, 1 << 20, 6)] {
+        let reads = async |start: u64| {
+            let before = cluster.reads();
+            clients.clone().get_range(number, start, len).await;
+            cluster.reads() - before
+        };
+        let (cold, known) = (reads(3_000_000).await, reads(9_000_000).await);
+        say(format!(
+            "  {len} bytes: {cold} reads, {known} for a known chunk"
+        ));
+        holds &= cold <= most && known < most;
     }
     holds
 }

@@ -1,4 +1,4 @@
-//! The S3 clients of the benchmark. They fill the cluster, and measure how long GETs of small objects take.
+//! The S3 clients of the benchmark. They fill the cluster, and measure how long GETs of small objects or of ranges take.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,8 @@ use crate::cluster::{ACCESS_KEY, Cluster, SECRET_KEY};
 
 /// The length of a small object. A GET reads once from the disk of each data shard.
 const SMALL_LEN: usize = 64 << 10;
+/// The length of the ranges that are read if there are no small objects.
+const RANGE_LEN: u64 = 4 << 10;
 /// The length of a large object, which is one whole chunk.
 const LARGE_LEN: usize = 16 << 20;
 const UPLOADS_AT_ONCE: usize = 8;
@@ -78,7 +80,7 @@ impl Clients {
         clients
     }
 
-    /// Reads small objects at random while `work` runs. Returns the result of `work` too.
+    /// Reads small objects, or else ranges of large ones, at random while `work` runs. Returns the result of `work` too.
     pub(crate) async fn read_during<T>(
         &self,
         load: Load,
@@ -98,7 +100,13 @@ impl Clients {
                 outcome = &mut work => break outcome,
                 Some(took) = gets.join_next() => times.push(took.unwrap()),
                 () = self.clock.sleep(pause), if has_room => {
-                    gets.spawn(self.clone().get(random.below(self.objects.small)));
+                    if self.objects.small > 0 {
+                        gets.spawn(self.clone().get(random.below(self.objects.small)));
+                    } else {
+                        let number = random.below(self.objects.large);
+                        let start = (1 + random.below(LARGE_LEN as u64 / RANGE_LEN - 1)) * RANGE_LEN;
+                        gets.spawn(self.clone().get_range(number, start, RANGE_LEN));
+                    }
                     if let Load::PerSecond(rate) = load {
                         due += random_pause(rate, &mut random);
                     }
@@ -124,6 +132,17 @@ impl Clients {
         let found = self.send(call).await;
         let took = self.clock.monotonic() - began;
         assert!(found == body(number, SMALL_LEN), "object {number} differs");
+        took
+    }
+
+    /// Reads a range of a large object behind its number, compares it, and returns how long the request took.
+    pub(crate) async fn get_range(self, number: u64, start: u64, len: u64) -> Duration {
+        let began = self.clock.monotonic();
+        let range = format!("bytes={start}-{}", start + len - 1);
+        let call = Call::new("GET", &format!("/bench/large-{number}")).header("range", &range);
+        let found = self.send(call).await;
+        let took = self.clock.monotonic() - began;
+        assert!(found == vec![0; len as usize], "object {number} differs");
         took
     }
 

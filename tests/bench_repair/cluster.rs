@@ -186,6 +186,11 @@ impl Cluster {
         self.disks.iter().for_each(|disk| disk.set_speed(speed));
     }
 
+    /// The reads of all disks that have taken time.
+    pub(crate) fn reads(&self) -> u64 {
+        self.disks.iter().map(TimedDisk::reads).sum()
+    }
+
     /// Makes one disk unreachable, and returns it. This does not begin its repair.
     pub(crate) fn unplug(&self) -> DiskId {
         let [_, lost] = &self.nodes;

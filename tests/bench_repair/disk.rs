@@ -57,6 +57,8 @@ struct Head {
     /// The file and the offset at which the last of them ends.
     file: String,
     offset: u64,
+    /// The reads that have taken time.
+    reads: u64,
 }
 
 impl Head {
@@ -105,6 +107,10 @@ impl TimedDisk {
         lock(&self.head).speed = speed;
     }
 
+    pub(crate) fn reads(&self) -> u64 {
+        lock(&self.head).reads
+    }
+
     /// Notes an operation. Its caller waits for it afterwards, in [`DiskTiming::elapse`].
     fn note(&self, file: &str, operation: Operation) {
         let mut head = lock(&self.head);
@@ -123,6 +129,7 @@ impl TimedDisk {
             if takes.is_zero() {
                 return;
             }
+            head.reads += u64::from(matches!(operation, Operation::Read { .. }));
             head.free_at = head.free_at.max(now) + takes;
             head.free_at
         };

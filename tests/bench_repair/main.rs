@@ -1,5 +1,5 @@
-//! Measures how fast a lost disk is rebuilt, and what that costs the clients. `cargo xtask bench-repair [CASE ...]`
-//! runs it.
+//! Measures how fast a lost disk is rebuilt, what that costs the clients, and how hard disks serve ranges.
+//! `cargo xtask bench-repair [CASE ...]` runs it.
 //!
 //! ```text
 //!   cases ─┬─ clients ─> gateway ─┐

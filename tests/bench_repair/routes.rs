@@ -6,10 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cairn_model::DiskId;
-use cairn_rpc::{
-    DiskRoute, Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead,
-    ShardRebuild, ShardRoutes, ShardService, ShardUpload,
-};
+use cairn_rpc::{DiskRoute, Rebuild, Rebuilt, ShardError, ShardRebuild, ShardRoutes, ShardService};
 use cairn_storage_node::{Rebuilder, StorageNode};
 use cairn_world::{Clock, lock};
 
@@ -54,7 +51,7 @@ impl Routes {
             tally: Arc::clone(&self.tally),
         };
         let route = DiskRoute {
-            shards: Arc::new(UncancelledReads(Arc::clone(node))),
+            shards: Arc::clone(node) as _,
             inventory: Arc::clone(node) as _,
             release: Some(Arc::clone(node) as _),
             rebuild: Some(Arc::new(counted)),
@@ -90,41 +87,6 @@ impl ShardRoutes for Routes {
 
     fn is_back_since(&self, _: DiskId, _: Duration) -> bool {
         false
-    }
-}
-
-/// A node that carries out a read even if the client no longer waits for it, as its reader threads would.
-#[derive(Debug)]
-struct UncancelledReads(Arc<StorageNode>);
-
-#[async_trait]
-impl ShardService for UncancelledReads {
-    async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
-        self.0.prepare(header).await
-    }
-
-    async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
-        let node = Arc::clone(&self.0);
-        tokio::spawn(async move { node.read(read).await })
-            .await
-            .unwrap()
-    }
-
-    async fn read_for_repair(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
-        self.0.read_for_repair(read).await
-    }
-
-    async fn delete(
-        &self,
-        disk: DiskId,
-        generation: u16,
-        deletes: &[ShardDelete],
-    ) -> Result<(), ShardError> {
-        self.0.delete(disk, generation, deletes).await
-    }
-
-    async fn space(&self, disk: DiskId) -> Result<(u64, u64), ShardError> {
-        self.0.space(disk).await
     }
 }
 
