@@ -9,6 +9,7 @@
 //! its own processor time for each request and byte, not the elapsed time.
 
 mod address;
+mod bodies;
 mod connection;
 mod latency;
 mod load;
@@ -18,16 +19,14 @@ mod report;
 mod signer;
 mod sizes;
 
-use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::num::NonZero;
 use std::time::Duration;
 
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
-use tokio::sync::Notify;
 
 use self::address::StoreAddress;
-use self::load::{Tally, Target, Window};
+use self::load::{Load, Tally, Target, Window};
 use self::plan::{Each, Plan};
 use self::processes::Usage;
 use self::report::{Measured, Report};
@@ -39,22 +38,15 @@ use crate::{Fatal, console};
 /// Runs the chosen kinds of work one after another.
 pub(crate) fn run(args: &BenchArgs) -> Result<(), Fatal> {
     let bench = Bench::new(args)?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Fatal::new("runtime", error))?;
-    let tasks = tokio::task::LocalSet::new();
-    tasks.block_on(&runtime, async {
-        bench.bucket().await?;
-        if !args.json {
-            console::line(Report::header());
-        }
-        let mut all = Ok(());
-        for work in &args.work {
-            all = all.and(must(bench.measure(*work).await?));
-        }
-        all
-    })
+    bench.bucket()?;
+    if !args.json {
+        console::line(Report::header());
+    }
+    let mut all = Ok(());
+    for work in &args.work {
+        all = all.and(must(bench.measure(*work)?));
+    }
+    all
 }
 
 /// Size of the objects that show whether a new bucket accepts any.
@@ -80,6 +72,7 @@ impl<'a> Bench<'a> {
         let addresses = urls
             .split(',')
             .map(|url| StoreAddress::new(url, settings.trust(url)?));
+        let cpus = || std::thread::available_parallelism().map_or(1, NonZero::get);
         Ok(Self {
             args,
             sizes: ObjectSizes::new(args)?,
@@ -88,6 +81,7 @@ impl<'a> Bench<'a> {
                 region: args.region.as_ref().unwrap_or(&settings.region).clone(),
                 keys,
                 clients: args.clients,
+                threads: args.threads.map_or_else(cpus, usize::from),
                 signed: args.signed,
             },
             clock: RealClock::new(),
@@ -96,47 +90,48 @@ impl<'a> Bench<'a> {
 
     /// Creates the bucket if it does not exist, and waits until every client can write to it. Some stores refuse the
     /// first objects of a new bucket.
-    async fn bucket(&self) -> Result<(), Fatal> {
+    fn bucket(&self) -> Result<(), Fatal> {
         let bucket = &self.args.bucket;
-        if self.one("HEAD", "").await?.failed == 0 {
+        if self.one("HEAD", "")?.failed == 0 {
             return Ok(());
         }
-        let made = self.one("PUT", "").await?;
+        let made = self.one("PUT", "")?;
         must(made).map_err(|why| Fatal::new(format!("bucket {bucket}"), why))?;
         let clients = u64::from(self.args.clients);
         let first = |what| Plan::each(bucket, what, "first", clients, FIRST_SIZE);
-        must(self.prepared(first(Each::Put)).await?)?;
-        must(self.prepared(first(Each::Delete)).await?)
+        must(self.prepared(first(Each::Put))?)?;
+        must(self.prepared(first(Each::Delete))?)
     }
 
     /// Sends one request. A refusal counts as a failure and is no error.
-    async fn one(&self, method: &'static str, key: &str) -> Result<Tally, Fatal> {
+    fn one(&self, method: &'static str, key: &str) -> Result<Tally, Fatal> {
         let plan = Plan::once(&self.args.bucket, method, key);
-        self.prepared(plan).await
+        self.prepared(plan)
     }
 
     /// Sends one request for every object of a folder.
-    async fn each(&self, what: Each, folder: &str, objects: u64) -> Result<Tally, Fatal> {
+    fn each(&self, what: Each, folder: &str, objects: u64) -> Result<Tally, Fatal> {
         let plan = Plan::each(&self.args.bucket, what, folder, objects, self.sizes);
-        self.prepared(plan).await
+        self.prepared(plan)
     }
 
     /// Sends all requests of a plan, before or after a measurement.
-    async fn prepared(&self, plan: Plan) -> Result<Tally, Fatal> {
-        load::run(&self.target, Rc::new(plan), Window::OPEN, &self.clock).await
+    fn prepared(&self, plan: Plan) -> Result<Tally, Fatal> {
+        let load = Load::start(&self.target, plan, Window::OPEN, self.clock)?;
+        Ok(load.finish()?.tally)
     }
 
     /// Creates the objects of a folder, unless an earlier run has left them.
-    async fn prepare(&self, folder: &str) -> Result<(), Fatal> {
-        if self.one("HEAD", &all_there(folder)).await?.failed == 0 {
+    fn prepare(&self, folder: &str) -> Result<(), Fatal> {
+        if self.one("HEAD", &all_there(folder))?.failed == 0 {
             return Ok(());
         }
-        must(self.each(Each::Put, folder, self.args.objects).await?)?;
-        must(self.one("PUT", &all_there(folder)).await?)
+        must(self.each(Each::Put, folder, self.args.objects)?)?;
+        must(self.one("PUT", &all_there(folder))?)
     }
 
     /// Measures one kind of work and shows the figures. Requests may have failed.
-    async fn measure(&self, work: Work) -> Result<Tally, Fatal> {
+    fn measure(&self, work: Work) -> Result<Tally, Fatal> {
         let BenchArgs {
             bucket, objects, ..
         } = self.args;
@@ -147,78 +142,82 @@ impl<'a> Bench<'a> {
         };
         let fresh = format!("new-{now}");
         if work != Work::Put {
-            self.prepare(&folder).await?;
+            self.prepare(&folder)?;
         }
         let plan = match work {
             Work::Delete => Plan::each(bucket, Each::Delete, &folder, *objects, self.sizes),
             _ => Plan::work(bucket, work, &folder, &fresh, *objects, self.sizes),
         };
-        let plan = Rc::new(plan);
         let window = self.window(work);
-        let done = Notify::new();
-        let load = async {
-            let tally = load::run(&self.target, Rc::clone(&plan), window, &self.clock).await;
-            done.notify_one();
-            tally
-        };
-        let (tally, costs) = tokio::join!(load, self.costs(window, &done));
-        let (tally, costs) = (tally?, costs?);
-        self.show(work, window, &tally, costs);
+        let plan = plan.limited_to(self.args.requests);
+        let load = Load::start(&self.target, plan, window, self.clock)?;
+        let mut tally = self.show_intervals(work, window, &load)?;
+        let outcome = load.finish()?;
+        tally.add(outcome.tally);
         if !self.args.keep {
-            self.clean_up(work, &folder, &fresh, &plan.put_by_client())
-                .await?;
+            if work != Work::Put {
+                must(self.one("DELETE", &all_there(&folder))?)?;
+                must(self.each(Each::Delete, &folder, *objects)?)?;
+            }
+            must(self.prepared(outcome.clean_up)?)?;
         }
         Ok(tally)
     }
 
     /// The time in which answers count.
     fn window(&self, work: Work) -> Window {
-        let warm_up = match work {
+        let (warm_up, length) = match (self.args.requests, work) {
+            (Some(_), _) => (0, Duration::MAX),
             // Deletes have no warm-up, because every object can be deleted only once.
-            Work::Delete => 0,
-            _ => self.args.warm_up,
+            (None, Work::Delete) => (0, Duration::from_secs(self.args.seconds)),
+            (None, _) => (self.args.warm_up, Duration::from_secs(self.args.seconds)),
         };
         let begin = self.clock.monotonic() + Duration::from_secs(warm_up);
         Window {
             begin,
-            end: begin + Duration::from_secs(self.args.seconds),
+            end: begin.saturating_add(length),
             patience: Duration::ZERO,
         }
     }
 
-    /// Measures the cost of the server and of the load during the measured time, or until all requests are answered.
-    async fn costs(&self, window: Window, done: &Notify) -> Result<Costs, Fatal> {
-        let until = |time: Duration| {
-            self.clock
-                .sleep(time.saturating_sub(self.clock.monotonic()))
-        };
-        until(window.begin).await;
-        let before = (
-            processes::usage(&self.args.server_pid)?,
-            processes::own_cpu(),
-        );
-        tokio::select! {
-            () = until(window.end) => {}
-            () = done.notified() => {}
+    /// Shows the figures of each interval until the window or the plan has ended. Returns the sum of all intervals.
+    fn show_intervals(&self, work: Work, window: Window, load: &Load) -> Result<Tally, Fatal> {
+        let interval = self
+            .args
+            .interval
+            .map_or(Duration::MAX, Duration::from_secs);
+        let mut sum = Tally::new();
+        let mut begin = window.begin;
+        load.wait_until(begin);
+        let mut before = self.costs()?;
+        loop {
+            let planned_end = begin.saturating_add(interval).min(window.end);
+            load.wait_until(planned_end);
+            let has_plan_ended = self.clock.monotonic() < planned_end;
+            let (tally, after) = (load.take(), self.costs()?);
+            let end = if has_plan_ended {
+                tally.last
+            } else {
+                planned_end
+            };
+            self.show(work, end.saturating_sub(begin), &tally, after.since(before));
+            sum.add(tally);
+            if has_plan_ended || end == window.end {
+                return Ok(sum);
+            }
+            (begin, before) = (end, after);
         }
-        let after = (
-            processes::usage(&self.args.server_pid)?,
-            processes::own_cpu(),
-        );
+    }
+
+    /// The cost of the server and of the load so far.
+    fn costs(&self) -> Result<Costs, Fatal> {
         Ok(Costs {
-            server: Usage {
-                cpu: after.0.cpu.saturating_sub(before.0.cpu),
-                peak: after.0.peak,
-            },
-            load: after.1.saturating_sub(before.1),
+            server: processes::usage(&self.args.server_pid)?,
+            load: processes::own_cpu(),
         })
     }
 
-    fn show(&self, work: Work, window: Window, tally: &Tally, costs: Costs) {
-        let end = match work {
-            Work::Delete => tally.last,
-            _ => window.end,
-        };
+    fn show(&self, work: Work, took: Duration, tally: &Tally, costs: Costs) {
         let report = Report::of(&Measured {
             work: work.name(),
             size: self.args.size,
@@ -226,7 +225,7 @@ impl<'a> Bench<'a> {
             range_size: (work == Work::Range).then_some(self.sizes.range),
             clients: self.args.clients,
             objects: self.args.objects,
-            took: end.saturating_sub(window.begin),
+            took,
             tally,
             server: (!self.args.server_pid.is_empty()).then_some(costs.server),
             load: costs.load,
@@ -237,25 +236,6 @@ impl<'a> Bench<'a> {
             console::line(report.line())
         }
     }
-
-    /// Removes the objects of this run.
-    async fn clean_up(
-        &self,
-        work: Work,
-        folder: &str,
-        fresh: &str,
-        put: &BTreeMap<u16, u64>,
-    ) -> Result<(), Fatal> {
-        if work != Work::Put {
-            must(self.one("DELETE", &all_there(folder)).await?)?;
-            must(self.each(Each::Delete, folder, self.args.objects).await?)?;
-        }
-        for (client, count) in put {
-            let folder = format!("{fresh}/{client}");
-            must(self.each(Each::Delete, &folder, *count).await?)?;
-        }
-        Ok(())
-    }
 }
 
 /// The cost of a measurement.
@@ -263,6 +243,18 @@ impl<'a> Bench<'a> {
 struct Costs {
     server: Usage,
     load: Duration,
+}
+
+impl Costs {
+    fn since(self, earlier: Self) -> Self {
+        Self {
+            server: Usage {
+                cpu: self.server.cpu.saturating_sub(earlier.server.cpu),
+                peak: self.server.peak,
+            },
+            load: self.load.saturating_sub(earlier.load),
+        }
+    }
 }
 
 /// The key of an object that is created after all others of a folder and shows that the folder is complete.

@@ -25,6 +25,8 @@ pub(crate) enum Work {
     Delete,
     /// 45% GET, 30% HEAD, 15% PUT, 10% DELETE
     Mixed,
+    /// 45% GET, 25% HEAD, 10% overwrite, 10% PUT, 10% DELETE, on a bounded set of keys
+    Churn,
 }
 
 impl Work {
@@ -38,6 +40,7 @@ impl Work {
             Self::List => "list",
             Self::Delete => "delete",
             Self::Mixed => "mixed",
+            Self::Churn => "churn",
         }
     }
 }
@@ -72,6 +75,9 @@ pub(crate) struct BenchArgs {
     /// Number of concurrent connections, each with one request in flight
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=4096))]
     pub(crate) clients: u16,
+    /// Number of threads that generate the load. Defaults to the number of CPUs
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=4096))]
+    pub(crate) threads: Option<u16>,
     /// Number of objects to create before measuring. Not used by the put workload
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     pub(crate) objects: u64,
@@ -81,6 +87,12 @@ pub(crate) struct BenchArgs {
     /// Duration of the warm-up in seconds
     #[arg(long, default_value_t = 1, value_parser = |text: &str| parse::whole(text, 1, "seconds", 0..=3_600))]
     pub(crate) warm_up: u64,
+    /// Send this many requests, without a warm-up, instead of measuring for a fixed time
+    #[arg(long, conflicts_with_all = ["seconds", "warm_up"], value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) requests: Option<u64>,
+    /// Report the results of each interval of this length instead of the whole measurement
+    #[arg(long, value_name = "SECONDS", value_parser = |text: &str| parse::whole(text, 1, "seconds", 1..=86_400))]
+    pub(crate) interval: Option<u64>,
     /// Sign the hash of every request body, as clients do over plain HTTP, instead of sending `UNSIGNED-PAYLOAD`
     #[arg(long)]
     pub(crate) signed: bool,
@@ -157,5 +169,9 @@ mod tests {
         assert!(BenchArgs::try_parse_from(["bench"]).is_err());
         assert!(BenchArgs::try_parse_from(["bench", "post"]).is_err());
         assert!(BenchArgs::try_parse_from(["bench", "put", "--clients", "0"]).is_err());
+        assert!(BenchArgs::try_parse_from(["bench", "put", "--requests=9"]).is_ok());
+        assert!(
+            BenchArgs::try_parse_from(["bench", "put", "--requests=9", "--seconds=1"]).is_err()
+        );
     }
 }

@@ -27,7 +27,7 @@ impl StoreAddress {
         Self::new(&url, StoreTrust::find(&url, None).unwrap()).unwrap()
     }
 
-    pub(super) async fn connect(&self) -> std::io::Result<Box<dyn StoreStream>> {
+    pub(super) async fn connect(&self) -> std::io::Result<StoreStream> {
         let plain = TcpStream::connect(&self.authority).await?;
         plain.set_nodelay(true)?;
         let (host, _) = self.authority.rsplit_once(':').unwrap_or_default();

@@ -2,19 +2,17 @@
 
 use std::io::{Error, ErrorKind};
 
-use cairn_digest::Sha256;
-use cairn_world::Entropy as _;
-use cairn_world::real::OsEntropy;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use rustix::net::{RecvFlags, recv};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Interest};
 
 use super::address::StoreAddress;
+use super::bodies::{BLOCK, Bodies};
 use crate::client::StoreStream;
 
-/// Size of one read.
+/// Most bytes of a body that one system call discards.
 const BUFFER: usize = 256 << 10;
-/// Size of the repeated block of a body. Every block begins with the number of the body and its own offset, so that no
-/// two blocks have the same hash.
-const BLOCK: usize = 1 << 20;
+/// Most bytes that are read to be parsed. The rest of a body is discarded without a copy.
+const PARSED_MAX: usize = 16 << 10;
 /// Largest body that is sent in one write with its head.
 const TOGETHER: usize = 64 << 10;
 /// Largest number of headers in an answer.
@@ -50,99 +48,110 @@ enum Framing {
 /// An open connection.
 #[derive(Debug)]
 pub(super) struct Connection {
-    stream: Box<dyn StoreStream>,
+    stream: StoreStream,
     input: Vec<u8>,
     /// Number of bytes in `input` that are not processed yet.
     filled: usize,
-    block: Vec<u8>,
 }
 
 impl Connection {
     pub(super) async fn open(address: &StoreAddress) -> Result<Self, Error> {
-        let stream = address.connect().await?;
-        // Each connection has other data, so that a store cannot deduplicate it against that of an earlier run.
-        let mut state = OsEntropy.next_u64() | 1;
-        let mut block = Vec::with_capacity(BLOCK);
-        while block.len() < BLOCK {
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            block.extend_from_slice(&state.to_le_bytes());
-        }
         Ok(Self {
-            stream,
+            stream: address.connect().await?,
             input: vec![0; BUFFER],
             filled: 0,
-            block,
         })
     }
 
-    /// The first `len` bytes of the block at offset `at` of body `number`.
-    fn stamped(&mut self, number: u64, at: u64, len: usize) -> &[u8] {
-        let (first, second) = (number.to_le_bytes(), at.to_le_bytes());
-        for (to, from) in self.block.iter_mut().zip(first.iter().chain(&second)) {
-            *to = *from;
-        }
-        self.block.get(..len).unwrap_or_default()
-    }
-
-    /// The hash of body `number` in hexadecimal.
-    pub(super) fn digest(&mut self, number: u64, len: u64) -> String {
-        let mut digest = Sha256::new();
-        let mut at = 0;
-        while at < len {
-            let next = block_len(len - at);
-            digest.update(self.stamped(number, at, next));
-            at += u64::try_from(next).unwrap_or(u64::MAX);
-        }
-        hex::encode(digest.finish())
-    }
-
-    /// Sends a request with body `number` of `len` bytes, and reads the whole answer.
+    /// Sends a request with body `number` of `len` bytes, and reads the whole answer. A short body is appended to `head`.
     pub(super) async fn call(
         &mut self,
-        mut head: Vec<u8>,
-        number: u64,
-        len: u64,
+        head: &mut Vec<u8>,
+        bodies: &mut Bodies,
+        (number, len): (u64, u64),
         head_only: bool,
     ) -> Result<Answer, Error> {
-        let mut sent = 0_u64;
-        match usize::try_from(len) {
-            Ok(len) if len <= TOGETHER => {
-                head.extend_from_slice(self.stamped(number, 0, len));
-                self.stream.write_all(&head).await?;
-            }
-            _ => {
-                self.stream.write_all(&head).await?;
-                while sent < len {
-                    let next = block_len(len - sent);
-                    self.stamped(number, sent, next);
-                    let block = self.block.get(..next).unwrap_or_default();
-                    self.stream.write_all(block).await?;
-                    sent += u64::try_from(next).unwrap_or(0);
-                }
+        let Err(error) = self.send(head, bodies, number, len).await else {
+            return self.answer(head_only).await;
+        };
+        // A server may refuse an upload and close the connection before it has read the body.
+        match self.answer(head_only).await {
+            Ok(answer) if answer.status >= 400 => Ok(Answer {
+                closes: true,
+                ..answer
+            }),
+            _ => Err(error),
+        }
+    }
+
+    async fn send(
+        &mut self,
+        head: &mut Vec<u8>,
+        bodies: &mut Bodies,
+        number: u64,
+        len: u64,
+    ) -> Result<(), Error> {
+        if usize::try_from(len).is_ok_and(|len| len <= TOGETHER) {
+            head.extend_from_slice(bodies.block(number, len, 0));
+            return self.write(head).await;
+        }
+        self.write(head).await?;
+        for at in (0..len).step_by(BLOCK) {
+            self.write(bodies.block(number, len, at)).await?;
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        match &mut self.stream {
+            StoreStream::Plain(stream) => stream.write_all(bytes).await,
+            StoreStream::Tls(stream) => {
+                stream.write_all(bytes).await?;
+                // TLS holds back the records that the socket has not taken yet.
+                stream.flush().await
             }
         }
-        // TLS holds back the records that the socket has not taken yet.
-        self.stream.flush().await?;
-        self.answer(head_only).await
     }
 
     async fn more(&mut self) -> Result<(), Error> {
-        let free = self.input.get_mut(self.filled..).unwrap_or_default();
+        let free = self
+            .input
+            .get_mut(self.filled..PARSED_MAX)
+            .unwrap_or_default();
         if free.is_empty() {
             return Err(Error::new(
                 ErrorKind::InvalidData,
                 "a head that does not end",
             ));
         }
-        match self.stream.read(free).await? {
-            0 => Err(ErrorKind::UnexpectedEof.into()),
-            read => {
-                self.filled += read;
-                Ok(())
+        let read = match &mut self.stream {
+            StoreStream::Plain(stream) => stream.read(free).await?,
+            StoreStream::Tls(stream) => stream.read(free).await?,
+        };
+        self.filled += unless_ended(read)?;
+        Ok(())
+    }
+
+    /// Discards up to `most` bytes of the stream, and returns their number. `input` must be empty.
+    async fn discard(&mut self, most: usize) -> Result<usize, Error> {
+        let discarded = match &mut self.stream {
+            StoreStream::Plain(stream) => {
+                let stream = &*stream;
+                let unused = self.input.get_mut(..most).unwrap_or_default();
+                // With this flag, Linux drops the bytes of a TCP socket instead of copying them.
+                let drop_bytes = || match recv(stream, &mut *unused, RecvFlags::TRUNC) {
+                    Ok((_, dropped)) => Ok(dropped),
+                    Err(errno) => Err(Error::from(errno)),
+                };
+                stream.async_io(Interest::READABLE, drop_bytes).await?
             }
-        }
+            StoreStream::Tls(stream) => {
+                let decrypted = stream.fill_buf().await?.len().min(most);
+                stream.consume(decrypted);
+                decrypted
+            }
+        };
+        unless_ended(discarded)
     }
 
     /// Removes `used` bytes from the front of `input`.
@@ -188,13 +197,19 @@ impl Connection {
     async fn drain(&mut self, len: u64, keep: usize, kept: &mut Vec<u8>) -> Result<u64, Error> {
         let mut left = len;
         while left > 0 {
-            if self.filled == 0 {
-                self.more().await?;
-            }
-            let used = usize::try_from(left).unwrap_or(BUFFER).min(self.filled);
-            let wanted = keep.saturating_sub(kept.len()).min(used);
-            kept.extend_from_slice(self.input.get(..wanted).unwrap_or_default());
-            self.consume(used);
+            let most = usize::try_from(left).unwrap_or(BUFFER).min(BUFFER);
+            let wanted = keep.saturating_sub(kept.len());
+            let used = if self.filled == 0 && wanted == 0 {
+                self.discard(most).await?
+            } else {
+                if self.filled == 0 {
+                    self.more().await?;
+                }
+                let used = most.min(self.filled);
+                kept.extend_from_slice(self.input.get(..wanted.min(used)).unwrap_or_default());
+                self.consume(used);
+                used
+            };
             left -= u64::try_from(used).unwrap_or(0);
         }
         Ok(len)
@@ -223,9 +238,12 @@ impl Connection {
     }
 }
 
-/// Length of the next block if `left` bytes of a body remain.
-fn block_len(left: u64) -> usize {
-    usize::try_from(left).unwrap_or(BLOCK).min(BLOCK)
+/// Turns a read of no bytes into an error.
+fn unless_ended(read: usize) -> Result<usize, Error> {
+    match read {
+        0 => Err(ErrorKind::UnexpectedEof.into()),
+        read => Ok(read),
+    }
 }
 
 /// Parses a head. Returns it with its length, or `None` if it is incomplete.
@@ -260,6 +278,7 @@ fn head(bytes: &[u8]) -> Result<Option<(usize, Head)>, Error> {
 
 #[cfg(test)]
 mod tests {
+    use cairn_digest::Sha256;
     use tokio::net::TcpListener;
 
     use super::*;
@@ -312,13 +331,12 @@ mod tests {
             received
         });
         let mut connection = Connection::open(&address).await.unwrap();
+        let mut bodies = Bodies::new();
         let mut answered = Vec::new();
         for number in (0..).take(calls) {
-            answered.push(
-                connection
-                    .call(b"HEAD\r\n".to_vec(), number, len, false)
-                    .await,
-            );
+            let mut head = b"HEAD\r\n".to_vec();
+            let call = connection.call(&mut head, &mut bodies, (number, len), false);
+            answered.push(call.await);
         }
         drop(connection);
         (answered, server.await.unwrap())
@@ -369,6 +387,38 @@ mod tests {
         assert_eq!(first[6 + STAMP..6 + BLOCK], second[6 + STAMP..6 + BLOCK]);
     }
 
+    /// Sends a body of `len` bytes to a server that reads only its beginning, responds and closes the connection.
+    async fn call_once(len: u64, response: Vec<u8>) -> Result<Answer, Error> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut connection = Connection::open(&StoreAddress::of(&listener))
+            .await
+            .unwrap();
+        let server = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            assert!(stream.read(&mut [0; 64]).await.unwrap() > 0);
+            stream.write_all(&response).await.unwrap();
+        };
+        let (mut head, mut bodies) = (b"HEAD\r\n".to_vec(), Bodies::new());
+        let call = connection.call(&mut head, &mut bodies, (0, len), false);
+        tokio::join!(call, server).0
+    }
+
+    #[tokio::test]
+    async fn a_long_response_counts_only_if_it_is_complete() {
+        let mut response = b"HTTP/1.1 200 OK\r\ncontent-length: 1000000\r\n\r\n".to_vec();
+        response.resize(response.len() + 1_000_000, 7);
+        assert_eq!(call_once(0, response.clone()).await.unwrap().len, 1_000_000);
+        response.pop();
+        assert!(call_once(0, response).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_refusal_is_read_although_the_upload_was_cut_off() {
+        let refusal = b"HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\n\r\n";
+        let answer = call_once(1 << 30, refusal.to_vec()).await.unwrap();
+        assert_eq!((answer.status, answer.closes), (503, true));
+    }
+
     #[tokio::test]
     async fn a_later_run_sends_other_bodies() {
         let answers = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
@@ -384,14 +434,16 @@ mod tests {
             .await
             .unwrap();
         let (mut stream, _) = listener.accept().await.unwrap();
+        let mut bodies = Bodies::new();
         for len in [0, 100, BLOCK + 1] {
-            let digest = connection.digest(3, len as u64);
+            let digest = bodies.digest(3, len as u64);
             let mut received = vec![0; len];
             let server = async {
                 stream.read_exact(&mut received).await.unwrap();
                 stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
             };
-            let call = connection.call(Vec::new(), 3, len as u64, false);
+            let mut head = Vec::new();
+            let call = connection.call(&mut head, &mut bodies, (3, len as u64), false);
             tokio::join!(call, server).0.unwrap();
             assert_eq!(digest, hex::encode(Sha256::of(&received)), "{len}");
         }

@@ -36,6 +36,15 @@ impl Latencies {
         self.longest = self.longest.max(took);
     }
 
+    /// Adds the requests of `other`.
+    pub(super) fn add(&mut self, other: &Self) {
+        for (count, more) in self.counts.iter_mut().zip(&other.counts) {
+            *count += more;
+        }
+        self.total = self.total.saturating_add(other.total);
+        self.longest = self.longest.max(other.longest);
+    }
+
     pub(super) fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
@@ -104,9 +113,12 @@ mod tests {
     fn quantiles_are_what_was_noted() {
         let mut latencies = Latencies::new();
         assert_eq!(latencies.quantile(500), Duration::ZERO);
-        for micros in 1..=1_000 {
+        let mut of_other_thread = Latencies::new();
+        for micros in 1..=500 {
             latencies.note(Duration::from_micros(micros));
+            of_other_thread.note(Duration::from_micros(500 + micros));
         }
+        latencies.add(&of_other_thread);
         let near = |thousandths, micros: u64| {
             let found = latencies.quantile(thousandths).as_micros();
             let micros = u128::from(micros);

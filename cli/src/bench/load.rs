@@ -8,30 +8,32 @@
 //! The measured part counts failures and goes on. Requests that prepare it or clean up after it are repeated while the
 //! store is busy, as S3 clients do.
 //!
-//! Everything runs on one thread, so that the load leaves the other processors to the server.
+//! Each thread has its own runtime, clients and tally, so threads never wake each other.
 
-use std::cell::{Cell, RefCell};
 use std::io::Error;
-use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, mpsc};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use aws_credential_types::Credentials;
 use cairn_objects::Timestamp;
-use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
+use cairn_world::{Clock as _, lock};
 use tokio::task::JoinSet;
 
 use super::address::StoreAddress;
+use super::bodies::Bodies;
 use super::connection::{Answer, Connection};
 use super::latency::Latencies;
-use super::plan::{Plan, Request};
+use super::plan::{Plan, Request, Turn};
 use super::signer::{Asked, EMPTY, Signer, UNSIGNED};
 use crate::Fatal;
 
 /// How long a request is repeated before the load gives up. SeaweedFS needs 20 seconds for the first object of a new
 /// bucket.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The pause before a request is repeated.
+/// A client's pause after the store was busy.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The target of the load and its credentials.
@@ -42,6 +44,7 @@ pub(super) struct Target {
     pub(super) region: String,
     pub(super) keys: Credentials,
     pub(super) clients: u16,
+    pub(super) threads: usize,
     /// Whether the signature covers the body.
     pub(super) signed: bool,
 }
@@ -71,6 +74,8 @@ pub(super) struct Tally {
     pub(super) latencies: Latencies,
     /// Bytes of objects that were sent and received.
     pub(super) bytes: u64,
+    /// Requests that the store refused because of its load. They do not count as failed.
+    pub(super) slow_down: u64,
     pub(super) failed: u64,
     /// The message of the first failure.
     pub(super) first: Option<String>,
@@ -79,14 +84,25 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             latencies: Latencies::new(),
             bytes: 0,
+            slow_down: 0,
             failed: 0,
             first: None,
             last: Duration::ZERO,
         }
+    }
+
+    /// Adds the requests of another thread or interval.
+    pub(super) fn add(&mut self, other: Self) {
+        self.latencies.add(&other.latencies);
+        self.bytes += other.bytes;
+        self.slow_down += other.slow_down;
+        self.failed += other.failed;
+        self.first = self.first.take().or(other.first);
+        self.last = self.last.max(other.last);
     }
 
     fn note(&mut self, asked: &Request, reply: &Reply) {
@@ -116,64 +132,132 @@ impl Tally {
     }
 }
 
-/// Runs a plan.
-pub(super) async fn run(
-    target: &Target,
-    plan: Rc<Plan>,
-    window: Window,
-    clock: &RealClock,
-) -> Result<Tally, Fatal> {
-    let tally = Rc::new(RefCell::new(Tally::new()));
-    let broken = Rc::new(Cell::new(false));
-    let mut clients = JoinSet::new();
-    for (number, address) in (0..target.clients).zip(target.addresses.iter().cycle()) {
-        let (plan, tally, broken) = (Rc::clone(&plan), Rc::clone(&tally), Rc::clone(&broken));
-        let target = target.clone();
-        let address = address.clone();
-        let clock = *clock;
-        clients.spawn_local(async move {
-            let done = match Client::open(&target, &address, &clock).await {
-                Ok(client) => follow_plan(client, number, &plan, window, &tally, &broken).await,
-                Err(error) => Err(error),
-            };
-            if done.is_err() {
-                broken.set(true);
-            }
-            done.map_err(|error| Fatal::new(&address.authority, error))
-        });
-    }
-    while let Some(done) = clients.join_next().await {
-        done.map_err(|error| Fatal::new("a client", error))??;
-    }
-    drop(clients);
-    Ok(tally.borrow().clone())
+/// A running load.
+#[derive(Debug)]
+pub(super) struct Load {
+    shared: Arc<Shared>,
+    tallies: Vec<Arc<Mutex<Tally>>>,
+    threads: Vec<JoinHandle<Result<Vec<Turn>, Fatal>>>,
+    /// Nothing is sent through this channel. It closes when all threads have ended.
+    ended: mpsc::Receiver<()>,
 }
 
-async fn follow_plan(
-    mut client: Client<'_>,
-    number: u16,
-    plan: &Plan,
+/// What all clients share.
+#[derive(Debug)]
+struct Shared {
+    target: Target,
+    plan: Plan,
     window: Window,
-    tally: &RefCell<Tally>,
-    broken: &Cell<bool>,
-) -> Result<(), Error> {
-    let clock = client.clock;
-    let mut turn = plan.client(number);
-    while clock.monotonic() < window.end && !broken.get() {
-        let Some(asked) = plan.next(&mut turn) else {
-            return Ok(());
+    clock: RealClock,
+    /// Whether a client has given up, which ends the load.
+    is_broken: AtomicBool,
+}
+
+/// What is left when a load has ended.
+#[derive(Debug)]
+pub(super) struct Outcome {
+    /// The responses since the last [`Load::take`].
+    pub(super) tally: Tally,
+    /// The plan that deletes the new objects.
+    pub(super) clean_up: Plan,
+}
+
+impl Load {
+    pub(super) fn start(
+        target: &Target,
+        plan: Plan,
+        window: Window,
+        clock: RealClock,
+    ) -> Result<Self, Fatal> {
+        let (running, ended) = mpsc::channel();
+        let mut load = Self {
+            shared: Arc::new(Shared {
+                target: target.clone(),
+                plan,
+                window,
+                clock,
+                is_broken: AtomicBool::new(false),
+            }),
+            tallies: Vec::new(),
+            threads: Vec::new(),
+            ended,
         };
-        let reply = client.persist(&asked, window.patience).await?;
-        // If the store stays busy, the other requests of the plan would fail too.
-        broken.set(broken.get() || (reply.is_busy() && !window.patience.is_zero()));
-        let now = clock.monotonic();
-        if now >= window.begin && now < window.end {
-            let mut tally = tally.borrow_mut();
-            tally.note(&asked, &reply);
-            tally.last = now;
+        for first in (0..target.clients).take(target.threads) {
+            let tally = Arc::new(Mutex::new(Tally::new()));
+            load.tallies.push(Arc::clone(&tally));
+            let (shared, running) = (Arc::clone(&load.shared), running.clone());
+            let thread = std::thread::Builder::new().spawn(move || {
+                let _running = running;
+                run_clients(&shared, first, &tally)
+            });
+            load.threads
+                .push(thread.map_err(|error| Fatal::new("a thread", error))?);
         }
+        Ok(load)
     }
-    Ok(())
+
+    /// Waits until this time, or until the load has ended.
+    pub(super) fn wait_until(&self, time: Duration) {
+        let _ = self
+            .ended
+            .recv_timeout(time.saturating_sub(self.shared.clock.monotonic()));
+    }
+
+    /// Returns the responses since the last call.
+    pub(super) fn take(&self) -> Tally {
+        let mut sum = Tally::new();
+        for tally in &self.tallies {
+            let taken = std::mem::replace(&mut *lock(tally), Tally::new());
+            sum.add(taken);
+        }
+        sum
+    }
+
+    /// Waits for the end of the load.
+    pub(super) fn finish(mut self) -> Result<Outcome, Fatal> {
+        let mut turns = Vec::new();
+        for thread in std::mem::take(&mut self.threads) {
+            let ended = thread.join();
+            turns.extend(ended.map_err(|_| Fatal::new("a thread", "it has panicked"))??);
+        }
+        Ok(Outcome {
+            tally: self.take(),
+            clean_up: self.shared.plan.deletion_of_new(&turns),
+        })
+    }
+}
+
+/// Runs the clients of one thread, beginning with client `first`.
+fn run_clients(
+    shared: &Arc<Shared>,
+    first: u16,
+    tally: &Arc<Mutex<Tally>>,
+) -> Result<Vec<Turn>, Fatal> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| Fatal::new("runtime", error))?;
+    let target = &shared.target;
+    let all = (0..target.clients).zip(target.addresses.iter().cycle());
+    let mut clients = JoinSet::new();
+    for (number, address) in all.skip(first.into()).step_by(target.threads) {
+        let (shared, tally, address) = (Arc::clone(shared), Arc::clone(tally), address.clone());
+        let client = async move {
+            let followed = Client::new(&shared, &address)
+                .follow_plan(number, &tally)
+                .await;
+            followed.map_err(|error| {
+                shared.is_broken.store(true, Ordering::Relaxed);
+                Fatal::new(&address.authority, error)
+            })
+        };
+        clients.spawn_on(client, runtime.handle());
+    }
+    let mut turns = Vec::new();
+    while let Some(done) = runtime.block_on(clients.join_next()) {
+        turns.push(done.map_err(|error| Fatal::new("a client", error))??);
+    }
+    Ok(turns)
 }
 
 /// The reply to a request.
@@ -192,77 +276,138 @@ impl Reply {
             Err(_) => true,
         }
     }
+
+    /// Whether the store asks for fewer requests. The response to a HEAD has no body that could name the error.
+    fn is_slow_down(&self) -> bool {
+        self.answer.as_ref().is_ok_and(|answer| {
+            let said = answer.refusal.as_deref().unwrap_or_default();
+            answer.status == 429
+                || (answer.status == 503 && (said.is_empty() || said.contains("SlowDown")))
+        })
+    }
 }
 
 /// One client, with its connection and its signing key.
 #[derive(Debug)]
 struct Client<'a> {
-    target: &'a Target,
+    shared: &'a Shared,
     address: &'a StoreAddress,
-    clock: &'a RealClock,
-    connection: Connection,
-    /// Whether the next request needs another connection.
-    is_closed: bool,
+    /// It is opened by the request that needs it.
+    connection: Option<Connection>,
     signer: Signer,
+    bodies: Bodies,
+    head: Vec<u8>,
 }
 
 impl<'a> Client<'a> {
-    async fn open(
-        target: &'a Target,
-        address: &'a StoreAddress,
-        clock: &'a RealClock,
-    ) -> Result<Self, Error> {
-        Ok(Self {
-            target,
+    fn new(shared: &'a Shared, address: &'a StoreAddress) -> Self {
+        Self {
+            shared,
             address,
+            connection: None,
+            signer: Signer::new(
+                &address.authority,
+                &shared.target.region,
+                &shared.target.keys,
+            ),
+            bodies: Bodies::new(),
+            head: Vec::new(),
+        }
+    }
+
+    async fn follow_plan(mut self, number: u16, tally: &Mutex<Tally>) -> Result<Turn, Error> {
+        let Shared {
+            plan,
+            window,
             clock,
-            connection: Connection::open(address).await?,
-            is_closed: false,
-            signer: Signer::new(&address.authority, &target.region, &target.keys),
-        })
+            is_broken,
+            ..
+        } = self.shared;
+        let is_measured = window.patience.is_zero();
+        let mut turn = plan.client(number);
+        while clock.monotonic() < window.end && !is_broken.load(Ordering::Relaxed) {
+            let Some(asked) = plan.next(&mut turn) else {
+                break;
+            };
+            let reply = if is_measured {
+                self.send(&asked).await.unwrap_or_else(|error| Reply {
+                    answer: Err(error),
+                    took: Duration::ZERO,
+                })
+            } else {
+                self.persist(&asked, window.patience).await?
+            };
+            let now = clock.monotonic();
+            if now >= window.begin && now < window.end {
+                let mut tally = lock(tally);
+                tally.last = now;
+                if is_measured && reply.is_slow_down() {
+                    tally.slow_down += 1;
+                } else {
+                    tally.note(&asked, &reply);
+                }
+            }
+            if reply.is_busy() {
+                // If the store stays busy, the other requests of a preparation would fail too.
+                is_broken.fetch_or(!is_measured, Ordering::Relaxed);
+                // Without a pause, refused requests would take the CPU time of those that succeed.
+                clock.sleep(PAUSE).await;
+            }
+        }
+        Ok(turn)
     }
 
     /// Sends a request, and repeats it while the store is busy.
     async fn persist(&mut self, asked: &Request, patience: Duration) -> Result<Reply, Error> {
-        let until = self.clock.monotonic().saturating_add(patience);
+        let clock = self.shared.clock;
+        let until = clock.monotonic().saturating_add(patience);
         loop {
             let reply = self.send(asked).await?;
-            if !reply.is_busy() || self.clock.monotonic() >= until {
+            if !reply.is_busy() || clock.monotonic() >= until {
                 return Ok(reply);
             }
-            self.clock.sleep(PAUSE).await;
+            clock.sleep(PAUSE).await;
         }
     }
 
     /// Sends a request once. Returns an error if the store accepts no connection.
     async fn send(&mut self, asked: &Request) -> Result<Reply, Error> {
-        if self.is_closed {
-            self.connection = Connection::open(self.address).await?;
-        }
+        let Shared { target, clock, .. } = self.shared;
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => Connection::open(self.address).await?,
+        };
         let (body, len) = asked.body.unwrap_or_default();
+        let hash;
         let digest = match asked.body {
-            None => EMPTY.to_owned(),
-            Some(_) if self.target.signed => self.connection.digest(body, len),
-            Some(_) => UNSIGNED.to_owned(),
+            None => EMPTY,
+            Some(_) if target.signed => {
+                hash = self.bodies.digest(body, len);
+                hash.as_str()
+            }
+            Some(_) => UNSIGNED,
         };
         let signed = Asked {
             method: asked.method,
             path: &asked.path,
             query: &asked.query,
-            digest: &digest,
+            digest,
             len,
             range: asked.range.as_ref(),
         };
-        let now = Timestamp::from_millis(self.clock.wall());
-        let head = self.signer.head(&signed, now);
-        let begun = self.clock.monotonic();
+        let now = Timestamp::from_millis(clock.wall());
+        self.signer.write_head(&signed, now, &mut self.head);
+        let begun = clock.monotonic();
         let is_head = asked.method == "HEAD";
-        let answer = self.connection.call(head, body, len, is_head).await;
-        // The server may have refused the request while its body was still being sent.
-        self.is_closed = answer.as_ref().map_or(true, |answer| answer.closes);
+        let answer = connection
+            .call(&mut self.head, &mut self.bodies, (body, len), is_head)
+            .await;
+        if answer.as_ref().is_ok_and(|answer| !answer.closes) {
+            self.connection = Some(connection);
+        }
         Ok(Reply {
             answer,
-            took: self.clock.monotonic().saturating_sub(begun),
+            took: clock.monotonic().saturating_sub(begun),
         })
     }
 }
@@ -271,47 +416,52 @@ impl<'a> Client<'a> {
 mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
-    use tokio::task::LocalSet;
 
     use super::*;
+    use crate::args::Work;
+    use crate::bench::sizes::ObjectSizes;
 
-    const GOOD: &str = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
-    const BUSY: &str = "HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+    const GOOD: &str = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+    const BUSY: &str = "HTTP/1.1 503 Slow Down\r\ncontent-length: 21\r\nconnection: close\r\n\r\n<Code>SlowDown</Code>";
+    const DOWN: &str =
+        "HTTP/1.1 503 Unavailable\r\ncontent-length: 4\r\nconnection: close\r\n\r\ndown";
     /// The server closes the connection without an answer.
     const NONE: &str = "";
 
-    /// Sends one request to a server that gives these answers, each on another connection.
-    async fn sent(answers: &[&str], patience: Duration) -> Tally {
+    /// Sends GETs from three clients on two threads. The server gives these answers, each on another connection.
+    async fn sent(requests: u64, answers: &[&str], patience: Duration) -> Tally {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let keys = Credentials::new("AK", "SK", None, None, "test");
         let target = Target {
             addresses: vec![StoreAddress::of(&listener)],
             region: "us-east-1".to_owned(),
             keys,
-            clients: 1,
+            clients: 3,
+            threads: 2,
             signed: false,
-        };
-        let server = async {
-            for answer in answers {
-                let (mut stream, _) = listener.accept().await.unwrap();
-                assert!(stream.read(&mut [0; 4_096]).await.unwrap() > 0);
-                stream.write_all(answer.as_bytes()).await.unwrap();
-            }
         };
         let window = Window {
             patience,
             ..Window::OPEN
         };
-        let plan = Rc::new(Plan::once("b", "GET", "k"));
-        let clock = RealClock::new();
-        let both = async { tokio::join!(run(&target, plan, window, &clock), server) };
-        LocalSet::new().run_until(both).await.0.unwrap()
+        let plan = Plan::work("b", Work::Get, "there", "new", 1, ObjectSizes::fixed(0));
+        let plan = plan.limited_to(Some(requests));
+        let load = Load::start(&target, plan, window, RealClock::new()).unwrap();
+        for answer in answers {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            assert!(stream.read(&mut [0; 4_096]).await.unwrap() > 0);
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+        load.finish().unwrap().tally
     }
 
     #[tokio::test]
     async fn a_preparing_request_is_repeated_until_the_store_accepts_it() {
-        let tally = sent(&[BUSY, NONE, GOOD], PATIENCE).await;
-        assert_eq!((tally.failed, tally.latencies.count()), (0, 1));
+        let tally = sent(1, &[BUSY, NONE, GOOD], PATIENCE).await;
+        assert_eq!(
+            (tally.failed, tally.slow_down, tally.latencies.count()),
+            (0, 0, 1)
+        );
     }
 
     #[test]
@@ -341,12 +491,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_measured_request_fails_once() {
-        for (answer, why) in [(BUSY, "GET /b/k: 503"), (NONE, "GET /b/k: ")] {
-            let tally = sent(&[answer], Duration::ZERO).await;
-            assert_eq!((tally.failed, tally.latencies.count()), (1, 0));
-            let first = tally.first.unwrap();
-            assert!(first.starts_with(why), "{first}");
-        }
+    async fn a_measurement_counts_refusals_and_failures_apart_and_goes_on() {
+        let tally = sent(6, &[BUSY, DOWN, NONE, GOOD, GOOD, GOOD], Duration::ZERO).await;
+        assert_eq!(
+            (tally.slow_down, tally.failed, tally.latencies.count()),
+            (1, 2, 3)
+        );
+        let first = tally.first.unwrap();
+        assert!(first.starts_with("GET /b/there/0000000000: "), "{first}");
     }
 }

@@ -1,15 +1,17 @@
 //! Chooses the requests of the load. A plan uses neither a clock nor the network, so it gives the same requests in
-//! every run.
+//! every run with one client.
 
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::sizes::ObjectSizes;
 use crate::args::Work;
 
 /// Number of keys in one LIST.
 const PAGE: u64 = 1_000;
+/// Number of keys that each client creates and deletes in turn during churn.
+const CHURN_KEYS: u64 = 8;
 
 /// A request before it is signed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,13 +40,15 @@ enum Kind {
     /// A single request.
     Once(Request),
     /// Every object of a folder once.
-    Each(Each, Cell<u64>),
+    Each(Each),
+    /// Each client deletes this many of its new objects.
+    DeleteOwn(BTreeMap<u16, u64>),
     /// Requests until the time is over.
     Work(Work),
 }
 
 /// The requests of all clients.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Plan {
     bucket: String,
     /// The folder with the existing objects.
@@ -54,8 +58,14 @@ pub(super) struct Plan {
     objects: u64,
     sizes: ObjectSizes,
     kind: Kind,
-    /// The number of new objects of each client.
-    put: RefCell<BTreeMap<u16, u64>>,
+    /// The number of requests after which the plan ends.
+    limit: Option<u64>,
+    /// The number of requests so far, if there is a limit.
+    planned: AtomicU64,
+    /// The number of existing objects that all clients have visited.
+    visited: AtomicU64,
+    /// The distance between two objects that are read one after the other.
+    stride: u64,
 }
 
 /// The progress of one client.
@@ -86,8 +96,16 @@ impl Plan {
             objects,
             sizes,
             kind: Kind::Work(work),
-            put: RefCell::default(),
+            limit: None,
+            planned: AtomicU64::new(0),
+            visited: AtomicU64::new(0),
+            stride: stride(objects),
         }
+    }
+
+    /// Ends the plan after this many requests.
+    pub(super) fn limited_to(self, limit: Option<u64>) -> Self {
+        Self { limit, ..self }
     }
 
     /// Plans one request for every object of a folder.
@@ -99,7 +117,7 @@ impl Plan {
         sizes: ObjectSizes,
     ) -> Self {
         Self {
-            kind: Kind::Each(what, Cell::new(0)),
+            kind: Kind::Each(what),
             ..Self::work(bucket, Work::Put, folder, folder, objects, sizes)
         }
     }
@@ -129,13 +147,24 @@ impl Plan {
         }
     }
 
-    /// The number of new objects of each client. They are numbered from 0 in the client's own folder.
-    pub(super) fn put_by_client(&self) -> BTreeMap<u16, u64> {
-        self.put.borrow().clone()
+    /// Plans the deletion of the new objects. They are numbered from 0 in each client's own folder.
+    pub(super) fn deletion_of_new(&self, turns: &[Turn]) -> Self {
+        let keys = turns
+            .iter()
+            .map(|turn| (turn.client, turn.put.min(self.own_keys())));
+        Self {
+            kind: Kind::DeleteOwn(keys.collect()),
+            ..Self::work(&self.bucket, Work::Put, "", &self.fresh, 0, self.sizes)
+        }
     }
 
     /// The next request of a client. Returns `None` at the end of the plan.
     pub(super) fn next(&self, turn: &mut Turn) -> Option<Request> {
+        if let Some(limit) = self.limit
+            && self.planned.fetch_add(1, Ordering::Relaxed) >= limit
+        {
+            return None;
+        }
         match &self.kind {
             // Only the first client sends it, and only once.
             Kind::Once(request) => {
@@ -143,24 +172,27 @@ impl Plan {
                 turn.put += 1;
                 first.then(|| request.clone())
             }
-            Kind::Each(what, next) => self.one_of(*what, next),
+            Kind::Each(what) => self.one_of(*what),
+            Kind::DeleteOwn(keys) => {
+                (turn.deleted < *keys.get(&turn.client)?).then(|| self.delete(turn))
+            }
             Kind::Work(Work::Delete) => None,
             Kind::Work(Work::Put) => Some(self.put(turn)),
             Kind::Work(Work::Overwrite) => Some(self.overwrite(turn)),
             Kind::Work(Work::Range) => Some(self.range(turn)),
-            Kind::Work(Work::Get) => Some(self.known("GET", turn)),
-            Kind::Work(Work::Head) => Some(self.known("HEAD", turn)),
+            Kind::Work(Work::Get) => Some(self.known("GET")),
+            Kind::Work(Work::Head) => Some(self.known("HEAD")),
             Kind::Work(Work::List) => Some(self.page(turn)),
             Kind::Work(Work::Mixed) => Some(self.mixed(turn)),
+            Kind::Work(Work::Churn) => Some(self.churn(turn)),
         }
     }
 
-    fn one_of(&self, what: Each, next: &Cell<u64>) -> Option<Request> {
-        let number = next.get();
+    fn one_of(&self, what: Each) -> Option<Request> {
+        let number = self.visited.fetch_add(1, Ordering::Relaxed);
         if number >= self.objects {
             return None;
         }
-        next.set(number + 1);
         let (method, body) = match what {
             Each::Put => ("PUT", Some((number, self.sizes.of(number)))),
             Each::Delete => ("DELETE", None),
@@ -171,7 +203,6 @@ impl Plan {
     fn put(&self, turn: &mut Turn) -> Request {
         let number = turn.put;
         turn.put += 1;
-        self.put.borrow_mut().insert(turn.client, turn.put);
         // All bodies of a run are different.
         let body = (u64::from(turn.client) << 48) | number;
         self.request(
@@ -181,23 +212,31 @@ impl Plan {
         )
     }
 
-    fn known(&self, method: &'static str, turn: &mut Turn) -> Request {
-        let number = self.any_object(turn);
+    /// Deletes the oldest of the client's new objects.
+    fn delete(&self, turn: &mut Turn) -> Request {
+        let number = turn.deleted;
+        turn.deleted += 1;
+        self.request("DELETE", &self.own(turn.client, number), None)
+    }
+
+    fn known(&self, method: &'static str) -> Request {
+        let number = self.next_to_read();
         Request {
             answer_len: (method == "GET").then(|| self.sizes.of(number)),
             ..self.request(method, &key(&self.folder, number), None)
         }
     }
 
-    /// The object keeps its size, which later reads expect.
+    /// The object keeps its size, which later reads expect. It is chosen at random, because objects that are overwritten in
+    /// a fixed order would leave no fragmented garbage.
     fn overwrite(&self, turn: &mut Turn) -> Request {
-        let number = self.any_object(turn);
+        let number = turn.draw() % self.objects.max(1);
         let body = (turn.draw(), self.sizes.of(number));
         self.request("PUT", &key(&self.folder, number), Some(body))
     }
 
     fn range(&self, turn: &mut Turn) -> Request {
-        let number = self.any_object(turn);
+        let number = self.next_to_read();
         Request {
             range: Some(self.sizes.range_of(number, turn.draw())),
             answer_len: Some(self.sizes.range),
@@ -205,8 +244,10 @@ impl Plan {
         }
     }
 
-    fn any_object(&self, turn: &mut Turn) -> u64 {
-        turn.draw() % self.objects.max(1)
+    /// Reads visit all objects before they repeat an object, so no cache that is smaller than the objects serves them.
+    fn next_to_read(&self) -> u64 {
+        let objects = self.objects.max(1);
+        self.visited.fetch_add(1, Ordering::Relaxed) % objects * self.stride % objects
     }
 
     /// Lists one page of keys, after a random key that a whole page follows.
@@ -228,19 +269,37 @@ impl Plan {
 
     fn mixed(&self, turn: &mut Turn) -> Request {
         match turn.draw() % 100 {
-            0..45 => self.known("GET", turn),
-            45..75 => self.known("HEAD", turn),
-            75..85 if turn.deleted < turn.put => {
-                let number = turn.deleted;
-                turn.deleted += 1;
-                self.request("DELETE", &self.own(turn.client, number), None)
-            }
+            0..45 => self.known("GET"),
+            45..75 => self.known("HEAD"),
+            75..85 if turn.deleted < turn.put => self.delete(turn),
             _ => self.put(turn),
         }
     }
 
+    fn churn(&self, turn: &mut Turn) -> Request {
+        match turn.draw() % 100 {
+            0..45 => self.known("GET"),
+            45..70 => self.known("HEAD"),
+            70..80 => self.overwrite(turn),
+            _ if turn.put - turn.deleted < CHURN_KEYS => self.put(turn),
+            _ => self.delete(turn),
+        }
+    }
+
+    /// The number of keys after which a client uses its first key again.
+    fn own_keys(&self) -> u64 {
+        if matches!(self.kind, Kind::Work(Work::Churn)) {
+            CHURN_KEYS
+        } else {
+            u64::MAX
+        }
+    }
+
     fn own(&self, client: u16, number: u64) -> String {
-        key(&format!("{}/{client}", self.fresh), number)
+        key(
+            &format!("{}/{client}", self.fresh),
+            number % self.own_keys(),
+        )
     }
 
     fn request(&self, method: &'static str, key: &str, body: Option<(u64, u64)>) -> Request {
@@ -261,6 +320,21 @@ impl Turn {
         self.random ^= self.random << 17;
         self.random
     }
+}
+
+/// A stride with which a walk visits all objects, in another order than they were written. It is close to the fraction of
+/// the square root of 2, which is independent of the golden ratio that decides the sizes.
+fn stride(objects: u64) -> u64 {
+    let is_coprime = |stride: &u64| {
+        let (mut divisor, mut rest) = (*stride, objects);
+        while rest != 0 {
+            (divisor, rest) = (rest, divisor % rest);
+        }
+        divisor == 1
+    };
+    (objects * 414 / 1_000..objects)
+        .find(is_coprime)
+        .unwrap_or(1)
 }
 
 fn key(folder: &str, number: u64) -> String {
@@ -377,6 +451,48 @@ mod tests {
                 "DELETE" => assert!(there.remove(&request.path)),
                 _ => {}
             }
+        }
+    }
+
+    #[test]
+    fn churn_keeps_to_a_bounded_set_of_keys_and_all_are_cleaned_up() {
+        let plan = Plan::work("b", Work::Churn, "there", "new", 50, SIZES);
+        let mut turn = plan.client(1);
+        let asked: Vec<_> = (0..10_000).filter_map(|_| plan.next(&mut turn)).collect();
+        let (new, old): (Vec<_>, Vec<_>) = asked
+            .iter()
+            .partition(|asked| asked.path.starts_with("/b/new/"));
+        let count =
+            |all: &[&Request], method| all.iter().filter(|asked| asked.method == method).count();
+        for share in [
+            count(&old, "PUT"),
+            count(&new, "PUT"),
+            count(&new, "DELETE"),
+        ] {
+            assert!((900..1_100).contains(&share), "{share}");
+        }
+        assert_eq!(count(&old, "DELETE"), 0);
+        let mut there = BTreeSet::new();
+        for request in &new {
+            match request.method {
+                "PUT" => assert!(there.insert(&request.path)),
+                _ => assert!(there.remove(&request.path)),
+            }
+        }
+        let keys: BTreeSet<_> = new.iter().map(|asked| &asked.path).collect();
+        assert_eq!(keys.len() as u64, CHURN_KEYS);
+        let deleted = first(&plan.deletion_of_new(&[turn]), 1, 100);
+        assert!(deleted.iter().map(|asked| &asked.path).eq(keys));
+    }
+
+    #[test]
+    fn a_limited_plan_reads_each_object_once_whoever_asks() {
+        for objects in [1, 2, 12, 64, 1_000] {
+            let plan = Plan::work("b", Work::Get, "there", "new", objects, SIZES)
+                .limited_to(Some(objects));
+            let all = [first(&plan, 0, 5), first(&plan, 1, 5_000)].concat();
+            let keys: BTreeSet<_> = all.iter().map(|asked| &asked.path).collect();
+            assert_eq!((all.len() as u64, keys.len() as u64), (objects, objects));
         }
     }
 

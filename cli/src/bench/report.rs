@@ -36,8 +36,11 @@ pub(super) struct Report {
     clients: u16,
     objects: u64,
     seconds: f64,
+    /// Requests that succeeded. The rates, latencies and costs count only these.
     requests: u64,
     failed: u64,
+    /// Requests that the store refused because of its load.
+    slow_down: u64,
     per_second: f64,
     /// Throughput of object data in 10^6 bytes per second.
     megabytes_per_second: f64,
@@ -73,6 +76,13 @@ impl Report {
                 total / float(count)
             }
         };
+        let rate = |count: u64| {
+            if count == 0 {
+                0.0
+            } else {
+                float(count) / seconds
+            }
+        };
         let nanos = |usage: Usage| per(micros(usage.cpu) * 1e3, tally.bytes);
         Self {
             work: measured.work,
@@ -84,8 +94,9 @@ impl Report {
             seconds,
             requests,
             failed: tally.failed,
-            per_second: float(requests) / seconds,
-            megabytes_per_second: float(tally.bytes) / seconds / 1e6,
+            slow_down: tally.slow_down,
+            per_second: rate(requests),
+            megabytes_per_second: rate(tally.bytes) / 1e6,
             mean: per(micros(tally.latencies.total()), requests),
             p50: quantile(500),
             p90: quantile(900),
@@ -104,7 +115,7 @@ impl Report {
     /// The header of the table.
     pub(super) fn header() -> String {
         format!(
-            "{:<10}{:>9}{:>9}{:>10}{:>10}{:>10}{:>10}{:>10}{:>10}{:>12}{:>10}{:>10}{:>8}",
+            "{:<10}{:>9}{:>9}{:>10}{:>10}{:>10}{:>10}{:>10}{:>10}{:>12}{:>10}{:>10}{:>8}{:>10}",
             "work",
             "size",
             "clients",
@@ -117,7 +128,8 @@ impl Report {
             "cpu us/req",
             "cpu ns/B",
             "peak MiB",
-            "failed"
+            "failed",
+            "slowdown"
         )
     }
 
@@ -127,7 +139,7 @@ impl Report {
             number.map_or_else(|| "-".to_owned(), |number| format!("{number:.digits$}"))
         };
         format!(
-            "{:<10}{:>9}{:>9}{:>10.0}{:>10.1}{:>10.0}{:>10.0}{:>10.0}{:>10.0}{:>12}{:>10}{:>10}{:>8}",
+            "{:<10}{:>9}{:>9}{:>10.0}{:>10.1}{:>10.0}{:>10.0}{:>10.0}{:>10.0}{:>12}{:>10}{:>10}{:>8}{:>10}",
             self.work,
             format!("{}{}", self.size, self.max_size.map_or("", |_| "+")),
             self.clients,
@@ -141,6 +153,7 @@ impl Report {
             shown(self.server_nanos_per_byte, 2),
             shown(self.server_peak_mebibytes, 0),
             self.failed,
+            self.slow_down,
         )
     }
 }
@@ -164,6 +177,7 @@ mod tests {
         let tally = Tally {
             latencies,
             bytes: 400_000,
+            slow_down: 7,
             failed: 3,
             first: None,
             last: Duration::ZERO,
@@ -190,15 +204,18 @@ mod tests {
         assert_eq!(report.server_micros_per_request, Some(100.0));
         assert_eq!(report.server_nanos_per_byte, Some(25.0));
         assert_eq!(report.server_peak_mebibytes, Some(3.0));
-        assert_eq!((report.requests, report.failed), (100, 3));
+        assert_eq!(
+            (report.requests, report.failed, report.slow_down),
+            (100, 3, 7)
+        );
         assert_eq!(
             Report::header()
                 .split("  ")
                 .filter(|name| !name.is_empty())
                 .count(),
-            13
+            14
         );
-        assert_eq!(report.line().split_whitespace().count(), 13);
+        assert_eq!(report.line().split_whitespace().count(), 14);
         let unknown = Report::of(&Measured {
             server: None,
             ..measured

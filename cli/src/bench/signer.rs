@@ -1,9 +1,9 @@
-//! Signs the requests of the load. To keep the load cheap, it derives the signing key once a day and signs only
-//! the required headers.
+//! Signs the requests of the load. To keep the load cheap, it signs only the required headers, and prepares once a
+//! second all that does not depend on the request.
 
 use aws_credential_types::Credentials;
-use aws_sigv4::sign::v4::{calculate_signature, generate_signing_key};
-use cairn_digest::Sha256;
+use aws_sigv4::sign::v4::generate_signing_key;
+use cairn_digest::{BLOCK, Sha256};
 use cairn_objects::Timestamp;
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
@@ -29,21 +29,29 @@ pub(super) struct Asked<'a> {
     pub(super) range: Option<&'a Range<u64>>,
 }
 
-/// Signs requests for one host with one signing key, which is valid for one day.
+/// Signs requests for one host.
 pub(super) struct Signer {
     host: String,
-    access_key: String,
-    secret_key: String,
-    /// The header line with the session token of temporary keys, without its line end.
-    token: Option<String>,
     region: String,
-    day: String,
-    key: Vec<u8>,
+    keys: Credentials,
+    prepared: Option<Prepared>,
+}
+
+/// What all requests of one second share.
+struct Prepared {
+    second: u64,
+    /// The canonical request between the hash of the body in the headers and that in its last line.
+    canonical: String,
+    /// The end of the head up to the signature.
+    headers: String,
+    /// The two hashes of the HMAC (RFC 2104). The inner hash has the string to sign without its last line.
+    inner: Sha256,
+    outer: Sha256,
 }
 
 impl std::fmt::Debug for Signer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Signer({}, ..)", self.access_key)
+        write!(f, "Signer({}, ..)", self.keys.access_key_id())
     }
 }
 
@@ -51,27 +59,18 @@ impl Signer {
     pub(super) fn new(host: &str, region: &str, keys: &Credentials) -> Self {
         Self {
             host: host.to_owned(),
-            access_key: keys.access_key_id().to_owned(),
-            secret_key: keys.secret_access_key().to_owned(),
-            token: keys
-                .session_token()
-                .map(|token| format!("x-amz-security-token:{token}")),
             region: region.to_owned(),
-            day: String::new(),
-            key: Vec::new(),
+            keys: keys.clone(),
+            prepared: None,
         }
     }
 
-    /// The head of a request, including the empty line at its end.
-    pub(super) fn head(&mut self, asked: &Asked<'_>, now: Timestamp) -> Vec<u8> {
-        let time = now.to_basic();
-        let day = time.get(..8).unwrap_or_default();
-        if self.day != day {
-            let at = SystemTime::UNIX_EPOCH + Duration::from_secs(now.seconds());
-            let key = generate_signing_key(&self.secret_key, at, &self.region, "s3");
-            self.key = key.as_ref().to_vec();
-            day.clone_into(&mut self.day);
-        }
+    /// Replaces `out` by the head of a request, including the empty line at its end.
+    pub(super) fn write_head(&mut self, asked: &Asked<'_>, now: Timestamp, out: &mut Vec<u8>) {
+        let prepared = match &mut self.prepared {
+            Some(prepared) if prepared.second == now.seconds() => prepared,
+            outdated => outdated.insert(Prepared::new(&self.keys, &self.region, now)),
+        };
         let Asked {
             method,
             path,
@@ -79,43 +78,92 @@ impl Signer {
             digest,
             len,
             range,
-        } = asked;
-        let Self {
-            host,
-            access_key,
-            region,
-            ..
-        } = self;
-        let (signed, token, token_end, token_line_end) = match &self.token {
-            Some(token) => (
-                "host;x-amz-content-sha256;x-amz-date;x-amz-security-token",
-                token.as_str(),
-                "\n",
-                "\r\n",
-            ),
-            None => ("host;x-amz-content-sha256;x-amz-date", "", "", ""),
-        };
-        let canonical = format!(
-            "{method}\n{path}\n{query}\nhost:{host}\nx-amz-content-sha256:{digest}\nx-amz-date:{time}\n{token}{token_end}\n{signed}\n{digest}"
+        } = *asked;
+        let host = self.host.as_str();
+        out.clear();
+        append(out, &[method, "\n", path, "\n", query, "\nhost:", host]);
+        append(
+            out,
+            &[
+                "\nx-amz-content-sha256:",
+                digest,
+                &prepared.canonical,
+                digest,
+            ],
         );
-        let scope = format!("{day}/{region}/s3/aws4_request");
-        let hash = hex::encode(Sha256::of(canonical.as_bytes()));
-        let message = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{hash}");
-        let signature = calculate_signature(&self.key, message.as_bytes());
+        let (mut inner, mut outer) = (prepared.inner.clone(), prepared.outer.clone());
+        inner.update(hexadecimal(Sha256::of(out.as_slice())));
+        outer.update(inner.finish());
+
+        out.clear();
         let mark = if query.is_empty() { "" } else { "?" };
-        let length = match *method {
-            "PUT" | "POST" => format!("content-length: {len}\r\n"),
-            _ => String::new(),
-        };
-        let range = range.map_or_else(String::new, |range| {
-            format!("range: bytes={}-{}\r\n", range.start, range.end - 1)
-        });
-        format!(
-            "{method} {path}{mark}{query} HTTP/1.1\r\nhost: {host}\r\nx-amz-content-sha256: {digest}\r\nx-amz-date: {time}\r\n{token}{token_line_end}{length}{range}\
-             authorization: AWS4-HMAC-SHA256 Credential={access_key}/{scope}, SignedHeaders={signed}, Signature={signature}\r\n\r\n"
-        )
-        .into_bytes()
+        append(
+            out,
+            &[method, " ", path, mark, query, " HTTP/1.1\r\nhost: ", host],
+        );
+        append(out, &["\r\nx-amz-content-sha256: ", digest, "\r\n"]);
+        if matches!(method, "PUT" | "POST") {
+            append(out, &["content-length: ", &len.to_string(), "\r\n"]);
+        }
+        if let Some(Range { start, end }) = range {
+            append(out, &[&format!("range: bytes={start}-{}\r\n", end - 1)]);
+        }
+        append(out, &[&prepared.headers]);
+        out.extend_from_slice(&hexadecimal(outer.finish()));
+        append(out, &["\r\n\r\n"]);
     }
+}
+
+impl Prepared {
+    fn new(keys: &Credentials, region: &str, now: Timestamp) -> Self {
+        let time = now.to_basic();
+        let day = time.get(..8).unwrap_or_default();
+        let scope = format!("{day}/{region}/s3/aws4_request");
+        let at = SystemTime::UNIX_EPOCH + Duration::from_secs(now.seconds());
+        let key = generate_signing_key(keys.secret_access_key(), at, region, "s3");
+        let keyed = |pad: u8| {
+            let mut block = [pad; BLOCK];
+            for (byte, key) in block.iter_mut().zip(key.as_ref()) {
+                *byte ^= key;
+            }
+            let mut hash = Sha256::new();
+            hash.update(block);
+            hash
+        };
+        let mut inner = keyed(0x36);
+        inner.update(format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n"));
+        let mut signed = "host;x-amz-content-sha256;x-amz-date".to_owned();
+        let mut canonical = format!("\nx-amz-date:{time}\n");
+        let mut headers = format!("x-amz-date: {time}\r\n");
+        if let Some(token) = keys.session_token() {
+            signed.push_str(";x-amz-security-token");
+            canonical.push_str(&format!("x-amz-security-token:{token}\n"));
+            headers.push_str(&format!("x-amz-security-token:{token}\r\n"));
+        }
+        let access_key = keys.access_key_id();
+        Self {
+            second: now.seconds(),
+            canonical: format!("{canonical}\n{signed}\n"),
+            headers: format!(
+                "{headers}authorization: AWS4-HMAC-SHA256 Credential={access_key}/{scope}, SignedHeaders={signed}, Signature="
+            ),
+            inner,
+            outer: keyed(0x5c),
+        }
+    }
+}
+
+fn append(out: &mut Vec<u8>, pieces: &[&str]) {
+    for piece in pieces {
+        out.extend_from_slice(piece.as_bytes());
+    }
+}
+
+fn hexadecimal(hash: [u8; 32]) -> [u8; 64] {
+    let mut digits = [0; 64];
+    // This fails only if the lengths do not match.
+    let _ = hex::encode_to_slice(hash, &mut digits);
+    digits
 }
 
 #[cfg(test)]
@@ -181,7 +229,10 @@ mod tests {
                 len: 7,
                 range: (method == "GET").then_some(&(2..5)),
             };
-            let head = String::from_utf8(signer.head(&asked, at)).unwrap();
+            let mut head = b"the previous request".to_vec();
+            signer.write_head(&asked, at, &mut head);
+            let head = String::from_utf8(head).unwrap();
+            assert!(head.starts_with(method));
             let mark = if query.is_empty() { "" } else { "?" };
             let uri = format!("http://127.0.0.1:9000/bucket/a/key{mark}{query}");
             let wanted = format!(

@@ -11,9 +11,10 @@ use cairn_model::typed;
 use cairn_node::text;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
-use tokio::io::{AsyncRead, AsyncWrite, BufReader};
+use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use ureq::config::Config;
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{
@@ -33,11 +34,15 @@ const SYSTEM_ROOTS: [&str; 4] = [
 
 /// Size of one read below TLS. rustls alone would make a system call for each record, or several.
 const READ_AHEAD: usize = 128 << 10;
+/// Size of one write below TLS.
+const WRITE_BEHIND: usize = 256 << 10;
 
 /// A connection to a store, with or without TLS.
-pub(crate) trait StoreStream: AsyncRead + AsyncWrite + Unpin + std::fmt::Debug {}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + std::fmt::Debug> StoreStream for S {}
+#[derive(Debug)]
+pub(crate) enum StoreStream {
+    Plain(TcpStream),
+    Tls(Box<TlsStream<BufReader<TcpStream>>>),
+}
 
 fn system_roots() -> Option<PathBuf> {
     let named = text::variable("SSL_CERT_FILE").ok().flatten();
@@ -78,15 +83,16 @@ impl StoreTrust {
         &self,
         host: &str,
         plain: TcpStream,
-    ) -> std::io::Result<Box<dyn StoreStream>> {
+    ) -> std::io::Result<StoreStream> {
         let Some(config) = self.0.clone() else {
-            return Ok(Box::new(plain));
+            return Ok(StoreStream::Plain(plain));
         };
         let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
         let buffered = BufReader::with_capacity(READ_AHEAD, plain);
-        Ok(Box::new(
-            TlsConnector::from(config).connect(name, buffered).await?,
-        ))
+        let connecting = TlsConnector::from(config).connect_with(name, buffered, |session| {
+            session.set_buffer_limit(Some(WRITE_BEHIND));
+        });
+        Ok(StoreStream::Tls(Box::new(connecting.await?)))
     }
 
     /// Returns an HTTP client with these settings.
