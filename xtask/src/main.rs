@@ -8,7 +8,9 @@
 //! cargo xtask clients --accept [--long]  runs them; writes compat-suite/results and the pages made from it
 //! cargo xtask code-size --accept         stores the size of the machine code that the last run has measured
 //! cargo xtask fields --accept            adds the new fields of the .proto files to their list
-//! cargo xtask guard --accept             measures the cost of some requests and stores it as the new limit
+//! cargo xtask guard --accept [PROGRAM]   stores these counts of a release build as the new limits
+//! cargo xtask bench-counts PROGRAM ...   counts disk accesses and bytes between servers under load
+//! cargo xtask bench-soak PROGRAM         checks that three servers level off during an hour of load
 //! cargo xtask bench-peers ...            compares the speed of Cairn and of other servers, see `test::peers`
 //! cargo xtask bench-floor                compares the speed of Cairn and of hyper without a store behind it
 //! cargo xtask bench-repair [CASE ...]    measures repair and the latency of clients on modelled hard disks
@@ -42,7 +44,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | bench-sites OLD NEW ... | package [--binary FILE] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard PROGRAM ... | guard --accept [PROGRAM] | bench-counts PROGRAM ... | bench-soak PROGRAM | bench-peers ... | bench-floor | bench-repair [CASE ...] | bench-sites OLD NEW ... | package [--binary FILE] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -62,10 +64,9 @@ fn main() -> ExitCode {
         ["bench-repair", cases @ ..] => benchmark(&repository, "bench_repair", cases),
         ["bench-sites", words @ ..] => bench_sites(&repository, words),
         ["code-size", "--accept"] => test::accept_code_size(&repository),
-        ["fields", "--accept"] => check::fields::accept(&repository)
-            .inspect_err(|why| console::say(why))
-            .is_ok(),
+        ["fields", "--accept"] => succeeded(check::fields::accept(&repository)),
         ["guard", "--accept"] => test::accept_guard(&repository),
+        [test::DISK_KEEPER, directories @ ..] => test::keep_disks(directories),
         ["package"] => package::run(&repository, None),
         ["package", "--binary", file] => package::run(&repository, Some(file)),
         ["sim", words @ ..] => sim::run(&repository, words),
@@ -89,6 +90,11 @@ fn main() -> ExitCode {
     } else {
         ExitCode::FAILURE
     }
+}
+
+/// Prints the error, if there is one.
+fn succeeded<T>(outcome: Result<T, String>) -> bool {
+    outcome.inspect_err(|why| console::say(why)).is_ok()
 }
 
 fn bench_peers(repository: &Repository, words: &[&str]) -> bool {

@@ -12,12 +12,15 @@
 //!
 //! The floor is `gateway/examples/floor.rs`: hyper and the digests without a store. No S3 server on this machine can
 //! need less CPU time.
+//!
 
 mod aws_copy;
 mod deployment;
+mod hard_disks;
 mod layout;
 mod loads;
 mod options;
+mod processes;
 mod running;
 mod scratch;
 mod servers;
@@ -25,7 +28,9 @@ mod table;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
+pub(crate) use hard_disks::keeper::{COMMAND as DISK_KEEPER, run as keep_disks};
 pub(crate) use options::Options;
 
 use super::{Bench, clients};
@@ -34,9 +39,16 @@ use crate::measured::Measured;
 use crate::subprocess::{cargo, run_quiet, run_shown};
 use layout::Layout;
 use loads::Load;
-use running::Running;
+use running::{Running, measure};
 use servers::Server;
 use table::Row;
+
+/// The default seconds of a turn on hard disks, and of its warm-up. Requests wait for seconds there.
+const HARD_DISK_SECONDS: usize = 20;
+const HARD_DISK_WARM_UP: usize = 5;
+/// How often the page cache of hard disks is dropped. The mixed load needs longer to read each of its objects once, and
+/// data that was read ahead is used sooner.
+const EVICTION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Prints the tables of each layout. Returns whether all are complete.
 pub(super) fn run(bench: &Bench<'_>, options: &Options) -> bool {
@@ -44,6 +56,10 @@ pub(super) fn run(bench: &Bench<'_>, options: &Options) -> bool {
         let generator = existing(options.generator.as_ref().unwrap_or(&cairn))?;
         let mut complete = true;
         for &layout in &options.layouts {
+            if let Some(why) = layout.obstacle() {
+                console::say(&format!("skipped: {}: {why}", layout.name()));
+                continue;
+            }
             let comparison = Comparison {
                 bench,
                 options,
@@ -103,7 +119,7 @@ impl Comparison<'_> {
                     let Some((server, running)) = servers.get(at).zip(running.get(at)) else {
                         continue;
                     };
-                    match self.under_load(running, load) {
+                    match self.take_turn(*server, running, load) {
                         Ok(measured) => row.add(at, &measured),
                         Err(why) => {
                             console::say(&format!("{}, {}: {why}", server.name(), load.name()));
@@ -141,31 +157,56 @@ impl Comparison<'_> {
         })
     }
 
-    /// Runs one load on one server. Returns the output of the load if no request succeeded.
-    fn under_load(&self, server: &Running, load: &Load) -> Result<Measured, String> {
+    /// Runs one load on one server. Hard disks get the objects for reads before they become slow.
+    fn take_turn(
+        &self,
+        server: Server,
+        running: &Running,
+        load: &Load,
+    ) -> Result<Measured, String> {
+        let Options {
+            seconds, warm_up, ..
+        } = *self.options;
+        let Some(disks) = running.hard_disks() else {
+            return self.under_load(running, load, seconds, warm_up.unwrap_or(1));
+        };
+        if let Some(preparation) = load.preparation() {
+            measure(
+                running
+                    .client(self.generator)
+                    .args(["bench", "--json"])
+                    .args(preparation),
+            )?;
+        }
+        let seconds = seconds.or(Some(HARD_DISK_SECONDS));
+        let turn = || self.under_load(running, load, seconds, warm_up.unwrap_or(HARD_DISK_WARM_UP));
+        let (measured, usage) = disks.measure(Some(EVICTION_INTERVAL), turn)?;
+        console::say(&format!("{}, {}: {usage}", server.name(), load.name()));
+        Ok(measured)
+    }
+
+    fn under_load(
+        &self,
+        server: &Running,
+        load: &Load,
+        seconds: Option<usize>,
+        warm_up: usize,
+    ) -> Result<Measured, String> {
         if load.is_copy() {
             return aws_copy::measure(&self.bench.clients().join("venv/bin/aws"), server, load);
         }
-        let folder = self.bench.repository.root();
-        run_quiet(&mut Command::new("sync"), folder);
-        let mut command = server.client(self.generator);
-        command
-            .arg("bench")
-            .args(load.arguments(self.options.seconds))
-            .arg("--json");
-        command.args(["--warm-up", &self.options.warm_up.to_string()]);
-        let finished = run_quiet(&mut command, folder);
-        let measured = finished.output.lines().find_map(Measured::parse);
-        let Some(measured) = measured.filter(|measured| measured.per_second > 0.0) else {
-            return Err(format!(
-                "no request succeeded in the measured time: {}",
-                finished.output
-            ));
-        };
-        if !finished.success {
-            console::say(finished.output.trim_end());
+        // Modelled disks are slow by now, and have been synced.
+        if server.hard_disks().is_none() {
+            run_quiet(&mut Command::new("sync"), self.bench.repository.root());
         }
-        Ok(measured)
+        let mut command = server.client(self.generator);
+        command.args(["bench", "--json", "--warm-up", &warm_up.to_string()]);
+        let measured = measure(command.args(load.arguments(seconds)))?;
+        if measured.per_second > 0.0 {
+            Ok(measured)
+        } else {
+            Err("no request succeeded in the measured time".to_owned())
+        }
     }
 }
 

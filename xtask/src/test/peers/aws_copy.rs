@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::loads::Load;
+use super::processes::processor_time;
 use super::running::Running;
 use super::scratch::{ScratchFolder, output_of};
 use crate::measured::Measured;
@@ -15,8 +16,6 @@ const BUCKET: &str = "s3://aws-copy";
 const OBJECT: &str = "s3://aws-copy/file";
 const ORIGINAL: &str = "original";
 const DOWNLOADED: &str = "downloaded";
-/// Microseconds in the unit of `/proc/PID/stat` (`USER_HZ`, proc(5)).
-const TICK: f64 = 10_000.0;
 
 /// Copies a file of new random bytes, which no store can deduplicate. The copy counts as one request.
 pub(super) fn measure(aws: &Path, server: &Running, load: &Load) -> Result<Measured, String> {
@@ -56,11 +55,12 @@ pub(super) fn measure(aws: &Path, server: &Running, load: &Load) -> Result<Measu
         size,
         clients: 1,
         failed: 0,
+        slow_down: 0,
+        load: None,
         per_second: 1.0 / seconds,
         mean: seconds * 1e6,
         p99: None,
         server: after - before,
-        load: None,
     })
 }
 
@@ -84,32 +84,4 @@ fn command(aws: &Path, server: &Running, folder: &ScratchFolder) -> Command {
 fn write_random(path: &Path, size: u64) -> std::io::Result<u64> {
     let mut random = File::open("/dev/urandom")?.take(size);
     std::io::copy(&mut random, &mut File::create(path)?)
-}
-
-/// The processor time of these processes in microseconds.
-fn processor_time(pids: &str) -> Result<f64, String> {
-    let of_process = |pid| {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        parse_stat(&stat).ok_or_else(|| format!("process {pid} has ended"))
-    };
-    pids.split(',').map(of_process).sum()
-}
-
-/// Adds fields 14 and 15. The name of the process before them can contain any character.
-fn parse_stat(stat: &str) -> Option<f64> {
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let mut ticks = || fields.next()?.parse::<f64>().ok();
-    Some((ticks()? + ticks()?) * TICK)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn processor_time_is_that_of_user_and_system_mode() {
-        let stat = "7 (a) b) S 1 7 7 0 -1 4194560 100 0 0 0 250 50 9 9 20 0";
-        assert_eq!(parse_stat(stat), Some(3e6));
-        assert!(processor_time(&format!("{},0", std::process::id())).is_err());
-    }
 }

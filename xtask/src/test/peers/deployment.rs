@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::Duration;
 
+use super::hard_disks::HardDisks;
 use super::layout::Layout;
 use super::scratch::{ScratchFolder, output_of};
 use crate::stopwatch::Stopwatch;
@@ -52,6 +53,8 @@ pub(super) struct Deployment {
     tls: bool,
     processes: Vec<Child>,
     network: Option<PrivateNetwork>,
+    /// They are dropped before the folder, which has their images.
+    pub(super) hard_disks: Option<HardDisks>,
     folder: ScratchFolder,
 }
 
@@ -83,8 +86,14 @@ impl Deployment {
                 name,
             })
         });
+        let machines: Vec<StoreMachine> = machines.collect::<Result<_, String>>()?;
+        let hard_disks = match (layout, machines.first()) {
+            (Layout::HardDisks, Some(machine)) => Some(HardDisks::new(&machine.directories)?),
+            _ => None,
+        };
         let deployment = Self {
-            machines: machines.collect::<Result<_, String>>()?,
+            machines,
+            hard_disks,
             tls,
             processes: Vec::new(),
             network,
@@ -112,6 +121,10 @@ impl Deployment {
             .then(|| self.folder.path().join(CERTIFICATES).join("public.crt"))
     }
 
+    pub(super) fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
     pub(super) fn network_file(&self) -> Option<String> {
         self.network.as_ref().map(PrivateNetwork::file)
     }
@@ -126,9 +139,12 @@ impl Deployment {
         pids.join(",")
     }
 
-    /// Prepares a program that runs in the folder and in the network of the store.
+    /// Prepares a program that runs in the folder of the store, with its network or its disks.
     fn command(&self, program: impl AsRef<Path>) -> Command {
-        let command = network::command_in(self.network_file().as_deref(), program.as_ref());
+        let command = match &self.hard_disks {
+            Some(disks) => disks.command(self.folder.path(), program.as_ref()),
+            None => network::command_in(self.network_file().as_deref(), program.as_ref()),
+        };
         self.folder.isolate(command)
     }
 

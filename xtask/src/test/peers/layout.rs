@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use super::deployment::network;
+use super::hard_disks;
+
 /// The layouts of `with-cluster`.
 pub(super) const VIRTUAL: [Layout; 4] = [
     Layout::Virtual("one-host"),
@@ -16,6 +19,8 @@ pub(super) enum Layout {
     OneDirectory,
     /// One process with six directories.
     SixDirectories,
+    /// The same on six modelled hard disks.
+    HardDisks,
     /// Three processes with four directories each.
     ThreeMachines,
     /// Six directories in a virtual network, which `with-cluster` sets up.
@@ -27,6 +32,7 @@ impl Layout {
         let own = [
             Self::OneDirectory,
             Self::SixDirectories,
+            Self::HardDisks,
             Self::ThreeMachines,
         ];
         own.into_iter()
@@ -38,8 +44,18 @@ impl Layout {
         match self {
             Self::OneDirectory => "one-directory",
             Self::SixDirectories => "six-directories",
+            Self::HardDisks => "hard-disks",
             Self::ThreeMachines => "three-machines",
             Self::Virtual(name) => name,
+        }
+    }
+
+    /// Returns why this machine cannot deploy the layout.
+    pub(super) fn obstacle(self) -> Option<String> {
+        match self {
+            Self::HardDisks => hard_disks::obstacle(),
+            Self::ThreeMachines => network::obstacle(),
+            Self::OneDirectory | Self::SixDirectories | Self::Virtual(_) => None,
         }
     }
 
@@ -54,7 +70,7 @@ impl Layout {
     pub(super) fn directories_per_machine(self) -> u8 {
         match self {
             Self::OneDirectory => 1,
-            Self::SixDirectories | Self::Virtual(_) => 6,
+            Self::SixDirectories | Self::HardDisks | Self::Virtual(_) => 6,
             Self::ThreeMachines => 4,
         }
     }
@@ -63,7 +79,9 @@ impl Layout {
     pub(super) fn coding(self) -> Option<ErasureCoding> {
         match self {
             Self::OneDirectory => None,
-            Self::SixDirectories | Self::Virtual(_) => Some(ErasureCoding { data: 4, parity: 2 }),
+            Self::SixDirectories | Self::HardDisks | Self::Virtual(_) => {
+                Some(ErasureCoding { data: 4, parity: 2 })
+            }
             Self::ThreeMachines => Some(ErasureCoding { data: 8, parity: 4 }),
         }
     }

@@ -26,7 +26,7 @@ const fn load(
     }
 }
 
-pub(super) static LOADS: [Load; 15] = [
+pub(super) static LOADS: [Load; 19] = [
     load("put", "4 KiB", "16", "1000"),
     load("put", "128 KiB", "8", "1000"),
     load("get", "4 KiB", "16", "1000"),
@@ -42,10 +42,17 @@ pub(super) static LOADS: [Load; 15] = [
     load("range", "64 MiB", "16", "8"),
     load("cp-up", "512 MiB", "1", "1"),
     load("cp-down", "512 MiB", "1", "1"),
+    load("put", "4 KiB", "256", "1000"),
+    load("get", "4 KiB", "256", "1000"),
+    load("mixed", "4 KiB", "128", "400"),
+    load("mixed", "4 KiB", "256", "400"),
 ];
 
 /// The default loads of stores with several directories.
-pub(super) const CLUSTER_LOADS: &str = "put-4KiB,get-4KiB,put-64MiB-1,get-64MiB-2,mixed,range,cp";
+pub(super) const CLUSTER_LOADS: &str =
+    "put-4KiB,get-4KiB,put-64MiB-1,get-64MiB-2,mixed,range,cp,busy-mixed-256";
+/// The default load on hard disks.
+pub(super) const HARD_DISK_LOADS: &str = "busy-mixed-128";
 /// The loads that the floor can answer.
 pub(super) const FLOOR_LOADS: &str = "put,get,head,list";
 
@@ -68,6 +75,9 @@ impl Load {
     /// The name on the command line.
     pub(super) fn name(&self) -> String {
         match self.work {
+            work if matches!(self.clients, "128" | "256") => {
+                format!("busy-{work}-{}", self.clients)
+            }
             "put" | "get" => format!(
                 "{}-{}-{}",
                 self.work,
@@ -102,6 +112,17 @@ impl Load {
     /// Whether its rate is shown in bytes.
     pub(super) fn is_large(&self) -> bool {
         self.size.ends_with("MiB") && self.work != "range"
+    }
+
+    /// The arguments of a short run that creates the objects which this load reads.
+    pub(super) fn preparation(&self) -> Option<Vec<String>> {
+        if self.work == "put" || self.is_copy() {
+            return None;
+        }
+        let mut arguments = self.arguments(Some(1));
+        *arguments.first_mut()? = "head".to_owned();
+        arguments.push("--warm-up=0".to_owned());
+        Some(arguments)
     }
 
     /// The arguments of `cairn bench`. Objects for reads are kept for the next round. So are small new objects, because
@@ -148,6 +169,6 @@ mod tests {
             .collect();
         assert_eq!(names, ["get-64MiB-1", "get-64MiB-2", "cp-up", "cp-down"]);
         assert!(selected("put-4KiB-1,").is_empty());
-        assert_eq!(selected(CLUSTER_LOADS).len(), 8);
+        assert_eq!(selected(CLUSTER_LOADS).len(), 9);
     }
 }

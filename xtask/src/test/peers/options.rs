@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use super::layout::{ErasureCoding, Layout, VIRTUAL};
-use super::loads::{self, CLUSTER_LOADS, FLOOR_LOADS, LOADS, Load};
+use super::loads::{self, CLUSTER_LOADS, FLOOR_LOADS, HARD_DISK_LOADS, LOADS, Load};
 use super::servers::Server;
 
 /// Help text of the command.
 const USAGE: &str = "\
 usage: cargo xtask bench-peers [OPTION ...] [LAYOUT ...] [SERVER ...]
        cargo xtask bench-peers [OPTION ...] --cluster [one-host] [mtu-1500] [mtu-9000] [one-process]
-layouts: one-directory six-directories three-machines
+layouts: one-directory six-directories hard-disks three-machines
 servers: minio minio-http garage seaweedfs juicefs cluster
 options: --tls --alone --loads NAME,... --seconds N --warm-up N --rounds N --coding K+M
          --cairn PROGRAM --generator PROGRAM";
@@ -32,8 +32,8 @@ pub(crate) struct Options {
     loads: Vec<&'static Load>,
     /// The measured seconds of a turn, instead of those of its load.
     pub(super) seconds: Option<usize>,
-    /// The seconds of load before them.
-    pub(super) warm_up: usize,
+    /// The seconds of load before them, instead of those of the layout.
+    pub(super) warm_up: Option<usize>,
     /// How often each load runs on each server.
     pub(super) rounds: usize,
     /// The program to measure, instead of a new release build.
@@ -52,7 +52,7 @@ impl Options {
             coding: None,
             loads: loads::selected(FLOOR_LOADS),
             seconds: None,
-            warm_up: 1,
+            warm_up: None,
             rounds: 3,
             cairn: None,
             generator: None,
@@ -84,7 +84,7 @@ impl Options {
                 "--generator" => options.generator = Some(value()?.into()),
                 "--rounds" => options.rounds = number(value()?, 1, 100)?,
                 "--seconds" => options.seconds = Some(number(value()?, 1, 3_600)?),
-                "--warm-up" => options.warm_up = number(value()?, 0, 3_600)?,
+                "--warm-up" => options.warm_up = Some(number(value()?, 0, 3_600)?),
                 "--loads" => options.add_loads(value()?)?,
                 "--coding" => {
                     let coding = ErasureCoding::parse(value()?);
@@ -168,6 +168,8 @@ impl Options {
             self.loads.clone()
         } else if layout == Layout::OneDirectory {
             LOADS.iter().collect()
+        } else if layout == Layout::HardDisks {
+            loads::selected(HARD_DISK_LOADS)
         } else {
             loads::selected(CLUSTER_LOADS)
         }

@@ -1,12 +1,15 @@
 //! A running server, and how clients reach it.
 
-use std::fmt::Debug;
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use super::deployment::network::command_in;
 use super::deployment::{ACCESS_KEY, Deployment, SECRET_KEY};
+use super::hard_disks::HardDisks;
+use crate::console;
+use crate::measured::Measured;
+use crate::subprocess::run_quiet;
 
 /// The variables that a server gives to its command, and `cairn bench` reads.
 const VARIABLES: [&str; 4] = [
@@ -32,9 +35,10 @@ pub(super) struct Running {
     /// Its certificate, if it has TLS.
     pub(super) certificate: Option<PathBuf>,
     /// The file of the network namespace in which the server can be reached, if it is not that of this process.
-    network: Option<String>,
-    /// The value that stops the processes when it is dropped.
-    _owner: Box<dyn Debug + Send>,
+    pub(super) network: Option<String>,
+    /// The deployment or the launcher stops the processes when it is dropped.
+    pub(super) deployment: Option<Deployment>,
+    _launcher: Option<HeldProcess>,
 }
 
 impl Running {
@@ -53,7 +57,8 @@ impl Running {
             pids: deployment.pids(),
             certificate: deployment.certificate(),
             network: deployment.network_file(),
-            _owner: Box::new(deployment),
+            deployment: Some(deployment),
+            _launcher: None,
         }
     }
 
@@ -76,7 +81,8 @@ impl Running {
             pids: value()?,
             certificate: None,
             network: value().ok(),
-            _owner: Box::new(held),
+            deployment: None,
+            _launcher: Some(held),
         })
     }
 
@@ -93,6 +99,31 @@ impl Running {
         command.envs(self.certificate.iter().map(|file| ("CAIRN_CACERT", file)));
         command
     }
+
+    /// Prepares `cairn bench` with these arguments, which spaces separate. It keeps its objects.
+    pub(super) fn bench(&self, generator: &Path, arguments: &str) -> Command {
+        let mut command = self.client(generator);
+        command
+            .args(["bench", "--json", "--keep"])
+            .args(arguments.split(' '));
+        command
+    }
+
+    pub(super) fn hard_disks(&self) -> Option<&HardDisks> {
+        self.deployment.as_ref()?.hard_disks.as_ref()
+    }
+}
+
+/// Runs a command of `cairn bench --json`, and prints its output if a request has failed.
+pub(super) fn measure(bench: &mut Command) -> Result<Measured, String> {
+    let finished = run_quiet(bench, Path::new("."));
+    let Some(measured) = finished.output.lines().find_map(Measured::parse) else {
+        return Err(format!("the load has given no result: {}", finished.output));
+    };
+    if !finished.success {
+        console::say(finished.output.trim_end());
+    }
+    Ok(measured)
 }
 
 /// A process that prints a line when it is ready, and ends with its standard input.
@@ -117,6 +148,17 @@ impl HeldProcess {
                 .map_err(told)?;
         }
         Ok(held)
+    }
+
+    /// Sends a line to the process, and returns its next line.
+    pub(super) fn ask(&mut self, question: &str) -> Result<String, String> {
+        let mut answer = String::new();
+        if let (Some(input), Some(output)) = (&mut self.process.stdin, &mut self.process.stdout) {
+            let asked = writeln!(input, "{question}");
+            let answered = asked.and_then(|()| BufReader::new(output).read_line(&mut answer));
+            answered.map_err(|why| format!("{question}: {why}"))?;
+        }
+        Ok(answer)
     }
 
     pub(super) fn id(&self) -> u32 {

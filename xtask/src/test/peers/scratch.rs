@@ -42,6 +42,17 @@ impl Drop for ScratchFolder {
     }
 }
 
+/// Visits the regular files below a folder, whose contents may change meanwhile.
+pub(super) fn for_each_file(folder: &Path, visit: &mut dyn FnMut(&Path)) {
+    for entry in folder.read_dir().into_iter().flatten().flatten() {
+        match entry.file_type() {
+            Ok(kind) if kind.is_dir() => for_each_file(&entry.path(), visit),
+            Ok(kind) if kind.is_file() => visit(&entry.path()),
+            _ => {}
+        }
+    }
+}
+
 /// Runs a command and returns its standard output. An error has all that it printed.
 pub(super) fn output_of(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().display().to_string();

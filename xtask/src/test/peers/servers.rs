@@ -116,7 +116,7 @@ impl Server {
             Self::MinIo | Self::MinIoHttp => {
                 minio::start(&mut deployment, &bench.clients(), coding)?
             }
-            _ => cairn::start(&mut deployment, comparison.cairn, coding)?,
+            _ => cairn::start(&mut deployment, comparison.cairn, coding, None)?,
         }
         Ok(Running::deployed(deployment))
     }

@@ -18,6 +18,7 @@ struct Rounds {
     figures: Vec<Figures>,
     /// The number of requests that failed.
     failed: u64,
+    slow_down: u64,
     /// The number of turns that gave no figure.
     failed_turns: u64,
 }
@@ -42,6 +43,9 @@ impl Rounds {
         if self.failed > 0 {
             shown = format!("{shown} ({} failed)", self.failed);
         }
+        if self.slow_down > 0 {
+            shown = format!("{shown} ({} SlowDown)", self.slow_down);
+        }
         if self.failed_turns > 0 {
             shown = format!("{shown} (failed turns: {})", self.failed_turns);
         }
@@ -61,7 +65,8 @@ struct Figures {
 
 impl Figures {
     /// Only few large objects fit into the measured time, and the first and the last one belong to it in part. The rate
-    /// follows from the mean duration instead, because each client always has one request.
+    /// follows from the mean duration instead, because each client always has one request. That does not hold for a client
+    /// whose requests are refused.
     fn new(measured: &Measured, is_large: bool) -> Self {
         if !is_large {
             return Self {
@@ -71,7 +76,10 @@ impl Figures {
             };
         }
         let (size, clients) = (measured.size as f64, measured.clients as f64);
-        let rate = clients * 1e6 / measured.mean;
+        let rate = match measured.failed + measured.slow_down {
+            0 => clients * 1e6 / measured.mean,
+            _ => measured.per_second,
+        };
         Self {
             rate: rate * size / MIB,
             cpu: measured.server * measured.per_second / rate * 1e3 / size,
@@ -128,6 +136,7 @@ impl Row {
             let figures = Figures::new(measured, self.load.is_large());
             rounds.figures.push(figures);
             rounds.failed += measured.failed;
+            rounds.slow_down += measured.slow_down;
         }
     }
 
@@ -190,7 +199,7 @@ fn markdown(columns: &[String], rows: &[Row], cells: fn(&Row) -> Vec<String>) ->
 }
 
 /// The median. It is the mean of the middle two of an even number.
-fn middle(values: impl Iterator<Item = f64>) -> f64 {
+pub(super) fn middle(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     let at = |index: usize| values.get(index).copied().unwrap_or(f64::NAN);
@@ -198,7 +207,7 @@ fn middle(values: impl Iterator<Item = f64>) -> f64 {
 }
 
 /// Writes a number with two or more digits, and with commas between thousands.
-fn number(value: f64) -> String {
+pub(super) fn number(value: f64) -> String {
     let digits = match value {
         value if value < 1.0 => return format!("{value:.2}"),
         value if value < 9.95 => return format!("{value:.1}"),
@@ -225,11 +234,12 @@ mod tests {
             size,
             clients: 2,
             failed: 0,
+            slow_down: 0,
+            load: None,
             per_second,
             mean,
             server,
             p99: None,
-            load: None,
         }
     }
 
@@ -286,5 +296,10 @@ mod tests {
         let half = Figures::new(&measured(3.0, 5e5, 2e5, 64 << 20), large.is_large());
         assert_eq!(half.rate, 256.0);
         assert_eq!(half.shown(true), "256 MiB/s, 2.2 ns/B");
+        let refused = Measured {
+            slow_down: 1,
+            ..measured(3.0, 5e5, 2e5, 64 << 20)
+        };
+        assert_eq!(Figures::new(&refused, true).rate, 192.0);
     }
 }

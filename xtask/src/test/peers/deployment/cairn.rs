@@ -13,6 +13,7 @@ pub(in crate::test::peers) fn start(
     store: &mut Deployment,
     program: &Path,
     coding: Option<ErasureCoding>,
+    memory: Option<&str>,
 ) -> Result<(), String> {
     let machines = store.machines.clone();
     let is_cluster = machines.len() > 1;
@@ -20,6 +21,7 @@ pub(in crate::test::peers) fn start(
         let mut server = command(store, program);
         server.arg("server").args(&machine.directories);
         server.args(["--console", "off", "--listen", &machine.s3_address]);
+        server.args(memory.map(|memory| format!("--memory={memory}")));
         if store.tls {
             server.args(["--certs-dir", CERTIFICATES]);
         }
@@ -94,6 +96,30 @@ fn check_members(json: &str, voters: usize, disks: usize) -> Result<(), String> 
             "{voting} machines vote, and {ready} disks are ready"
         ))
     }
+}
+
+/// The URL of a machine that does not lead the metadata.
+pub(in crate::test::peers) fn follower(
+    store: &Deployment,
+    program: &Path,
+) -> Result<String, String> {
+    let first = store.machines.first().ok_or("a store needs a machine")?;
+    let words = ["admin", "--endpoint", &first.url, "cluster", "--json"];
+    let json = output_of(command(store, program).args(words))?;
+    let cluster: Value = serde_json::from_str(&json).map_err(|why| why.to_string())?;
+    let mut nodes = cluster
+        .get("nodes")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
+    let leader = nodes.find(|node| node.get("leads") == Some(&Value::Bool(true)));
+    let address = leader.and_then(|node| node.get("address")?.as_str());
+    let address = address.ok_or("the cluster has no leader")?;
+    let follower = store
+        .machines
+        .iter()
+        .find(|machine| machine.node_address != address);
+    Ok(follower.ok_or("the cluster has no follower")?.url.clone())
 }
 
 fn command(store: &Deployment, program: &Path) -> Command {

@@ -39,6 +39,11 @@ impl PrivateNetwork {
     }
 }
 
+/// Returns why this machine cannot create a [`PrivateNetwork`].
+pub(in crate::test::peers) fn obstacle() -> Option<String> {
+    PrivateNetwork::new().err()
+}
+
 /// Finds a free port that no other store of this run gets.
 pub(super) fn free_port() -> Result<u16, String> {
     static NEXT: AtomicU16 = AtomicU16::new(FIRST_PORT);
