@@ -66,6 +66,8 @@ fn main() -> ExitCode {
         ["code-size", "--accept"] => test::accept_code_size(&repository),
         ["fields", "--accept"] => succeeded(check::fields::accept(&repository)),
         ["guard", "--accept"] => test::accept_guard(&repository),
+        ["bench-counts", words @ ..] => succeeded(test::bench_counts(words)),
+        ["bench-soak", words @ ..] => succeeded(test::bench_soak(words)),
         [test::DISK_KEEPER, directories @ ..] => test::keep_disks(directories),
         ["package"] => package::run(&repository, None),
         ["package", "--binary", file] => package::run(&repository, Some(file)),

@@ -30,7 +30,7 @@ mod tally;
 mod times;
 
 pub(crate) use chaos::run_chaos;
-pub(crate) use peers::{DISK_KEEPER, Options as PeerOptions, keep_disks};
+pub(crate) use peers::{DISK_KEEPER, Options as PeerOptions, bench_counts, bench_soak, keep_disks};
 pub(crate) use runner::{Job, JobResult, TestId};
 pub(crate) use tally::Tally;
 

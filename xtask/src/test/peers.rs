@@ -15,6 +15,8 @@
 //!
 
 mod aws_copy;
+pub(super) mod built;
+mod counts;
 mod deployment;
 mod hard_disks;
 mod layout;
@@ -24,14 +26,17 @@ mod processes;
 mod running;
 mod scratch;
 mod servers;
+mod soak;
 mod table;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+pub(crate) use counts::run as bench_counts;
 pub(crate) use hard_disks::keeper::{COMMAND as DISK_KEEPER, run as keep_disks};
 pub(crate) use options::Options;
+pub(crate) use soak::run as bench_soak;
 
 use super::{Bench, clients};
 use crate::console;
