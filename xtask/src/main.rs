@@ -8,6 +8,7 @@
 //! cargo xtask clients --accept [--long]  runs them; writes compat-suite/results and the pages made from it
 //! cargo xtask code-size --accept         stores the size of the machine code that the last run has measured
 //! cargo xtask fields --accept            adds the new fields of the .proto files to their list
+//! cargo xtask guard PROGRAM ...          counts the instructions, system calls and allocations of some requests
 //! cargo xtask guard --accept [PROGRAM]   stores these counts of a release build as the new limits
 //! cargo xtask bench-counts PROGRAM ...   counts disk accesses and bytes between servers under load
 //! cargo xtask bench-soak PROGRAM         checks that three servers level off during an hour of load
@@ -65,7 +66,9 @@ fn main() -> ExitCode {
         ["bench-sites", words @ ..] => bench_sites(&repository, words),
         ["code-size", "--accept"] => test::accept_code_size(&repository),
         ["fields", "--accept"] => succeeded(check::fields::accept(&repository)),
-        ["guard", "--accept"] => test::accept_guard(&repository),
+        ["guard", "--accept"] => succeeded(test::accept_guard(&repository, None)),
+        ["guard", "--accept", program] => succeeded(test::accept_guard(&repository, Some(program))),
+        ["guard", words @ ..] => succeeded(test::compare_guard(words)),
         ["bench-counts", words @ ..] => succeeded(test::bench_counts(words)),
         ["bench-soak", words @ ..] => succeeded(test::bench_soak(words)),
         [test::DISK_KEEPER, directories @ ..] => test::keep_disks(directories),

@@ -20,8 +20,6 @@ pub(crate) struct Measured {
     pub(crate) p99: Option<f64>,
     /// CPU time of the server per request.
     pub(crate) server: f64,
-    /// CPU time of the load generator per request.
-    pub(crate) load: Option<f64>,
 }
 
 impl Measured {
@@ -40,7 +38,6 @@ impl Measured {
             mean: number("mean").or_else(|| number("p50"))?,
             p99: number("p99"),
             server: number("server_micros_per_request")?,
-            load: number("load_micros_per_request"),
         })
     }
 }

@@ -30,6 +30,7 @@ mod tally;
 mod times;
 
 pub(crate) use chaos::run_chaos;
+pub(crate) use guard::{accept as accept_guard, compare as compare_guard};
 pub(crate) use peers::{DISK_KEEPER, Options as PeerOptions, bench_counts, bench_soak, keep_disks};
 pub(crate) use runner::{Job, JobResult, TestId};
 pub(crate) use tally::Tally;
@@ -373,14 +374,6 @@ pub(crate) fn accept_clients(repository: &Repository, length: Length) -> bool {
 pub(crate) fn bench_peers(repository: &Repository, options: &PeerOptions) -> bool {
     let bench = Bench::new(repository, Length::Long);
     bench.is_some_and(|bench| peers::run(&bench, options))
-}
-
-/// Measures the cost of some requests and stores it as the new limit.
-pub(crate) fn accept_guard(repository: &Repository) -> bool {
-    let Some(bench) = Bench::new(repository, Length::Short) else {
-        return false;
-    };
-    guard::accept(&bench)
 }
 
 /// Stores the times of the last run, by which later runs start the longest tests first.

@@ -1,255 +1,246 @@
-//! Compares the CPU cost of some requests with the stored limits.
+//! Compares the instructions, system calls and allocations of some requests with the stored counts.
 //!
-//! ```text
-//!   with-server ─ cairn bench --json ─► CPU time of server / of load generator, per operation ─┐
-//!                                       docs/performance-guard.tsv ───────────────────────────┴─► test
-//! ```
-//!
-//! The load generator is part of the same build and runs on the same machine. The ratio of the two CPU times
-//! is therefore comparable between machines, even busy ones. This test finds requests that became 1.6 times
-//! as expensive. It is not a benchmark: see `cairn bench` and `docs/reference/performance.md`.
+//! The guard measures the release build. In the build of the tests the gateway is not optimised and checks its assertions,
+//! so a change to the real request path would be lost in its counts. [`callgrind`] explains why the counts repeat on other
+//! machines. They say nothing about contention, cache misses or the time in the kernel.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
+use super::Bench;
+use super::peers::built::Built;
+use super::peers::callgrind::{self, Counts};
 use super::tally::Tally;
-use super::{Bench, Build};
 use crate::console;
-use crate::measured::Measured;
-use crate::subprocess::run_shown;
+use crate::repository::Repository;
+use crate::subprocess::{cargo, run_shown};
 
-/// The stored limits: operation, object size in bytes, ratio.
+const USAGE: &str = "usage: cargo xtask guard PROGRAM ... [--only LOAD,...] [--generator PROGRAM]";
 const STORED: &str = "docs/performance-guard.tsv";
-/// A measured ratio may be at most this many times the stored one.
-const MARGIN: f64 = 1.6;
-const HEADER: &str = "work\tsize\tserver's processor time / the load's";
+const HEADER: &str = "load\tcounter\tper request";
+const GROWTH_PERCENT_MAX: f64 = 10.0;
 
-/// The measured loads, as arguments of `cairn bench`.
-const LOADS: [&[&str]; 2] = [
-    &[
-        "head",
-        "get",
-        "list",
-        "put",
-        "--size",
-        "4KiB",
-        "--clients",
-        "8",
-        "--objects",
-        "1000",
-    ],
-    &[
-        "put",
-        "get",
-        "--size",
-        "1MiB",
-        "--clients",
-        "8",
-        "--objects",
-        "16",
-    ],
-];
-const TIMES: [&str; 4] = ["--seconds", "4", "--warm-up", "1"];
+/// One count of one load.
+#[derive(Clone, Debug, PartialEq)]
+struct Row {
+    load: String,
+    counter: String,
+    count: f64,
+}
 
-/// Ratios by operation and object size.
-type Ratios = BTreeMap<(String, u64), f64>;
+/// The rows of the counts that repeat exactly enough for the limit.
+fn guarded_rows(all: &[(&str, Counts)]) -> Vec<Row> {
+    let of_load = |(load, counts): &(&str, Counts)| {
+        let counters = [
+            ("instructions", counts.instructions),
+            ("system calls", counts.system_calls),
+            ("allocations", counts.allocations),
+        ];
+        counters.map(|(counter, count)| Row {
+            load: (*load).to_owned(),
+            counter: counter.to_owned(),
+            count,
+        })
+    };
+    all.iter().flat_map(of_load).collect()
+}
 
-/// Measures and counts one test for each operation and size.
+/// Returns why this machine cannot repeat the stored counts.
+fn obstacle() -> Option<String> {
+    let processor = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let has_avx2 = processor.split_whitespace().any(|flag| flag == "avx2");
+    let other_processor =
+        (!has_avx2).then(|| "the stored counts are those of x86-64 with AVX2".to_owned());
+    callgrind::obstacle().or(other_processor)
+}
+
+/// Measures, and counts one test for each row.
 pub(super) fn run(bench: &Bench<'_>) -> Tally {
-    let Some(measured) = measure(bench) else {
-        return Tally::of_exit(false);
-    };
-    let text = std::fs::read_to_string(stored(bench)).unwrap_or_default();
-    let Some(accepted) = parse(&text) else {
-        console::say(&format!("cannot read {STORED}"));
-        return Tally::of_exit(false);
-    };
-    let mut tally = Tally::default();
-    for (path, verdict) in judge(&accepted, &measured) {
-        console::say(&verdict.to_line(&path));
-        let good = u64::from(verdict.is_good());
-        let counted = Tally {
-            passed: good,
-            failed: 1 - good,
-            skipped: 0,
-        };
-        tally = tally + counted;
+    if let Some(why) = obstacle() {
+        console::say(&format!("skipped: guard: {why}"));
+        return Tally::of_skip();
     }
-    tally
-}
-
-/// Stores the current measurement as the new limits.
-pub(super) fn accept(bench: &Bench<'_>) -> bool {
-    let measured = measure(bench);
-    measured.is_some_and(|ratios| std::fs::write(stored(bench), render(&ratios)).is_ok())
-}
-
-fn stored(bench: &Bench<'_>) -> PathBuf {
-    bench.repository.root().join(Path::new(STORED))
-}
-
-fn measure(bench: &Bench<'_>) -> Option<Ratios> {
-    if !Build::binaries(bench) {
-        return None;
-    }
-    let cairn = bench.binaries().join("cairn");
-    let mut ratios = Ratios::new();
-    for load in LOADS {
-        let mut command = Command::new(bench.binaries().join("with-server"));
-        command.env("CAIRN_BIN", &cairn).arg("--").arg(&cairn);
-        command.arg("bench").args(load).args(TIMES).arg("--json");
-        let finished = run_shown(&mut command, bench.repository.root());
-        if !finished.success {
-            return None;
+    let stored = bench
+        .repository
+        .file(STORED)
+        .and_then(|file| parse(&file.text));
+    let verdicts = stored
+        .ok_or_else(|| format!("cannot read {STORED}"))
+        .and_then(|stored| {
+            let measured = measure(release_build(bench.repository)?)?;
+            Ok(judge(&stored, &measured))
+        });
+    let verdicts = verdicts.unwrap_or_else(|why| vec![Err(why)]);
+    for verdict in &verdicts {
+        match verdict {
+            Ok(line) => console::say(&format!("ok      {line}")),
+            Err(line) => console::say(&format!("FAILED  {line}")),
         }
-        ratios.extend(finished.output.lines().filter_map(ratio));
     }
-    Some(ratios)
+    verdicts
+        .iter()
+        .map(|verdict| Tally::of_test(verdict.is_ok()))
+        .sum()
 }
 
-/// The ratio of one line of `cairn bench --json`.
-fn ratio(line: &str) -> Option<((String, u64), f64)> {
-    let measured = Measured::parse(line)?;
-    let ratio = measured.server / measured.load.filter(|load| *load > 0.0)?;
-    Some(((measured.work, measured.size), ratio))
+/// Stores the counts of a release build, which is built unless `program` names it.
+pub(crate) fn accept(repository: &Repository, program: Option<&str>) -> Result<(), String> {
+    if let Some(why) = obstacle() {
+        return Err(why);
+    }
+    let program = match program {
+        Some(program) => {
+            std::fs::canonicalize(program).map_err(|why| format!("{program}: {why}"))?
+        }
+        None => release_build(repository)?,
+    };
+    let table = render(&measure(program)?);
+    console::say(table.trim_end());
+    std::fs::write(repository.root().join(STORED), table).map_err(|why| format!("{STORED}: {why}"))
 }
 
-fn parse(text: &str) -> Option<Ratios> {
-    let mut lines = text.lines();
-    if lines.next() != Some(HEADER) {
-        return None;
+/// Prints the counts of built programs side by side, each also relative to the first.
+pub(crate) fn compare(words: &[&str]) -> Result<(), String> {
+    let built = Built::parse(words, USAGE)?;
+    if let Some(why) = callgrind::obstacle() {
+        console::say(&format!("skipped: {why}"));
+        return Ok(());
     }
+    let mut columns = Vec::new();
+    for program in &built.programs {
+        console::say(&format!("counting {}", program.display()));
+        let mut rows = Vec::new();
+        for (load, counts) in callgrind::count(&built, program)? {
+            rows.extend(guarded_rows(&[(load, counts)]));
+            rows.push(Row {
+                load: load.to_owned(),
+                counter: "waits".to_owned(),
+                count: counts.waits,
+            });
+        }
+        columns.push(rows);
+    }
+    let line = |(index, first): (usize, &Row)| {
+        let cell = |row: &Row| match (row.count > 0.0, first.count > 0.0) {
+            (true, true) => format!("{:.1} ({:.2})", row.count, row.count / first.count),
+            (true, false) => format!("{:.1}", row.count),
+            (false, _) => "-".to_owned(),
+        };
+        let cells = columns.iter().filter_map(|rows| rows.get(index)).map(cell);
+        (
+            format!("{}: {}", first.load, first.counter),
+            cells.collect(),
+        )
+    };
+    let lines: Vec<(String, Vec<String>)> = columns
+        .first()
+        .into_iter()
+        .flatten()
+        .enumerate()
+        .map(line)
+        .collect();
+    console::say(&format!("\n{}", built.table(&lines)));
+    Ok(())
+}
+
+fn release_build(repository: &Repository) -> Result<PathBuf, String> {
+    let mut build = cargo();
+    build.args(["build", "--locked", "--release", "--package", "cairn"]);
+    if !run_shown(&mut build, repository.root()).success {
+        return Err("the build failed".to_owned());
+    }
+    Ok(super::target_folder(repository)?.join("release/cairn"))
+}
+
+fn measure(program: PathBuf) -> Result<Vec<Row>, String> {
+    let counts = callgrind::count(&Built::of(program.clone()), &program)?;
+    if counts.iter().any(|(_, counts)| counts.allocations == 0.0) {
+        return Err(format!(
+            "{} has no symbols of mimalloc, so its allocations cannot be counted",
+            program.display()
+        ));
+    }
+    Ok(guarded_rows(&counts))
+}
+
+fn parse(text: &str) -> Option<Vec<Row>> {
     let row = |line: &str| {
         let mut fields = line.split('\t');
-        let path = (fields.next()?.to_owned(), fields.next()?.parse().ok()?);
-        Some((path, fields.next()?.parse().ok()?))
+        Some(Row {
+            load: fields.next()?.to_owned(),
+            counter: fields.next()?.to_owned(),
+            count: fields.next()?.parse().ok()?,
+        })
     };
-    lines.map(row).collect()
+    text.strip_prefix(HEADER)?.trim().lines().map(row).collect()
 }
 
-fn render(ratios: &Ratios) -> String {
-    let rows = ratios
-        .iter()
-        .map(|((work, size), ratio)| format!("{work}\t{size}\t{ratio:.2}\n"));
-    std::iter::once(format!("{HEADER}\n")).chain(rows).collect()
+fn render(rows: &[Row]) -> String {
+    let line = |row: &Row| format!("{}\t{}\t{:.2}\n", row.load, row.counter, row.count);
+    format!("{HEADER}\n{}", rows.iter().map(line).collect::<String>())
 }
 
-#[derive(Debug, PartialEq)]
-enum Verdict {
-    Good {
-        accepted: f64,
-        measured: f64,
-    },
-    Dearer {
-        accepted: f64,
-        measured: f64,
-    },
-    /// The operation was measured but not stored, or the reverse.
-    Unknown,
-}
-
-impl Verdict {
-    fn is_good(&self) -> bool {
-        matches!(self, Self::Good { .. })
-    }
-
-    fn to_line(&self, (work, size): &(String, u64)) -> String {
-        match self {
-            Self::Good { accepted, measured } => {
-                format!("ok      {work} of {size} bytes: {measured:.2}, accepted {accepted:.2}")
-            }
-            Self::Dearer { accepted, measured } => format!(
-                "DEARER  {work} of {size} bytes: {measured:.2}, accepted {accepted:.2}; find the cause with `cairn bench` and \
-                 perf, or accept it with `cargo xtask guard --accept`"
-            ),
-            Self::Unknown => format!(
-                "UNKNOWN {work} of {size} bytes: it is not both measured and stored; run `cargo xtask guard --accept`"
-            ),
-        }
-    }
-}
-
-fn judge(accepted: &Ratios, measured: &Ratios) -> Vec<((String, u64), Verdict)> {
-    let mut paths: Vec<_> = accepted.keys().chain(measured.keys()).cloned().collect();
-    paths.sort();
-    paths.dedup();
-    let of = |path: (String, u64)| {
-        let verdict = match (accepted.get(&path), measured.get(&path)) {
-            (Some(&accepted), Some(&measured)) if measured <= accepted * MARGIN => {
-                Verdict::Good { accepted, measured }
-            }
-            (Some(&accepted), Some(&measured)) => Verdict::Dearer { accepted, measured },
-            _ => Verdict::Unknown,
+/// Returns a line for each row that is stored or measured.
+fn judge(stored: &[Row], measured: &[Row]) -> Vec<Result<String, String>> {
+    const ACCEPT: &str = "`cargo xtask guard --accept`";
+    let count_in = |rows: &[Row], wanted: &Row| {
+        let mut rows = rows.iter();
+        rows.find(|row| row.load == wanted.load && row.counter == wanted.counter)
+            .map(|row| row.count)
+    };
+    let verdict = |row: &Row| {
+        let title = format!("{}: {}", row.load, row.counter);
+        let Some((accepted, count)) = count_in(stored, row).zip(count_in(measured, row)) else {
+            return Err(format!(
+                "{title}: not both measured and stored; run {ACCEPT}"
+            ));
         };
-        (path, verdict)
+        let line = format!("{title}: {count:.1}, accepted {accepted:.1}");
+        if count * 100.0 > accepted * (100.0 + GROWTH_PERCENT_MAX) {
+            return Err(format!("{line}; find the cause, or run {ACCEPT}"));
+        }
+        Ok(line)
     };
-    paths.into_iter().map(of).collect()
+    let unmeasured = stored
+        .iter()
+        .filter(|row| count_in(measured, row).is_none());
+    measured.iter().chain(unmeasured).map(verdict).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn ratios(rows: &[(&str, f64)]) -> Ratios {
-        rows.iter()
-            .map(|(work, ratio)| (((*work).to_owned(), 4_096), *ratio))
-            .collect()
+    fn rows(load: &str, instructions: f64, system_calls: f64) -> Vec<Row> {
+        guarded_rows(&[(
+            load,
+            Counts {
+                instructions,
+                system_calls,
+                waits: instructions,
+                allocations: 50.0,
+            },
+        )])
     }
 
     #[test]
-    fn a_ratio_is_the_servers_to_the_loads() {
-        let line = |load: f64| {
-            format!(
-                r#"{{"work":"head","size":4096,"clients":8,"failed":0,"per_second":1.0,"p50":1.0,"p99":1.0,"server_micros_per_request":30.0,"load_micros_per_request":{load:?}}}"#
-            )
-        };
-        assert_eq!(ratio(&line(12.0)), Some((("head".to_owned(), 4_096), 2.5)));
-        assert_eq!(ratio(&line(0.0)), None);
-        assert_eq!(ratio("else"), None);
-    }
-
-    #[test]
-    fn stored_ratios_are_read_back() {
-        let some = ratios(&[("get", 2.25), ("put", 7.5)]);
+    fn stored_counts_are_read_back() {
+        let some = rows("get", 1_000.0, 2.25);
         assert_eq!(parse(&render(&some)), Some(some));
         assert_eq!(parse(""), None);
-        assert_eq!(parse(&format!("{HEADER}\nget\tx\t1\n")), None);
+        assert_eq!(parse(&format!("{HEADER}\nget\tinstructions\tx\n")), None);
+        let stored = Repository::of_this_build().file(STORED).unwrap();
+        assert!(!parse(&stored.text).unwrap().is_empty());
     }
 
     #[test]
-    fn costs_above_the_margin_are_reported() {
-        let accepted = ratios(&[("get", 2.0), ("head", 2.0), ("list", 2.0)]);
-        let measured = ratios(&[("get", 3.1), ("head", 3.3), ("put", 1.0)]);
-        let verdicts: Vec<_> = judge(&accepted, &measured)
-            .into_iter()
-            .map(|(path, verdict)| (path.0, verdict))
-            .collect();
-        assert_eq!(
-            verdicts,
-            [
-                (
-                    "get".to_owned(),
-                    Verdict::Good {
-                        accepted: 2.0,
-                        measured: 3.1
-                    }
-                ),
-                (
-                    "head".to_owned(),
-                    Verdict::Dearer {
-                        accepted: 2.0,
-                        measured: 3.3
-                    }
-                ),
-                ("list".to_owned(), Verdict::Unknown),
-                ("put".to_owned(), Verdict::Unknown),
-            ]
-        );
-        let good = verdicts
-            .iter()
-            .filter(|(_, verdict)| verdict.is_good())
-            .count();
-        assert_eq!(good, 1);
+    fn growth_by_more_than_a_tenth_and_unknown_loads_fail() {
+        let stored = rows("get", 1_000.0, 2.0);
+        let passed = |measured: Vec<Row>| {
+            Vec::from_iter(judge(&stored, &measured).iter().map(Result::is_ok))
+        };
+        assert_eq!(passed(rows("get", 1_100.0, 1.0)), [true; 3]);
+        assert_eq!(passed(rows("get", 1_101.0, 2.0)), [false, true, true]);
+        assert_eq!(passed(rows("get", 500.0, 3.0)), [true, false, true]);
+        assert_eq!(passed(rows("put", 1_000.0, 2.0)), [false; 6]);
     }
 }

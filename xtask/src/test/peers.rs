@@ -13,9 +13,11 @@
 //! The floor is `gateway/examples/floor.rs`: hyper and the digests without a store. No S3 server on this machine can
 //! need less CPU time.
 //!
+//! [`counts`], [`soak`] and [`callgrind`] measure Cairn alone, with the same deployments.
 
 mod aws_copy;
 pub(super) mod built;
+pub(super) mod callgrind;
 mod counts;
 mod deployment;
 mod hard_disks;

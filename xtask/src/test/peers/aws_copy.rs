@@ -56,7 +56,6 @@ pub(super) fn measure(aws: &Path, server: &Running, load: &Load) -> Result<Measu
         clients: 1,
         failed: 0,
         slow_down: 0,
-        load: None,
         per_second: 1.0 / seconds,
         mean: seconds * 1e6,
         p99: None,

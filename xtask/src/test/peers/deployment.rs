@@ -30,8 +30,8 @@ const CERTIFICATES: &str = "certs";
 const LOG: &str = "log";
 /// The number of its last lines that explain a failed start.
 const LOG_LINES: usize = 20;
-/// Time limit of each step of a start.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// Time limit of each step of a start. A server under valgrind needs minutes on a crowded machine.
+const PATIENCE: Duration = Duration::from_secs(300);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The addresses and directories of one process.
@@ -192,7 +192,7 @@ impl Deployment {
     /// Waits until every machine answers a GET of `path` with success.
     fn wait_for_health(&mut self, path: &str) -> Result<(), String> {
         let mut curl = self.command("curl");
-        curl.args(["--silent", "--show-error", "--max-time", "5"]);
+        curl.args(["--silent", "--show-error", "--max-time", "30"]);
         curl.args(["--fail", "--fail-early"]);
         curl.envs(self.certificate().map(|file| ("CURL_CA_BUNDLE", file)));
         curl.args(

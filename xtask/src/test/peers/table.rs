@@ -235,7 +235,6 @@ mod tests {
             clients: 2,
             failed: 0,
             slow_down: 0,
-            load: None,
             per_second,
             mean,
             server,
