@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The time is simulated, and only the disks need any. So the results do not depend on the machine or its load.
-//! `docs/reference/performance.md` says what the model leaves out.
+//! `docs/deployment/benchmarks.md` says what the model leaves out.
 
 #![expect(
     clippy::unwrap_used,
