@@ -52,6 +52,7 @@ pub mod tuning;
 mod unresponsive;
 pub mod view;
 pub mod wanted_chunks;
+pub mod window;
 pub mod writer;
 
 use std::future::Future;
@@ -89,6 +90,8 @@ pub struct DataPath {
     pub(crate) uploading: Arc<()>,
     /// The memory for uploads and downloads.
     pub(crate) memory: MemoryPools,
+    /// The part of the memory that jobs may use.
+    pub(crate) job_memory: window::JobMemory,
     /// The chunks with proven cell tables.
     pub(crate) proven: proven::ProvenTables,
     /// The cell tables of recent reads.
@@ -120,6 +123,7 @@ impl DataPath {
             hashing,
             uploading: Arc::default(),
             memory: MemoryPools::new(RequestMemory::default()),
+            job_memory: window::JobMemory::new(RequestMemory::default().uploads),
             proven: proven::ProvenTables::default(),
             tables: table_cache::TableCache::new(tuning::TABLE_CACHE_MAX),
             losses: readability::KnownLosses::default(),
@@ -138,6 +142,7 @@ impl DataPath {
         self.tables = table_cache::TableCache::new(tables);
         self.reading_far_ahead = read_body::far_ahead_pool(memory);
         self.memory = MemoryPools::new(memory);
+        self.job_memory = window::JobMemory::new(memory.uploads);
         self
     }
 

@@ -24,7 +24,7 @@ tokio::task_local! {
 #[derive(Debug)]
 pub struct Lease {
     session: Mutex<Entered>,
-    /// The number of commands without a known outcome.
+    /// The number of commands without a known outcome, and of spawned tasks.
     under_way: Arc<watch::Sender<usize>>,
 }
 
@@ -62,12 +62,26 @@ impl Lease {
         }
     }
 
-    /// Does work of the job. Whatever it spawns is no part of it.
+    /// Does work of the job. Of the tasks that it spawns, only those of a [window](crate::window) are a part of it.
     pub fn follow<F: Future>(
         self: &Arc<Self>,
         work: F,
     ) -> impl Future<Output = F::Output> + use<F> {
         LEASE.scope(Arc::clone(self), work)
+    }
+
+    /// Keeps the lease of the current task for work in another task. [`Lease::settled`] waits until that work is dropped,
+    /// because a cancelled task that is running on another thread can still send a command.
+    pub(crate) fn keep<F: Future>(work: F) -> impl Future<Output = F::Output> + use<F> {
+        let lease = LEASE.try_with(Arc::clone).ok();
+        let under_way = Self::count_command();
+        async move {
+            let _under_way = under_way;
+            match lease {
+                Some(lease) => lease.follow(work).await,
+                None => work.await,
+            }
+        }
     }
 
     /// Waits until the gateway sends none of the commands any more. A command whose answer was lost is repeated in the
@@ -83,7 +97,7 @@ impl Lease {
     }
 
     /// Returns a guard of the session of the job to which the current task belongs, if it does.
-    pub(super) fn current() -> Option<Entered> {
+    pub(crate) fn current() -> Option<Entered> {
         LEASE.try_with(|lease| lease.session()).ok()
     }
 
