@@ -115,7 +115,7 @@ impl ChunkSource {
         }
     }
 
-    /// Each read enters a session of its own, so that the backup keeps no session open for long.
+    /// Each read enters the current session of the job, so that the backup keeps no session open for long.
     async fn read(&self, row: &wire::Chunk) -> Result<StoredChunk, ReadError> {
         let row = ChunkRow::read(row).ok_or(QueryError::Protocol("a chunk row is malformed"))?;
         let session = self.service.enter().await;

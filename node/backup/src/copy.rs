@@ -5,24 +5,19 @@ use std::sync::Arc;
 use cairn_api::backups::ChunkProgress;
 use cairn_archive::{Archive, ArchiveError, BackupPlan, Row, WantedChunk, Writer};
 use cairn_backup_jobs::{BackupError, MadeBackup, Run};
-use cairn_model::limits::MIB;
+use cairn_data::window::{Load, TaskSet, Window};
 use cairn_service::Service;
-use tokio::task::JoinSet;
 
 use crate::chunks::{self, ChunkSource};
 use crate::rows::Rows;
 use crate::targets::{error_of, name_of};
-
-/// The chunks that are read at the same time.
-const READS_MAX: usize = 32;
-/// No further read begins while the unfinished ones have this many bytes.
-const READ_BYTES_MAX: u64 = 32 * MIB;
 
 /// A backup that is being written.
 struct Copying<'a> {
     archive: &'a Archive,
     run: &'a Run,
     writer: Writer,
+    window: Window,
     reported_bytes: u64,
 }
 
@@ -45,6 +40,7 @@ pub(crate) async fn back_up(
     let failed = |error| error_of(archive.target(), &error);
     let mut copying = Copying {
         writer: archive.begin(plan).await.map_err(failed)?,
+        window: Window::new(&service.path),
         archive,
         run,
         reported_bytes: 0,
@@ -116,30 +112,28 @@ impl Copying<'_> {
     ) -> Result<(), BackupError> {
         // This is roughly the order of the shards on the disks.
         batch.sort_unstable_by(|one, other| one.row.incarnation.cmp(&other.row.incarnation));
-        let mut waiting = batch.into_iter();
-        let mut reads = JoinSet::new();
-        let mut bytes = 0;
+        let mut waiting = batch.into_iter().peekable();
+        let mut reads = TaskSet::new(&self.window);
         loop {
-            while reads.len() < READS_MAX
-                && bytes < READ_BYTES_MAX
+            while let Some(next) = waiting.peek()
+                && let Some(slot) = reads.try_admit(Load::of_chunk(next.row.length.into()))
                 && let Some(wanted) = waiting.next()
             {
-                let (chunk, length) = (wanted.chunk, u64::from(wanted.row.length));
+                let chunk = wanted.chunk;
                 let (source, row) = (Arc::clone(source), chunks::row_of(wanted));
-                bytes += length;
-                reads.spawn(async move { (chunk, length, source.fetch(chunk, row).await) });
+                reads.spawn(Box::pin(async move {
+                    (slot, chunk, source.fetch(chunk, row).await)
+                }));
             }
-            let Some(read) = reads.join_next().await else {
+            // The slot is held until the writer has the bytes.
+            let Some((_slot, chunk, stored)) = reads.next().await else {
                 return Ok(());
             };
-            let aborted = |_| BackupError::Passing("a read was aborted".to_owned());
-            let (chunk, length, stored) = read.map_err(aborted)?;
             let put = match stored? {
                 Some(stored) => self.writer.put_chunk(chunk, stored).await,
                 None => self.writer.put_gap(chunk),
             };
             put.map_err(|error| self.failed(&error))?;
-            bytes -= length;
             self.note_chunks();
         }
     }

@@ -3,10 +3,12 @@
 //! Each request does one step, and the caller brings the cursor for the next. So the code that does the work also says what
 //! it would do, and the result has no limit.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_data::window::Window;
 use cairn_identity::Origin;
 use cairn_model::limits;
 use cairn_objects::{ObjectKey, S3Error, Timestamp};
@@ -17,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::{Mutex, mpsc};
 
-use super::kind::{Next, Submission, Tally, Work};
+use super::kind::{Next, SharedWork, Submission, Tally};
 use super::pace::Pace;
 use super::{JobError, Jobs, tuning};
 
@@ -109,14 +111,13 @@ impl Jobs {
             is_dry_run: true,
         };
         let prepared = known.kind.prepare(service, &submission).await?;
-        let specification = &prepared.specification;
         let mut warning = None;
         let mut position = if let Some(after) = after {
             serde_json::from_value(after)
                 .map_err(|error| JobError::Invalid(format!("after: {error}")))?
         } else {
             let stored = Submission {
-                specification,
+                specification: &prepared.specification,
                 ..submission
             };
             warning = known.kind.warning(service, &stored).await;
@@ -127,34 +128,34 @@ impl Jobs {
                 planned: PlannedUsage::default(),
             }
         };
-        let dry_run = DryRun {
-            data: prepared.data.clone(),
+        let dry_run = Arc::new(DryRun {
+            data: prepared.data,
             pieces: AtomicU32::new(0),
             planned: Mutex::new(position.planned),
-        };
-        let work = Work {
-            service,
-            name: &name,
-            origin,
+        });
+        let shared = Arc::new(SharedWork {
+            service: Arc::clone(&self.service),
+            name,
+            origin: origin.clone(),
             submitted: Timestamp::from_millis(position.began_ms),
             is_repeated: false,
             troubles: 0,
             counted: 0,
             failed: position.failed,
-            dry_run: Some(&dry_run),
-            specification,
-            cursor: &position.cursor,
+            dry_run: Some(Arc::clone(&dry_run)),
+            window: Window::new(&service.path),
+            specification: prepared.specification,
+            cursor: position.cursor.take(),
             pace: Pace::new(100, tuning::JOB_STEP, service.clock.as_ref()),
             interims: mpsc::channel(1).0,
-        };
-        let step = known.kind.step(&work).await?;
-        drop(work);
+        });
+        let step = known.kind.step(&shared.work()).await?;
         let next = match step.next {
             Next::Continue(cursor) => {
                 position.cursor = cursor;
                 let failed = step.tally.failures.len() as u64;
                 position.failed = position.failed.saturating_add(failed);
-                position.planned = dry_run.planned.into_inner();
+                position.planned = std::mem::take(&mut *dry_run.planned.lock().await);
                 Some(serde_json::json!(position))
             }
             Next::Rest { .. } | Next::Done => None,

@@ -8,6 +8,7 @@ use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause};
 use cairn_data::session::Lease;
+use cairn_data::window::Window;
 use cairn_identity::Origin;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
@@ -16,7 +17,7 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{JobState, Refusal};
 use tokio::sync::mpsc;
 
-use super::kind::{Kind, Next, Step, Work};
+use super::kind::{Kind, Next, SharedWork, Step};
 use super::manage::clean_up;
 use super::metrics::Metrics;
 use super::pace::Pace;
@@ -29,7 +30,7 @@ const LOG_TARGET: &str = "cairn_jobs::held";
 
 /// A job that the newest session of this gateway holds.
 pub(super) struct Held<'a> {
-    pub(super) service: &'a Service,
+    pub(super) service: &'a Arc<Service>,
     pub(super) kind: &'a dyn Kind,
     pub(super) metrics: &'a Metrics,
     pub(super) name: String,
@@ -158,22 +159,24 @@ impl Held<'_> {
             service.identities.check_operator(&origin, action)?;
         }
         let share = self.order.share.unwrap_or_else(|| self.kind.share());
-        let work = Work {
-            service,
-            name: &self.name,
-            origin: &origin,
+        let cause = self.cause(&origin);
+        let shared = Arc::new(SharedWork {
+            service: Arc::clone(service),
+            name: self.name.clone(),
+            origin,
             submitted: self.submitted,
             is_repeated: self.progress.is_partial,
             troubles: self.troubles,
             counted: self.progress.objects,
             failed: self.progress.failures,
             dry_run: None,
-            specification: &self.order.specification,
-            cursor: &self.progress.cursor,
+            window: Window::new(&service.path),
+            specification: self.order.specification.clone(),
+            cursor: self.progress.cursor.clone(),
             pace: Pace::new(share, tuning::JOB_STEP, service.clock.as_ref()),
             interims,
-        };
-        let cause = self.cause(&origin);
+        });
+        let work = shared.work();
         let step = origin::follow(&cause, self.kind.step(&work));
         let mut step = pin!(self.lease.follow(step));
         let mut last_interim = service.clock.monotonic();

@@ -1,11 +1,13 @@
 //! What a kind of job implements, and what its steps get to know.
 
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_data::window::{Admission, Window};
 use cairn_identity::{OperatorAction, Origin};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::{Service, accesses};
@@ -16,7 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::dry_run::DryRun;
 use super::pace::Pace;
-use super::pages;
+use super::{pages, tuning};
 
 const LOG_TARGET: &str = "cairn_jobs::kind";
 
@@ -113,7 +115,7 @@ pub trait Kind: Debug + Send + Sync {
     }
 
     /// Does the next part of the work. Commands belong to the lease of the job if they are sent in a session from
-    /// [`Service::enter`], as all methods of the service do, and in the same task.
+    /// [`Service::enter`], as all methods of the service do, and in the same task or a task of [`Work::window`].
     ///
     /// # Errors
     /// An error with a status below 500 ends the job, which then has failed. After any other the step is repeated after
@@ -224,11 +226,50 @@ pub struct Work<'a> {
     pub failed: u64,
     /// Present if the step must change nothing.
     pub dry_run: Option<&'a DryRun>,
-    pub(super) specification: &'a Value,
-    pub(super) cursor: &'a Value,
+    /// The window for the items that the step works on at the same time.
+    pub window: &'a Window,
+    /// The same step in a form that the tasks of the window can own.
+    pub shared: &'a Arc<SharedWork>,
+}
+
+/// The owner of what a [`Work`] refers to.
+#[derive(Debug)]
+pub struct SharedWork {
+    pub(super) service: Arc<Service>,
+    pub(super) name: String,
+    pub(super) origin: Origin,
+    pub(super) submitted: Timestamp,
+    pub(super) is_repeated: bool,
+    pub(super) troubles: u32,
+    pub(super) counted: u64,
+    pub(super) failed: u64,
+    pub(super) dry_run: Option<Arc<DryRun>>,
+    pub(super) window: Window,
+    pub(super) specification: Value,
+    pub(super) cursor: Value,
     pub(super) pace: Pace,
     /// Passes an interim result to the runner, which responds when it is stored.
     pub(super) interims: mpsc::Sender<(Interim, oneshot::Sender<()>)>,
+}
+
+impl SharedWork {
+    /// Returns the step.
+    #[must_use]
+    pub fn work(self: &Arc<Self>) -> Work<'_> {
+        Work {
+            service: &self.service,
+            name: &self.name,
+            origin: &self.origin,
+            submitted: self.submitted,
+            is_repeated: self.is_repeated,
+            troubles: self.troubles,
+            counted: self.counted,
+            failed: self.failed,
+            dry_run: self.dry_run.as_deref(),
+            window: &self.window,
+            shared: self,
+        }
+    }
 }
 
 /// How far a long step has come. It is for work that cannot be cut into short steps.
@@ -252,7 +293,7 @@ impl Work<'_> {
     /// # Errors
     /// `InvalidArgument` if a newer release has written it.
     pub fn specification<T: DeserializeOwned>(&self) -> Result<T, S3Error> {
-        read(self.specification, "specification")
+        read(&self.shared.specification, "specification")
     }
 
     /// Returns the cursor of the last step, or `None` in the first one.
@@ -260,7 +301,7 @@ impl Work<'_> {
     /// # Errors
     /// `InvalidArgument` if a newer release has written it.
     pub fn cursor<T: DeserializeOwned>(&self) -> Result<Option<T>, S3Error> {
-        read(self.cursor, "cursor")
+        read(&self.shared.cursor, "cursor")
     }
 
     /// Returns the next part of the data of the job, from this offset on. It is empty at the end.
@@ -280,9 +321,20 @@ impl Work<'_> {
     #[boxed]
     pub async fn save(&self, interim: Interim) {
         let (stored, is_stored) = oneshot::channel();
-        if self.interims.send((interim, stored)).await.is_err() || is_stored.await.is_err() {
+        if self.shared.interims.send((interim, stored)).await.is_err() || is_stored.await.is_err() {
             std::future::pending::<()>().await;
         }
+    }
+
+    /// Returns which items the window starts before the step has to ask [`Work::goes_on`].
+    #[must_use]
+    pub fn admission(&self) -> Admission {
+        let extra = if self.is_repeated {
+            tuning::JOB_REPEAT_EXTRA
+        } else {
+            Duration::ZERO
+        };
+        self.shared.pace.admission(extra)
     }
 
     /// Pauses as the share of the job demands, and returns whether the step has time for more. A step asks this after
@@ -295,7 +347,10 @@ impl Work<'_> {
     #[boxed]
     pub async fn goes_on_within(&self, share: u32) -> bool {
         accesses::hand_over().await;
-        self.pace.goes_on(share, self.service.clock.as_ref()).await
+        self.shared
+            .pace
+            .goes_on(share, self.service.clock.as_ref())
+            .await
             && self.dry_run.is_none_or(DryRun::goes_on)
     }
 
@@ -303,7 +358,10 @@ impl Work<'_> {
     #[boxed]
     pub async fn goes_on_after(&self, wait: Duration) -> bool {
         accesses::hand_over().await;
-        self.pace.wait(wait, self.service.clock.as_ref()).await
+        self.shared
+            .pace
+            .wait(wait, self.service.clock.as_ref())
+            .await
     }
 }
 

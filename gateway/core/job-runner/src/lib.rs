@@ -37,8 +37,8 @@ mod tuning;
 pub use dry_run::{DryRun, DryRunStep};
 pub use info::{JobInfo, JobStatus};
 pub use kind::{
-    AfterRest, Effect, Failure, HealedVersion, Interim, Kind, Next, ObjectChange, Prepared, Step,
-    Submission, Tally, Work,
+    AfterRest, Effect, Failure, HealedVersion, Interim, Kind, Next, ObjectChange, Prepared,
+    SharedWork, Step, Submission, Tally, Work,
 };
 pub use manage::{JobError, NewJob, Steer};
 pub use progress::{Accuracy, Destination};

@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
+use cairn_data::window::Admission;
 use cairn_world::token_bucket::Rate;
 use cairn_world::{Clock, lock};
 
@@ -48,6 +49,16 @@ impl Pace {
         clock.sleep(time).await;
         *lock(&self.resumed) += time;
         clock.monotonic() < self.end
+    }
+
+    /// Returns which items a window starts, if the step may take `extra` longer. Tasks would keep running during a pause, so
+    /// a job that pauses works in batches.
+    pub(super) fn admission(&self, extra: Duration) -> Admission {
+        if self.share < 100 {
+            Admission::OneBatch
+        } else {
+            Admission::Until(self.end + extra)
+        }
     }
 
     fn resumed(&self) -> Duration {

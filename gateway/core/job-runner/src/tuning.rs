@@ -10,6 +10,9 @@ pub(crate) const JOBS_LEVEL_EVERY: Duration = Duration::from_secs(60);
 pub(crate) const JOBS_AT_ONCE: usize = 4;
 /// How long a step of a job lasts. An interrupted step is repeated.
 pub(crate) const JOB_STEP: Duration = Duration::from_secs(2);
+/// How much longer the window of a repeated step starts items. The interrupted step may have finished many items behind
+/// its cursor, and only a repeated step counts those as processed.
+pub(crate) const JOB_REPEAT_EXTRA: Duration = Duration::from_secs(8);
 /// How often a job moves to the newest session during a long step.
 pub(crate) const JOB_MOVES: Duration = Duration::from_secs(60);
 /// The pause after a step that has failed. It doubles up to [`JOB_PAUSE_MAX`].

@@ -27,6 +27,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cairn_data::window::{Load, Task};
 use cairn_identity::Origin;
 use cairn_job_runner::{Effect, HealedVersion, ObjectChange};
 use cairn_model::format_version::LEVEL_OF_SAFE_RESTORES;
@@ -42,8 +43,10 @@ use serde::{Deserialize, Serialize};
 use self::objects::{Cursor, Item, Objects};
 use super::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
 
-/// The items on which a job works at the same time.
+/// The items in one batch of an operation that only changes metadata, and of a dry run.
 const AT_ONCE: usize = 32;
+/// The items that pass through the window before it drains.
+const WINDOW_ITEMS: usize = 1_000;
 /// How often a step is tried before the objects that it cannot process now count as failures.
 const TRIES: u32 = 5;
 
@@ -199,7 +202,12 @@ trait Operation: Sync {
         AT_ONCE
     }
 
-    /// Carries out the operation. Returns one outcome for each item.
+    /// Returns whether each item is processed by itself, so that the cursor can stop between any two items.
+    fn has_independent_items(&self) -> bool {
+        false
+    }
+
+    /// Carries out the operation. Returns the outcomes of the leading items, and at least one. The other items come again.
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome>;
 
     /// Returns what interrupted steps have done, if the operation does not meet these items again.
@@ -217,7 +225,47 @@ struct Batch<'a> {
     counted: u64,
 }
 
+/// An operation whose items take long, and so run as tasks in the window of the job.
+#[async_trait]
+trait ItemOperation: Send + Sync + 'static {
+    /// Carries out the operation on one item.
+    async fn apply_to(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error>;
+}
+
 impl Batch<'_> {
+    /// Applies an operation to groups of items in the window. The items of a group are processed in order. Returns the
+    /// outcomes of the leading groups.
+    async fn in_window(
+        &self,
+        groups: &[&[Item]],
+        operation: Arc<dyn ItemOperation>,
+    ) -> Vec<Outcome> {
+        let task = |group: &&[Item]| {
+            let (shared, operation) = (Arc::clone(self.work.shared), Arc::clone(&operation));
+            let (access, counted, items) = (self.access.clone(), self.counted, group.to_vec());
+            let lengths = items.iter().map(|item| item.length.unwrap_or(u64::MAX));
+            let load = Load::of_stream(lengths.max().unwrap_or(0));
+            Task::new(load, async move {
+                let work = shared.work();
+                let batch = Batch {
+                    work: &work,
+                    access,
+                    counted,
+                };
+                let mut outcomes = Vec::with_capacity(items.len());
+                for item in &items {
+                    outcomes.push(Outcome::from(operation.apply_to(&batch, item).await));
+                }
+                outcomes
+            })
+        };
+        let (window, admission) = (self.work.window, self.work.admission());
+        let outcomes = window.run(groups, admission, task, |outcomes| {
+            outcomes.iter().any(|one| passing_error(one).is_some())
+        });
+        outcomes.await.into_iter().flatten().collect()
+    }
+
     /// Returns the version that an item means, if the job may change it. It may not if the version was written after the
     /// job was submitted.
     async fn old(&self, item: &Item) -> Result<Option<wire::Object>, S3Error> {
@@ -325,9 +373,11 @@ async fn advance(
             Err(error) => return Err(error),
         };
         tally.expected = page.expected.or(tally.expected);
-        for items in page.items.chunks(operation.at_once(&batch)) {
+        let mut rest = page.items.as_slice();
+        while let Some(items) = rest.chunks(operation.at_once(&batch)).next() {
             batch.counted = work.counted + tally.objects;
-            let outcomes = operation.apply(&batch, items).await;
+            let mut outcomes = operation.apply(&batch, items).await;
+            rest = rest.get(outcomes.len()..).unwrap_or_default();
             // A repetition of these items would find nothing to heal.
             tally.healed.extend(outcomes.iter().filter_map(healed));
             // If the snapshot is gone, the job fails, and not each of its remaining objects.
@@ -336,14 +386,8 @@ async fn advance(
             {
                 objects.access(work.service, work.origin).await?;
             }
-            if work.troubles < TRIES
-                && let Some(error) = outcomes.iter().find_map(passing_error)
-            {
-                if has_progress(&tally) {
-                    break 'pages End::Interrupted;
-                }
-                return Err(error);
-            }
+            let trouble = split_at_trouble(work, operation, &mut outcomes);
+            let later = items.iter().skip(outcomes.len());
             for (item, outcome) in items.iter().zip(outcomes) {
                 add(
                     &mut tally,
@@ -351,9 +395,16 @@ async fn advance(
                     (&item.key, item.version),
                     outcome,
                 );
+                cursor = item.next.clone();
             }
-            if let Some(last) = items.last() {
-                cursor = last.next.clone();
+            if let Some(trouble) = trouble {
+                if !has_progress(&tally) {
+                    return Err(trouble.error);
+                }
+                tally
+                    .changes
+                    .extend(changes(objects, later.zip(trouble.finished)));
+                break 'pages End::Interrupted;
             }
             if !work.goes_on().await {
                 break 'pages End::OfTime;
@@ -370,6 +421,46 @@ async fn advance(
         }
     };
     Ok(Advance { tally, cursor, end })
+}
+
+/// An error after which some items are repeated.
+struct Trouble {
+    error: S3Error,
+    /// The outcomes of these items, if their repetition cannot tell what they have changed.
+    finished: Vec<Outcome>,
+}
+
+/// Removes the outcomes of the items that have to be repeated, if there are any.
+fn split_at_trouble(
+    work: &Work<'_>,
+    operation: &dyn Operation,
+    outcomes: &mut Vec<Outcome>,
+) -> Option<Trouble> {
+    if work.troubles >= TRIES {
+        return None;
+    }
+    let mut numbered = outcomes.iter().enumerate();
+    let (at, error) = numbered.find_map(|(at, outcome)| Some((at, passing_error(outcome)?)))?;
+    let finished = if operation.has_independent_items() && work.dry_run.is_none() {
+        outcomes.split_off(at)
+    } else {
+        outcomes.clear();
+        Vec::new()
+    };
+    Some(Trouble { error, finished })
+}
+
+/// Returns only the changes of items whose repetition will count them as objects.
+fn changes<'a>(
+    objects: &Objects,
+    finished: impl Iterator<Item = (&'a Item, Outcome)>,
+) -> Vec<ObjectChange> {
+    let mut tally = Tally::default();
+    for (item, outcome) in finished {
+        let name = (&item.key, item.version);
+        add(&mut tally, objects.bucket(), name, outcome);
+    }
+    tally.changes
 }
 
 fn has_progress(tally: &Tally) -> bool {

@@ -34,11 +34,6 @@ use crate::rewriter::{ChunkRewriter, DueChunk, Priority, Recoded, RewriteError, 
 const REST_MS: u64 = 60_000;
 /// The same while uploads may still bring chunks with an old coding.
 const SHORT_REST_MS: u64 = 10_000;
-/// The bytes of shards after which a batch ends. Its chunks are written at the same time.
-const BATCH_BYTES: u64 = 128 << 20;
-/// The memory that the chunks of a batch may take together, and the most that one of them takes.
-const BATCH_MEMORY: u64 = 32 << 20;
-const CHUNK_MEMORY: u64 = 8 << 20;
 /// The percentage of the time in which the search reads the metadata.
 const SEARCH_SHARE: u32 = 50;
 
@@ -141,7 +136,7 @@ impl Kind for CodingChange {
             let Some(budget) = pass.rewriter.admit().await else {
                 return Step::onward(&pass.cursor, pass.tally);
             };
-            let next = pass.recode_batch(budget.min(BATCH_BYTES)).await?;
+            let next = pass.recode_batch(budget).await?;
             let has_time = pass.rewriter.goes_on().await;
             let Some(next) = next else {
                 break;
@@ -188,7 +183,7 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    /// Recodes the next chunks, until their shards have `budget` bytes. Returns the incarnation at which more follow.
+    /// Recodes the next chunks, until their shards have `budget` bytes or the step is over. Returns the incarnation at which more follow.
     async fn recode_batch(
         &mut self,
         budget: u64,
@@ -201,7 +196,7 @@ impl Pass<'_> {
         let mut rows = Vec::new();
         let mut batch = Vec::new();
         let mut bytes = 0;
-        let mut memory = 0;
+        let mut malformed = Vec::new();
         let mut review = wire::AssignClasses::default();
         for row in page.chunks.iter().filter(|row| row.live) {
             let Some(class) = view.pools.due_class(row) else {
@@ -213,25 +208,26 @@ impl Pass<'_> {
                 }
                 continue;
             };
-            if bytes >= budget
-                || memory >= BATCH_MEMORY
-                || batch.len() == limits::RECODED_CHUNKS_PER_ENTRY
-            {
+            if bytes >= budget || batch.len() == limits::RECODED_CHUNKS_PER_ENTRY {
                 next = row.incarnation.clone();
                 break;
             }
             let Some(readable) = ChunkRow::read(row) else {
-                self.tally.failures.push(lost(row));
+                malformed.push(row);
                 continue;
             };
             let chunk = DueChunk::new(view, readable, class);
             bytes += chunk.shard_bytes();
-            memory += CHUNK_MEMORY.min(u64::from(row.length) + chunk.shard_bytes());
             rows.push(row);
             batch.push(chunk);
         }
         assign_classes(self.service, review).await?;
         let outcomes = self.rewriter.recode(&session, &batch).await?;
+        if let Some(unstarted) = rows.get(outcomes.len()) {
+            next = unstarted.incarnation.clone();
+            malformed.retain(|row| row.incarnation < next);
+        }
+        self.tally.failures.extend(malformed.into_iter().map(lost));
         for (row, outcome) in rows.into_iter().zip(outcomes) {
             match outcome {
                 Recoded::Written => {

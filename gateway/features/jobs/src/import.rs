@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   begin      the bucket with its encryption, and with versions if the other one has them
-//!   objects    keys in order, some at the same time ──> versions from the oldest on ──> what is missing
+//!   objects    keys in order, in a moving window ──> versions from the oldest on ──> what is missing
 //!   check      the newest versions once more, if there are versions: some stores do not list them completely
 //!   settings   policy, CORS rules, lifecycle rules and others
 //! ```
@@ -30,6 +30,7 @@ mod object;
 mod parts;
 mod pass_on;
 mod plan;
+mod step;
 mod uploads;
 
 use std::collections::BTreeMap;
@@ -47,21 +48,19 @@ use cairn_s3::sigv4::SecretKey;
 use cairn_s3::{BucketName, Code, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_world::{Clock, lock};
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::bucket::Bucket;
 pub use self::compare::Compare;
 use self::encryption::MissingKeys;
-use self::later::{Changed, Job};
+use self::later::Changed;
 use self::live::Known;
 use self::object::{Moved, Transfer};
 pub use self::pass_on::PassedOn;
+use self::step::ImportStep;
 use crate::notifications::Notifications;
 
-/// The number of keys that are transferred at the same time.
-const AT_ONCE: usize = 16;
 /// How often a step is repeated before the objects that cannot be transferred now count as failures.
 const TRIES: u32 = 5;
 /// For how many tries one counts after which the other store has asked to wait. MinIO asks for a minute, also if it has
@@ -245,58 +244,31 @@ impl Import {
     /// Transfers objects until all are there or the step is over. Returns whether all are there.
     async fn objects(
         &self,
-        work: &Work<'_>,
-        transfer: &Transfer<'_>,
-        prefix: &str,
+        step: &Arc<ImportStep>,
         cursor: &mut Cursor,
         tally: &mut Tally,
     ) -> Result<bool, S3Error> {
+        let (work, transfer) = (step.work.work(), &step.transfer());
         let mut gives_up = false;
         loop {
-            let page = keys(transfer, prefix, cursor).await?;
-            for some in page.keys.chunks(AT_ONCE) {
-                let checks = cursor.checks;
-                let moved = some.iter().map(|versions| async move {
-                    if checks {
-                        transfer.check(versions).await
-                    } else {
-                        transfer.key(versions).await
+            let page = keys(transfer, &step.specification.prefix, cursor).await?;
+            let mut rest = page.keys.as_slice();
+            while !rest.is_empty() {
+                let mut moved = step.transfer_keys(rest, cursor).await;
+                if moved.first().and_then(passing_error).is_none() {
+                    self.forget_tries(work.name);
+                }
+                if let Some(error) = moved.iter().find_map(passing_error) {
+                    gives_up = gives_up || self.gives_up(work.name, transfer).await;
+                    if !gives_up {
+                        count(transfer, tally, cursor, rest, moved, Counted::UpToError);
+                        return Err(error);
                     }
-                });
-                let mut moved = join_all(moved).await;
-                match moved.iter().find_map(passing_error) {
-                    Some(error) => {
-                        gives_up = gives_up || self.gives_up(work.name, transfer).await;
-                        if !gives_up {
-                            // The next try finds nothing to do for the keys that are complete.
-                            let all = some.iter().zip(&moved);
-                            let complete = all.filter(|(_, moved)| passing_error(moved).is_none());
-                            tally
-                                .changes
-                                .extend(complete.filter_map(|(versions, moved)| {
-                                    transfer.displacement(versions, moved)
-                                }));
-                            return Err(error);
-                        }
-                        let last = some.iter().zip(moved).map(|(versions, first)| async move {
-                            match passing_error(&first) {
-                                Some(_) => transfer.last_try(versions, checks, first).await,
-                                None => first,
-                            }
-                        });
-                        moved = join_all(last).await;
-                    }
-                    None => self.forget_tries(work.name),
+                    step.try_last(rest, cursor, &mut moved).await;
                 }
-                for (versions, moved) in some.iter().zip(moved) {
-                    tally
-                        .changes
-                        .extend(transfer.displacement(versions, &moved));
-                    add(tally, cursor, transfer.to, versions, moved);
-                }
-                if let Some(last) = some.last().and_then(|versions| versions.last()) {
-                    cursor.after.clone_from(&last.key);
-                }
+                let later = rest.get(moved.len()..).unwrap_or_default();
+                count(transfer, tally, cursor, rest, moved, Counted::All);
+                rest = later;
                 if !work.goes_on().await {
                     return Ok(false);
                 }
@@ -370,18 +342,13 @@ impl Import {
 }
 
 impl Import {
-    async fn work_on(
-        &self,
-        work: &Work<'_>,
-        specification: &Specification,
-        store: &Store,
-    ) -> Result<Step, S3Error> {
-        let to = BucketName::parse(&specification.to)?;
+    async fn work_on(&self, work: &Work<'_>, step: &Arc<ImportStep>) -> Result<Step, S3Error> {
+        let specification = &step.specification;
         let bucket = Bucket {
             work,
-            store,
+            store: &step.store,
             from: &specification.bucket,
-            to: &to,
+            to: &step.to,
             serves_websites: self.settings.serves_websites,
             notifications: &self.notifications,
             is_live: specification.live,
@@ -392,30 +359,11 @@ impl Import {
             None if work.dry_run.is_some() => Cursor::new(bucket.has_versions().await?),
             None => bucket.begin(prefix).await?,
         };
-        let changed = self.changed(work.name);
-        let transfer = Transfer {
-            import: self,
-            service: work.service,
-            origin: work.origin,
-            store,
-            from: &specification.bucket,
-            to: &to,
-            repeats: work.is_repeated.then_some(work.submitted),
-            job: Some(Job {
-                submitted: work.submitted,
-                changed: &changed,
-            }),
-            gives_up: false,
-            creates_keys: specification.missing_keys == MissingKeys::Create,
-            is_dry_run: work.dry_run.is_some(),
-        };
-        if transfer.is_dry_run {
-            return transfer.dry_run(work, prefix, cursor).await;
+        if work.dry_run.is_some() {
+            return step.transfer().dry_run(work, prefix, cursor).await;
         }
         let (mut tally, begun) = (Tally::default(), cursor.place());
-        let moved = self
-            .objects(work, &transfer, prefix, &mut cursor, &mut tally)
-            .await;
+        let moved = self.objects(step, &mut cursor, &mut tally).await;
         let ended = match moved {
             Ok(false) => return Step::onward(&cursor, tally),
             Ok(true) if specification.live && cursor.has_failures => {
@@ -499,6 +447,42 @@ fn may_pass(error: &S3Error) -> bool {
 /// Returns the error of a key that may succeed later.
 fn passing_error(moved: &Moved) -> Option<S3Error> {
     moved.error.clone().filter(may_pass)
+}
+
+/// Which keys of a window are complete.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Counted {
+    All,
+    /// Those before the first error that may pass.
+    UpToError,
+}
+
+/// Counts the results of the leading keys, and moves the cursor behind those that are complete.
+fn count(
+    transfer: &Transfer<'_>,
+    tally: &mut Tally,
+    cursor: &mut Cursor,
+    keys: &[Vec<StoredVersion>],
+    results: Vec<Moved>,
+    counted: Counted,
+) {
+    let mut is_behind_error = false;
+    for (versions, moved) in keys.iter().zip(results) {
+        if counted == Counted::UpToError && passing_error(&moved).is_some() {
+            is_behind_error = true;
+            continue;
+        }
+        // This counts behind an error too, because the next try finds nothing to do for such a key.
+        tally
+            .changes
+            .extend(transfer.displacement(versions, &moved));
+        if let Some(last) = versions.last()
+            && !is_behind_error
+        {
+            add(tally, cursor, transfer.to, versions, moved);
+            cursor.after.clone_from(&last.key);
+        }
+    }
 }
 
 /// Counts what became of the versions of a key.
@@ -593,14 +577,20 @@ impl Kind for Import {
             .service
             .identities
             .open_foreign(&specification.access_key, sealed);
-        let store = self.store(&specification, secret.await?)?;
+        let shared = Arc::new(ImportStep {
+            work: Arc::clone(work.shared),
+            store: self.store(&specification, secret.await?)?,
+            to: BucketName::parse(&specification.to)?,
+            changed: self.changed(work.name),
+            specification,
+        });
         if work.dry_run.is_some() {
-            return self.work_on(work, &specification, &store).await;
+            return self.work_on(work, &shared).await;
         }
         self.wait(work.name).await;
-        let step = self.work_on(work, &specification, &store).await;
+        let step = self.work_on(work, &shared).await;
         let has_failed = step.as_ref().map_or(true, |step| step.is_partial);
-        self.note_patience(work.name, &store, has_failed);
+        self.note_patience(work.name, &shared.store, has_failed);
         step
     }
 

@@ -6,6 +6,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::recoding::Chunks;
 use cairn_data::view::View;
 use cairn_data::{ReadError, error};
@@ -134,13 +135,19 @@ async fn recode(
         let page = page.map_err(error::of_query)?;
         next = page.next;
         keep_coding(service, view, version, class, &page.rows).await?;
-        for (end, row) in page.others {
-            if rewriter.admit().await.is_none() {
+        let mut rest = page.others.as_slice();
+        while !rest.is_empty() {
+            let Some(budget) = rewriter.admit().await else {
                 return Ok(false);
-            }
-            let chunk = DueChunk::new(view, row, class);
-            match rewriter.transition(&session, version, &chunk).await {
-                Ok(Transition::Written) => {}
+            };
+            let batch = leading_chunks(view, rest, class, budget);
+            match rewriter.transition(&session, version, &batch).await {
+                Ok(Transition::Written(count)) => {
+                    if let Some((end, _)) = rest.iter().take(count).next_back() {
+                        cursor.offset = *end;
+                    }
+                    rest = rest.get(count..).unwrap_or_default();
+                }
                 Ok(Transition::VersionDeleted) => break 'chunks,
                 Err(RewriteError::Lost) => {
                     tally.failures.push(lost(version));
@@ -150,7 +157,6 @@ async fn recode(
                     return Err(error.into());
                 }
             }
-            cursor.offset = end;
             if rewriter.is_far_ahead() {
                 // The pause outlasts the step, and the next step reads the remaining rows again.
                 drop(session);
@@ -174,6 +180,25 @@ async fn recode(
     let done = service.enter().await?.propose(done).await;
     done.map_err(error::of_commit)?;
     Ok(rewriter.goes_on().await)
+}
+
+/// Selects the leading chunks, until their shards have `budget` bytes.
+fn leading_chunks(
+    view: &View,
+    rows: &[(u64, ChunkRow)],
+    class: &str,
+    budget: u64,
+) -> Vec<DueChunk> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    for (_, row) in rows {
+        let chunk = DueChunk::new(view, row.clone(), class);
+        bytes += chunk.shard_bytes();
+        batch.push(chunk);
+        if bytes >= budget {
+            break;
+        }
+    }
+    batch
 }
 
 /// Lists the class of a version in chunks that are due for another class, so that they get no weaker coding.

@@ -6,7 +6,7 @@
 //! |---|---|---|---|
 //! | `coding-change` | the chunks of a coding that is given up, and those that are due | [`ChunkRewriter::recode`] | `RecodeChunks` |
 //! | `recoding` | the chunks of versions whose storage class has changed | [`ChunkRewriter::transition`] | `RecodeChunk` |
-//! | `compression` | the plain chunks of buckets with compression | [`ChunkRewriter::compress`] | `CompressChunk` |
+//! | `compression` | the plain chunks of buckets with compression | [`compress`] | `CompressChunk` |
 //!
 //! A job calls [`ChunkRewriter::admit`] before each batch and [`ChunkRewriter::goes_on`] after it. The second call waits
 //! until the bytes of the batch are earned. So no debt is left at the end of a step, and any gateway can do the next one.
@@ -16,17 +16,17 @@ mod allowance;
 mod tests;
 
 use std::fmt::Display;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cairn_data::ReadError;
 use cairn_data::chunk_reader::ChunkRow;
-use cairn_data::compression;
 use cairn_data::metadata::CommitError;
 use cairn_data::recoding::{self, RecodeError};
 use cairn_data::session::Entered;
 use cairn_data::view::View;
-use cairn_model::Coding;
+use cairn_data::window::{Admission, Load, Task};
+use cairn_data::{ReadError, compression};
+use cairn_model::{Coding, limits};
 use cairn_objects::{Code, S3Error};
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
@@ -34,7 +34,6 @@ use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::lock;
 use cairn_world::token_bucket::BatchLimiter;
-use futures_util::future::join_all;
 
 use self::allowance::Allowance;
 pub(crate) use self::allowance::Priority;
@@ -42,19 +41,22 @@ use crate::Work;
 
 /// How long a job waits before it asks the leader again what it may write. The disks report about so often.
 const ASK_EVERY: Duration = Duration::from_secs(2);
+/// The most memory that a chunk takes while it is recoded. A long chunk is streamed.
+const RECODING_MEMORY: u64 = 8 * limits::MIB;
 
 /// A chunk that a job has selected. Its row was read in the session in which it is rewritten.
-#[derive(Debug)]
-pub(crate) struct DueChunk<'a> {
+#[derive(Clone, Debug)]
+pub(crate) struct DueChunk {
     row: ChunkRow,
     /// The storage class whose coding the chunk gets.
-    class: &'a str,
+    class: String,
     coding: Coding,
 }
 
-impl<'a> DueChunk<'a> {
-    pub(crate) fn new(view: &View, row: ChunkRow, class: &'a str) -> Self {
+impl DueChunk {
+    pub(crate) fn new(view: &View, row: ChunkRow, class: &str) -> Self {
         let coding = view.coding_of(class).for_length(row.length);
+        let class = class.to_owned();
         Self { row, class, coding }
     }
 
@@ -117,10 +119,11 @@ pub(crate) enum Recoded {
     Lost,
 }
 
-/// What became of a chunk of a version that changes its class.
+/// What became of some chunks of a version that changes its class.
 #[derive(Debug)]
 pub(crate) enum Transition {
-    Written,
+    /// This many leading chunks were written.
+    Written(usize),
     VersionDeleted,
 }
 
@@ -141,7 +144,6 @@ pub(crate) async fn assign_classes(
 pub(crate) struct ChunkRewriter<'a> {
     work: &'a Work<'a>,
     priority: Priority,
-    /// Chunks of a batch are written at the same time.
     budget: Mutex<Budget>,
 }
 
@@ -230,37 +232,54 @@ impl<'a> ChunkRewriter<'a> {
         lock(&self.budget).limiter.wait(self.now())
     }
 
-    fn spend(&self, bytes: u64) {
+    /// Charges the bytes of new shards.
+    pub(crate) fn spend(&self, bytes: u64) {
         let Budget { allowance, limiter } = &mut *lock(&self.budget);
         allowance.room = allowance.room.saturating_sub(bytes);
         limiter.spend(bytes);
     }
 
+    /// Writes the leading chunks in the window of the job.
     async fn write(
         &self,
         session: &Entered,
-        chunk: &DueChunk<'_>,
-    ) -> Result<wire::RecodedChunk, RewriteError> {
-        let path = &self.work.service.path;
-        let written = recoding::write(path, session, chunk.row.clone(), chunk.class).await?;
-        self.spend(chunk.shard_bytes());
-        Ok(written)
+        batch: &[DueChunk],
+    ) -> Vec<Result<wire::RecodedChunk, RewriteError>> {
+        let task = |chunk: &DueChunk| {
+            let (path, session) = (Arc::clone(&self.work.service.path), session.clone());
+            let memory = RECODING_MEMORY.min(chunk.row.length + chunk.shard_bytes());
+            let DueChunk { row, class, .. } = chunk.clone();
+            Task::new(Load::of_chunk(memory), async move {
+                let written = recoding::write(&path, &session, row, &class).await;
+                written.map_err(RewriteError::from)
+            })
+        };
+        let (window, admission) = (self.work.window, self.work.admission());
+        let results = window.run(batch, admission, task, |written| {
+            matches!(
+                written,
+                Err(RewriteError::Changed | RewriteError::Failed(_))
+            )
+        });
+        let results = results.await;
+        for (chunk, written) in batch.iter().zip(&results) {
+            if written.is_ok() {
+                self.spend(chunk.shard_bytes());
+            }
+        }
+        results
     }
 
-    /// Gives chunks the coding of their classes, all at the same time. Those that were written are committed with one
-    /// command, even if others have failed.
+    /// Gives the leading chunks the coding of their classes, and returns their outcomes. Those that were written are
+    /// committed with one command, even if others have failed.
     pub(crate) async fn recode(
         &self,
         session: &Entered,
-        batch: &[DueChunk<'_>],
+        batch: &[DueChunk],
     ) -> Result<Vec<Recoded>, RewriteError> {
-        let writes: Vec<_> = batch
-            .iter()
-            .map(|chunk| self.write(session, chunk))
-            .collect();
         let mut chunks = Vec::new();
         let mut outcomes = Vec::new();
-        for written in join_all(writes).await {
+        for written in self.write(session, batch).await {
             outcomes.push(match written {
                 Ok(chunk) => {
                     chunks.push(chunk);
@@ -280,42 +299,82 @@ impl<'a> ChunkRewriter<'a> {
         outcomes.into_iter().collect()
     }
 
-    /// Gives a chunk the coding of the class that a version waits for.
+    /// Gives the leading chunks the coding of the class that a version waits for. Those that were written are committed,
+    /// even if others have failed.
     pub(crate) async fn transition(
         &self,
         session: &Entered,
         version: &wire::Recoding,
-        chunk: &DueChunk<'_>,
+        batch: &[DueChunk],
     ) -> Result<Transition, RewriteError> {
-        let written = self.write(session, chunk).await?;
-        let command = Command::RecodeChunk(wire::RecodeChunk {
-            bucket: version.bucket,
-            key: version.key.clone(),
-            version: version.version.clone(),
-            chunk: written.chunk,
-            from: written.from,
-        });
-        match session.propose(command).await {
-            Ok(_) => Ok(Transition::Written),
-            Err(CommitError::Refused {
-                refusal: Refusal::NoSuchKey | Refusal::NoSuchBucket,
-                ..
-            }) => Ok(Transition::VersionDeleted),
-            Err(error) => Err(RewriteError::failed(error)),
+        let results = self.write(session, batch).await;
+        let mut outcome = Ok(Transition::Written(results.len()));
+        for written in results {
+            let written = match written {
+                Ok(written) => written,
+                Err(error) => {
+                    outcome = outcome.and(Err(error));
+                    continue;
+                }
+            };
+            let command = Command::RecodeChunk(wire::RecodeChunk {
+                bucket: version.bucket,
+                key: version.key.clone(),
+                version: version.version.clone(),
+                chunk: written.chunk,
+                from: written.from,
+            });
+            match session.propose(command).await {
+                Ok(_) => {}
+                Err(CommitError::Refused {
+                    refusal: Refusal::NoSuchKey | Refusal::NoSuchBucket,
+                    ..
+                }) => return Ok(Transition::VersionDeleted),
+                Err(error) => return Err(RewriteError::failed(error)),
+            }
         }
+        outcome
     }
+}
 
-    /// Compresses a plain chunk. Returns its stored length, or `None` if it would gain too little.
-    pub(crate) async fn compress(
-        &self,
-        session: &Entered,
-        chunk: &DueChunk<'_>,
-    ) -> Result<Option<u64>, RewriteError> {
-        let path = &self.work.service.path;
-        let stored_len = compression::compress(path, session, &chunk.row, chunk.class).await?;
-        if let Some(stored_len) = stored_len {
-            self.spend(chunk.shard_bytes_for(stored_len));
-        }
-        Ok(stored_len)
-    }
+/// A chunk that was compressed.
+#[derive(Debug)]
+pub(crate) struct Compressed {
+    pub(crate) length: u64,
+    pub(crate) stored_len: u64,
+    /// The length of all new shards, for [`ChunkRewriter::spend`].
+    pub(crate) shard_bytes: u64,
+}
+
+/// Returns the load of compressing a chunk. The compressed form stays in memory until it is verified.
+pub(crate) fn compression_load(length: u64) -> Load {
+    Load::of_chunk(length + 2 * limits::MIB)
+}
+
+/// Compresses plain chunks in the window of the job. The result of a chunk is `None` if it would gain too little. Only
+/// an error other than [`RewriteError::Lost`] leaves chunks without a result.
+pub(crate) async fn compress(
+    work: &Work<'_>,
+    session: &Entered,
+    chunks: &[DueChunk],
+) -> Vec<Result<Option<Compressed>, RewriteError>> {
+    let task = |chunk: &DueChunk| {
+        let (path, session) = (Arc::clone(&work.service.path), session.clone());
+        let chunk = chunk.clone();
+        Task::new(compression_load(chunk.row.length), async move {
+            let stored = compression::compress(&path, &session, &chunk.row, &chunk.class).await;
+            let compressed = |stored_len| Compressed {
+                length: chunk.row.length,
+                stored_len,
+                shard_bytes: chunk.shard_bytes_for(stored_len),
+            };
+            stored
+                .map(|stored| stored.map(compressed))
+                .map_err(RewriteError::from)
+        })
+    };
+    let results = work.window.run(chunks, Admission::All, task, |result| {
+        matches!(result, Err(RewriteError::Changed | RewriteError::Failed(_)))
+    });
+    results.await
 }

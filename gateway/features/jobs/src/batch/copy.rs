@@ -2,6 +2,9 @@
 
 mod overlap;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use cairn_data::error;
 use cairn_data::layout::crc64nvme;
@@ -19,13 +22,12 @@ use cairn_service::listings::ListObjects;
 use cairn_service::objects::{Version, to_bytes};
 use cairn_service::{BucketAccess, Service, attributes, crypto, storage_classes};
 use cairn_wire::metadata as wire;
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use self::overlap::ListedTargets;
 use super::binding::BucketBinding;
 use super::objects::{Item, Objects, Versions, invalid};
-use super::{AT_ONCE, Batch, Operation, Outcome, Specified};
+use super::{AT_ONCE, Batch, ItemOperation, Operation, Outcome, Specified, WINDOW_ITEMS};
 use crate::{Step, Work};
 
 /// The objects in one commit of a fork. They share the cost of an entry.
@@ -33,7 +35,7 @@ const FORKED_AT_ONCE: usize = 125;
 /// How often the target of a copy is looked at. An object can appear there after each look.
 const LOOKS: usize = 3;
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Specification {
     objects: Objects,
@@ -54,7 +56,7 @@ pub(super) fn yes() -> bool {
 }
 
 /// Where the copies go.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Target {
     bucket: String,
@@ -428,19 +430,43 @@ fn is_equal(one: &wire::Object, other: &wire::Object) -> bool {
 }
 
 /// The operation of a job.
-struct Copying<'a> {
-    job: &'a Specification,
-    listed: &'a ListedTargets,
+#[derive(Clone)]
+struct Copying {
+    job: Specification,
+    listed: ListedTargets,
+}
+
+/// Groups the leading items by key, up to a key that comes a second time. The versions of a key have the same target, so
+/// they must be copied in order.
+fn group_by_key(items: &[Item]) -> Vec<&[Item]> {
+    let mut seen = BTreeSet::new();
+    let groups = items.chunk_by(|one, next| one.key == next.key);
+    groups
+        .take_while(|group| seen.insert(group.first().map(|item| item.key.clone())))
+        .collect()
 }
 
 #[async_trait]
-impl Operation for Copying<'_> {
+impl ItemOperation for Copying {
+    async fn apply_to(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error> {
+        self.job.copy(batch, item, &self.listed).await
+    }
+}
+
+#[async_trait]
+impl Operation for Copying {
     fn at_once(&self, batch: &Batch<'_>) -> usize {
         if self.job.is_fork(batch) {
             FORKED_AT_ONCE
-        } else {
+        } else if batch.work.dry_run.is_some() {
             AT_ONCE
+        } else {
+            WINDOW_ITEMS
         }
+    }
+
+    fn has_independent_items(&self) -> bool {
+        true
     }
 
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
@@ -453,14 +479,8 @@ impl Operation for Copying<'_> {
                 Err(_) => {}
             }
         }
-        let mut outcomes = Vec::new();
-        for items in items.chunks(AT_ONCE) {
-            let copied = items
-                .iter()
-                .map(|item| self.job.copy(batch, item, self.listed));
-            outcomes.extend(join_all(copied).await.into_iter().map(Outcome::from));
-        }
-        outcomes
+        let groups = group_by_key(items);
+        batch.in_window(&groups, Arc::new(self.clone())).await
     }
 }
 
@@ -484,8 +504,11 @@ impl Specified for Specification {
         if self.searches_list() {
             return self.step_with_search(work).await;
         }
-        let listed = &ListedTargets::default();
-        super::step(work, &self.objects, &Copying { job: self, listed }).await
+        let copying = Copying {
+            job: self.clone(),
+            listed: ListedTargets::default(),
+        };
+        super::step(work, &self.objects, &copying).await
     }
 
     async fn check(&mut self, service: &Service, origin: &Origin) -> Result<(), S3Error> {
@@ -512,5 +535,31 @@ impl Specified for Specification {
         let key = self.target_key(&first)?;
         self.check_creation(service, &target, &key, Some((&first, &row)), Attempt::Last)
             .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::objects::{Cursor, Rank};
+
+    #[test]
+    fn items_with_the_same_key_never_run_at_the_same_time() {
+        let item = |key: &str| Item {
+            key: ObjectKey::parse(key.to_owned()).unwrap(),
+            version: None,
+            rank: Rank::Other,
+            length: None,
+            next: Cursor::Key {
+                after: key.to_owned(),
+                version: None,
+            },
+        };
+        let items = ["a", "b", "b", "c", "a", "d"].map(item);
+        let lengths: Vec<usize> = group_by_key(&items)
+            .into_iter()
+            .map(<[Item]>::len)
+            .collect();
+        assert_eq!(lengths, [1, 2, 1]);
     }
 }

@@ -20,6 +20,7 @@ use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::EncryptionMode;
 use cairn_world::lock;
+use tokio::sync::Semaphore;
 
 use super::Batch;
 
@@ -29,6 +30,9 @@ const SITE_PATIENCE: Duration = Duration::from_secs(15);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// For how long no version waits after one has waited in vain. A job may meet many that no site has.
 const IMPATIENT_FOR: Duration = Duration::from_secs(60);
+
+/// The versions that a gateway heals at the same time. Each holds a whole chunk in memory.
+const HEALED_AT_ONCE: usize = 4;
 
 const ADVICE: &str = "Repeat the job if a copy can be made readable. Otherwise upload the original again, fetch it from a \
                       store that has it with `cairn admin import`, or delete the version.";
@@ -41,6 +45,7 @@ const ADVICE_FOR_SITES: &str = "Another site may still have the data, and this s
 #[derive(Debug)]
 pub(super) struct HealingSources {
     keepers: Vec<Arc<dyn CopyKeeper>>,
+    healing: Semaphore,
     /// By the monotonic clock.
     impatient_until: Mutex<Duration>,
 }
@@ -49,6 +54,7 @@ impl HealingSources {
     pub(super) fn new(keepers: &[Arc<dyn CopyKeeper>]) -> Self {
         Self {
             keepers: keepers.to_vec(),
+            healing: Semaphore::new(HEALED_AT_ONCE),
             impatient_until: Mutex::default(),
         }
     }
@@ -178,6 +184,7 @@ pub(super) async fn heal(
     };
     let mut chunks = LostChunks::new(&service.path, session, access.domain(), row, key);
     let mut left = Vec::new();
+    let permit = sources.healing.acquire().await;
     while let Some(lost) = chunks.next().await.map_err(error::of_query)? {
         match healing.fetch(&lost).await {
             Some((bytes, place)) => {
@@ -187,6 +194,7 @@ pub(super) async fn heal(
             None => left.push(lost.chunk),
         }
     }
+    drop(permit);
     let (lacking, mut advice) = (left.len(), ADVICE);
     if lacking != 0 && is_at_other_sites(service, access).await? {
         sources.wait_for_sites(service, &mut left).await?;

@@ -73,6 +73,7 @@ pub(super) async fn page(
     let item = |row: &manifest::Row| {
         Ok(Item {
             rank: Rank::Other,
+            length: None,
             key: row.key(keys)?,
             version: row.version,
             next: Cursor::Inventory { file, at: row.end },

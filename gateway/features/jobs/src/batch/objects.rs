@@ -131,6 +131,8 @@ pub(super) struct Item {
     pub(super) version: Option<VersionId>,
     /// Its place among the versions of its key.
     pub(super) rank: Rank,
+    /// Its length, if a listing has named it.
+    pub(super) length: Option<u64>,
     /// Where a step begins that follows this item.
     pub(super) next: Cursor,
 }
@@ -365,15 +367,19 @@ impl Objects {
             return self.listed_versions(batch, list, version).await;
         }
         let page = service.list_objects(&batch.access, list).await?;
-        let item = |key: &str| {
+        let item = |key: &str, length: u64| {
             Ok(Item {
                 key: ObjectKey::parse(key.to_owned())?,
                 version: None,
                 rank: Rank::Other,
+                length: Some(length),
                 next: after_key(key, None),
             })
         };
-        let items = page.objects.decode()?.map(|object| item(object.key));
+        let items = page
+            .objects
+            .decode()?
+            .map(|object| item(object.key, object.size));
         let items = items.collect::<Result<_, S3Error>>()?;
         // The number of all objects is known only for a whole bucket.
         let is_first =
@@ -422,6 +428,7 @@ impl Objects {
                 key: ObjectKey::parse(key.to_owned())?,
                 version: Some(id),
                 rank,
+                length: Some(listed.object.size),
                 next: after_key(key, Some(id)),
             });
         }
@@ -561,6 +568,7 @@ impl List {
                 key: row.key(keys)?,
                 version: row.version,
                 rank: Rank::Other,
+                length: None,
                 next: cursor(row.end),
             })
         };

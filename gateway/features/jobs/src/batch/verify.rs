@@ -22,16 +22,12 @@ use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::EncryptionMode;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::healing::{self, HealingSources};
 use super::objects::{Item, Objects};
-use super::{Batch, BatchKind, Operation, Outcome, Specified};
+use super::{Batch, BatchKind, ItemOperation, Operation, Outcome, Specified, WINDOW_ITEMS};
 use crate::{Kind, Prepared, Step, Submission, Work};
-
-/// The objects that are read at the same time.
-const READS: usize = 4;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -45,30 +41,27 @@ pub(super) struct Specification {
 /// The kind of the job, with the features that have copies.
 #[derive(Debug)]
 pub(super) struct VerifyKind {
-    sources: HealingSources,
+    sources: Arc<HealingSources>,
 }
 
 /// The operation of a job.
-struct Verification<'a> {
-    objects: &'a Objects,
+#[derive(Clone)]
+struct Verification {
+    objects: Objects,
     /// Is set if lost data is healed.
-    sources: Option<&'a HealingSources>,
+    sources: Option<Arc<HealingSources>>,
 }
 
 impl VerifyKind {
     pub(super) fn new(keepers: &[Arc<dyn CopyKeeper>]) -> Self {
         Self {
-            sources: HealingSources::new(keepers),
+            sources: Arc::new(HealingSources::new(keepers)),
         }
     }
 }
 
-async fn verify(
-    batch: &Batch<'_>,
-    item: &Item,
-    how: &Verification<'_>,
-) -> Result<Outcome, S3Error> {
-    let objects = how.objects;
+async fn verify(batch: &Batch<'_>, item: &Item, how: &Verification) -> Result<Outcome, S3Error> {
+    let objects = &how.objects;
     let service = batch.work.service;
     // What the row refers to is kept from here on.
     let session = service.enter().await?;
@@ -85,7 +78,7 @@ async fn verify(
             Ok(Outcome::Skipped)
         };
     };
-    match (read(service, &session, &access, &row).await, how.sources) {
+    match (read(service, &session, &access, &row).await, &how.sources) {
         (Err(error), Some(sources)) if error.code() == Code::DataLost => {
             let healed = healing::heal(batch, sources, &session, &access, &row);
             let healed = Box::pin(healed).await?;
@@ -135,25 +128,25 @@ async fn read(
 }
 
 #[async_trait]
-impl Operation for Verification<'_> {
-    async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
-        let mut outcomes = Vec::with_capacity(items.len());
-        for items in items.chunks(READS) {
-            let verified = items.iter().map(|item| verify(batch, item, self));
-            outcomes.extend(join_all(verified).await.into_iter().map(Outcome::from));
-        }
-        outcomes
+impl ItemOperation for Verification {
+    async fn apply_to(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error> {
+        verify(batch, item, self).await
     }
 }
 
 #[async_trait]
-impl Operation for Specification {
+impl Operation for Verification {
+    fn at_once(&self, _batch: &Batch<'_>) -> usize {
+        WINDOW_ITEMS
+    }
+
+    fn has_independent_items(&self) -> bool {
+        true
+    }
+
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
-        let only_reading = Verification {
-            objects: &self.objects,
-            sources: None,
-        };
-        only_reading.apply(batch, items).await
+        let singles: Vec<&[Item]> = items.chunks(1).collect();
+        batch.in_window(&singles, Arc::new(self.clone())).await
     }
 }
 
@@ -183,8 +176,8 @@ impl Kind for VerifyKind {
             return specification.step(work).await;
         }
         let repairing = Verification {
-            objects: &specification.objects,
-            sources: Some(&self.sources),
+            objects: specification.objects.clone(),
+            sources: Some(Arc::clone(&self.sources)),
         };
         super::step(work, &specification.objects, &repairing).await
     }
@@ -205,7 +198,11 @@ impl Specified for Specification {
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
-        super::step(work, &self.objects, self).await
+        let only_reading = Verification {
+            objects: self.objects.clone(),
+            sources: None,
+        };
+        super::step(work, &self.objects, &only_reading).await
     }
 
     async fn check(&mut self, service: &Service, _: &Origin) -> Result<(), S3Error> {

@@ -1,30 +1,32 @@
-//! Compresses the chunks of some versions: short ones side by side, and long ones over several steps.
+//! Compresses the chunks of some versions: short versions side by side, and the chunks of a long version side by side
+//! over several steps.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::compression::PlainChunks;
+use cairn_data::window::Task;
 use cairn_data::{ReadError, error};
 use cairn_model::{DomainId, limits};
 use cairn_objects::{S3Error, VersionId};
-use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use cairn_wire::metadata::find_version::Which;
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::buckets::{BucketState, CompressedBytes};
-use crate::rewriter::{ChunkRewriter, DueChunk, RewriteError};
+use crate::rewriter::{self, ChunkRewriter, DueChunk, RewriteError};
 use crate::{Failure, Tally, Work};
 
-/// So many versions of up to `SHORT_LEN` share the waits for the disks. Each needs about 3 MiB of memory.
-const AT_ONCE: usize = 8;
-const SHORT_LEN: u64 = limits::MIB;
+/// A version up to this length is short: one query finds its chunks, unless they are very small.
+const SHORT_LEN: u64 = limits::CHUNK_LEN_DEFAULT;
+/// A batch may read this many bytes under any rate limit, so that small versions share their waits for the disks.
+const BATCH_LEN_MIN: u64 = 8 * limits::MIB;
 
 /// A version that may have plain chunks.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct DueVersion {
     bucket: u64,
     bucket_name: String,
@@ -46,6 +48,8 @@ pub(super) struct VersionOffset {
 #[derive(Default)]
 struct Outcome {
     done: CompressedBytes,
+    /// The length of the new shards.
+    shard_bytes: u64,
     /// Where the chunks after them begin.
     next: Option<u64>,
     /// Why they have to be tried again.
@@ -82,28 +86,28 @@ impl DueVersion {
         })
     }
 
-    async fn compress_from(
-        &self,
-        service: &Service,
-        rewriter: &ChunkRewriter<'_>,
-        offset: u64,
-    ) -> Outcome {
-        let mut outcome = Outcome::default();
-        outcome.trouble = self
-            .try_to_compress(service, rewriter, offset, &mut outcome)
-            .await
-            .err();
-        outcome
+    /// Returns a task that compresses about `length` bytes from `offset` on.
+    fn task(&self, work: &Work<'_>, offset: u64, length: u64) -> Task<Outcome> {
+        let (due, shared) = (self.clone(), Arc::clone(work.shared));
+        let load = rewriter::compression_load(self.length.min(SHORT_LEN));
+        Task::new(load, async move {
+            let (work, mut outcome) = (shared.work(), Outcome::default());
+            let tried = due
+                .try_to_compress(&work, offset, length, &mut outcome)
+                .await;
+            outcome.trouble = tried.err();
+            outcome
+        })
     }
 
     async fn try_to_compress(
         &self,
-        service: &Service,
-        rewriter: &ChunkRewriter<'_>,
+        work: &Work<'_>,
         offset: u64,
+        length: u64,
         outcome: &mut Outcome,
     ) -> Result<(), S3Error> {
-        let path = &service.path;
+        let (service, path) = (work.service, &work.service.path);
         let session = service.enter().await?;
         let version = Some(self.version.clone()).filter(|_| self.is_versioned);
         let query = wire::FindVersion {
@@ -122,38 +126,51 @@ impl DueVersion {
         let Some((bucket, object)) = found.bucket.zip(object) else {
             return Ok(());
         };
-        let page = PlainChunks::after(path, DomainId(bucket.domain), &object, offset).await;
-        let page = page.map_err(error::of_query)?;
         let view = path.views.get().await.map_err(error::of_query)?;
-        for stored in &page.rows {
-            let row =
-                ChunkRow::read(stored).ok_or_else(|| error::of_read(ReadError::Unavailable))?;
-            let length = row.length;
-            let chunk = DueChunk::new(&view, row, view.pools.leading_class(stored));
-            match rewriter.compress(&session, &chunk).await {
-                Ok(Some(stored_len)) => {
-                    outcome.done.bytes_before += length;
-                    outcome.done.bytes_after += stored_len;
+        // A chunk can occur more than once in a version.
+        let mut chunks = BTreeMap::new();
+        let mut next = Some(offset);
+        while let Some(from) = next
+            && from - offset < length
+        {
+            let page = PlainChunks::after(path, DomainId(bucket.domain), &object, from).await;
+            let page = page.map_err(error::of_query)?;
+            for stored in &page.rows {
+                let row =
+                    ChunkRow::read(stored).ok_or_else(|| error::of_read(ReadError::Unavailable))?;
+                let class = view.pools.leading_class(stored);
+                chunks.insert(stored.sha256.clone(), DueChunk::new(&view, row, class));
+            }
+            next = page.next;
+        }
+        let chunks: Vec<DueChunk> = chunks.into_values().collect();
+        let mut failure = None;
+        for result in rewriter::compress(work, &session, &chunks).await {
+            match result {
+                Ok(Some(compressed)) => {
+                    outcome.done.bytes_before += compressed.length;
+                    outcome.done.bytes_after += compressed.stored_len;
+                    outcome.shard_bytes += compressed.shard_bytes;
                 }
                 Ok(None) => {}
-                Err(RewriteError::Changed) => {
-                    path.views
-                        .newer_than(Some(&view))
-                        .await
-                        .map_err(error::of_query)?;
-                    outcome.next = Some(offset);
-                    return Ok(());
-                }
                 // With a disk away, the chunk may be readable later.
                 Err(RewriteError::Lost) if path.nodes.missing().is_empty() => {
                     outcome.done.unreadable_chunks += 1;
                 }
-                Err(error @ (RewriteError::Lost | RewriteError::Failed(_))) => {
-                    return Err(error.into());
-                }
+                Err(error) => failure = failure.or(Some(error)),
             }
         }
-        outcome.next = page.next;
+        match failure {
+            None => outcome.next = next,
+            Some(RewriteError::Changed) => {
+                let newer = path.views.newer_than(Some(&view)).await;
+                newer.map_err(error::of_query)?;
+                outcome.next = Some(offset);
+            }
+            Some(error @ (RewriteError::Lost | RewriteError::Failed(_))) => {
+                return Err(error.into());
+            }
+        }
         Ok(())
     }
 
@@ -169,7 +186,7 @@ impl DueVersion {
 
 /// Compresses versions during one step, and counts what it has done.
 pub(super) struct VersionCompressor<'a> {
-    service: &'a Service,
+    work: &'a Work<'a>,
     rewriter: ChunkRewriter<'a>,
     /// By the id of the bucket.
     pub(super) done: BTreeMap<u64, CompressedBytes>,
@@ -179,7 +196,7 @@ pub(super) struct VersionCompressor<'a> {
 impl<'a> VersionCompressor<'a> {
     pub(super) async fn new(work: &'a Work<'a>) -> Result<Self, S3Error> {
         Ok(Self {
-            service: work.service,
+            work,
             rewriter: ChunkRewriter::with_leftover(work).await?,
             done: BTreeMap::new(),
             tally: Tally::default(),
@@ -193,31 +210,39 @@ impl<'a> VersionCompressor<'a> {
         page: &[Option<DueVersion>],
         begun: &mut VersionOffset,
     ) -> Result<usize, S3Error> {
+        let work = self.work;
         let mut complete = 0;
         loop {
-            let batch = next_batch(page, complete);
-            let Some(last) = batch.keys().next_back() else {
+            if page.iter().skip(complete).all(Option::is_none) {
                 return Ok(page.len());
-            };
-            if self.rewriter.admit().await.is_none() {
-                return Ok(complete);
             }
-            complete = last + 1;
+            let Some(budget) = self.rewriter.admit().await else {
+                return Ok(complete);
+            };
+            let most = work.window.chunks_at_once() as u64 * limits::CHUNK_LEN_DEFAULT;
+            let length = budget.clamp(BATCH_LEN_MIN, most);
+            let batch = next_batch(page, complete, length);
             let before = std::mem::take(begun);
-            let mut calls = Vec::new();
-            for due in batch.values() {
+            let task = |(_, due): &(usize, DueVersion)| {
                 let is_begun = before.version == hex::encode(&due.version);
-                let offset = if is_begun { before.offset } else { 0 };
-                calls.push(due.compress_from(self.service, &self.rewriter, offset));
+                due.task(work, if is_begun { before.offset } else { 0 }, length)
+            };
+            let outcomes = work
+                .window
+                .run(&batch, work.admission(), task, |one| one.trouble.is_some());
+            let outcomes = outcomes.await;
+            if let Some((last, _)) = batch.iter().take(outcomes.len()).next_back() {
+                complete = last + 1;
             }
             let mut trouble = None;
-            for ((&at, due), outcome) in batch.iter().zip(join_all(calls).await) {
+            for ((at, due), outcome) in batch.into_iter().zip(outcomes) {
                 if let Some(offset) = outcome.next.filter(|_| at < complete) {
                     complete = at;
                     let version = hex::encode(&due.version);
                     *begun = VersionOffset { version, offset };
                 }
-                self.count(due, outcome.done, at < complete);
+                self.rewriter.spend(outcome.shard_bytes);
+                self.count(&due, outcome.done, at < complete);
                 trouble = trouble.or(outcome.trouble);
             }
             if let Some(error) = trouble {
@@ -243,19 +268,17 @@ impl<'a> VersionCompressor<'a> {
     }
 }
 
-/// Chooses one long version or some short ones, by their places in the page.
-fn next_batch(page: &[Option<DueVersion>], from: usize) -> BTreeMap<usize, &DueVersion> {
-    let mut batch = BTreeMap::new();
+/// Chooses one long version, or short versions until they have `length` bytes. Each comes with its place in the page.
+fn next_batch(page: &[Option<DueVersion>], from: usize, length: u64) -> Vec<(usize, DueVersion)> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
     let rest = page.iter().enumerate().skip(from);
-    for (at, due) in rest
-        .filter_map(|(at, due)| Some((at, due.as_ref()?)))
-        .take(AT_ONCE)
-    {
+    for (at, due) in rest.filter_map(|(at, due)| Some((at, due.as_ref()?))) {
         let is_long = due.length > SHORT_LEN;
         if batch.is_empty() || !is_long {
-            batch.insert(at, due);
+            batch.push((at, due.clone()));
         }
-        if is_long {
+        bytes += due.length;
+        if is_long || bytes >= length {
             break;
         }
     }

@@ -17,20 +17,21 @@ mod settings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
+use crate::{Failure, Kind, Prepared, SharedWork, Step, Submission, Tally, Work};
 use async_trait::async_trait;
-use cairn_identity::OperatorAction;
+use cairn_data::window::Task;
+use cairn_identity::{OperatorAction, Origin};
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::access::BucketRequest;
 use cairn_service::{BucketAccess, Service};
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use self::matching::{Finding, Own, match_versions};
-use super::{AT_ONCE, Import, Specification, TRIES, bucket, may_pass};
+use super::step::load_of;
+use super::{Import, Specification, TRIES, bucket, may_pass};
 
 /// The kind of job.
 #[derive(Debug)]
@@ -76,6 +77,7 @@ impl<T> Keys<T> {
 }
 
 /// A key with its versions in both stores, from the oldest to the newest.
+#[derive(Clone)]
 struct Key {
     key: String,
     there: Vec<StoredVersion>,
@@ -102,11 +104,20 @@ fn take_known(there: &mut Keys<StoredVersion>, here: &mut Keys<Own>) -> Vec<Key>
     known.into_values().collect()
 }
 
+/// What the tasks of one step share.
+struct CompareStep {
+    work: Arc<SharedWork>,
+    specification: Specification,
+    store: Store,
+    to: BucketName,
+    access: BucketAccess,
+    now: Timestamp,
+}
+
 /// A step of the job.
 struct Comparison<'a> {
-    import: &'a Import,
     service: &'a Service,
-    work: &'a Work<'a>,
+    origin: &'a Origin,
     store: &'a Store,
     /// The bucket in the other store.
     from: &'a str,
@@ -252,36 +263,75 @@ impl Comparison<'_> {
             }
         }
     }
+}
+
+impl CompareStep {
+    fn comparison(&self) -> Comparison<'_> {
+        let work = self.work.work();
+        Comparison {
+            service: work.service,
+            origin: work.origin,
+            store: &self.store,
+            from: &self.specification.bucket,
+            to: &self.to,
+            access: self.access.clone(),
+            prefix: &self.specification.prefix,
+            now: self.now,
+        }
+    }
+
+    /// Compares the leading keys in the window of the job.
+    async fn compare(self: &Arc<Self>, keys: &[Key], has_versions: bool) -> Vec<Compared> {
+        let task = |key: &Key| {
+            let (step, key) = (Arc::clone(self), key.clone());
+            Task::new(load_of(&key.there), async move {
+                step.comparison().key(&key, has_versions).await
+            })
+        };
+        let work = self.work.work();
+        let compared = work
+            .window
+            .run(keys, work.admission(), task, |one| one.trouble.is_some());
+        compared.await
+    }
 
     /// Compares keys until the step is over. Returns whether all were compared.
-    async fn keys(&self, cursor: &mut Cursor, tally: &mut Tally) -> Result<bool, S3Error> {
+    async fn keys(
+        self: &Arc<Self>,
+        cursor: &mut Cursor,
+        tally: &mut Tally,
+    ) -> Result<bool, S3Error> {
+        let (work, comparison) = (self.work.work(), self.comparison());
         let (mut there, mut here) = (Keys::unread(), Keys::unread());
         let mut gives_up = false;
         loop {
             if !there.is_read() {
-                there = self.there(cursor).await?;
+                there = comparison.there(cursor).await?;
             }
             if !here.is_read() {
-                here = self.here(&cursor.after).await?;
+                here = comparison.here(&cursor.after).await?;
             }
             let known = take_known(&mut there, &mut here);
             if known.is_empty() && there.is_end && here.is_end {
                 return Ok(true);
             }
-            for some in known.chunks(AT_ONCE) {
-                let compared = some.iter().map(|key| self.key(key, cursor.has_versions));
-                let compared = join_all(compared).await;
-                let trouble = compared.iter().find_map(|one| one.trouble.clone());
-                if let Some(error) = trouble.filter(|_| !gives_up) {
-                    // What fails again and again counts as a difference, unless the whole store is away.
-                    gives_up = self.work.troubles >= TRIES;
-                    if !gives_up || self.store.check(self.from).await.is_err() {
-                        return Err(error);
+            let mut rest = known.as_slice();
+            while !rest.is_empty() {
+                let results = self.compare(rest, cursor.has_versions).await;
+                let compared_keys = rest;
+                rest = rest.get(results.len()..).unwrap_or_default();
+                for (key, compared) in compared_keys.iter().zip(results) {
+                    if let Some(error) = &compared.trouble
+                        && !gives_up
+                    {
+                        // What fails again and again counts as a difference, unless the whole store is away.
+                        gives_up = work.troubles >= TRIES;
+                        if !gives_up || self.store.check(comparison.from).await.is_err() {
+                            return Err(error.clone());
+                        }
                     }
-                }
-                for (key, compared) in some.iter().zip(compared) {
                     let trouble = compared.trouble;
-                    let failure = trouble.map(|error| self.failure(&key.key, None, error));
+                    let failure = trouble.map(|error| comparison.failure(&key.key, None, error));
                     tally.objects += compared.tally.objects;
                     tally.bytes += compared.tally.bytes;
                     tally.skipped += compared.tally.skipped;
@@ -289,7 +339,7 @@ impl Comparison<'_> {
                     tally.failures.extend(failure);
                     cursor.after.clone_from(&key.key);
                 }
-                if !self.work.goes_on().await {
+                if !work.goes_on().await {
                     return Ok(false);
                 }
             }
@@ -331,17 +381,16 @@ impl Kind for Compare {
         let store = self.import.store(&specification, secret.await?)?;
         let to = BucketName::parse(&specification.to)?;
         let request = BucketRequest::new(work.origin, &to);
-        let comparison = Comparison {
-            import: &self.import,
-            service: work.service,
-            work,
-            store: &store,
-            from: &specification.bucket,
-            to: &to,
-            access: work.service.open_bucket(&request).await?,
-            prefix: &specification.prefix,
+        let access = work.service.open_bucket(&request).await?;
+        let step = Arc::new(CompareStep {
+            work: Arc::clone(work.shared),
+            specification,
+            store,
+            to,
+            access,
             now: self.import.now(),
-        };
+        });
+        let comparison = step.comparison();
         let mut cursor = match work.cursor::<Cursor>()? {
             Some(cursor) => cursor,
             None => Cursor {
@@ -350,7 +399,7 @@ impl Kind for Compare {
             },
         };
         let (mut tally, begun) = (Tally::default(), cursor.after.clone());
-        let ended = match comparison.keys(&mut cursor, &mut tally).await {
+        let ended = match step.keys(&mut cursor, &mut tally).await {
             Ok(false) => return Step::onward(&cursor, tally),
             Ok(true) => comparison.settings().await,
             Err(error) => Err(error),

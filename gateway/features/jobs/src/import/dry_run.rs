@@ -7,8 +7,11 @@ use cairn_s3::{Code, S3Error};
 use futures_util::future::join_all;
 
 use super::object::Transfer;
-use super::{AT_ONCE, Cursor, keys, may_pass};
+use super::{Cursor, keys, may_pass};
 use crate::{Effect, Failure, Step, Tally, Work};
+
+/// The keys that are looked up at the same time.
+const AT_ONCE: usize = 16;
 
 impl Transfer<'_> {
     /// Does a step of a dry run, which covers at most one page of keys.

@@ -15,6 +15,7 @@ use http::HeaderMap;
 
 use super::missing::Missing;
 use super::object::{Left, Moved, Transfer};
+use super::step::ImportStep;
 use super::{may_pass, plan};
 
 /// What the names of imports begin with, unless their submitter has chosen another one.
@@ -26,6 +27,8 @@ pub(super) struct Job<'a> {
     pub(super) submitted: Timestamp,
     /// What was changed here, as far as it was read.
     pub(super) changed: &'a Changed,
+    /// The current step, for the tasks of its window.
+    pub(super) step: &'a Arc<ImportStep>,
 }
 
 /// The changes here, and the names of the imports, whose changes do not count.
@@ -175,7 +178,7 @@ impl Transfer<'_> {
             copied.await?;
         }
         let there = ObjectHeaders::from_head(&plan::request(headers, 0)?)?.lock;
-        let wanted = Wanted::new(here.lock, there, headers, self.import.now());
+        let wanted = Wanted::new(here.lock, there, headers, self.now());
         if wanted.is_changed && self.may_change(job, missing, here, Detail::Lock).await? {
             let (service, retention) = (self.service, wanted.lock.retention);
             if retention != here.lock.retention {

@@ -131,7 +131,6 @@ impl OldStore for Import {
         }
         require_released(service).await?;
         let transfer = Transfer {
-            import: self,
             service,
             origin: &live.origin,
             store: &live.store,

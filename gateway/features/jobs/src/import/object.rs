@@ -1,5 +1,7 @@
 //! Transfers the versions of a key, from the oldest to the newest.
 
+use std::sync::Arc;
+
 use cairn_identity::Origin;
 use cairn_model::limits::{MIB, PUT_LEN_MAX};
 use cairn_remote::body::{self, ObjectBody};
@@ -24,7 +26,7 @@ use http::header::HeaderMap;
 use super::conditions::{Newest, unchanged};
 use super::later::Job;
 use super::missing::{Missing, Writing};
-use super::{Import, encryption, may_pass, plan, versions_of};
+use super::{encryption, may_pass, plan, versions_of};
 use crate::{Effect, ObjectChange};
 
 /// A read waits for the transfer of objects up to this length.
@@ -33,7 +35,6 @@ const AWAITED_LEN_MAX: u64 = 64 * MIB;
 /// The transfer of the objects of a bucket.
 #[derive(Clone, Copy)]
 pub(super) struct Transfer<'a> {
-    pub(super) import: &'a Import,
     pub(super) service: &'a Service,
     /// For whom the objects are written.
     pub(super) origin: &'a Origin,
@@ -65,6 +66,19 @@ pub(super) struct Moved {
     pub(super) left: Vec<Left>,
     /// Why the rest was not transferred.
     pub(super) error: Option<S3Error>,
+}
+
+impl Moved {
+    /// Adds the result of the last try to that of the first.
+    pub(super) fn add_last_try(&mut self, second: Self) {
+        *self = Self {
+            objects: self.objects + second.objects,
+            bytes: self.bytes + second.bytes,
+            skipped: second.skipped.saturating_sub(self.objects),
+            displaced: second.displaced.or(self.displaced),
+            ..second
+        };
+    }
 }
 
 /// A version that could not be copied.
@@ -172,6 +186,10 @@ pub(super) fn of_transfer(error: S3Error) -> S3Error {
 }
 
 impl Transfer<'_> {
+    pub(super) fn now(&self) -> Timestamp {
+        Timestamp::from_millis(self.service.clock.wall())
+    }
+
     pub(super) fn change(&self, key: &str, effect: Effect) -> ObjectChange {
         ObjectChange {
             bucket: self.to.as_str().to_owned(),
@@ -204,33 +222,6 @@ impl Transfer<'_> {
             Err(error) => moved.error = Some(error),
         }
         moved
-    }
-
-    /// Tries a key for the last time, and adds what is transferred now.
-    pub(super) async fn last_try(
-        &self,
-        versions: &[StoredVersion],
-        checks: bool,
-        first: Moved,
-    ) -> Moved {
-        let transfer = Self {
-            gives_up: true,
-            // The first try has counted them.
-            repeats: None,
-            ..*self
-        };
-        let second = if checks {
-            transfer.check(versions).await
-        } else {
-            transfer.key(versions).await
-        };
-        Moved {
-            objects: first.objects + second.objects,
-            bytes: first.bytes + second.bytes,
-            skipped: second.skipped.saturating_sub(first.objects),
-            displaced: second.displaced.or(first.displaced),
-            ..second
-        }
     }
 
     async fn all(&self, versions: &[StoredVersion], moved: &mut Moved) -> Result<(), S3Error> {
@@ -515,7 +506,7 @@ impl Transfer<'_> {
             written: plan::written(next.version, answer),
             awaits_newer: next.awaits_newer,
         });
-        let now = self.import.now();
+        let now = self.now();
         // A retention that has ended protects nothing, and no new object can have it.
         headers.lock.retention = headers.lock.retention.filter(|one| one.until > now);
         if next.is_annotated {
@@ -561,7 +552,7 @@ impl Transfer<'_> {
         answer: Response<AnswerBody>,
         upload: Upload,
     ) -> ObjectBody<AnswerBody> {
-        let incoming = body::Incoming::new(answer.into_body(), self.import.clock());
+        let incoming = body::Incoming::new(answer.into_body(), Arc::clone(&self.service.clock));
         let hashing = &self.service.path.hashing;
         ObjectBody::new(incoming, upload, hashing, false)
     }

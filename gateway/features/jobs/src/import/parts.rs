@@ -1,5 +1,8 @@
 //! Transfers an object with the parts that it was uploaded in, so that it keeps its ETag.
 
+use std::sync::Arc;
+
+use cairn_data::window::{Admission, Load, Task};
 use cairn_remote::s3::{Numbered, Piece, fault, numbered};
 use cairn_s3::api::CompletedPart;
 use cairn_s3::client::StoredVersion;
@@ -7,9 +10,10 @@ use cairn_s3::digest::{ChecksumType, MultipartChecksum, multipart_etag};
 use cairn_s3::encryption::ShownEncryption;
 use cairn_s3::sigv4::PayloadSigning;
 use cairn_s3::upload::Upload;
-use cairn_s3::{Code, S3Error};
+use cairn_s3::{Code, ObjectKey, S3Error};
+use cairn_service::BucketAccess;
 use cairn_service::uploads::{CompleteUpload, CreateUpload, ImportedUpload};
-use http::header::{HeaderMap, LAST_MODIFIED};
+use http::header::{HeaderMap, HeaderValue, LAST_MODIFIED};
 
 use super::conditions::unchanged;
 use super::may_pass;
@@ -27,6 +31,25 @@ struct Parts<'a> {
     checksum: Option<Told<'a>>,
     /// Whether the object must have the ETag of the other store.
     has_same_etag: bool,
+}
+
+/// What the transfers of all parts of an object need.
+struct PartTarget {
+    access: BucketAccess,
+    key: ObjectKey,
+    version: StoredVersion,
+    upload_id: String,
+    /// The time with which the other store has described the object.
+    modified: Option<HeaderValue>,
+}
+
+/// One part to transfer.
+#[derive(Clone)]
+struct WantedPart {
+    number: u32,
+    piece: Piece,
+    /// The length and the ETag of the part that an interrupted transfer has stored under this number.
+    stored: Option<(u64, String)>,
 }
 
 impl Transfer<'_> {
@@ -141,15 +164,14 @@ impl Transfer<'_> {
             newest,
             ..
         } = parts.next;
-        let mut uploaded = Vec::with_capacity(parts.pieces.len());
-        for (number, piece) in parts.pieces {
-            let etag = self.part(parts, *number, piece).await?;
-            uploaded.push(CompletedPart {
-                number: *number,
-                etag,
-                checksum: None,
-            });
-        }
+        let target = PartTarget {
+            access: access.clone(),
+            key: key.clone(),
+            version: version.clone(),
+            upload_id: parts.upload.id.clone(),
+            modified: parts.described.get(LAST_MODIFIED).cloned(),
+        };
+        let uploaded = self.all_parts(Arc::new(target), &parts.wanted()).await?;
         parts.check_etag(&uploaded)?;
         let conditions = unchanged(newest);
         let complete = CompleteUpload {
@@ -173,18 +195,50 @@ impl Transfer<'_> {
         })
     }
 
-    /// Transfers a part. Returns its ETag.
-    async fn part(&self, parts: &Parts<'_>, number: u32, piece: &Piece) -> Result<String, S3Error> {
-        let Next {
+    /// Transfers the parts in the window of the job. A request that waits for the object transfers one part at a time.
+    async fn all_parts(
+        &self,
+        target: Arc<PartTarget>,
+        wanted: &[WantedPart],
+    ) -> Result<Vec<CompletedPart>, S3Error> {
+        let Some(job) = self.job else {
+            let mut uploaded = Vec::with_capacity(wanted.len());
+            for part in wanted {
+                uploaded.push(self.part(&target, part).await?);
+            }
+            return Ok(uploaded);
+        };
+        let task = |part: &WantedPart| {
+            let (step, target, part) = (Arc::clone(job.step), Arc::clone(&target), part.clone());
+            let load = Load::of_stream(target.version.length);
+            Task::new(
+                load,
+                async move { step.transfer().part(&target, &part).await },
+            )
+        };
+        let window = job.step.work.work().window;
+        let uploaded = window.run(wanted, Admission::All, task, Result::is_err);
+        uploaded.await.into_iter().collect()
+    }
+
+    /// Transfers a part, unless it is here.
+    async fn part(&self, target: &PartTarget, part: &WantedPart) -> Result<CompletedPart, S3Error> {
+        let PartTarget {
             access,
             key,
             version,
             ..
-        } = parts.next;
-        if let Some(stored) = parts.upload.parts.get(&number)
-            && self.has_length(version, piece, stored.size).await?
+        } = target;
+        let (number, piece) = (part.number, &part.piece);
+        let completed = |etag: String| CompletedPart {
+            number,
+            etag,
+            checksum: None,
+        };
+        if let Some((length, etag)) = &part.stored
+            && self.has_length(version, piece, *length).await?
         {
-            return Ok(stored.etag.clone());
+            return Ok(completed(etag.clone()));
         }
         let answer = self.store.object(self.from, version, piece, false);
         let answer = answer.await?;
@@ -193,18 +247,17 @@ impl Transfer<'_> {
             Piece::Bytes(first, last) => length == Some(last - first + 1),
             Piece::Whole | Piece::Part(_) => length.is_some(),
         };
-        let modified = |headers: &HeaderMap| headers.get(LAST_MODIFIED).cloned();
-        if !is_wanted || modified(answer.headers()) != modified(parts.described) {
+        if !is_wanted || answer.headers().get(LAST_MODIFIED) != target.modified.as_ref() {
             let message = "The other store has sent another part than the wanted one, or the object was replaced.";
             return Err(fault(Code::ServiceUnavailable, message));
         }
         let head = plan::request(&HeaderMap::new(), length.unwrap_or_default())?;
         let service = self.service;
-        let found = service.find_upload(access, key, &parts.upload.id).await?;
+        let found = service.find_upload(access, key, &target.upload_id).await?;
         let upload = Upload::for_part(&head, &PayloadSigning::Unsigned, found.checksum())?;
         let body = self.body(answer, upload);
         let written = service.upload_part(access, found, number, None, body);
-        Ok(written.await?.etag)
+        Ok(completed(written.await?.etag))
     }
 
     /// Returns whether a piece of an object has this length in the other store.
@@ -223,6 +276,27 @@ impl Transfer<'_> {
 }
 
 impl Parts<'_> {
+    /// Returns all parts, each with what an interrupted transfer has left of it.
+    fn wanted(&self) -> Vec<WantedPart> {
+        let mut has_gap = false;
+        let mut wanted = Vec::with_capacity(self.pieces.len());
+        for (number, piece) in self.pieces {
+            let stored = self.upload.parts.get(number);
+            has_gap |= stored.is_none();
+            // Behind a gap, an attempt with the other store's part numbers may have stored other bytes than this range.
+            let stored = match piece {
+                Piece::Bytes(..) if has_gap => None,
+                Piece::Bytes(..) | Piece::Whole | Piece::Part(_) => stored,
+            };
+            wanted.push(WantedPart {
+                number: *number,
+                piece: piece.clone(),
+                stored: stored.map(|stored| (stored.size, stored.etag.clone())),
+            });
+        }
+        wanted
+    }
+
     /// Checks the transferred parts against the ETag of the other store.
     fn check_etag(&self, uploaded: &[CompletedPart]) -> Result<(), S3Error> {
         let digests = uploaded.iter().map(|part| plan::md5(&part.etag));

@@ -23,7 +23,7 @@ const REMEMBERED_MAX: usize = 100;
 const SEARCHED_AT_ONCE: usize = 10_000;
 
 /// The hashes of the listed keys inside the target. If there are too many, every key of the target counts as listed.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ListedTargets(BTreeSet<u64>);
 
 impl ListedTargets {
@@ -109,8 +109,8 @@ impl Specification {
             }
             Stage::Copying { at, listed } => {
                 let copying = Copying {
-                    job: self,
-                    listed: &listed,
+                    job: self.clone(),
+                    listed: listed.clone(),
                 };
                 let done = advance(work, objects, &copying, at).await?;
                 done.into_step(|at| Stage::Copying { at, listed })

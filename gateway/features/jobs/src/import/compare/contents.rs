@@ -1,5 +1,7 @@
 //! Compares a version with its counterpart: what is stored with it, and every byte.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use cairn_data::read_body::ReadBody;
 use cairn_remote::body::Incoming;
@@ -36,7 +38,7 @@ impl Comparison<'_> {
         if plan::replaced(there, answer.headers()).is_some() {
             return Ok(Some(since(there)));
         }
-        let request = BucketRequest::new(self.work.origin, self.to);
+        let request = BucketRequest::new(self.origin, self.to);
         let found = self
             .service
             .find_object(&request, key, Version::Id(here.id), FoundFor::Bytes);
@@ -51,7 +53,7 @@ impl Comparison<'_> {
         if answer.headers().contains_key(ENCRYPTION) && info.encryption.is_none() {
             different.push("encryption");
         }
-        let frames = Incoming::new(answer.into_body(), self.import.clock());
+        let frames = Incoming::new(answer.into_body(), Arc::clone(&self.service.clock));
         if let Some(at) = first_difference(frames, body).await? {
             let message = format!("The bytes differ from the one at {at} on.");
             return Ok(Some(S3Error::because(Code::BadDigest, message)));

@@ -1,0 +1,125 @@
+//! Transfers keys as tasks in the window of the job. One task has all versions of a key, so they keep their order.
+
+use std::sync::Arc;
+
+use cairn_data::window::{Admission, Load, Task};
+use cairn_remote::s3::Store;
+use cairn_s3::BucketName;
+use cairn_s3::client::StoredVersion;
+
+use super::encryption::MissingKeys;
+use super::later::{Changed, Job};
+use super::object::{Moved, Transfer};
+use super::{Cursor, Specification, passing_error};
+use crate::SharedWork;
+
+/// What the tasks of one step share.
+pub(super) struct ImportStep {
+    pub(super) work: Arc<SharedWork>,
+    pub(super) specification: Specification,
+    pub(super) store: Store,
+    pub(super) to: BucketName,
+    pub(super) changed: Arc<Changed>,
+}
+
+/// Whether versions that cannot be copied now are tried again.
+#[derive(Clone, Copy)]
+enum Attempt {
+    Regular,
+    Last,
+}
+
+impl ImportStep {
+    pub(super) fn transfer(self: &Arc<Self>) -> Transfer<'_> {
+        let work = self.work.work();
+        Transfer {
+            service: work.service,
+            origin: work.origin,
+            store: &self.store,
+            from: &self.specification.bucket,
+            to: &self.to,
+            repeats: work.is_repeated.then_some(work.submitted),
+            job: Some(Job {
+                submitted: work.submitted,
+                changed: &self.changed,
+                step: self,
+            }),
+            gives_up: false,
+            creates_keys: self.specification.missing_keys == MissingKeys::Create,
+            is_dry_run: work.dry_run.is_some(),
+        }
+    }
+
+    /// Transfers the leading keys, up to the end of the step or an error that may pass.
+    pub(super) async fn transfer_keys(
+        self: &Arc<Self>,
+        keys: &[Vec<StoredVersion>],
+        cursor: &Cursor,
+    ) -> Vec<Moved> {
+        let work = self.work.work();
+        let moved = work.window.run(
+            keys,
+            work.admission(),
+            |versions| self.task(versions, cursor, Attempt::Regular),
+            |moved| passing_error(moved).is_some(),
+        );
+        moved.await
+    }
+
+    /// Tries the keys with an error that may pass for the last time, and adds what is transferred now.
+    pub(super) async fn try_last(
+        self: &Arc<Self>,
+        keys: &[Vec<StoredVersion>],
+        cursor: &Cursor,
+        moved: &mut [Moved],
+    ) {
+        let (mut failed, mut firsts) = (Vec::new(), Vec::new());
+        for (versions, first) in keys.iter().zip(moved) {
+            if passing_error(first).is_some() {
+                failed.push(versions.clone());
+                firsts.push(first);
+            }
+        }
+        let seconds = self.work.work().window.run(
+            &failed,
+            Admission::All,
+            |versions| self.task(versions, cursor, Attempt::Last),
+            |_| false,
+        );
+        let seconds = seconds.await;
+        for (first, second) in firsts.into_iter().zip(seconds) {
+            first.add_last_try(second);
+        }
+    }
+
+    fn task(
+        self: &Arc<Self>,
+        versions: &[StoredVersion],
+        cursor: &Cursor,
+        attempt: Attempt,
+    ) -> Task<Moved> {
+        let (step, versions, checks) = (Arc::clone(self), versions.to_vec(), cursor.checks);
+        Task::new(load_of(&versions), async move {
+            let transfer = match attempt {
+                Attempt::Regular => step.transfer(),
+                Attempt::Last => Transfer {
+                    gives_up: true,
+                    // The first try has counted them.
+                    repeats: None,
+                    ..step.transfer()
+                },
+            };
+            if checks {
+                transfer.check(&versions).await
+            } else {
+                transfer.key(&versions).await
+            }
+        })
+    }
+}
+
+/// Returns the load of a task that reads these versions one after the other.
+pub(super) fn load_of(versions: &[StoredVersion]) -> Load {
+    let lengths = versions.iter().map(|version| version.length);
+    Load::of_stream(lengths.max().unwrap_or(0))
+}
