@@ -14,7 +14,7 @@ use cairn_tests::s3::{
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 
-use self::folder_store::FolderStore;
+use self::folder_store::{FolderStore, Objects};
 
 const OBJECTS: usize = 300;
 const ENABLED: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
@@ -371,9 +371,16 @@ fn an_object_in_parts_goes_on_where_the_import_was_interrupted() {
     let job = submitted(&must_run(&mut import_from(
         &server, &store.url, &server, &options,
     )));
-    while store.count("partNumber=2") == 0 {
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    eventually("the other parts", HANG_LIMIT, || {
+        let uploads = Call::new("GET", "photos").query("uploads", "");
+        let uploads = send_when_available(&server.client, &uploads).text();
+        let after_tag = uploads.split("<UploadId>").nth(1);
+        let id = after_tag.and_then(|rest| rest.split('<').next());
+        let listing = Call::new("GET", "photos/parts").query("uploadId", id.ok_or("no upload")?);
+        let listed = must(&server.client, &listing).text();
+        let count = listed.matches("<Part>").count();
+        (count == 2).then_some(()).ok_or(listed)
+    });
     server.kill_nine();
     let server = site.start();
     store.release();
@@ -382,11 +389,55 @@ fn an_object_in_parts_goes_on_where_the_import_was_interrupted() {
     assert_eq!(stored.body, parts.concat());
     let etag = cairn_compat_suite::checksums::multipart_etag(parts.iter().map(Vec::as_slice));
     assert_eq!(stored.header("etag"), Some(etag.as_str()));
-    assert_eq!(store.count("partNumber=1"), 1, "the first part was kept");
+    for kept in ["partNumber=1", "partNumber=3"] {
+        assert_eq!(store.count(kept), 1, "{kept}");
+    }
     let uploads = Call::new("GET", "photos").query("uploads", "");
     let uploads = must(&server.client, &uploads).text();
     assert!(!uploads.contains("<Upload>"), "{uploads}");
     server.stop();
+}
+
+/// Imports objects while the old store holds back the responses to requests that end with `held`, until eight of them wait.
+fn import_eight_at_once(objects: Objects, held: &str) {
+    let store = FolderStore::start(objects.clone(), held);
+    let mut site = Site::new(1);
+    site.arguments = vec!["--import-private-addresses".to_owned()];
+    let server = site.start();
+    let mut command = import_from(&server, &store.url, &server, &["--detach"]);
+    let job = submitted(&must_run(&mut command));
+    eventually("eight transfers", HANG_LIMIT, || {
+        let waiting = store.count(held);
+        (waiting >= 8).then_some(()).ok_or(waiting.to_string())
+    });
+    store.release();
+    wait_for(&server, &job, |text| text.contains("status\tdone"));
+    let text = shown(&server, &job);
+    assert!(
+        text.contains(&format!("objects\t{} done", objects.len())),
+        "{text}"
+    );
+    for (key, parts) in objects {
+        let stored = must(&server.client, &Call::new("GET", &format!("photos/{key}")));
+        assert!(stored.body == parts.concat(), "{key}");
+    }
+    server.stop();
+}
+
+#[test]
+fn slow_objects_among_quick_ones_are_imported_at_the_same_time() {
+    let object = |number: u8| match number % 16 {
+        0 => (format!("{number:03}-large"), vec![vec![number; 1_100_000]]),
+        _ => (format!("{number:03}-small"), vec![vec![number; 10]]),
+    };
+    import_eight_at_once((0..128).map(object).collect(), "-large");
+}
+
+#[test]
+fn the_parts_of_an_object_are_imported_at_the_same_time() {
+    let length = |number: u8| if number < 7 { 5 << 20 } else { 10 };
+    let parts = (0..8).map(|number| vec![number; length(number)]);
+    import_eight_at_once([("parts".to_owned(), parts.collect())].into(), "");
 }
 
 /// The ETag of an object with SSE-KMS is not its MD5, so those here and there differ.

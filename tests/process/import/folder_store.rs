@@ -113,6 +113,9 @@ impl State {
         let Some(parts) = self.objects.get(&request.key) else {
             return ("404 Not Found", String::new(), Vec::new());
         };
+        if request.query.keys().any(|name| name != "partNumber") {
+            return ("501 Not Implemented", String::new(), Vec::new());
+        }
         if !request.is_head {
             let mut requests = self.requests.lock().expect("no thread panics");
             requests.push(target.to_owned());
@@ -152,7 +155,7 @@ impl State {
         let objects = self.objects.iter().filter(|(key, _)| is_wanted(key));
         let mut objects: Vec<(&String, &Vec<Vec<u8>>)> = objects.collect();
         objects.sort_by_key(|(key, _)| by_folder(key));
-        let limit: usize = parameter("max-keys").parse().expect("a number");
+        let limit: usize = parameter("max-keys").parse().unwrap_or(1_000);
         let mut entries: Vec<String> = Vec::new();
         let mut is_truncated = false;
         for (key, parts) in objects {
