@@ -11,10 +11,12 @@
 //! delete or a newer record on this disk has replaced.
 
 mod compact;
+mod pace;
 mod reclaim;
 mod scrub;
 
 pub(crate) use compact::Compact;
+pub(crate) use pace::{Backlog, Urgency};
 pub(crate) use reclaim::Reclaim;
 pub use scrub::ScrubReport;
 pub(crate) use scrub::{Scrub, ScrubWatch, verify_all};

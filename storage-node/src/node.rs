@@ -408,7 +408,8 @@ impl OpenDisk {
     fn start(volume: Arc<Volume>, clock: &Arc<dyn Clock>) -> Result<Self, OpenError> {
         tracing::info!(disk = %volume.id(), directory = volume.directory(), "a disk is open");
         volume.measure_space();
-        let maintenance = Arc::new(Maintenance::new(&volume, clock));
+        let share = Arc::new(DiskShare::new(clock));
+        let maintenance = Arc::new(Maintenance::new(&volume, &share, clock));
         let threads = match volume.settings.drive {
             Drive::Threads => Some(DiskThreads::start(&volume, &maintenance)?),
             Drive::Inline => None,
@@ -417,7 +418,7 @@ impl OpenDisk {
             volume,
             uploads: Arc::new(Semaphore::new(OPEN_UPLOADS)),
             rebuilds: Rebuilds::default(),
-            share: Arc::new(DiskShare::new(clock)),
+            share,
             releasing: Arc::default(),
             maintenance,
             threads,

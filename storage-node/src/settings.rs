@@ -36,7 +36,7 @@ pub struct Settings {
     pub upload_memory: u64,
     /// Sealed segments per disk whose files stay open.
     pub open_segments: usize,
-    /// The pause after a step of reclaiming or compaction that did some work.
+    /// The shortest pause of the background thread between two steps of scrubbing.
     pub maintenance_pause: Duration,
     /// The time within which every record is verified, from 1 to 365 days.
     pub scrub_period: Duration,

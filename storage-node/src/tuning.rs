@@ -92,16 +92,18 @@ pub(crate) const CLEAR_ROWS: usize = 4_096;
 /// The number of incarnations for which one index update removes unneeded tombstones. Commits of
 /// clients wait for the update.
 pub(crate) const TOMBSTONE_CLEANUP: usize = 256;
-/// Records for which one step punches holes.
-pub(crate) const PUNCH_PLACES: usize = 64;
+/// Holes that one step punches. Neighbouring records share a hole.
+pub(crate) const PUNCH_HOLES: usize = 64;
+/// Reclaiming and compaction are behind if they have more than this many segments of garbage to free.
+pub(crate) const BACKLOG_SEGMENTS: u64 = 4;
+/// They do not pause if that garbage is more than this fraction (one tenth) of the free space.
+pub(crate) const BACKLOG_FREE_PART: u64 = 10;
 /// Bytes that one background step may move.
 pub(crate) const STEP_BYTES: u64 = 4 << 20;
 /// Pause of the background thread while there is no work.
 pub(crate) const IDLE_PAUSE: Duration = Duration::from_secs(1);
 /// Interval between two measurements of the free space.
 pub(crate) const ROOM_PAUSE: Duration = Duration::from_secs(1);
-/// How often the background thread lets foreground work go first before it does a step anyway.
-pub(crate) const BACKGROUND_YIELDS: u32 = 50;
 /// Index rows that one call reads to find stray shards.
 pub(crate) const STRAY_SCAN_ROWS: usize = 1 << 17;
 /// Rebuilds that run on one disk at the same time.
@@ -116,7 +118,7 @@ pub(crate) const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const READ_TIME_KEPT: Duration = Duration::from_secs(2);
 /// For how long after the last request of a client a disk expects more of them.
 pub(crate) const CLIENTS_EXPECTED_FOR: Duration = Duration::from_secs(10);
-/// While clients keep a disk busy, the pause after a step of repair is this many times as long as the step.
+/// While clients keep a disk busy, the pause after a step of repair or reclaiming is this many times as long as the step.
 pub(crate) const REPAIR_PAUSE_FACTOR: u32 = 4;
 /// The longest such pause. Other steps wait during it, and must not run into [`SOURCE_TIMEOUT`].
 pub(crate) const REPAIR_PAUSE_MAX: Duration = Duration::from_millis(100);

@@ -34,7 +34,7 @@ mod span;
 mod txn;
 pub(crate) mod verify;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
@@ -94,8 +94,8 @@ pub(crate) struct Volume {
     is_shedding: AtomicBool,
     damage: DamageLog,
     measured_room: Mutex<MeasuredRoom>,
-    /// Dead large records that still occupy blocks.
-    punches: Mutex<VecDeque<Entry>>,
+    /// Dead large records that still occupy blocks, in the order of the disk.
+    punches: Mutex<BTreeMap<Place, Entry>>,
     /// The number of reads in progress. Background work gives way to them.
     reading: AtomicUsize,
     closed: AtomicBool,
@@ -134,7 +134,7 @@ impl Volume {
         lock(&self.ledger)
     }
 
-    pub(crate) fn punches(&self) -> MutexGuard<'_, VecDeque<Entry>> {
+    pub(crate) fn punches(&self) -> MutexGuard<'_, BTreeMap<Place, Entry>> {
         lock(&self.punches)
     }
 
@@ -246,7 +246,7 @@ impl Volume {
                     ledger.mark_dead(entry.place);
                     if punch && is_punched(&entry.place) {
                         ledger.queue_punch(entry.place);
-                        self.punches().push_back(entry);
+                        self.punches().insert(entry.place, entry);
                     }
                 }
                 Effect::TombstoneKept(number) => {

@@ -14,7 +14,7 @@ use cairn_wire::metadata::{
 
 use super::placement;
 
-/// The commands for one page of garbage, in the order in which they must be proposed.
+/// The commands for one page of garbage, none of which depends on the outcome of another.
 #[must_use]
 pub fn plan(work: &GarbageAnswer) -> Vec<Command> {
     let mut commands = Vec::new();

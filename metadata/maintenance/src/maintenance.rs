@@ -10,13 +10,16 @@
 //!  GetCluster  ──> no table, enough disks ───> PlaceTable
 //!  members, gateways ──> all builds know more ──> RaiseLevel
 //! ```
+//!
+//! A round takes a few commits and one call to each disk, and many clients can create more garbage in that time than a page
+//! has. So the page grows while there is a backlog, and the commands of a round are proposed together.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::DiskId;
+use cairn_model::{DiskId, limits};
 use cairn_rpc::{MetadataError, ShardDelete, ShardError, ShardRoutes};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
@@ -25,8 +28,7 @@ use cairn_wire::metadata::{
     AcceptClock, Condemned, EndSession, ExpireLeases, FinishDelete, GarbageAnswer, GetGarbage,
 };
 use cairn_world::{buggify, lock};
-use futures_util::StreamExt as _;
-use futures_util::stream;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::leader_task::{LeaderTask, StepError};
 use super::level::Level;
@@ -36,8 +38,12 @@ use crate::replica::{LeaderClock, Replica, UNEXPECTED_ANSWER};
 
 const LOG_TARGET: &str = "cairn_metadata::planner::maintenance";
 
-/// Rows of each kind that one round asks for.
+/// Rows of each kind that a round asks for without a backlog. Most of them wait for their sessions, and are read again.
 pub const PAGE: u32 = 512;
+/// The same with a backlog. No answer has more.
+const PAGE_MAX: u32 = 4_096;
+/// Commands that are proposed at the same time.
+const CONCURRENT_ENTRIES: usize = 32;
 /// How long a disk that did not answer in time is avoided.
 pub const AVOID_HANGING: Duration = Duration::from_secs(30);
 /// How long no orphans are looked for on a disk that failed. It deletes nothing until its node restarts.
@@ -55,6 +61,8 @@ pub(super) struct Maintenance {
     condemned_from: Bytes,
     /// Where the next round continues after rows that wait for their disks; empty: at the front.
     condemned_next: Bytes,
+    /// The rows that the next round asks for.
+    page: u32,
     hanging: AvoidedDisks,
     failed: Arc<AvoidedDisks>,
     /// `None` once the first partition table exists.
@@ -120,6 +128,7 @@ impl Maintenance {
             disks,
             condemned_from: Bytes::new(),
             condemned_next: Bytes::new(),
+            page: PAGE,
             hanging: AvoidedDisks::default(),
             failed,
             trouble: Mutex::default(),
@@ -132,7 +141,11 @@ impl Maintenance {
     /// Ends silent sessions and does one page of garbage work. Returns whether there was any.
     pub(super) async fn round(&mut self) -> Result<bool, MetadataError> {
         self.expire_sessions().await?;
-        let limit = if buggify("garbage-one-row") { 1 } else { PAGE };
+        let limit = if buggify("garbage-one-row") {
+            1
+        } else {
+            self.page
+        };
         let at_front = self.condemned_next.is_empty();
         let from = if at_front {
             self.condemned_from.clone()
@@ -149,6 +162,14 @@ impl Maintenance {
         backup_holds::spare(self.metadata.as_ref(), &mut work).await?;
         let next = garbage::next_page(&work, limit);
         let mut commands = garbage::plan(&work);
+        // One entry removes only a part of the rows of an ended session, and that work must keep up too.
+        for _ in 1..limit / PAGE {
+            let ends = work.ends.first().map(|end| EndSession {
+                target: end.session,
+                expired: false,
+            });
+            commands.extend(ends.map(Command::EndSession));
+        }
         if let Some(watch) = self.metadata.watch_clock() {
             self.settle_clock(&watch).await?;
             // While the clock is suspended, the command is refused but still carries the time.
@@ -161,15 +182,31 @@ impl Maintenance {
             commands.extend(ends_leases.or(carries_time));
         }
         let mut busy = !commands.is_empty() || buggify("garbage-round-repeats");
-        for command in commands {
-            if buggify("garbage-round-cut-short") {
-                return Ok(true);
-            }
-            self.metadata.propose(0, 0, command).await?;
+        if let Some(count) = (0..commands.len()).find(|_| buggify("garbage-round-cut-short")) {
+            commands.truncate(count);
+            self.propose_all(commands).await?;
+            return Ok(true);
         }
+        self.propose_all(commands).await?;
+        let is_page_full = work.deletable.len() + work.deleting.len() >= limit as usize;
         busy |= self.delete(work).await?;
+        self.page = if busy && is_page_full {
+            (2 * self.page).min(PAGE_MAX)
+        } else {
+            PAGE
+        };
         self.condemned_next = next.into();
         Ok(busy)
+    }
+
+    async fn propose_all(&self, commands: Vec<Command>) -> Result<(), MetadataError> {
+        let proposals: Vec<_> = commands
+            .into_iter()
+            .map(|command| self.metadata.propose(0, 0, command))
+            .collect();
+        let replies = stream::iter(proposals).buffered(CONCURRENT_ENTRIES);
+        let _replies: Vec<_> = replies.try_collect().await?;
+        Ok(())
     }
 
     /// Accepts a synchronised clock after a pause, or tells operators from time to time what waits for them.
@@ -261,8 +298,14 @@ impl Maintenance {
         if items.is_empty() {
             return Ok(false);
         }
-        let command = Command::FinishDelete(FinishDelete { items });
-        self.metadata.propose(0, 0, command).await?;
+        let entries = items.chunks(limits::DELETE_CHUNKS_PER_ENTRY);
+        let commands = entries.map(|items| {
+            Command::FinishDelete(FinishDelete {
+                items: items.to_vec(),
+            })
+        });
+        let commands: Vec<Command> = commands.collect();
+        self.propose_all(commands).await?;
         Ok(true)
     }
 
@@ -272,6 +315,17 @@ impl Maintenance {
 
     /// Deletes shards from one disk. Returns false if the deletes have to wait for the disk.
     async fn delete_on(&self, disk: DiskId, generation: u16, deletes: Vec<ShardDelete>) -> bool {
+        // The uploads to a disk wait while it looks up the shards of a call, so a call stays short.
+        for some in deletes.chunks(limits::DELETE_CHUNKS_PER_ENTRY) {
+            if !self.call_disk(disk, generation, some).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Like [`Maintenance::delete_on`], with one call.
+    async fn call_disk(&self, disk: DiskId, generation: u16, deletes: &[ShardDelete]) -> bool {
         let clock = self.metadata.clock().as_ref();
         // Deletes do not wait for a disk that is away. The shards that it still has when it comes back are
         // found as orphans.
@@ -282,7 +336,7 @@ impl Maintenance {
         if self.hanging.contains(disk, clock.monotonic()) {
             return false;
         }
-        let call = shards.delete(disk, generation, &deletes);
+        let call = shards.delete(disk, generation, deletes);
         match within(clock, DISK_TIMEOUT, call).await {
             Some(Ok(()) | Err(ShardError::NotMine)) => true,
             Some(Err(ShardError::Failed(_))) => {

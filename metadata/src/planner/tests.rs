@@ -291,6 +291,18 @@ async fn a_backup_holds_newer_garbage_until_its_gateway_is_gone() {
     assert_eq!(condemned(&world).await, 0);
 }
 
+/// Pages of a fixed size would need two rounds each.
+#[tokio::test(start_paused = true)]
+async fn rounds_take_more_garbage_while_there_is_a_backlog() {
+    let world = world(true).await;
+    let mut planner = Node::new(&world, Answers::Deleted).planner(&world, &[9]);
+    for _ in 0..10 {
+        condemn(&world, PAGE.into(), &[9]).await;
+    }
+    rounds(&mut planner).await;
+    assert_eq!(condemned(&world).await, 0);
+}
+
 /// A whole page of deletes waits for a full disk.
 #[tokio::test(start_paused = true)]
 async fn deletes_that_wait_for_a_disk_do_not_hide_later_ones() {

@@ -9,10 +9,13 @@
 //!  after that       remove tombstones that are no longer needed
 //! ```
 //!
+//! A step reads, writes and reads back through buffers of a few MiB, so hundreds of records need only a few accesses.
+//!
 //! Cells are copied with their stored checksums, which are re-keyed for the new place and never
 //! recomputed. A damaged cell therefore stays detectably damaged. A segment is left alone if the
 //! index names a record in it that the scan did not find.
 
+mod buffers;
 mod copy_batch;
 
 use std::collections::BTreeSet;
@@ -25,10 +28,11 @@ use cairn_world::{buggify, is_shortage};
 use super::{BackgroundStep, Progress};
 use crate::format::{Tombstone, tombstone};
 use crate::tuning::{
-    COMPACT_PERCENT, COMPACT_PERCENT_FULL, SHORT_SEGMENT_PART, SHORT_SEGMENTS, STEP_BYTES,
-    TOMBSTONE_CLEANUP,
+    COMPACT_PERCENT, COMPACT_PERCENT_FULL, SCAN_WINDOW, SHORT_SEGMENT_PART, SHORT_SEGMENTS,
+    STEP_BYTES, TOMBSTONE_CLEANUP, UNIT_U64,
 };
 use crate::volume::{Entry, Item, Scanner, Unreadable, Volume};
+use buffers::ReadBuffer;
 use copy_batch::CopyBatch;
 
 /// The segment that is being emptied.
@@ -162,19 +166,42 @@ impl Compact {
         victim: &mut Victim,
         batch: &mut CopyBatch<'_>,
     ) -> Result<(u64, bool), CompactError> {
+        let (begun, mut ended) = (victim.unit, false);
+        let walked = |victim: &Victim| u64::from(victim.unit - begun) * UNIT_U64;
+        while walked(victim) < STEP_BYTES && !ended {
+            ended = self.walk_buffer(victim, batch)?;
+        }
+        while victim.pending.len() >= tombstone::PER_UNIT || ended && !victim.pending.is_empty() {
+            let count = victim.pending.len().min(tombstone::PER_UNIT);
+            batch.carry(victim.pending.drain(..count).collect())?;
+        }
+        Ok((walked(victim), ended))
+    }
+
+    /// Reads one buffer of the segment, and handles the items that begin in it. Returns whether the end of the segment was
+    /// reached.
+    fn walk_buffer(
+        &self,
+        victim: &mut Victim,
+        batch: &mut CopyBatch<'_>,
+    ) -> Result<bool, CompactError> {
         let volume = &self.volume;
         let salt = volume.salt(victim.number).ok_or_else(gone)?;
         let file = volume.files.get(victim.number)?;
-        let mut scanner = Scanner::new(file.as_ref(), victim.number, salt, victim.unit)?;
-        let mut bytes = 0;
+        let (offset, len) = (
+            u64::from(victim.unit) * UNIT_U64,
+            buffers::buffer_len(&volume.settings),
+        );
+        // The margin holds the scanner's last window, and the rest of a small record.
+        let file = ReadBuffer::load(file.as_ref(), offset, len + SCAN_WINDOW as u64);
+        let mut scanner = Scanner::new(&file, victim.number, salt, victim.unit)?;
         let mut ended = false;
-        while bytes < STEP_BYTES && !ended {
+        while u64::from(victim.unit) * UNIT_U64 < offset + len && !ended {
             match scanner.next() {
                 Some(Item::Record(entry)) => {
                     victim.found.push(entry);
                     if volume.is_live(&entry)? {
-                        batch.copy(&entry, file.as_ref(), salt)?;
-                        bytes += entry.place.len();
+                        batch.copy(&entry, &file, salt)?;
                     }
                 }
                 Some(Item::Tombstones(_unit, found)) => {
@@ -186,7 +213,6 @@ impl Compact {
                 }
                 None => ended = true,
             }
-            bytes += u64::from(scanner.position() - victim.unit);
             victim.unit = scanner.position();
         }
         scanner.check()?;
@@ -195,11 +221,7 @@ impl Compact {
                 "it cannot be read completely".to_owned(),
             ));
         }
-        while victim.pending.len() >= tombstone::PER_UNIT || ended && !victim.pending.is_empty() {
-            let count = victim.pending.len().min(tombstone::PER_UNIT);
-            batch.carry(victim.pending.drain(..count).collect())?;
-        }
-        Ok((bytes, ended))
+        Ok(ended)
     }
 
     /// Whether `tombstone` is still needed. It must be the newest one for its incarnation and

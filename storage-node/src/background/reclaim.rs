@@ -1,6 +1,10 @@
 //! Frees the blocks of dead large records by punching holes into their segments.
+//!
+//! The steps sweep over the disk in the order of the places. Neighbouring records therefore share a hole, and the holes of
+//! a segment share a sync.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use cairn_rpc::ShardError;
@@ -8,55 +12,82 @@ use cairn_store::access::is_damage;
 use cairn_world::buggify;
 
 use super::{BackgroundStep, Progress};
-use crate::tuning::PUNCH_PLACES;
-use crate::volume::{Entry, Phase, SegmentRow, Volume};
+use crate::tuning::{PUNCH_HOLES, TOMBSTONE_CLEANUP};
+use crate::volume::{Entry, Phase, Place, SegmentRow, Volume};
 
 /// Punches holes for dead records. The tombstone or the newer record that replaced each of them was
 /// durable before the index marked it as dead.
 #[derive(Debug)]
 pub(crate) struct Reclaim {
     volume: Arc<Volume>,
+    /// The place after which the sweep continues.
+    position: Bound<Place>,
 }
 
 impl Reclaim {
     pub(crate) fn new(volume: Arc<Volume>) -> Self {
-        Self { volume }
+        Self {
+            volume,
+            position: Bound::Unbounded,
+        }
     }
 
-    fn reclaim(&self) -> Result<Progress, ShardError> {
-        let volume = &self.volume;
-        volume.check()?;
-        if !volume.disk().capabilities().punch {
-            return Ok(Progress::Idle);
+    /// Removes the next records of the sweep from the queue.
+    fn next_batch(&mut self) -> Vec<Entry> {
+        let mut queue = self.volume.punches();
+        if queue
+            .range((self.position, Bound::Unbounded))
+            .next()
+            .is_none()
+        {
+            self.position = Bound::Unbounded;
         }
-        let mut queue = volume.punches();
         let most = if buggify("punch-one") {
             1
         } else {
-            PUNCH_PLACES
+            TOMBSTONE_CLEANUP
         };
-        let count = queue.len().min(most);
-        let batch: Vec<Entry> = queue.drain(..count).collect();
-        drop(queue);
+        let next = queue.range((self.position, Bound::Unbounded)).take(most);
+        let next: Vec<Entry> = next.map(|(_, entry)| *entry).collect();
+        let batch: Vec<Entry> = next
+            .chunk_by(are_neighbours)
+            .take(PUNCH_HOLES)
+            .flatten()
+            .copied()
+            .collect();
+        for entry in &batch {
+            queue.remove(&entry.place);
+            self.position = Bound::Excluded(entry.place);
+        }
+        batch
+    }
+
+    fn reclaim(&mut self) -> Result<Progress, ShardError> {
+        self.volume.check()?;
+        if !self.volume.disk().capabilities().punch {
+            return Ok(Progress::Idle);
+        }
+        let batch = self.next_batch();
+        let (volume, taken) = (&self.volume, batch.len());
         // Compaction may have removed the segment since the record was queued.
         let batch: Vec<Entry> = {
             let ledger = volume.ledger();
             let here = |entry: &Entry| ledger.segments.contains_key(&entry.place.segment);
             batch.into_iter().filter(here).collect()
         };
-        // Records whose files cannot be accessed now go to the end of the queue.
+        // Records whose files cannot be accessed now wait for the next sweep.
         let is_refused = |entry: &Entry| {
             let file = volume.files.get(entry.place.segment);
             file.is_err_and(|error| !is_damage(&error))
         };
         let (refused, batch): (Vec<Entry>, Vec<Entry>) = batch.into_iter().partition(is_refused);
-        volume.punches().extend(refused);
-        if batch.is_empty() {
+        queue_again(volume, &refused);
+        if refused.len() == taken {
             return Ok(Progress::Idle);
         }
         if let Err(error) = punch(volume, &batch) {
             // A file system can need space to free some.
-            volume.punches().extend(batch);
+            queue_again(volume, &batch);
             return Err(error);
         }
         let rows = note(volume, &batch);
@@ -84,12 +115,30 @@ impl Reclaim {
     }
 }
 
+fn are_neighbours(one: &Entry, next: &Entry) -> bool {
+    one.place.segment == next.place.segment && one.place.unit + one.place.units == next.place.unit
+}
+
+fn queue_again(volume: &Volume, entries: &[Entry]) {
+    let placed = entries.iter().map(|entry| (entry.place, *entry));
+    volume.punches().extend(placed);
+}
+
+/// Punches one hole for each run of neighbouring records, and makes the holes durable.
 fn punch(volume: &Volume, batch: &[Entry]) -> Result<(), ShardError> {
     let mut touched = BTreeMap::new();
-    for entry in batch {
-        let number = entry.place.segment;
+    for neighbours in batch.chunk_by(are_neighbours) {
+        let Some(first) = neighbours.first() else {
+            continue;
+        };
+        let number = first.place.segment;
+        let units = neighbours.iter().map(|entry| entry.place.units).sum();
+        let hole = Place {
+            units,
+            ..first.place
+        }
+        .hole();
         let punched = volume.files.get(number).and_then(|file| {
-            let hole = entry.place.hole();
             file.punch(hole.offset(), hole.len())?;
             touched.insert(number, file);
             Ok(())

@@ -6,9 +6,12 @@ use std::time::Duration;
 use cairn_rpc::ShardError;
 use cairn_world::{Clock, lock};
 
+use super::share::DiskShare;
 use crate::background::{
-    BackgroundStep, Compact, Progress, Reclaim, Scrub, ScrubReport, ScrubWatch, verify_all,
+    BackgroundStep, Backlog, Compact, Progress, Reclaim, Scrub, ScrubReport, ScrubWatch, Urgency,
+    verify_all,
 };
+use crate::tuning::{COMPACT_PERCENT, IDLE_PAUSE};
 use crate::volume::{ScrubCounts, Volume};
 
 /// Reclaiming, compaction and scrubbing of one disk. Each call does one step.
@@ -16,6 +19,8 @@ use crate::volume::{ScrubCounts, Volume};
 pub(super) struct Maintenance {
     steps: Mutex<Steps>,
     scrub_watch: ScrubWatch,
+    share: Arc<DiskShare>,
+    pub(super) clock: Arc<dyn Clock>,
 }
 
 #[derive(Debug)]
@@ -28,10 +33,16 @@ struct Steps {
 }
 
 impl Maintenance {
-    pub(super) fn new(volume: &Arc<Volume>, clock: &Arc<dyn Clock>) -> Self {
+    pub(super) fn new(
+        volume: &Arc<Volume>,
+        share: &Arc<DiskShare>,
+        clock: &Arc<dyn Clock>,
+    ) -> Self {
         let scrub = Scrub::new(Arc::clone(volume), Arc::clone(clock));
         Self {
             scrub_watch: scrub.watch.clone(),
+            share: Arc::clone(share),
+            clock: Arc::clone(clock),
             steps: Mutex::new(Steps {
                 reclaim: Reclaim::new(Arc::clone(volume)),
                 compact: Compact::new(Arc::clone(volume)),
@@ -67,6 +78,29 @@ impl Maintenance {
         } else {
             Progress::Idle
         }
+    }
+
+    /// Does a step, and returns the pause before the next one.
+    pub(super) fn paced_step(&self, urgency: Urgency) -> Duration {
+        let began = self.clock.monotonic();
+        match self.step() {
+            Progress::Worked(_) if self.share.has_clients() => {
+                urgency.pause_after(self.clock.monotonic().saturating_sub(began))
+            }
+            Progress::Worked(_) => Duration::ZERO,
+            Progress::Idle | Progress::Stopped => IDLE_PAUSE,
+        }
+    }
+
+    /// How far reclaiming and compaction are behind. This looks at all segments.
+    pub(super) fn urgency(volume: &Volume) -> Urgency {
+        let garbage = volume.ledger().backlog(COMPACT_PERCENT);
+        let backlog = Backlog {
+            garbage,
+            free: volume.measured_above_headroom(),
+            segment_len: volume.settings.segment_len,
+        };
+        backlog.urgency()
     }
 
     pub(super) fn scrub_step(&self) -> (Progress, ScrubCounts) {

@@ -8,9 +8,8 @@ use std::time::Duration;
 use cairn_world::{ignore_poison, lock};
 
 use super::maintenance::Maintenance;
-use crate::background::Progress;
 use crate::thread_pool::ThreadPool;
-use crate::tuning::{BACKGROUND_YIELDS, IDLE_PAUSE, READ_QUEUE, ROOM_PAUSE, WRITE_QUEUE};
+use crate::tuning::{READ_QUEUE, ROOM_PAUSE, WRITE_QUEUE};
 use crate::volume::Volume;
 
 /// Reader threads, writer threads, the committer and the background thread of a disk.
@@ -135,8 +134,7 @@ fn commit(volume: &Volume, go_on: &AtomicBool) {
     }
 }
 
-/// Runs background steps with pauses between them. Foreground work has priority, but only for a
-/// bounded time.
+/// Runs background steps with pauses between them. The pauses leave clients their share of the disk.
 fn run_maintenance(
     volume: &Volume,
     maintenance: &Maintenance,
@@ -146,8 +144,10 @@ fn run_maintenance(
     let settings = &volume.settings;
     let mut pause = settings.maintenance_pause;
     let mut until_look = ROOM_PAUSE;
-    let mut yields = 0;
+    let mut until_step = Duration::ZERO;
+    let mut urgency = Maintenance::urgency(volume);
     while !signal.pause(pause) {
+        let began = maintenance.clock.monotonic();
         until_look = until_look.saturating_sub(pause);
         if until_look.is_zero() {
             volume.measure_space();
@@ -156,22 +156,19 @@ fn run_maintenance(
                 // Only its duration matters. The writes of clients find out whether the disk is full or has failed.
                 let _ = Volume::check_writable(volume.disk());
             }
+            urgency = Maintenance::urgency(volume);
             until_look = ROOM_PAUSE;
         }
-        // On a full disk, clients wait for the space that this work frees.
-        if volume.busy() && yields < BACKGROUND_YIELDS && !volume.was_full() {
-            yields += 1;
-            pause = settings.maintenance_pause;
-        } else {
-            yields = 0;
-            pause = match maintenance.step() {
-                Progress::Worked(_) => settings.maintenance_pause,
-                Progress::Idle | Progress::Stopped => IDLE_PAUSE,
-            };
+        until_step = until_step.saturating_sub(pause);
+        if until_step.is_zero() {
+            until_step = maintenance.paced_step(urgency);
         }
+        pause = until_step;
         // Scrubbing has a deadline, so it decides by itself how long it can give way.
         if let Some(until_scrub) = maintenance.scrub_if_due() {
             pause = pause.min(until_scrub.max(settings.maintenance_pause));
         }
+        let worked = maintenance.clock.monotonic().saturating_sub(began);
+        until_look = until_look.saturating_sub(worked);
     }
 }

@@ -181,12 +181,14 @@ impl Files {
 
     /// Closes and removes a segment's file. This is durable after a sync of [`DIR`].
     pub(crate) fn remove(&self, number: u64) -> io::Result<()> {
+        // The name goes first. Otherwise a reader could open the file again, and its cached handle would keep the blocks.
+        let removed = self.disk.remove(&name(number));
         let mut open = self.open();
         let handles = (open.written.remove(&number), open.files.remove(&number));
         open.refused.remove(&number);
         drop(open);
         drop(handles);
-        self.disk.remove(&name(number))
+        removed
     }
 }
 

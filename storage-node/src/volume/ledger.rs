@@ -396,6 +396,19 @@ impl Ledger {
             .map(|(_, number)| number)
     }
 
+    /// The bytes that wait to be freed: those of dead large records, and the garbage of sealed segments in which it is at
+    /// least `percent` of the blocks.
+    pub(crate) fn backlog(&self, percent: u64) -> u64 {
+        let units = |segment: &Segment| {
+            let garbage = segment.garbage().saturating_sub(segment.to_punch);
+            let is_due = segment.phase == Phase::Sealed
+                && !segment.skip_compaction
+                && garbage * 100 >= (garbage + segment.needed()) * percent;
+            segment.to_punch + if is_due { garbage } else { 0 }
+        };
+        self.segments.values().map(units).sum::<u64>() * UNIT_U64
+    }
+
     /// Finds the shortest of the sealed segments below `units`, if there are at least `crowd` of
     /// them. Frequent restarts leave many short segments behind.
     pub(crate) fn shortest_of_many(&self, units: u32, crowd: usize) -> Option<u64> {
@@ -558,6 +571,7 @@ mod tests {
         }
         assert_eq!(ledger.most_wasted(50, u64::MAX), Some(2));
         assert_eq!(ledger.most_wasted(50, 0), None);
+        assert_eq!(ledger.backlog(50), 8 * UNIT_U64);
         ledger.segments.get_mut(&2).unwrap().skip_compaction = true;
         assert_eq!(ledger.most_wasted(50, u64::MAX), None);
     }

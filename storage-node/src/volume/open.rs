@@ -1,6 +1,5 @@
 //! Opens a disk.
 
-use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize};
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -123,7 +122,7 @@ impl Volume {
             is_shedding: AtomicBool::new(false),
             damage: DamageLog::default(),
             measured_room: Mutex::default(),
-            punches: Mutex::new(VecDeque::from(found.punches)),
+            punches: Mutex::new(found.punches),
             reading: AtomicUsize::new(0),
             closed: AtomicBool::new(false),
             fenced: AtomicU16::new(fenced),

@@ -27,7 +27,7 @@ use cairn_world::{Access, Disk, DiskFile, OpenMode};
 
 use super::files::{self, Files};
 use super::index::{Entry, Index, SegmentRow, StateRow};
-use super::ledger::{Ledger, Phase, Segment};
+use super::ledger::{Ledger, Phase, Place, Segment};
 use super::span::{self, Source};
 use super::{OpenError, RecordedCounter, salt};
 use crate::format::{Salt, SegmentHeader};
@@ -40,7 +40,7 @@ use count::count;
 pub(super) struct Recovered {
     pub(super) ledger: Ledger,
     pub(super) next_sequence: u64,
-    pub(super) punches: Vec<Entry>,
+    pub(super) punches: BTreeMap<Place, Entry>,
     pub(super) has_unreadable: bool,
     /// Whether the index was not that of a clean stop with all segments. A scan misses records with a
     /// damaged header or trailer, and cannot know of segments that are gone.

@@ -68,9 +68,9 @@ impl Volume {
         self.ledger().drain_wasted(least, room, lacking)
     }
 
-    /// Like [`Volume::is_full`], but uses the last measurement.
-    pub(crate) fn was_full(&self) -> bool {
-        self.lacks_a_segment(self.measured_room().space())
+    /// The bytes that were free above the headroom at the last measurement.
+    pub(crate) fn measured_above_headroom(&self) -> u64 {
+        self.above_headroom(self.measured_room().space())
     }
 
     fn lacks_a_segment(&self, space: Space) -> bool {

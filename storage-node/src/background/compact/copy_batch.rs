@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use cairn_rpc::ShardError;
 use cairn_world::DiskFile;
 
+use super::buffers::{self, ReadBuffer, WriteBuffer};
 use super::{CompactError, gone};
 use crate::format::writer::{RecordWriter, Run};
 use crate::format::{Salt, Tombstone, tombstone};
+use crate::tuning::SCAN_WINDOW;
 use crate::volume::{Entry, Place, Purpose, Source, Volume, verify};
 
 /// A record and its copy.
@@ -26,6 +28,7 @@ pub(super) struct CopyBatch<'a> {
     copies: Vec<Copy>,
     tombstones: Vec<(Tombstone, Place)>,
     units: Vec<Place>,
+    writes: WriteBuffer,
 }
 
 impl<'a> CopyBatch<'a> {
@@ -35,6 +38,7 @@ impl<'a> CopyBatch<'a> {
             copies: Vec::new(),
             tombstones: Vec::new(),
             units: Vec::new(),
+            writes: WriteBuffer::default(),
         }
     }
 
@@ -63,13 +67,14 @@ impl<'a> CopyBatch<'a> {
             let runs = writer
                 .carry(&stored.bytes, stored.plain)
                 .map_err(ShardError::Refused)?;
-            runs.iter().try_for_each(|run| volume.write_run(place, run))
+            runs.iter()
+                .try_for_each(|run| self.writes.write(volume, place, run))
         })??;
         let finished = writer
             .finish_carried(trailer.chunk, trailer.table)
             .map_err(ShardError::Refused)?;
         for run in finished.seal(from.sequence) {
-            volume.write_run(place, &run)?;
+            self.writes.write(volume, place, &run)?;
         }
         if let Some(copy) = self.copies.last_mut() {
             copy.bad_cells = bad_cells;
@@ -94,20 +99,24 @@ impl<'a> CopyBatch<'a> {
             offset: 0,
             bytes: tombstone::encode(&unit, salt, place.unit),
         };
-        self.volume.write_run(place, &run)?;
+        self.writes.write(self.volume, place, &run)?;
         self.tombstones
             .extend(unit.into_iter().map(|tombstone| (tombstone, place)));
         Ok(())
     }
 
     /// Makes the copies durable, reads them back, and then updates the index.
-    pub(super) fn deliver(self) -> Result<(), CompactError> {
+    pub(super) fn deliver(mut self) -> Result<(), CompactError> {
         let volume = self.volume;
+        if let Err(error) = self.writes.flush(volume) {
+            self.abandon()?;
+            return Err(error.into());
+        }
         let copied = self.copies.iter().map(|copy| copy.to.place.segment);
         let carried = self.units.iter().map(|place| place.segment);
         let written: BTreeSet<u64> = copied.chain(carried).collect();
         volume.sync_segments(&written)?;
-        if !self.copies.iter().all(|copy| is_proven(volume, copy)) {
+        if !are_proven(volume, &self.copies) {
             self.abandon()?;
             return Err(CompactError::Abandoned(
                 "a copy could not be verified".to_owned(),
@@ -138,8 +147,12 @@ impl<'a> CopyBatch<'a> {
 
     /// Leaves the index as it was. The copies may be complete on disk, so they are recorded as
     /// dead: a later delete must cover them too.
-    pub(super) fn abandon(self) -> Result<(), ShardError> {
+    pub(super) fn abandon(mut self) -> Result<(), ShardError> {
         let volume = self.volume;
+        if volume.fault().is_none() {
+            // The rows of dead records are removed when a scan finds the records, so the copies should exist.
+            let _without_space = self.writes.flush(volume);
+        }
         if volume.fault().is_some() {
             return Ok(());
         }
@@ -164,11 +177,39 @@ impl<'a> CopyBatch<'a> {
     }
 }
 
-fn is_proven(volume: &Volume, copy: &Copy) -> bool {
-    let number = copy.to.place.segment;
-    let (Some(salt), Ok(file)) = (volume.salt(number), volume.files.get(number)) else {
-        return false;
-    };
-    let verdict = verify::record(file.as_ref(), salt, &copy.to);
-    verdict.is_ok_and(|verdict| verdict.readable && verdict.bad_cells == copy.bad_cells)
+/// Reads the copies back from the disk, and verifies them.
+fn are_proven(volume: &Volume, copies: &[Copy]) -> bool {
+    let len = buffers::buffer_len(&volume.settings);
+    let mut rest = copies;
+    while let Some(first) = rest.first() {
+        let start = first.to.place;
+        let in_buffer = |copy: &&Copy| {
+            let place = copy.to.place;
+            place.segment == start.segment
+                && (start.offset()..start.offset() + len).contains(&place.offset())
+        };
+        let (some, later) = rest.split_at(rest.iter().take_while(in_buffer).count());
+        rest = later;
+        let (Some(salt), Ok(file)) = (volume.salt(start.segment), volume.files.get(start.segment))
+        else {
+            return false;
+        };
+        let ends = some
+            .iter()
+            .map(|copy| copy.to.place.offset() + copy.to.place.len());
+        let wanted = ends.max().unwrap_or(0).saturating_sub(start.offset());
+        let file = ReadBuffer::load(
+            file.as_ref(),
+            start.offset(),
+            wanted.min(len + SCAN_WINDOW as u64),
+        );
+        let is_proven = |copy: &Copy| {
+            let verdict = verify::record(&file, salt, &copy.to);
+            verdict.is_ok_and(|verdict| verdict.readable && verdict.bad_cells == copy.bad_cells)
+        };
+        if !some.iter().all(is_proven) {
+            return false;
+        }
+    }
+    true
 }

@@ -1,10 +1,14 @@
 //! Tests that compaction and reclaiming free space and have no other effect.
 
+use std::sync::Arc;
+
 use super::rig::*;
+use crate::activity::{Activity, WatchedDisk};
 use crate::background::Progress;
+use crate::{DiskSource, Settings, StorageNode};
 use cairn_store::MemoryStore;
-use cairn_world::sim::{Fault, FaultOn, SimDisk};
-use cairn_world::{Capabilities, Disk};
+use cairn_world::sim::{Fault, FaultOn, SimClock, SimDisk, SimEntropy};
+use cairn_world::{Capabilities, Clock, Disk, Entropy};
 
 const SMALL: u64 = 9_000;
 const LARGE: u64 = 700_000;
@@ -55,6 +59,116 @@ fn wasted_segments_are_emptied_and_dropped() {
         rig.node.verify_all(rig.disk).unwrap().records,
         kept.len() as u64
     );
+}
+
+/// Stores records in one long segment, deletes those that `is_kept` refuses, and opens the disk again. Returns the
+/// record of all calls to the disk from then on.
+fn long_segment(
+    names: &[Name],
+    is_kept: fn(&Name) -> bool,
+    upload_memory: u64,
+) -> (Rig, Arc<Activity>) {
+    let (sim, store) = (SimDisk::new(1), MemoryStore::new());
+    sim.set_capacity(1 << 30);
+    let settings = Settings {
+        upload_memory,
+        ..Settings::inline(32 << 20)
+    };
+    let index = Box::new(store.clone());
+    let rig = Rig::open_long(sim.clone(), store.clone(), index, settings.segment_len).unwrap();
+    let rig = names.iter().copied().fold(rig, Rig::also_put);
+    let gone = names.iter().filter(|name| !is_kept(name));
+    let deletes: Vec<_> = gone.map(Name::delete).collect();
+    now(cairn_rpc::ShardService::delete(
+        &rig.node, rig.disk, 1, &deletes,
+    ))
+    .unwrap();
+    rig.node.close().unwrap();
+    let disk = rig.disk;
+    drop(rig);
+    let activity = Activity::new(&(Arc::new(SimClock::new()) as Arc<dyn Clock>));
+    let source = DiskSource {
+        disk: Arc::new(WatchedDisk {
+            inner: Arc::new(sim.clone()),
+            activity: Arc::clone(&activity),
+        }),
+        index: Box::new(store.clone()),
+    };
+    let entropy: Arc<dyn Entropy> = Arc::new(SimEntropy::new(99));
+    let node = StorageNode::open(CLUSTER, NODE, vec![source], &settings, &entropy).unwrap();
+    (
+        Rig {
+            sim,
+            store,
+            node,
+            disk,
+        },
+        activity,
+    )
+}
+
+#[test]
+fn small_records_are_compacted_with_few_calls_to_the_disk() {
+    // Each shard has 16 KB.
+    let names: Vec<Name> = (0..1_000)
+        .map(|counter| Name::new(counter, 32_000))
+        .collect();
+    let is_kept = |name: &Name| name.counter % 5 < 2;
+    let (kept, gone): (Vec<Name>, Vec<Name>) = names.iter().partition(|name| is_kept(name));
+    for (upload_memory, most) in [(u64::MAX, 50), (0, 300)] {
+        let (rig, activity) = long_segment(&names, is_kept, upload_memory);
+        let (old, before) = (rig.segments(), activity.evidence().begun);
+        rig.maintenance();
+        let calls = activity.evidence().begun - before;
+        assert!(calls < most, "{calls}");
+        assert!(!rig.segments().contains(&old[0]));
+        let rig = rig.lose_index();
+        all_are(&rig, &kept, &Found::Exact);
+        all_are(&rig, &gone, &Found::Missing);
+    }
+}
+
+/// The long read of the buffer fails, but no short read needs the sector.
+#[test]
+fn an_unreadable_sector_in_a_dead_record_does_not_keep_its_segment() {
+    let names = [
+        Name::new(0, SMALL),
+        Name::new(1, 900_000),
+        Name::new(2, SMALL),
+    ];
+    let can = Capabilities {
+        direct: true,
+        allocate: true,
+        punch: false,
+        alignment: 4_096,
+    };
+    let sim = SimDisk::with_capabilities(1, can);
+    sim.set_capacity(64 << 20);
+    let rig = Rig::open(sim, MemoryStore::new()).unwrap();
+    let rig = names.into_iter().fold(rig, Rig::also_put);
+    let (file, at, _len) = rig.place(names[1]);
+    rig.delete(names[1]).unwrap();
+    let rig = rig.restart();
+    let sector = at + 400_000..at + 400_001;
+    let fault = Fault::new(FaultOn::Read).named(file.clone()).within(sector);
+    rig.sim.inject(fault.lasting());
+    rig.maintenance();
+    assert!(rig.sim.peek(&file, 0, 1).is_err());
+    all_are(&rig, &[names[0], names[2]], &Found::Exact);
+}
+
+#[test]
+fn neighbouring_records_share_a_hole() {
+    let names: Vec<Name> = (0..100)
+        .map(|counter| Name::new(counter, 300_000))
+        .collect();
+    let (rig, _) = long_segment(&names, |name| name.counter == 50, u64::MAX);
+    let (before, operations) = (used(&rig), rig.sim.operations());
+    rig.node.maintenance_step(rig.disk).unwrap();
+    assert_eq!(rig.sim.operations() - operations, 3, "two holes and a sync");
+    assert!(before - used(&rig) > 99 * 150_000);
+    assert_eq!(rig.get(names[50]), Found::Exact);
+    assert!(rig.volume().punches().is_empty());
 }
 
 #[test]

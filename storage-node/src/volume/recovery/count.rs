@@ -35,7 +35,7 @@ fn dead(index: &Index, found: &mut Recovered, can_punch: bool) -> Result<Vec<Ent
             gone.push(entry);
         } else if can_punch && is_punched(&entry.place) {
             found.ledger.queue_punch(entry.place);
-            found.punches.push(entry);
+            found.punches.insert(entry.place, entry);
         }
     })?;
     // The records of an unreadable segment still exist.
