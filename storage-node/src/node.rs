@@ -12,6 +12,7 @@ mod release;
 mod reopen;
 mod repair;
 mod report;
+mod run_memory;
 mod share;
 mod slowness;
 mod threads;
@@ -42,9 +43,6 @@ use crate::background::Progress;
 use crate::format::Shape;
 use crate::settings::{Drive, Settings};
 use crate::thread_pool::ThreadPool;
-use crate::tuning::{
-    LONG_RUN_LEN, OPEN_UPLOADS, RUN_LEN, RUNS_OF_FEW, UPLOADS_FEW, UPLOADS_OF_ONE,
-};
 use crate::volume::{
     Damage, IndexEngine, Job, OpenError, Purpose, Reservation, ScrubCounts, Source, Volume,
 };
@@ -57,6 +55,7 @@ pub use reopen::retry_pause;
 use repair::Rebuilds;
 pub(crate) use repair::{Existing, Repair};
 pub use report::{DiskReport, DiskState, DiskStatus};
+use run_memory::RunMemory;
 use share::DiskShare;
 use threads::DiskThreads;
 pub use timing::DiskTiming;
@@ -83,6 +82,8 @@ impl std::fmt::Debug for DiskSource {
 struct OpenDisk {
     volume: Arc<Volume>,
     uploads: Arc<Semaphore>,
+    run_memory: Arc<RunMemory>,
+    clock: Arc<dyn Clock>,
     rebuilds: Rebuilds,
     share: Arc<DiskShare>,
     /// Locked from the check of a release until it is durable.
@@ -415,8 +416,10 @@ impl OpenDisk {
             Drive::Inline => None,
         };
         Ok(Self {
+            uploads: Arc::new(Semaphore::new(volume.settings.open_uploads)),
+            run_memory: RunMemory::new(volume.settings.upload_memory),
+            clock: Arc::clone(clock),
             volume,
-            uploads: Arc::new(Semaphore::new(OPEN_UPLOADS)),
             rebuilds: Rebuilds::default(),
             share,
             releasing: Arc::default(),
@@ -438,24 +441,9 @@ impl OpenDisk {
         closed
     }
 
-    /// Whether so few clients upload to the disk that each upload may use more memory.
-    fn has_few_uploads(&self) -> bool {
-        let open = self.open_uploads();
-        open <= UPLOADS_OF_ONE
-            || (open <= UPLOADS_FEW && self.has_memory_for((RUNS_OF_FEW + 1) * LONG_RUN_LEN))
-    }
-
-    /// Whether so many clients upload to the disk that each upload must use less memory.
-    fn has_many_uploads(&self) -> bool {
-        !self.has_few_uploads() && !self.has_memory_for(2 * RUN_LEN)
-    }
-
-    fn has_memory_for(&self, each: usize) -> bool {
-        (self.open_uploads() * each) as u64 <= self.volume.settings.upload_memory
-    }
-
     fn open_uploads(&self) -> usize {
-        OPEN_UPLOADS.saturating_sub(self.uploads.available_permits())
+        let most = self.volume.settings.open_uploads;
+        most.saturating_sub(self.uploads.available_permits())
     }
 
     /// Runs `work` on a reader thread, or directly with [`Drive::Inline`].

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_model::limits;
+
 use crate::tuning::{
     FILES_OPEN, KEEP_FREE_PERCENT, KEEP_FREE_PERCENT_MAX, KEEP_FREE_SEGMENTS, SCRUB_PERIOD,
     SCRUB_PERIOD_MAX, SCRUB_PERIOD_MIN, SEGMENT_UNITS_MIN, UNIT_U64,
@@ -34,6 +36,8 @@ pub struct Settings {
     pub writers: usize,
     /// The bytes for the uploads to one disk. The more uploads share them, the shorter are their writes.
     pub upload_memory: u64,
+    /// The uploads that can be open on one disk. Further ones are refused.
+    pub open_uploads: usize,
     /// Sealed segments per disk whose files stay open.
     pub open_segments: usize,
     /// The shortest pause of the background thread between two steps of scrubbing.
@@ -56,6 +60,7 @@ impl Default for Settings {
             readers_max: 32,
             writers: 3,
             upload_memory: u64::MAX,
+            open_uploads: limits::UPLOADS_MAX,
             open_segments: FILES_OPEN,
             maintenance_pause: Duration::from_millis(20),
             scrub_period: SCRUB_PERIOD,

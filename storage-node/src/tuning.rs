@@ -8,13 +8,19 @@ use cairn_model::limits;
 pub(crate) const UNIT: usize = 4_096;
 /// [`UNIT`] as a file offset.
 pub(crate) const UNIT_U64: u64 = 4_096;
-/// Bytes per write of a large record.
+/// Bytes per write of a record of less than 2 MiB from a single client.
 pub(crate) const RUN_LEN: usize = 256 << 10;
-/// Bytes per write of a record of several such writes, while the disk has few uploads. Every write wakes two threads,
-/// so fewer writes take less processor time.
+/// Bytes per write of a longer record from a single client. Every write wakes two threads, so fewer writes take less CPU
+/// time.
 pub(crate) const LONG_RUN_LEN: usize = 1 << 20;
-/// Bytes per write while the uploads of a disk have too little memory for [`RUN_LEN`].
-pub(crate) const SHORT_RUN_LEN: usize = RUN_LEN / 4;
+/// The most bytes per write while a disk has several clients. That is a whole shard at 4+2.
+pub(crate) const LONGEST_RUN_LEN: usize = 4 << 20;
+/// The shortest run for which an upload keeps cells in memory.
+pub(crate) const SHORT_RUN_LEN: usize = RUN_LEN / 2;
+/// What a run holds besides those bytes: checksums, and the header, the trailer or the last bytes of the run before.
+pub(crate) const RUN_SLACK: usize = 2 * UNIT;
+/// The bytes per second below which a shard arrives slowly.
+pub(crate) const SLOW_SHARD_RATE: u64 = 64 << 10;
 /// Records up to this many units are small: they are written and read in one piece, and compaction
 /// frees their space.
 pub(crate) const SMALL_UNITS: u32 = 32;
@@ -29,25 +35,23 @@ pub(crate) const FULL_DISK_SEGMENT_UNITS: u32 = 16;
 pub(crate) const SEGMENT_UNITS_MIN: u32 = 16;
 /// Jobs in one commit group.
 pub(crate) const GROUP_JOBS: usize = 1_024;
+/// The bytes of long records at which a commit group is complete. Short records then wait for few long ones, and a hard
+/// disk sends receipts often enough to show gateways that it works.
+pub(crate) const GROUP_LONG_LEN: usize = 12 << 20;
+/// A long record counts as at least this many bytes there, because it may need a seek.
+pub(crate) const GROUP_RECORD_LEN_MIN: usize = 512 << 10;
 /// Maximum length of a merged write in bytes.
 pub(crate) const MERGED_LEN: usize = 1 << 20;
 /// Jobs that can wait for the committer.
 pub(crate) const QUEUE_JOBS: usize = 8_192;
-/// Uploads that can be open on one disk. Each holds at most two runs in memory: one is being filled
-/// and one written.
-pub(crate) const OPEN_UPLOADS: usize = 512;
-/// Up to this number of open uploads, each may have [`RUNS_OF_FEW`] runs written.
-pub(crate) const UPLOADS_FEW: usize = 8;
 /// The open uploads of a single client: it seals two chunks while it writes the next.
 pub(crate) const UPLOADS_OF_ONE: usize = 3;
-/// The runs of one upload that are written at the same time while there are few uploads. With a
-/// single one, the disk would be idle between two writes.
-pub(crate) const RUNS_OF_FEW: usize = 3;
+/// The runs of one upload that are written at the same time while a disk has one client. With a
+/// single run, the disk would be idle between two writes.
+pub(crate) const RUNS_OF_ONE: usize = 3;
 /// Length of the parts of a record that are synced while the rest is still arriving. A disk with a
 /// large write cache takes about as long for a part as the upload needs to fill its buffers.
 pub(crate) const SYNC_EARLY_LEN: u64 = 2 << 20;
-/// Runs and reservations that can wait for one disk.
-pub(crate) const WRITE_QUEUE: usize = 2 * OPEN_UPLOADS + UPLOADS_FEW * RUNS_OF_FEW;
 /// Reads that can wait for one disk.
 pub(crate) const READ_QUEUE: usize = 4_096;
 /// Longest time that the read of a client waits for a reader thread. Gateways wait one second longer.
@@ -153,5 +157,4 @@ const _: () = {
     assert!(limits::SMALL_CHUNK_LEN / UNIT_U64 + 2 <= SMALL_UNITS as u64);
     // The batch of a deposed leader may still be at work.
     assert!(REBUILD_ORDERS >= 2 * limits::REBUILD_BATCH_MAX);
-    assert!(OPEN_UPLOADS >= limits::UPLOADS_MAX);
 };

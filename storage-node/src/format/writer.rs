@@ -7,8 +7,8 @@
 //!   Run{offset, bytes}            Finished                   Run{offset, bytes}
 //! ```
 //!
-//! The writer buffers at most one run. The sequence is assigned at commit time, so the checksum of
-//! the trailer is computed last.
+//! The writer buffers at most one run. A run has 256 KiB, unless the caller chooses its length with `cut`. The sequence is
+//! assigned at commit time, so the checksum of the trailer is computed last.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use super::cell;
 use super::checksum::{Crc32c, Salt};
 use super::record::{HEADER_LEN, Trailer, encode_header, encode_trailer};
 use super::shape::Shape;
-use crate::tuning::{LONG_RUN_LEN, RUN_LEN, SHORT_RUN_LEN};
+use crate::tuning::{RUN_LEN, UNIT};
 
 /// Aligned bytes and their offset from the start of the record.
 #[derive(Debug)]
@@ -49,8 +49,13 @@ pub(crate) struct RecordWriter {
 impl RecordWriter {
     /// Starts a record with the parameters `shape` at `unit` of the segment with this salt.
     pub(crate) fn new(shape: Shape, salt: Salt, unit: u32) -> Self {
+        Self::with_first_run(shape, salt, unit, RUN_LEN)
+    }
+
+    /// Like [`RecordWriter::new`], with a first run of at most `len` bytes, a multiple of the unit.
+    pub(crate) fn with_first_run(shape: Shape, salt: Salt, unit: u32, len: usize) -> Self {
         let header = encode_header(&shape, salt, unit);
-        let mut runs = Runs::new(shape.padded_len());
+        let mut runs = Runs::new(shape.padded_len(), len);
         // The header is shorter than a run, so this returns none.
         let _none = runs.append(&header);
         Self {
@@ -65,16 +70,21 @@ impl RecordWriter {
         }
     }
 
-    /// Chooses whether the following runs are long. Those of a short record never are, so that the disk works while it
-    /// arrives.
-    pub(crate) fn use_long_runs(&mut self, is_wanted: bool) {
-        let is_long = is_wanted && self.shape.padded_len() >= 2 * LONG_RUN_LEN;
-        self.runs.run_len = if is_long { LONG_RUN_LEN } else { RUN_LEN };
+    /// The bytes from the beginning of the present run to the end of the record.
+    pub(crate) fn unwritten(&self) -> usize {
+        self.runs.buffer.len() + self.runs.left
     }
 
-    /// Makes the runs short, to save memory.
-    pub(crate) fn use_short_runs(&mut self) {
-        self.runs.shorten(SHORT_RUN_LEN);
+    /// Whether `len` more bytes of cells can be added without filling the present run.
+    pub(crate) fn fits(&self, len: usize) -> bool {
+        let checksums = (len / self.shape.coding.cell() as usize + 2) * cell::CHECK_LEN;
+        self.runs.left == 0 || self.runs.filled + len + checksums < self.runs.buffer.len()
+    }
+
+    /// Ends the present run after its last whole unit, and returns it unless it has none. The next run has at most `len`
+    /// bytes, a multiple of the unit.
+    pub(crate) fn cut(&mut self, len: usize) -> Option<Run> {
+        self.runs.cut(len)
     }
 
     /// Adds bytes of the cells, split at any position. Returns the runs that became full.
@@ -193,6 +203,11 @@ impl Finished {
         self.trailer.chunk
     }
 
+    /// The bytes that [`Finished::seal`] returns.
+    pub(crate) fn unwritten(&self) -> usize {
+        self.writer.unwritten()
+    }
+
     /// Returns the last runs, including the trailer.
     pub(crate) fn seal(mut self, sequence: u64) -> Vec<Run> {
         self.trailer.sequence = sequence;
@@ -209,35 +224,37 @@ impl Finished {
 struct Runs {
     /// Bytes of the record that no buffer covers yet.
     left: usize,
-    /// The length of the next buffer.
-    run_len: usize,
     offset: u64,
     buffer: AlignedBuf,
     filled: usize,
 }
 
 impl Runs {
-    fn new(padded_len: usize) -> Self {
-        let first = padded_len.min(RUN_LEN);
+    fn new(padded_len: usize, first: usize) -> Self {
+        let first = padded_len.min(first);
         Self {
             left: padded_len - first,
-            run_len: RUN_LEN,
             offset: 0,
             buffer: AlignedBuf::unfilled(first),
             filled: 0,
         }
     }
 
-    /// Gives the following runs this length, and the present one too if it has not reached it.
-    fn shorten(&mut self, run_len: usize) {
-        self.run_len = run_len;
-        if self.filled < run_len && run_len < self.buffer.len() {
-            let mut long = std::mem::replace(&mut self.buffer, AlignedBuf::unfilled(run_len));
-            self.left += long.len() - run_len;
-            let (begun, _) = long.as_mut_slice().split_at(self.filled);
-            let (start, _) = self.buffer.as_mut_slice().split_at_mut(self.filled);
-            start.copy_from_slice(begun);
-        }
+    fn cut(&mut self, len: usize) -> Option<Run> {
+        let begun = self.filled % UNIT;
+        let whole = self.filled - begun;
+        let rest = self.left + self.buffer.len() - whole;
+        let next = AlignedBuf::unfilled(rest.min(len.max(UNIT)));
+        let mut bytes = std::mem::replace(&mut self.buffer, next);
+        let (_, last) = bytes.as_slice().split_at(whole);
+        let (start, _) = self.buffer.as_mut_slice().split_at_mut(begun);
+        start.copy_from_slice(last.split_at(begun).0);
+        bytes.truncate(whole);
+        let offset = self.offset;
+        self.offset += whole as u64;
+        self.left = rest - self.buffer.len();
+        self.filled = begun;
+        (whole > 0).then_some(Run { offset, bytes })
     }
 
     fn append(&mut self, mut bytes: &[u8]) -> Vec<Run> {
@@ -265,7 +282,7 @@ impl Runs {
 
     /// Returns the full buffer and starts the next one.
     fn next_buffer(&mut self) -> Option<Run> {
-        let next = self.left.min(self.run_len);
+        let next = self.left.min(RUN_LEN);
         self.left -= next;
         let bytes = std::mem::replace(&mut self.buffer, AlignedBuf::unfilled(next));
         let run = Run {

@@ -16,6 +16,7 @@ mod release;
 mod reopen;
 mod rig;
 mod room;
+mod runs;
 mod scrub;
 mod service;
 mod usable;

@@ -9,7 +9,7 @@ use cairn_world::{ignore_poison, lock};
 
 use super::maintenance::Maintenance;
 use crate::thread_pool::ThreadPool;
-use crate::tuning::{READ_QUEUE, ROOM_PAUSE, WRITE_QUEUE};
+use crate::tuning::{READ_QUEUE, ROOM_PAUSE, RUNS_OF_ONE};
 use crate::volume::Volume;
 
 /// Reader threads, writer threads, the committer and the background thread of a disk.
@@ -59,11 +59,11 @@ impl DiskThreads {
         maintenance: &Arc<Maintenance>,
     ) -> std::io::Result<Self> {
         let settings = &volume.settings;
-        // Each upload has at most one run and one reservation in the queue, and a few have more runs.
+        let write_queue = settings.open_uploads.saturating_mul(RUNS_OF_ONE);
         let threads = Self {
             readers: ThreadPool::start("cairn-read", settings.readers, READ_QUEUE)?
                 .growing_to(settings.readers_max),
-            writers: ThreadPool::start("cairn-write", settings.writers, WRITE_QUEUE)?,
+            writers: ThreadPool::start("cairn-write", settings.writers, write_queue)?,
             repair_reader: ThreadPool::start("cairn-repair", 1, READ_QUEUE)?,
             volume: Arc::clone(volume),
             committing: Arc::new(AtomicBool::new(true)),

@@ -1,18 +1,21 @@
-//! The upload of one shard to a disk. One run is being filled while earlier ones are written.
+//! The upload of one shard to a disk. One run is being filled while earlier ones are written. The committer writes the
+//! last run, which is the whole record if the disk has the [memory](super::run_memory) for it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_rpc::{ShardError, ShardReceipt, ShardTrailer, ShardUpload};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+use super::run_memory::{Claim, Granted};
 use super::{OpenDisk, fence, lost};
 use crate::format::Shape;
 use crate::format::writer::{RecordWriter, Run};
-use crate::tuning::RUNS_OF_FEW;
+use crate::tuning::{RUN_LEN, RUN_SLACK, RUNS_OF_ONE, SLOW_SHARD_RATE, UNIT};
 use crate::volume::{Job, Reservation};
 
 /// An open upload. If it is dropped, its space is freed as soon as no write is in progress.
@@ -22,6 +25,15 @@ pub(crate) struct Upload {
     shape: Shape,
     reservation: Arc<Reservation>,
     writer: RecordWriter,
+    /// The permit for the buffer of the present run.
+    memory: Option<OwnedSemaphorePermit>,
+    /// `None` before the first cells, and while they arrive slowly.
+    claim: Option<Claim>,
+    /// The bytes so far, and the time for which the upload has waited for them.
+    received: u64,
+    waited: Duration,
+    /// When the last call ended.
+    idle_since: Duration,
     /// The results of the runs that are being written, the oldest first.
     pending: VecDeque<oneshot::Receiver<Result<(), ShardError>>>,
     /// The first error. The upload accepts no more data after it.
@@ -38,16 +50,19 @@ impl Upload {
         reservation: Arc<Reservation>,
         client: Option<(OwnedSemaphorePermit, Arc<AtomicU16>)>,
     ) -> Self {
-        let mut writer = RecordWriter::new(shape, reservation.salt, reservation.place.unit);
-        if disk.has_many_uploads() {
-            // The first bytes of a slow client can take long.
-            writer.use_short_runs();
-        }
+        // The buffer of a longer record is chosen when its first cells arrive.
+        let first_run = if is_one_cell(&shape) { RUN_LEN } else { UNIT };
+        let (salt, unit) = (reservation.salt, reservation.place.unit);
         Self {
+            writer: RecordWriter::with_first_run(shape, salt, unit, first_run),
+            memory: None,
+            claim: None,
+            received: 0,
+            waited: Duration::ZERO,
+            idle_since: disk.clock.monotonic(),
             disk,
             shape,
             reservation,
-            writer,
             pending: VecDeque::new(),
             failed: None,
             client,
@@ -81,8 +96,9 @@ impl Upload {
     /// Starts to write a run as soon as few enough others are being written. This provides
     /// backpressure.
     async fn begin_run(&mut self, run: Run) -> Result<(), ShardError> {
-        let is_one_of_few = self.disk.has_few_uploads();
-        let most = if is_one_of_few { RUNS_OF_FEW } else { 1 };
+        let memory = self.memory.take();
+        let has_one_client = self.claim.is_some() && self.disk.run_memory.has_one_client();
+        let most = if has_one_client { RUNS_OF_ONE } else { 1 };
         self.settle(most - 1).await?;
         let request = self
             .client
@@ -93,12 +109,14 @@ impl Upload {
             self.disk.elapse().await;
             return written;
         };
-        let reservation = Arc::clone(&self.reservation);
+        let reservation = Arc::downgrade(&self.reservation);
         let written = threads.writers.send(move || {
-            let _request = request;
+            let _held = (request, memory);
+            // The run of an upload that was given up is not written.
+            let reservation = reservation.upgrade().ok_or_else(lost)?;
             reservation.write(&run)?;
             // The syncs of many uploads come often enough.
-            if is_one_of_few {
+            if has_one_client {
                 reservation.sync_early(&run)
             } else {
                 Ok(())
@@ -119,13 +137,17 @@ impl Upload {
     }
 
     async fn add(&mut self, pieces: &[Bytes], checksums: &[u32]) -> Result<(), ShardError> {
-        if self.disk.has_many_uploads() {
-            self.writer.use_short_runs();
-        } else {
-            self.writer.use_long_runs(self.disk.has_few_uploads());
+        let mut left: usize = pieces.iter().map(Bytes::len).sum();
+        let is_managed = !is_one_cell(&self.shape);
+        if is_managed {
+            self.note_arrival(left).await?;
         }
         let checksums = checksums.iter().copied().map(Some);
         for (piece, checksum) in pieces.iter().zip(checksums.chain(std::iter::repeat(None))) {
+            if is_managed && !self.writer.fits(piece.len()) {
+                self.next_run(piece.len(), left).await?;
+            }
+            left -= piece.len();
             let runs = match checksum {
                 Some(checksum) => self.writer.carry(piece, checksum),
                 None => self.writer.push(piece),
@@ -134,8 +156,61 @@ impl Upload {
                 self.send(run).await?;
             }
         }
+        if is_managed {
+            if self.memory.is_none() {
+                // The caller has memory for these cells only during its call.
+                self.end_run().await?;
+                self.settle(0).await?;
+            }
+            self.idle_since = self.disk.clock.monotonic();
+        }
         Ok(())
     }
+
+    /// Judges the rate of the shard when `len` more bytes arrive. A shard that has become slow gives up its buffer, unless
+    /// memory is ample.
+    async fn note_arrival(&mut self, len: usize) -> Result<(), ShardError> {
+        self.received += len as u64;
+        self.waited += self.disk.clock.monotonic().saturating_sub(self.idle_since);
+        let is_slow = self.received < self.waited.as_secs() * SLOW_SHARD_RATE;
+        if is_slow && self.claim.take().is_some() && !self.disk.run_memory.is_ample() {
+            return self.end_run().await;
+        }
+        if !is_slow && self.claim.is_none() {
+            self.claim = Some(self.disk.run_memory.claim(self.shape.padded_len()));
+        }
+        Ok(())
+    }
+
+    /// Starts to write the whole units of the present run, and keeps only one unit in memory.
+    async fn end_run(&mut self) -> Result<(), ShardError> {
+        if let Some(run) = self.writer.cut(UNIT) {
+            self.send(run).await?;
+        }
+        self.memory = None;
+        Ok(())
+    }
+
+    /// Ends the present run, and begins one with room for the next piece. The call has `of_call` more bytes.
+    async fn next_run(&mut self, piece: usize, of_call: usize) -> Result<(), ShardError> {
+        self.end_run().await?;
+        let (claim, unwritten) = (self.claim.as_ref(), self.writer.unwritten());
+        let len = match self.disk.run_memory.take(claim, piece, unwritten) {
+            Some(Granted { len, permit }) => {
+                self.memory = Some(permit);
+                len
+            }
+            None => of_call.min(RUN_LEN).max(piece).next_multiple_of(UNIT) + RUN_SLACK,
+        };
+        // Less than a unit is buffered, so this returns no run.
+        let _none = self.writer.cut(len);
+        Ok(())
+    }
+}
+
+/// Whether a record has at most one cell. Its buffer then counts as a part of its connection.
+fn is_one_cell(shape: &Shape) -> bool {
+    shape.cells() <= 1
 }
 
 #[async_trait]
@@ -180,9 +255,14 @@ impl Upload {
             disk,
             reservation,
             writer,
+            memory,
+            claim: _claim,
             client,
             ..
         } = self;
+        if let Some(permit) = memory {
+            reservation.hold_memory(permit);
+        }
         let finished = writer
             .finish(trailer.chunk, trailer.cell_table)
             .map_err(ShardError::Refused)?;

@@ -7,10 +7,11 @@
 //!     └─dropped: space is allocated again             └─dropped: space is garbage
 //! ```
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use cairn_rpc::ShardError;
 use cairn_world::{buggify, lock};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::index::Entry;
 use super::{Place, Purpose, Volume};
@@ -28,6 +29,8 @@ pub(crate) struct Reservation {
     /// The record belongs to a rebuild. The commit does not make it live; [`Volume::land`] does.
     pub(crate) is_repair: bool,
     state: Mutex<State>,
+    /// The memory of the last run, which the committer writes.
+    last_run: OnceLock<OwnedSemaphorePermit>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +79,7 @@ impl Reservation {
             salt,
             is_repair: matches!(purpose, Purpose::Repair(_)),
             state: Mutex::new(State::Open),
+            last_run: OnceLock::new(),
         }))
     }
 
@@ -83,6 +87,11 @@ impl Reservation {
     pub(crate) fn write(&self, run: &Run) -> Result<(), ShardError> {
         self.volume.check()?;
         self.volume.write_run(self.place, run)
+    }
+
+    /// Keeps the permit for the buffer of the last run until the reservation ends.
+    pub(crate) fn hold_memory(&self, permit: OwnedSemaphorePermit) {
+        self.last_run.get_or_init(|| permit);
     }
 
     /// Syncs the segment early if a part of the record ends in this run. The commit then has less to

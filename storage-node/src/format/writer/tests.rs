@@ -3,7 +3,7 @@
 use super::*;
 use crate::format::checksum::crc32c;
 use crate::format::record::{decode_header, decode_trailer};
-use crate::tuning::{UNIT, UNIT_U64};
+use crate::tuning::UNIT_U64;
 use cairn_model::{Coding, DomainId, Incarnation, SessionId, Sha256};
 use proptest::prelude::*;
 
@@ -224,39 +224,30 @@ fn an_exchange_that_breaks_its_word_is_refused() {
 }
 
 #[test]
-fn long_runs_give_the_same_record_and_short_records_have_none() {
-    for (chunk_len, longest) in [(3 << 20, LONG_RUN_LEN), (3 << 19, RUN_LEN)] {
-        let shape = shape(1, 65_536, chunk_len, 0);
-        let mut writer = RecordWriter::new(shape, SALT, 1);
-        let mut runs = Vec::new();
-        for cell in 0..shape.cells() {
-            // More uploads begin while this one runs.
-            writer.use_long_runs(cell < 30);
-            runs.extend(writer.push(&cell_bytes(&shape, cell)).unwrap());
-        }
-        runs.extend(writer.finish(chunk(), table(&shape)).unwrap().seal(5));
-        let runs: Vec<&[u8]> = runs.iter().map(|run| run.bytes.as_slice()).collect();
-        assert_eq!(runs.iter().map(|run| run.len()).max(), Some(longest));
-        assert_eq!(runs[runs.len() - 2].len(), RUN_LEN);
-        assert!(runs.concat() == record(&shape, SALT, 1, 5));
-    }
-}
-
-#[test]
-fn short_runs_give_the_same_record_whenever_they_begin() {
+fn runs_give_the_same_record_wherever_they_are_cut() {
     let shape = shape(1, 65_536, 700_001, 0);
-    for first in 0..shape.cells() {
-        let mut writer = RecordWriter::new(shape, SALT, 1);
+    let expected = record(&shape, SALT, 1, 5);
+    for (every, len) in [(1, UNIT), (2, 40 * UNIT), (3, 9 * UNIT), (99, 1 << 20)] {
+        leave_pages_behind();
+        let mut writer = RecordWriter::with_first_run(shape, SALT, 1, UNIT);
         let mut runs = Vec::new();
         for cell in 0..shape.cells() {
-            if cell >= first {
-                writer.use_short_runs();
+            if cell % every == 0 {
+                runs.extend(writer.cut(len));
             }
-            runs.extend(writer.push(&cell_bytes(&shape, cell)).unwrap());
+            let bytes = cell_bytes(&shape, cell);
+            let fits = writer.fits(bytes.len());
+            let full = writer.push(&bytes).unwrap();
+            assert!(!fits || full.is_empty());
+            runs.extend(full);
         }
         runs.extend(writer.finish(chunk(), table(&shape)).unwrap().seal(5));
-        let runs: Vec<&[u8]> = runs.iter().map(|run| run.bytes.as_slice()).collect();
-        assert_eq!(runs[0].len() == SHORT_RUN_LEN, first == 0);
-        assert!(runs.concat() == record(&shape, SALT, 1, 5));
+        assert_eq!(runs.len() == 1, every == 99);
+        let mut bytes: Vec<u8> = Vec::new();
+        for run in runs {
+            assert_eq!(run.offset, bytes.len() as u64);
+            bytes.extend(run.bytes.as_slice());
+        }
+        assert!(bytes == expected);
     }
 }

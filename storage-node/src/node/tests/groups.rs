@@ -40,7 +40,8 @@ fn finish(volume: &Arc<Volume>, name: Name) -> Outcome {
         chunk_len: name.chunk_len,
     };
     let reservation = Reservation::new(volume, Purpose::Client(shape.units().unwrap())).unwrap();
-    let mut writer = RecordWriter::new(shape, reservation.salt, reservation.place.unit);
+    let (salt, unit) = (reservation.salt, reservation.place.unit);
+    let mut writer = RecordWriter::with_first_run(shape, salt, unit, 1 << 20);
     for cell in name.cells() {
         for run in writer.push(&cell).unwrap() {
             reservation.write(&run).unwrap();
@@ -99,6 +100,22 @@ fn a_hundred_small_records_are_one_write_and_one_sync() {
     );
     assert!(names.iter().all(|name| is_there(&volume, *name)));
     assert_eq!(volume.step(), 0);
+}
+
+#[test]
+fn a_short_record_passes_long_ones_and_an_abandoned_long_one_is_not_written() {
+    let sim = SimDisk::new(1);
+    sim.set_capacity(64 << 20);
+    let volume = volume(&sim);
+    let most = crate::tuning::GROUP_LONG_LEN / crate::tuning::GROUP_RECORD_LEN_MIN;
+    let long = |counter: usize| Name::new(counter as u64, 540_000);
+    let _waiting: Vec<Outcome> = (0..=most).map(|at| finish(&volume, long(at))).collect();
+    drop(finish(&volume, long(100)));
+    let mut short = finish(&volume, Name::new(101, 5_000));
+    assert_eq!(volume.step(), most + 1);
+    assert_eq!(short.try_recv(), Ok(Ok(())));
+    assert_eq!((volume.step(), volume.step()), (1, 0));
+    assert!(is_there(&volume, long(most)) && !is_there(&volume, long(100)));
 }
 
 #[test]

@@ -352,7 +352,7 @@ fn violations_of_the_protocol_are_refused() {
 #[test]
 fn open_uploads_are_bounded() {
     let rig = Rig::new(1);
-    let open: Vec<_> = (0..crate::tuning::OPEN_UPLOADS as u64)
+    let open: Vec<_> = (0..crate::Settings::default().open_uploads as u64)
         .map(|counter| rig.begin(Name::new(counter, 10)).unwrap())
         .collect();
     assert!(matches!(

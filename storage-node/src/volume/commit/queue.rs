@@ -7,7 +7,7 @@ use cairn_rpc::ShardError;
 use cairn_world::{buggify, ignore_poison, lock};
 
 use super::Job;
-use crate::tuning::{GROUP_JOBS, QUEUE_JOBS};
+use crate::tuning::{GROUP_JOBS, GROUP_LONG_LEN, GROUP_RECORD_LEN_MIN, QUEUE_JOBS, RUN_LEN};
 
 /// A bounded queue of jobs.
 #[derive(Debug, Default)]
@@ -35,7 +35,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Removes the jobs of the next group.
+    /// Removes the jobs of the next group. The group takes few long records, and other jobs pass those that are left. A
+    /// long record for which nobody waits any more is dropped.
     pub(super) fn take(&self) -> Vec<Job> {
         let mut jobs = self.jobs();
         let most = if buggify("commit-group-of-one") {
@@ -43,8 +44,33 @@ impl Queue {
         } else {
             GROUP_JOBS
         };
-        let count = jobs.len().min(most);
-        jobs.drain(..count).collect()
+        let mut group = Vec::with_capacity(jobs.len().min(most));
+        let (mut passed, mut abandoned) = (Vec::new(), Vec::new());
+        let mut long_len = 0;
+        while group.len() < most
+            && let Some(job) = jobs.pop_front()
+        {
+            match &job {
+                Job::Finish { finished, ack, .. } if finished.unwritten() > RUN_LEN => {
+                    if ack.is_closed() {
+                        abandoned.push(job);
+                    } else if long_len >= GROUP_LONG_LEN {
+                        passed.push(job);
+                    } else {
+                        long_len += finished.unwritten().max(GROUP_RECORD_LEN_MIN);
+                        group.push(job);
+                    }
+                }
+                Job::Finish { .. } | Job::Delete { .. } | Job::Release { .. } => group.push(job),
+            }
+        }
+        for job in passed.into_iter().rev() {
+            jobs.push_front(job);
+        }
+        // Their reservations lock the ledger when they end.
+        drop(jobs);
+        drop(abandoned);
+        group
     }
 
     /// Drops all jobs. Nothing of theirs was committed, and their callers get an error.
