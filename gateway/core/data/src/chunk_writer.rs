@@ -12,7 +12,8 @@
 
 mod sealing;
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use cairn_erasure::StripeEncoder;
 use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::frame_index::FrameIndex;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256};
-use cairn_placement::PartitionRow;
+use cairn_placement::{PartitionRow, Writable};
 use cairn_rpc::{ShardError, ShardHeader, ShardTrailer, ShardUpload};
 use cairn_wire::metadata as wire;
 use cairn_world::buggify;
@@ -31,7 +32,7 @@ use futures_util::future::join_all;
 use self::sealing::Sealing;
 use crate::ack::AckRule;
 use crate::hashing::BodyDigest;
-use crate::nodes::Failure;
+use crate::nodes::{Completed, Failure};
 use crate::session::Entered;
 use crate::tuning;
 use crate::{DataPath, WriteError, ack};
@@ -251,7 +252,8 @@ impl ChunkWriter {
             return;
         };
         for (lane, at) in self.lanes.iter_mut().zip(accepted) {
-            let is_late = at.is_some_and(|at| ack::is_late(begun, met, at));
+            let is_late = at.is_some_and(|at| ack::is_late(begun, met, at))
+                && self.path.nodes.has_paused(lane.disk, Completed::Write, met);
             if is_late && self.path.nodes.was_late(lane.disk, begun) {
                 tracing::warn!(disk = %lane.disk, "a disk that is always late was left out of an upload");
                 lane.upload = None;
@@ -375,27 +377,37 @@ fn draw(path: &DataPath, rule: &AckRule, session: &Entered) -> Draw {
     let coding = rule.placement.coding;
     let table = rule.view.table_of(rule.placement);
     let stamp = || session.stamp(rule.view.group).in_pool(rule.placement.pool);
-    let among = |up: &BTreeSet<DiskId>| {
-        let judge = |row: &PartitionRow| rule.judge(row, up, |disk| path.nodes.is_silent(disk));
-        let draws = if path.nodes.has_full_disk() {
-            cairn_placement::draws_by(table, judge)
-        } else {
-            0
+    // Only the disks of the drawn partitions are examined, and each of them once.
+    let examined = RefCell::new(BTreeMap::new());
+    let among = |include_late: bool| {
+        examined.borrow_mut().clear();
+        let is_up = |disk: &DiskId| {
+            let is_writable = || path.nodes.is_writable(*disk, include_late);
+            *examined
+                .borrow_mut()
+                .entry(*disk)
+                .or_insert_with(is_writable)
         };
-        let stamps = (0..draws.max(tuning::INCARNATION_DRAWS)).map(|_| stamp());
-        cairn_placement::draw_by(table, stamps, judge)
+        let judge = |row: &PartitionRow| {
+            let slots = row.slots.iter().take(coding.shards());
+            let up: BTreeSet<DiskId> = slots.map(|slot| slot.write_disk()).filter(is_up).collect();
+            rule.judge(row, &up, |disk| path.nodes.is_silent(disk))
+        };
+        let draw = |draws: u32| cairn_placement::draw_by(table, (0..draws).map(|_| stamp()), judge);
+        let drawn = draw(tuning::INCARNATION_DRAWS);
+        if matches!(drawn, Some((_, Writable::FullyUp))) || !path.nodes.has_full_disk() {
+            return drawn;
+        }
+        // Few partitions may have room.
+        draw(cairn_placement::draws_by(table, judge)).or(drawn)
     };
-    let mut up = path.nodes.writable(false);
-    let mut drawn = among(&up);
-    if drawn.is_none() {
-        up = path.nodes.writable(true);
-        drawn = among(&up);
-    }
+    let drawn = among(false).or_else(|| among(true));
+    let is_up = examined.into_inner();
     let incarnation = drawn.map_or_else(stamp, |(incarnation, _)| incarnation);
     let (_, row) = table.row_of(incarnation);
     let disks = row.slots.iter().take(coding.shards()).map(|slot| {
         let disk = slot.write_disk();
-        (disk, drawn.is_none() || up.contains(&disk))
+        (disk, drawn.is_none() || is_up.get(&disk) == Some(&true))
     });
     Draw {
         incarnation,
@@ -439,7 +451,8 @@ async fn prepare(
         async move {
             let ask = *ask && !buggify("prepare-left-out");
             let service = path.nodes.service(header.disk).filter(|_| ask)?;
-            Some(path.within(patience, service.prepare(header)).await)
+            let call = service.prepare(header);
+            Some(path.nodes.await_prepare(header.disk, patience, call).await)
         }
     });
     let outcomes = join_all(calls).await;

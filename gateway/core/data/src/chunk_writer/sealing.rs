@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use super::Lane;
-use crate::nodes::Failure;
+use crate::nodes::{Completed, Failure};
 use crate::tuning;
 use crate::{DataPath, ack};
 
@@ -46,7 +46,7 @@ impl Sealing<'_> {
             .collect();
         let mut deadline = self.path.clock.sleep(tuning::SHARD_FINISH_STALL);
         let is_silent = |disk| self.path.nodes.is_silent(disk);
-        let mut met_at = None;
+        let (mut met_at, mut latest) = (None, Duration::ZERO);
         loop {
             tokio::select! {
                 biased;
@@ -58,7 +58,11 @@ impl Sealing<'_> {
                     }
                 }
                 () = &mut deadline => {
-                    if met_at.is_some() || self.has_waited_enough(&durable, &failures) {
+                    let is_over = match met_at {
+                        Some(_) => !self.awaits_busy_disk(&durable, &failures, latest),
+                        None => self.has_waited_enough(&durable, &failures),
+                    };
+                    if is_over {
                         break;
                     }
                     deadline = self.path.clock.sleep(tuning::LATE_BY);
@@ -66,28 +70,49 @@ impl Sealing<'_> {
                 }
             }
             if self.rule.is_recoding && planted(Bug::RecodedBeforeDurable) {
-                return Some(ack::Met {
-                    missing: Vec::new(),
-                });
+                let missing = Vec::new();
+                return Some(ack::Met { missing });
             }
             let now_met = self.rule.evaluate(&durable, is_silent);
             if met_at.is_none() && now_met.is_some() {
                 let grace = if buggify("grace-left-out") {
                     Duration::ZERO
                 } else {
+                    latest = self.path.clock.monotonic() + tuning::SHARD_WRITE_PATIENCE;
                     tuning::SHARD_FINISH_GRACE
                 };
                 deadline = self.path.clock.sleep(grace);
                 met_at = Some(self.path.clock.monotonic());
             }
         }
+        self.note_failures(&durable, failures);
+        // Only now is it known which disks have not answered.
+        self.rule.evaluate(&durable, is_silent)
+    }
+
+    fn note_failures(&self, durable: &[(DiskId, bool)], failures: Vec<Option<Failure>>) {
         for ((disk, _), failure) in durable.iter().zip(failures) {
             if let Some(failure) = failure {
                 self.path.nodes.failed(*disk, failure, self.begun);
             }
         }
-        // Only now is it known which disks have not answered.
-        self.rule.evaluate(&durable, is_silent)
+    }
+
+    /// Returns whether to keep waiting although the ack rule is met, because a shard is only queued behind others. The
+    /// wait ends at `latest`.
+    fn awaits_busy_disk(
+        &self,
+        durable: &[(DiskId, bool)],
+        failures: &[Option<Failure>],
+        latest: Duration,
+    ) -> bool {
+        let nodes = &self.path.nodes;
+        let mut all = durable.iter().zip(failures);
+        self.path.clock.monotonic() < latest
+            && all.any(|((disk, _), failure)| {
+                *failure == Some(Failure::Unreachable)
+                    && nodes.has_completed(*disk, Completed::Seal, tuning::SHARD_FINISH_GRACE)
+            })
     }
 
     /// Returns whether to give up the disks that have not answered although the ack rule is not met yet. A failure domain
@@ -98,7 +123,9 @@ impl Sealing<'_> {
             let mut all = durable.iter().zip(failures);
             all.any(|((one, _), failure)| *one == disk && *failure == Some(Failure::Unreachable))
         };
-        let is_away = |disk| nodes.is_silent(disk) || (is_awaited(disk) && nodes.has_stalled(disk));
+        let has_stalled =
+            |disk| !nodes.has_completed(disk, Completed::Write, tuning::SHARD_FINISH_STALL);
+        let is_away = |disk| nodes.is_silent(disk) || (is_awaited(disk) && has_stalled(disk));
         let waited = self.path.clock.monotonic().saturating_sub(self.begun);
         waited >= tuning::SHARD_FINISH_PATIENCE || self.rule.evaluate(durable, is_away).is_some()
     }
@@ -121,9 +148,13 @@ impl Sealing<'_> {
         match outcome {
             Ok(receipt) if receipt == expected => {
                 *durable = true;
-                self.path.nodes.note_accepted(*disk);
+                self.path.nodes.note_completed(*disk, Completed::Seal);
                 let now = self.path.clock.monotonic();
-                if met_at.is_some_and(|met_at| ack::is_late(self.begun, met_at, now)) {
+                let is_late = |met_at| {
+                    ack::is_late(self.begun, met_at, now)
+                        && self.path.nodes.has_paused(*disk, Completed::Seal, met_at)
+                };
+                if met_at.is_some_and(is_late) {
                     self.path.nodes.was_late(*disk, self.begun);
                 } else {
                     self.path.nodes.sealed_in_time(*disk);

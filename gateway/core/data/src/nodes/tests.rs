@@ -1,4 +1,5 @@
 use cairn_fakes::{FakeDisks, HandClock};
+use cairn_model::limits;
 
 use super::*;
 
@@ -363,4 +364,18 @@ fn a_lack_of_descriptors_is_told_from_a_failure_of_the_disk() {
     assert_eq!([5, 24, 5, 23].map(fail), [false, true, false, true]);
     scene.clock.advance(tuning::DISK_DOWN_MAX);
     assert!(!scene.nodes.lacks_descriptors());
+}
+
+#[test]
+fn reads_and_new_chunks_take_no_lock_while_no_disk_has_failed() {
+    let (scene, disk) = (Scene::new(), FakeDisks::id(0));
+    scene.fail(Failure::Broken);
+    scene.nodes.sealed_in_time(disk);
+    scene.nodes.down.while_locked(|| {
+        assert_eq!(scene.usable(), (true, true));
+        assert!(!scene.nodes.is_silent(disk) && !scene.nodes.has_full_disk());
+        scene.nodes.served_read(disk);
+        scene.nodes.reserved_room(disk);
+        scene.nodes.sealed_in_time(disk);
+    });
 }
