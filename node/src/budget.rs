@@ -1,6 +1,6 @@
 //! Divides the memory and the open files of a process among its parts.
 //!
-//! The sizes that suit a large machine are the upper limits, except for the caches of the stores, which fill with the data.
+//! The numbers of requests and the caches grow with the memory. Write buffers stop at the size that suits a large machine.
 
 use cairn_gateway::{ConnectionLimits, RequestMemory, Settings as S3Settings};
 use cairn_model::limits::{self, GIB, KIB, MIB};
@@ -25,18 +25,30 @@ const MEMORY_OF_LARGE_BUFFERS: u64 = 4 * MIB;
 const HUGE_PAGES_FROM: u64 = 2 * GIB;
 
 // The shares of the remaining memory, in percent.
-const UPLOADS: u64 = 32;
-/// Uploads take more than they reserve, because the allocator keeps freed buffers for a while.
-const SLACK: u64 = 10;
+const UPLOADS: u64 = 26;
+/// The shards that the disks collect for long writes.
+const SHARDS: u64 = 8;
+/// Uploads take more than they reserve, because freed buffers are kept for a while.
+const SLACK: u64 = 7;
 const CONNECTIONS: u64 = 31;
 const LARGE_BUFFERS: u64 = 6;
 const READ_AHEAD: u64 = 4;
+const FAST_DOWNLOADS: u64 = 1;
 const DOCUMENTS: u64 = 3;
 const METADATA: u64 = 10;
 const INDEXES: u64 = 4;
 
 const _: () = assert!(
-    UPLOADS + SLACK + CONNECTIONS + LARGE_BUFFERS + READ_AHEAD + DOCUMENTS + METADATA + INDEXES
+    UPLOADS
+        + SHARDS
+        + SLACK
+        + CONNECTIONS
+        + LARGE_BUFFERS
+        + READ_AHEAD
+        + FAST_DOWNLOADS
+        + DOCUMENTS
+        + METADATA
+        + INDEXES
         == 100
 );
 
@@ -47,6 +59,8 @@ const FILES_OF_DIRECTORY: u64 = 20;
 
 /// The most TCP connections for shards in each direction. Linux has 28,000 ports for connections to one address.
 const SHARD_CONNECTIONS_MAX: usize = 16_384;
+/// The most connections and requests, however large the machine is.
+const REQUESTS_MAX: usize = 1 << 20;
 /// The most tables of a store that stay open. Those of a billion objects are fewer.
 const OPEN_TABLES_MAX: usize = 32_768;
 /// The most segments of a disk that stay open, which are 32 TiB.
@@ -101,11 +115,13 @@ impl ProcessBudget {
         if memory < HUGE_PAGES_FROM {
             avoid_huge_pages();
         }
-        Self {
+        let budget = Self {
             memory,
             files,
             directories: directories as u64,
-        }
+        };
+        cairn_world::aligned::keep_spare_buffers(budget.share(SLACK) / 2);
+        budget
     }
 
     /// A small budget for commands that work on the directories of a stopped process.
@@ -138,7 +154,7 @@ impl ProcessBudget {
 
     /// The limits of the connections between members.
     pub(crate) fn transport(self) -> TransportLimits {
-        // A transfer has reserved at least two cells for each of its shards, and a shard takes one connection.
+        // A shard takes one connection, which can hold two cells.
         let by_memory = self.share(UPLOADS) / (2 * u64::from(limits::CELL_LEN));
         // Members get the files that clients cannot use, and compete with clients for the first thousand.
         let incoming = 5 * self.eighth_of_files();
@@ -177,11 +193,13 @@ impl ProcessBudget {
         let console = count(all / 24, 6, limits::CONSOLE_CONNECTIONS_MAX);
         let clients = all.saturating_sub(console as u64);
         let large = self.share(LARGE_BUFFERS) / MEMORY_OF_LARGE_BUFFERS;
+        // Beyond the usual limit, clients leave half of the files to other members.
+        let most = count(by_files / 2, limits::CONNECTIONS_MAX, REQUESTS_MAX);
         ConnectionLimits {
-            clients: count(clients, 8, limits::CONNECTIONS_MAX),
+            clients: count(clients, 8, most),
             console,
-            streams: count(by_memory, 8, limits::STREAMS_MAX),
-            large_buffers: count(large, 2, limits::CONNECTIONS_MAX),
+            streams: count(by_memory, 8, REQUESTS_MAX),
+            large_buffers: count(large, 2, REQUESTS_MAX),
         }
     }
 
@@ -189,18 +207,20 @@ impl ProcessBudget {
     pub(crate) fn limit_gateway(self, settings: &mut S3Settings) {
         // One account must be able to send the longest document.
         let least = limits::JOB_SUBMISSION_LEN_MAX as usize * 4 / 3;
+        settings.connections = self.connections();
         settings.memory = RequestMemory {
             uploads: self.share(UPLOADS),
             read_ahead: self.share(READ_AHEAD),
-            documents: count(self.share(DOCUMENTS), least, limits::DOCUMENTS_LEN_MAX),
+            fast_downloads: self.share(FAST_DOWNLOADS),
+            documents: count(self.share(DOCUMENTS), least, usize::MAX),
+            open_uploads: settings.connections.streams.max(limits::UPLOADS_MAX),
         };
-        settings.connections = self.connections();
         let clients = settings.connections.clients;
         let with_any_files = Self {
             files: u64::MAX,
             ..self
         };
-        if clients < with_any_files.connections().clients {
+        if clients < (with_any_files.connections().clients).min(limits::CONNECTIONS_MAX) {
             tracing::warn!(
                 "the limit of {} open files allows only {clients} connections, and further ones wait: raise it with LimitNOFILE=65536 or ulimit -Hn",
                 self.files
@@ -208,9 +228,15 @@ impl ProcessBudget {
         }
     }
 
-    /// The part of the memory for uploads that holds the shards for one disk.
+    /// The memory that holds the shards for one disk.
     pub(crate) fn uploads_of_disk(self) -> u64 {
-        self.share(UPLOADS) / 5 / self.directories.max(1)
+        self.share(SHARDS) / self.directories.max(1)
+    }
+
+    /// The uploads that can be open on one disk. That is more than a gateway with the same memory accepts.
+    pub(crate) fn open_uploads_of_disk(self) -> usize {
+        let by_memory = self.share(UPLOADS) / u64::from(limits::CELL_LEN);
+        count(by_memory, limits::UPLOADS_MAX, REQUESTS_MAX)
     }
 
     /// The ordered store of the metadata. Its two trees can have seven and a half write buffers.
@@ -270,7 +296,16 @@ mod tests {
         for large in [budget(16 * GIB, 65_536, 4), budget(u64::MAX, u64::MAX, 4)] {
             assert_eq!(large.index_store().write_buffer_bytes, 16 * MIB);
             assert_eq!(large.metadata_store().write_buffer_bytes, 32 * MIB);
-            assert_eq!(large.connections().clients, limits::CONNECTIONS_MAX);
+            assert!(large.connections().clients > 2 * limits::CONNECTIONS_MAX);
+        }
+    }
+
+    #[test]
+    fn the_number_of_uploads_follows_the_memory() {
+        for (memory, least) in [(MEMORY_MIN, 512), (GIB, 2_000), (64 * GIB, 100_000)] {
+            let budget = budget(memory, 65_536, 6);
+            let uploads = budget.connections().streams.max(limits::UPLOADS_MAX);
+            assert!(uploads >= least && budget.open_uploads_of_disk() >= uploads);
         }
     }
 

@@ -65,6 +65,7 @@ pub(crate) fn storage_node(
     let settings = StorageSettings {
         scrub_period,
         upload_memory: budget.uploads_of_disk(),
+        open_uploads: budget.open_uploads_of_disk(),
         open_segments: budget.open_segments(),
         readers_max: budget.readers_of_disk(StorageSettings::default().readers_max),
         ..settings(sizes.min().unwrap_or(u64::MAX), keep_free)

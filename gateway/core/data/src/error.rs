@@ -164,6 +164,10 @@ pub fn of_write(error: WriteError) -> S3Error {
             Code::SlowDown,
             "Other uploads use all memory of the server. Send fewer at the same time.",
         ),
+        WriteError::Overloaded => S3Error::because(
+            Code::SlowDown,
+            "Too many uploads are waiting for the disks. Send fewer at the same time.",
+        ),
         WriteError::Body(error) => error,
         WriteError::Commit(error) => of_commit(error),
         WriteError::Query(error) => of_query(error),

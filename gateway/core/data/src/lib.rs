@@ -17,6 +17,7 @@
 pub mod ack;
 pub mod chunk_reader;
 mod chunk_writer;
+mod client_rate;
 pub mod compression;
 pub mod content_digest;
 mod decryption;
@@ -53,6 +54,7 @@ mod unresponsive;
 pub mod view;
 pub mod wanted_chunks;
 pub mod window;
+mod write_queue;
 pub mod writer;
 
 use std::future::Future;
@@ -86,8 +88,8 @@ pub struct DataPath {
     pub clock: Arc<dyn Clock>,
     /// Computes the MD5 and the SHA-256 of long bodies.
     pub hashing: Hashing,
-    /// Counts the uploads of more than one stripe: each holds a clone while it runs.
-    pub(crate) uploading: Arc<()>,
+    /// The chunks that are being written, and those that wait for the disks.
+    pub(crate) write_queues: write_queue::WriteQueues,
     /// The memory for uploads and downloads.
     pub(crate) memory: MemoryPools,
     /// The part of the memory that jobs may use.
@@ -121,7 +123,7 @@ impl DataPath {
             pages: layout::Pages::new(metadata.clone()),
             clock,
             hashing,
-            uploading: Arc::default(),
+            write_queues: write_queue::WriteQueues::default(),
             memory: MemoryPools::new(RequestMemory::default()),
             job_memory: window::JobMemory::new(RequestMemory::default().uploads),
             proven: proven::ProvenTables::default(),
@@ -190,6 +192,9 @@ pub enum WriteError {
     /// Other uploads hold the memory. The client can try again later.
     #[error("other uploads use all memory")]
     NoMemory,
+    /// More chunks wait for the disks than they can write soon. The client can try again later.
+    #[error("too many uploads are waiting for the disks")]
+    Overloaded,
     /// The body is incomplete or failed its verification.
     #[error("{0}")]
     Body(#[source] cairn_objects::S3Error),

@@ -1,7 +1,10 @@
 //! The memory for the bytes of objects on their way through a gateway.
 //!
 //! A download never waits for memory: without any it reads one cell at a time, which counts as a part of its connection.
-//! An upload cannot encode less than a stripe, so it waits before its body is read.
+//! An upload cannot encode less than a stripe, so it waits for that much memory and keeps it. With this alone, it reads a
+//! step when the last one is written and hashed. A fast upload takes further memory for each step if some is free.
+//!
+//! Slow clients keep their memory for long, so they must leave a part of it to fast ones.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -9,10 +12,9 @@ use std::sync::{Arc, Mutex, Weak};
 use cairn_model::limits::{self, GIB, KIB};
 use cairn_model::{Coding, DomainId};
 use cairn_world::{Clock, lock};
-use futures_util::FutureExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::stored_form::StoredForm;
+use crate::client_rate::ClientRate;
 use crate::{WriteError, tuning};
 
 tokio::task_local! {
@@ -26,6 +28,11 @@ pub fn without_waiting<F: Future>(work: F) -> impl Future<Output = F::Output> {
     IMPATIENT.scope((), work)
 }
 
+/// Whether this task runs [without waiting](without_waiting).
+pub(crate) fn is_impatient() -> bool {
+    IMPATIENT.try_with(|()| ()).is_ok()
+}
+
 /// The bytes that all requests of a gateway may hold together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestMemory {
@@ -33,8 +40,12 @@ pub struct RequestMemory {
     pub uploads: u64,
     /// For what downloads read ahead of their clients, and for cell tables.
     pub read_ahead: u64,
+    /// For downloads that began without memory, once their clients have turned out to be fast.
+    pub fast_downloads: u64,
     /// For bodies of XML and JSON.
     pub documents: usize,
+    /// The number of uploads that can be open. Each can hold a cell besides the memory for uploads.
+    pub open_uploads: usize,
 }
 
 impl Default for RequestMemory {
@@ -43,33 +54,132 @@ impl Default for RequestMemory {
         Self {
             uploads: 64 * GIB,
             read_ahead: 64 * GIB,
+            fast_downloads: GIB,
             documents: limits::DOCUMENTS_LEN_MAX,
+            open_uploads: limits::UPLOADS_MAX,
         }
     }
 }
 
-/// How much of the memory for uploads is in use. Uploads take longer steps while it is little.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum UploadLoad {
-    Low,
-    Medium,
-    High,
-}
-
-/// The memory of one upload. It is returned when the value is dropped.
+/// The memory that an upload keeps while it runs. It is returned when the value is dropped.
 #[derive(Debug)]
 pub(crate) struct UploadRoom {
+    _of_all: Share,
+    _of_slow: Option<Share>,
+    /// Its permit stands for the use of this memory by a step.
+    step: Arc<Semaphore>,
+}
+
+impl UploadRoom {
+    fn new(of_all: Share, of_slow: Option<Share>) -> Self {
+        Self {
+            _of_all: of_all,
+            _of_slow: of_slow,
+            step: Arc::new(Semaphore::new(1)),
+        }
+    }
+
+    /// Waits until no earlier step uses this memory.
+    pub(crate) async fn for_own_step(&self) -> StepMemory {
+        StepMemory {
+            _permit: Arc::clone(&self.step).acquire_owned().await.ok(),
+        }
+    }
+}
+
+/// Memory for one step of an upload. It is returned when the value is dropped.
+#[derive(Debug)]
+pub(crate) struct StepMemory {
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+/// A part of a [`SharedPool`].
+#[derive(Debug)]
+struct Share {
     _of_account: OwnedSemaphorePermit,
     _of_all: OwnedSemaphorePermit,
+}
+
+/// Memory of which one account leaves an eighth to the others.
+#[derive(Debug)]
+struct SharedPool {
+    free: Arc<Semaphore>,
+    of_account_max: u32,
+    /// What the accounts with running uploads may still take.
+    accounts: Mutex<BTreeMap<DomainId, Weak<Semaphore>>>,
+    /// Each upload that has waited for [`tuning::MEMORY_OVERDUE`] holds a clone.
+    overdue: Arc<()>,
+}
+
+impl SharedPool {
+    fn new(all: u32) -> Self {
+        Self {
+            free: Arc::new(Semaphore::new(all as usize)),
+            of_account_max: all - all / 8,
+            accounts: Mutex::default(),
+            overdue: Arc::default(),
+        }
+    }
+
+    fn of_account(&self, account: DomainId) -> Arc<Semaphore> {
+        let mut accounts = lock(&self.accounts);
+        if let Some(known) = accounts.get(&account).and_then(Weak::upgrade) {
+            return known;
+        }
+        accounts.retain(|_, share| share.strong_count() > 0);
+        let new = Arc::new(Semaphore::new(self.of_account_max as usize));
+        accounts.insert(account, Arc::downgrade(&new));
+        new
+    }
+
+    fn try_take(&self, account: DomainId, bytes: u64) -> Option<Share> {
+        let wanted = permits(bytes).min(self.of_account_max);
+        Some(Share {
+            _of_account: self
+                .of_account(account)
+                .try_acquire_many_owned(wanted)
+                .ok()?,
+            _of_all: Arc::clone(&self.free).try_acquire_many_owned(wanted).ok()?,
+        })
+    }
+
+    /// Waits for memory in the order of arrival. Returns `None` at once if the upload must not wait, or if an earlier
+    /// upload has waited for long.
+    async fn take(&self, clock: &dyn Clock, account: DomainId, bytes: u64) -> Option<Share> {
+        let share = self.try_take(account, bytes);
+        if share.is_some() || is_impatient() || Arc::strong_count(&self.overdue) > 1 {
+            return share;
+        }
+        let wanted = permits(bytes).min(self.of_account_max);
+        let (of_account, of_all) = (self.of_account(account), Arc::clone(&self.free));
+        let mut taking = std::pin::pin!(async {
+            Some(Share {
+                _of_account: of_account.acquire_many_owned(wanted).await.ok()?,
+                _of_all: of_all.acquire_many_owned(wanted).await.ok()?,
+            })
+        });
+        tokio::select! {
+            biased;
+            share = &mut taking => return share,
+            () = clock.sleep(tuning::MEMORY_OVERDUE) => {}
+        }
+        let _overdue = Arc::clone(&self.overdue);
+        taking.await
+    }
 }
 
 /// The free memory. A permit stands for a KiB.
 #[derive(Debug)]
 pub(crate) struct MemoryPools {
-    uploads: Arc<Semaphore>,
-    uploads_max: u32,
-    /// What the accounts with running uploads may still take.
-    accounts: Mutex<BTreeMap<DomainId, Weak<Semaphore>>>,
+    /// What uploads keep while they run.
+    uploads: SharedPool,
+    /// The part of it that slow clients may have.
+    slow_uploads: SharedPool,
+    /// What uploads hold for one step.
+    steps: Arc<Semaphore>,
+    /// The part of it that no step may hold while it waits for its client.
+    for_shards_only: u32,
+    fast_downloads: Arc<Semaphore>,
     read_ahead: Arc<Semaphore>,
     /// Limits the single cells that are being read, because each can need a whole stripe until it is decoded.
     pub(crate) cell_reads: Semaphore,
@@ -81,13 +191,16 @@ fn permits(bytes: u64) -> u32 {
 
 impl MemoryPools {
     pub(crate) fn new(memory: RequestMemory) -> Self {
-        let uploads_max = permits(memory.uploads);
+        let steps = permits(memory.uploads) / 4;
+        let kept = permits(memory.uploads) - steps;
         let read_ahead = permits(memory.read_ahead);
         let cell_reads = read_ahead / permits(2 * limits::DATA_FRAME_LEN);
         Self {
-            uploads: Arc::new(Semaphore::new(uploads_max as usize)),
-            uploads_max,
-            accounts: Mutex::default(),
+            uploads: SharedPool::new(kept),
+            slow_uploads: SharedPool::new(kept - kept / 8),
+            steps: Arc::new(Semaphore::new(steps as usize)),
+            for_shards_only: steps / 4,
+            fast_downloads: Arc::new(Semaphore::new(permits(memory.fast_downloads) as usize)),
             read_ahead: Arc::new(Semaphore::new(read_ahead as usize)),
             cell_reads: Semaphore::new(cell_reads.max(1) as usize),
         }
@@ -99,7 +212,22 @@ impl MemoryPools {
         pool.try_acquire_many_owned(permits(bytes)).ok()
     }
 
-    /// Waits for the memory of an upload, in the order of arrival. One account leaves an eighth to the others.
+    /// Takes memory for a download whose client is known to be fast, if it is free.
+    pub(crate) fn for_fast_download(&self, bytes: u64) -> Option<OwnedSemaphorePermit> {
+        self.for_download(bytes).or_else(|| {
+            let pool = Arc::clone(&self.fast_downloads);
+            pool.try_acquire_many_owned(permits(bytes)).ok()
+        })
+    }
+
+    /// Takes the memory of an upload whose client may be slow, if it is free.
+    pub(crate) fn for_any_upload(&self, account: DomainId, bytes: u64) -> Option<UploadRoom> {
+        let of_slow = self.slow_uploads.try_take(account, bytes)?;
+        let of_all = self.uploads.try_take(account, bytes)?;
+        Some(UploadRoom::new(of_all, Some(of_slow)))
+    }
+
+    /// Waits for the memory of an upload.
     ///
     /// # Errors
     /// `NoMemory` if it does not become free in time.
@@ -108,51 +236,46 @@ impl MemoryPools {
         clock: &dyn Clock,
         account: DomainId,
         bytes: u64,
+        rate: ClientRate,
     ) -> Result<UploadRoom, WriteError> {
-        let share = self.uploads_max - self.uploads_max / 8;
-        let wanted = permits(bytes).min(share);
-        let of_account = self.share_of(account, share);
-        let of_all = Arc::clone(&self.uploads);
-        // Otherwise tokio lets a task wait that has run for long, although the permits are free.
-        let mut taking = std::pin::pin!(tokio::task::unconstrained(async {
-            Some(UploadRoom {
-                _of_account: of_account.acquire_many_owned(wanted).await.ok()?,
-                _of_all: of_all.acquire_many_owned(wanted).await.ok()?,
-            })
-        }));
-        let room = match taking.as_mut().now_or_never() {
-            Some(room) => room,
-            None if IMPATIENT.try_with(|()| ()).is_ok() => None,
-            None => tokio::select! {
-                biased;
-                room = taking => room,
-                () = clock.sleep(tuning::MEMORY_PATIENCE) => None,
-            },
+        let taking = async {
+            let of_slow = if rate.is_slow() {
+                Some(self.slow_uploads.take(clock, account, bytes).await?)
+            } else {
+                None
+            };
+            let of_all = self.uploads.take(clock, account, bytes).await?;
+            Some(UploadRoom::new(of_all, of_slow))
         };
-        room.ok_or(WriteError::NoMemory)
-    }
-
-    fn share_of(&self, account: DomainId, share: u32) -> Arc<Semaphore> {
-        let mut accounts = lock(&self.accounts);
-        if let Some(known) = accounts.get(&account).and_then(Weak::upgrade) {
-            return known;
+        tokio::select! {
+            biased;
+            room = taking => room.ok_or(WriteError::NoMemory),
+            () = async { clock.sleep(tuning::MEMORY_PATIENCE).await } => Err(WriteError::NoMemory),
         }
-        accounts.retain(|_, share| share.strong_count() > 0);
-        let new = Arc::new(Semaphore::new(share as usize));
-        accounts.insert(account, Arc::downgrade(&new));
-        new
     }
 
-    /// Returns the load while this number of long uploads is running.
-    pub(crate) fn upload_load(&self, running: usize) -> UploadLoad {
-        let all = self.uploads_max as usize;
-        let taken = all - self.uploads.available_permits();
-        if running <= 1 || (running <= tuning::UPLOADS_FEW && taken <= all / 16) {
-            UploadLoad::Low
-        } else if taken <= all / 4 {
-            UploadLoad::Medium
-        } else {
-            UploadLoad::High
+    /// Takes memory for a step and its shards, if twice as much is free. So steps get shorter as the memory fills.
+    pub(crate) fn for_further_step(&self, bytes: u64) -> Option<StepMemory> {
+        let wanted = permits(bytes);
+        if self.steps.available_permits() < (self.for_shards_only + 2 * wanted) as usize {
+            return None;
+        }
+        let permit = Arc::clone(&self.steps)
+            .try_acquire_many_owned(wanted)
+            .ok()?;
+        Some(StepMemory {
+            _permit: Some(permit),
+        })
+    }
+
+    /// Waits for memory for the shards of a step that has arrived. This wait depends on the disks, and on no client.
+    pub(crate) async fn for_shards(&self, bytes: u64) -> StepMemory {
+        let wanted = permits(bytes).min(self.for_shards_only);
+        StepMemory {
+            _permit: Arc::clone(&self.steps)
+                .acquire_many_owned(wanted)
+                .await
+                .ok(),
         }
     }
 }
@@ -162,23 +285,26 @@ pub(crate) fn stripe_memory(coding: Coding) -> u64 {
     coding.stripe_len().max(limits::DATA_FRAME_LEN)
 }
 
-/// Returns the memory that an upload needs at a high load: three steps, which are read, written and hashed, and a cell
-/// on its way to each disk.
-pub(crate) fn upload_memory(coding: Coding, form: &StoredForm, length: u64) -> u64 {
-    let forms = if form.is_plain() { 1 } else { 2 };
-    let steps = length.min(3 * stripe_memory(coding));
-    let shard = (length / coding.data() as u64).min(limits::CELL_LEN.into());
-    forms * steps + coding.shards() as u64 * shard
+/// Returns the memory for sending `length` bytes to the disks: their parity, and a copy of all shards in the nodes.
+pub(crate) fn shard_memory(coding: Coding, length: u64) -> u64 {
+    (coding.parity() + coding.shards()) as u64 * (length / coding.data() as u64)
 }
 
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
+    use std::time::Duration;
 
     use cairn_fakes::HandClock;
     use cairn_model::limits::MIB;
+    use futures_util::FutureExt as _;
 
     use super::*;
+
+    const FAST: ClientRate = ClientRate {
+        bytes: MIB,
+        waited: Duration::ZERO,
+    };
 
     fn pools(uploads: u64) -> MemoryPools {
         MemoryPools::new(RequestMemory {
@@ -189,9 +315,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_upload_waits_for_memory_and_leaves_some_to_other_accounts() {
-        let pools = pools(8 * MIB);
+        let pools = pools(16 * MIB);
         let clock = HandClock::new();
-        let take = |account, bytes| pools.for_upload(&clock, DomainId(account), bytes);
+        let take = |account, bytes| pools.for_upload(&clock, DomainId(account), bytes, FAST);
         let first = take(1, GIB).await.unwrap();
         let mut second = pin!(take(1, MIB));
         assert!(second.as_mut().now_or_never().is_none());
@@ -204,28 +330,28 @@ mod tests {
     async fn an_upload_that_cannot_wait_any_longer_is_refused() {
         let pools = pools(8 * MIB);
         let clock = HandClock::new();
-        let take = || pools.for_upload(&clock, DomainId(1), 4 * MIB);
+        let take = || pools.for_upload(&clock, DomainId(1), 4 * MIB, FAST);
         let _first = without_waiting(take()).await.unwrap();
         let refused = without_waiting(take()).now_or_never();
         assert!(matches!(refused, Some(Err(WriteError::NoMemory))));
         let mut waiting = pin!(take());
         assert!(waiting.as_mut().now_or_never().is_none());
-        clock.advance(tuning::MEMORY_PATIENCE);
+        clock.advance(tuning::MEMORY_OVERDUE);
+        assert!(waiting.as_mut().now_or_never().is_none());
+        let behind = take().now_or_never();
+        assert!(matches!(behind, Some(Err(WriteError::NoMemory))));
+        clock.advance(tuning::MEMORY_PATIENCE - tuning::MEMORY_OVERDUE);
         assert!(matches!(waiting.await, Err(WriteError::NoMemory)));
     }
 
     #[tokio::test]
-    async fn the_load_follows_the_memory_in_use_but_is_low_for_a_single_upload() {
-        let pools = pools(16 * MIB);
-        let clock = HandClock::new();
-        for (bytes, load) in [
-            (MIB, UploadLoad::Low),
-            (4 * MIB, UploadLoad::Medium),
-            (5 * MIB, UploadLoad::High),
-        ] {
-            let _room = pools.for_upload(&clock, DomainId(1), bytes).await;
-            assert_eq!(pools.upload_load(2), load);
-            assert_eq!(pools.upload_load(1), UploadLoad::Low);
-        }
+    async fn steps_that_wait_for_their_clients_leave_memory_for_shards() {
+        let pools = pools(64 * MIB);
+        let all = |bytes| -> Vec<StepMemory> {
+            std::iter::from_fn(|| pools.for_further_step(bytes)).collect()
+        };
+        let (long, short) = (all(4 * MIB), all(MIB));
+        assert_eq!((long.len(), short.len()), (2, 3));
+        assert!(pools.for_shards(GIB).now_or_never().is_some());
     }
 }

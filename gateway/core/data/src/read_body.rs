@@ -3,13 +3,14 @@
 //! A background task reads the object in steps of a few stripes, as the body requests them. If there is enough
 //! [memory](crate::memory), a body requests up to two steps beyond the one that is being sent. With less, it reads shorter
 //! steps and requests the next only when the last has been sent. Without any, a step is a single cell.
+//! Slow clients may hold all that memory, so a body without it gets other memory once its client has turned out to be fast.
 //!
 //! If a chunk cannot be read, or the client receives slower than the minimum rate, the stream ends with an error. The
 //! HTTP layer must then close the connection: the client sees an aborted transfer, never wrong or missing bytes.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use futures_util::Stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::chunk_reader::Admission;
+use crate::client_rate::ClientRate;
 use crate::memory::{RequestMemory, stripe_memory};
 use crate::reader::Reader;
 use crate::{DataPath, ReadError, tuning};
@@ -47,7 +49,7 @@ pub struct ReadBody {
     ready: VecDeque<Bytes>,
     rest: Option<Rest>,
     left: u64,
-    _permits: Permits,
+    permits: Permits,
 }
 
 /// Returns the KiB for long steps. They only save processor time, so they leave half of the memory to further downloads.
@@ -68,6 +70,29 @@ struct Permits {
     memory: Option<OwnedSemaphorePermit>,
     /// The further bytes that long steps would need.
     far_memory: u64,
+    /// Set if the body has too little memory to read ahead.
+    promotion: Option<Arc<Promotion>>,
+}
+
+/// The memory that a body needs to read ahead, and its permit once the background task has got it.
+#[derive(Debug)]
+struct Promotion {
+    needed: u64,
+    memory: OnceLock<OwnedSemaphorePermit>,
+}
+
+impl Promotion {
+    /// Lets the reader take the usual steps if its client is fast and the memory is free.
+    fn consider(&self, path: &DataPath, reader: &mut Reader, rate: ClientRate) {
+        if rate.bytes >= tuning::DOWNLOAD_JUDGED_AFTER
+            && !rate.is_slow()
+            && self.memory.get().is_none()
+            && let Some(memory) = path.memory.for_fast_download(self.needed)
+        {
+            self.memory.get_or_init(|| memory);
+            reader.in_usual_steps();
+        }
+    }
 }
 
 impl Permits {
@@ -92,6 +117,8 @@ impl Permits {
                 }
                 return Ok(permits);
             }
+            let memory = OnceLock::new();
+            permits.promotion = Some(Arc::new(Promotion { needed, memory }));
             // The end of one step is still being sent when the next is read.
             needed = length.min(2 * stripe);
             reader.in_short_steps();
@@ -171,7 +198,8 @@ impl ReadBody {
         }
         let rest = (first < length).then(|| {
             let ((wanted, asked), (sender, steps)) = (mpsc::channel(AHEAD), mpsc::channel(AHEAD));
-            let reading = read(Arc::clone(path), reader, first, asked, sender);
+            let promotion = permits.promotion.clone();
+            let reading = read(Arc::clone(path), reader, first, promotion, asked, sender);
             tokio::spawn(trace::keep(reading));
             let mut rest = Rest {
                 wanted,
@@ -186,7 +214,7 @@ impl ReadBody {
             ready,
             rest,
             left: length,
-            _permits: permits,
+            permits,
         })
     }
 }
@@ -201,10 +229,13 @@ async fn read(
     path: Arc<DataPath>,
     mut reader: Reader,
     mut longest: u64,
+    promotion: Option<Arc<Promotion>>,
     mut asked: mpsc::Receiver<()>,
     steps: mpsc::Sender<Step>,
 ) {
+    let mut rate = ClientRate::default();
     loop {
+        let begun = path.clock.monotonic();
         // The buffers behind the body can hold more than a short step.
         let unsent = longest.max(limits::DATA_FRAME_LEN);
         let patience = limits::BODY_RATE_WINDOW_SECS + unsent / limits::BODY_RATE_MIN;
@@ -219,6 +250,10 @@ async fn read(
         if wanted.is_none() {
             return;
         }
+        if let Some(promotion) = &promotion {
+            rate.waited += path.clock.monotonic().saturating_sub(begun);
+            promotion.consider(&path, &mut reader, rate);
+        }
         let next = tokio::select! {
             biased;
             () = steps.closed() => return,
@@ -227,7 +262,9 @@ async fn read(
         let Some(step) = next.transpose() else {
             return;
         };
-        longest = longest.max(step.iter().flatten().map(len).sum());
+        let length: u64 = step.iter().flatten().map(len).sum();
+        rate.bytes += length;
+        longest = longest.max(length);
         let failed = step.is_err();
         if steps.send(step).await.is_err() || failed {
             return;
@@ -262,9 +299,14 @@ impl Stream for ReadBody {
                 self.left -= len(&piece);
                 return Poll::Ready(Some(Ok(piece)));
             }
+            let promotion = self.permits.promotion.as_ref();
+            let is_promoted = promotion.is_some_and(|promotion| promotion.memory.get().is_some());
             let Some(rest) = &mut self.rest else {
                 return Poll::Ready(Some(Err(Aborted::Short)));
             };
+            if is_promoted {
+                rest.ahead = AHEAD;
+            }
             match std::task::ready!(rest.poll(context)) {
                 Some(Ok(pieces)) => self.ready.extend(pieces),
                 Some(Err(error)) => return Poll::Ready(Some(Err(error.into()))),

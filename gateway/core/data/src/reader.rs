@@ -160,6 +160,11 @@ impl Reader {
         self.step = StepLen::Stripes(1);
     }
 
+    /// Reads steps of the usual length from now on.
+    pub(crate) fn in_usual_steps(&mut self) {
+        self.step = StepLen::Stripes(tuning::READ_STRIPES);
+    }
+
     /// Reads more stripes in each step from now on.
     pub(crate) fn in_long_steps(&mut self) {
         self.step = StepLen::Stripes(tuning::READ_STRIPES_FAR);

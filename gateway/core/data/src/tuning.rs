@@ -44,7 +44,7 @@ pub(crate) const VIEW_REREADS: u32 = 2;
 pub(crate) const PREPARE_PAUSE: Duration = Duration::from_millis(50);
 /// Longest pause before disks are asked again.
 pub(crate) const PREPARE_PAUSE_MAX: Duration = Duration::from_millis(200);
-/// Longest wait for one disk to reserve room.
+/// Longest wait for one disk to reserve room, unless it is busy with other uploads.
 pub(crate) const PREPARE_PATIENCE: Duration = Duration::from_secs(1);
 /// Longest wait for enough disks to reserve room. A client learns within two seconds that it has to try again.
 pub(crate) const OPEN_PATIENCE: Duration = Duration::from_millis(1_600);
@@ -56,7 +56,8 @@ pub(crate) const SHARD_WRITE_PATIENCE_MAX: Duration = Duration::from_secs(40);
 pub(crate) const SHARD_FINISH_PATIENCE: Duration = SHARD_WRITE_PATIENCE_MAX;
 /// A disk that takes nothing of any upload for this long is given up, if the ack rule is met with its failure domain away.
 pub(crate) const SHARD_FINISH_STALL: Duration = Duration::from_secs(4);
-/// How long to wait for the remaining shards after the ack rule is met. The others are recorded as missing.
+/// How long to wait for the remaining shards after the ack rule is met. The others are recorded as missing. The wait
+/// continues for up to [`SHARD_WRITE_PATIENCE`] while their disks seal other shards at shorter intervals.
 pub(crate) const SHARD_FINISH_GRACE: Duration = Duration::from_secs(2);
 /// Longest wait for one disk to return cells.
 pub(crate) const SHARD_READ_PATIENCE: Duration = Duration::from_secs(10);
@@ -125,13 +126,29 @@ pub(crate) const PAGES_AT_ONCE: u32 = 16;
 /// Manifests whose page lengths are cached, at 16 bytes a page and at most 64 KiB each.
 pub(crate) const MANIFESTS_KNOWN: usize = 256;
 
-/// Up to this number of concurrent uploads, each may hold twice as many stripes.
-pub(crate) const UPLOADS_FEW: usize = 8;
+/// The bytes per second below which a client is slow.
+pub(crate) const SLOW_CLIENT_RATE: u128 = 256 << 10;
+/// The bytes after which a download shows the rate of its client. Fewer bytes may only have filled the sockets.
+pub(crate) const DOWNLOAD_JUDGED_AFTER: u64 = 2 << 20;
+/// The bytes of the chunks that may be written to a pool at the same time, however busy its disks are. Sixteen bodies fill
+/// the lanes of a hashing thread.
+pub(crate) const WRITING_MIN: u64 = 16 * limits::CHUNK_LEN_DEFAULT;
+/// The disks keep up if a chunk waits less than this for them. They are behind if it waits twice as long.
+pub(crate) const DISKS_KEEP_UP: Duration = Duration::from_millis(250);
+/// How long a chunk may keep its turn while it waits for its client.
+pub(crate) const TURN_CLIENT_WAIT: Duration = Duration::from_millis(200);
+/// A new upload is refused if it would wait longer than this for its turn.
+pub(crate) const WRITE_QUEUE_MAX: Duration = Duration::from_secs(20);
+/// How often a waiting upload estimates its wait again.
+pub(crate) const WRITE_QUEUE_LOOK: Duration = Duration::from_secs(2);
+/// While an upload has waited this long for memory, further uploads are refused instead of waiting behind it.
+pub(crate) const MEMORY_OVERDUE: Duration = Duration::from_secs(10);
 /// Longest wait of an upload for memory. Clients give up after a minute.
 pub(crate) const MEMORY_PATIENCE: Duration = Duration::from_secs(50);
 
 const _: () = assert!(PREPARE_PATIENCE.as_millis() < OPEN_PATIENCE.as_millis());
 const _: () = assert!(READ_QUEUE_MAX.as_secs() < SHARD_READ_PATIENCE.as_secs());
+const _: () = assert!(limits::CHUNK_LEN_MAX <= WRITING_MIN);
 const _: () = assert!(KEEP_ALIVE.as_secs() * 4 < limits::SESSION_EXPIRY_SECS);
 const _: () = assert!(LATE_BY.as_millis() < SHARD_FINISH_GRACE.as_millis());
 

@@ -19,10 +19,12 @@
 //! The last chunk is sealed only after the end of the body has been verified. If the body is a single chunk that is
 //! stored unchanged and its SHA-256 is known, that digest also names the chunk.
 
+mod admission;
 mod buffers;
 mod intake;
 
 use std::future::Future;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,16 +38,18 @@ use cairn_world::buggify;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
+use self::admission::Admitted;
 use self::intake::Intake;
 use crate::chunk_writer::{ChunkDigests, ChunkWriter};
 use crate::content_digest::DigestFormat;
 use crate::hashing::BodyHashes;
 use crate::manifest::{self, Staged};
-use crate::memory::{UploadLoad, upload_memory};
+use crate::memory::{StepMemory, UploadRoom, shard_memory, stripe_memory};
 use crate::metadata::CommitError;
 use crate::session::Entered;
 use crate::stored_form::StoredForm;
 use crate::tuning;
+use crate::write_queue::{Entry, Turn, WriteQueue};
 use crate::{DataPath, WriteError};
 
 /// The number of steps in the queue between the two tasks. The place of a step is reserved before the step is filled.
@@ -53,19 +57,12 @@ use crate::{DataPath, WriteError};
 /// upload. Two earlier steps may still be hashed.
 const WAITING_STEPS: usize = 1;
 
-const _: () = assert!((WAITING_STEPS + 1) * STEP_STRIPES as usize <= limits::STRIPES_PER_REQUEST);
-
 /// Bytes that are worth a step of both tasks. Stripes that are shorter are passed on together, and count as one.
 const STEP: u64 = limits::DATA_FRAME_LEN;
 
-/// Fewest stripes of a step, unless memory is short. Every write wakes a process on each node, and writing two stripes at
-/// once costs hardly more than writing one.
-const STEP_STRIPES: u64 = 2;
-/// Stripes of a step while there are at most [`tuning::UPLOADS_FEW`] uploads. The threads and the disks then wait for
-/// each other less often.
-const STEP_STRIPES_OF_FEW: u64 = 4;
-
-const _: () = assert!(STEP_STRIPES_OF_FEW <= 2 * STEP_STRIPES);
+/// Stripes of a step, unless memory is short or the client is slow. Every write wakes a process on each node, and writing
+/// four stripes at once costs hardly more than writing one.
+const STEP_STRIPES: u64 = limits::STRIPES_PER_REQUEST as u64;
 
 const LEAVE_AT: Duration = Duration::from_secs(limits::READ_REPIN_SECS);
 
@@ -151,8 +148,21 @@ struct Destination {
     class: String,
     /// The coding for which the body is cut into steps.
     coding: Coding,
+    /// The pool in whose queue the chunks wait.
+    pool: u8,
     form: StoredForm,
     digests: DigestFormat,
+}
+
+impl Destination {
+    /// Returns the memory for `length` bytes of the body and their encrypted form.
+    fn body_memory(&self, length: u64) -> u64 {
+        if self.form.is_plain() {
+            length
+        } else {
+            2 * length
+        }
+    }
 }
 
 /// Stores a body for an object of a storage class in `bucket`, in the given form. The caller must commit it in the returned session, which is a newer one
@@ -173,12 +183,14 @@ pub async fn write<S: Source>(
         let (written, proof) = inline(path, form, digests, source).await?;
         return Ok((session, written, proof));
     }
+    let placement = path.views.get().await?.placement(class);
     let destination = Destination {
         domain: DomainId(bucket.domain),
         bucket: Some(bucket.id),
         chunk_len_max: limits::CHUNK_LEN_DEFAULT,
         class: class.to_owned(),
-        coding: path.views.get().await?.coding_of(class),
+        coding: placement.coding,
+        pool: placement.pool,
         form: form.clone(),
         digests,
     };
@@ -213,12 +225,14 @@ pub async fn write_chunk_for_class<S: Source>(
     class: &str,
     source: S,
 ) -> Result<(wire::ExtentWrite, S::Proof), WriteError> {
+    let placement = path.views.get().await?.placement(class);
     let destination = Destination {
         domain,
         bucket: None,
         chunk_len_max: limits::CHUNK_LEN_MAX,
         class: class.to_owned(),
-        coding: path.views.get().await?.coding_of(class),
+        coding: placement.coding,
+        pool: placement.pool,
         form: StoredForm::Plain,
         digests: DigestFormat::Bare,
     };
@@ -242,25 +256,13 @@ async fn chunks<S: Source>(
     let stored_len = destination.form.stored_len(length);
     let coding = destination.coding;
     let stripe_len = coding.for_length(stored_len).stripe_len();
-    // A single cell counts as a part of its connection.
-    let _room = if length > u64::from(limits::CELL_LEN) {
-        let bytes = upload_memory(coding, &destination.form, length);
-        let room = path
-            .memory
-            .for_upload(path.clock.as_ref(), destination.domain, bytes);
-        Some(room.await?)
-    } else {
-        None
-    };
     if source.is_open_ended() || stored_len > stripe_len.min(destination.chunk_len_max) {
-        let _at_work = Arc::clone(&path.uploading);
-        return BodyTask::open(path, session, destination, length)
-            .run(source)
-            .await;
+        return Box::pin(long_body(path, session, destination, source)).await;
     }
     let hash = !(destination.form.is_plain() && source.makes_sha256());
     let is_encrypted = !destination.form.is_plain();
-    let mut intake = Intake::new(path, destination.form, length);
+    let mut intake = Intake::new(path, destination.form.clone(), length);
+    let _room = room_for_stripe(path, &destination, &mut intake, &mut source).await?;
     intake.begin_body(&source, destination.digests);
     intake.begin_chunk(hash);
     let step = intake.read(&mut source, length, stripe_len).await?;
@@ -289,6 +291,72 @@ async fn chunks<S: Source>(
         sha256: intake.end_body(sha256).await?,
     };
     Ok((sealed, intake.crc64nvme(), proof))
+}
+
+/// Takes the memory for a body of one stripe. A single cell counts as a part of its connection.
+async fn room_for_stripe<S: Source>(
+    path: &DataPath,
+    destination: &Destination,
+    intake: &mut Intake,
+    source: &mut S,
+) -> Result<Option<UploadRoom>, WriteError> {
+    let length = source.length();
+    if length <= u64::from(limits::CELL_LEN) {
+        return Ok(None);
+    }
+    let bytes = destination.body_memory(length) + shard_memory(destination.coding, length);
+    if let Some(room) = path.memory.for_any_upload(destination.domain, bytes) {
+        return Ok(Some(room));
+    }
+    // The rate of the client matters only while memory is short.
+    let reserving = admission::reserve(path, destination, (intake, source), length, bytes);
+    Ok(Some(Box::pin(reserving).await?.0))
+}
+
+/// Stores a body of more than one stripe.
+async fn long_body<S: Source>(
+    path: &Arc<DataPath>,
+    session: Entered,
+    destination: Destination,
+    mut source: S,
+) -> Result<(Sealed, u64, S::Proof), WriteError> {
+    let queue = path.write_queues.of(destination.pool);
+    queue.admit(destination.domain, path.clock.monotonic())?;
+    let length = source.length();
+    let mut intake = Intake::new(path, destination.form.clone(), length);
+    let readable = length - unfinished_segment(&destination.form, &source);
+    let bytes = destination.body_memory(length.min(stripe_memory(destination.coding)));
+    let body = (&mut intake, &mut source);
+    let (room, rate) = admission::reserve(path, &destination, body, readable, bytes).await?;
+    let (work, waiting) = mpsc::channel(WAITING_STEPS);
+    let chunks = Chunks {
+        path: Arc::clone(path),
+        session,
+        destination: destination.clone(),
+        queue: queue.clone(),
+        sealing: JoinSet::new(),
+        sealed: Vec::new(),
+        staged: None,
+        leave_at: LEAVE_AT,
+    };
+    let task = BodyTask {
+        work,
+        chunks: AbortOnDrop(tokio::spawn(trace::keep(chunks.write(waiting)))),
+        path: Arc::clone(path),
+        destination,
+        intake,
+        admitted: Admitted::new(path, queue, room, rate),
+    };
+    task.run(source).await
+}
+
+/// Returns the bytes at the end of an open-ended body to whose segment more bytes may belong.
+fn unfinished_segment<S: Source>(form: &StoredForm, source: &S) -> u64 {
+    if source.is_open_ended() {
+        form.after_whole_segments(source.length())
+    } else {
+        0
+    }
 }
 
 async fn inline<S: Source>(
@@ -377,9 +445,13 @@ enum Work {
     /// Begins a chunk of this many bytes.
     Open(u64),
     /// The next bytes of the chunk: whole stripes, or its end.
-    Stripes(Bytes),
-    /// Ends the chunk.
-    End(ChunkDigests),
+    Stripes {
+        stored: Bytes,
+        /// The memory of the step, and that of its shards unless the first includes it.
+        memory: (Option<Arc<StepMemory>>, Option<StepMemory>),
+    },
+    /// Ends the chunk. Its turn lasts until it is sealed.
+    End(ChunkDigests, Option<Turn>),
 }
 
 /// The task that reads a body of more than one stripe, with its connection to the task that writes the chunks.
@@ -389,30 +461,10 @@ struct BodyTask {
     path: Arc<DataPath>,
     destination: Destination,
     intake: Intake,
+    admitted: Admitted,
 }
 
 impl BodyTask {
-    /// Starts the task that writes the chunks of a body of `length` bytes.
-    fn open(path: &Arc<DataPath>, session: Entered, destination: Destination, length: u64) -> Self {
-        let (work, waiting) = mpsc::channel(WAITING_STEPS);
-        let chunks = Chunks {
-            path: Arc::clone(path),
-            session,
-            destination: destination.clone(),
-            sealing: JoinSet::new(),
-            sealed: Vec::new(),
-            staged: None,
-            leave_at: LEAVE_AT,
-        };
-        Self {
-            work,
-            chunks: AbortOnDrop(tokio::spawn(trace::keep(chunks.write(waiting)))),
-            path: Arc::clone(path),
-            intake: Intake::new(path, destination.form.clone(), length),
-            destination,
-        }
-    }
-
     async fn run<S: Source>(
         mut self,
         mut source: S,
@@ -423,9 +475,10 @@ impl BodyTask {
             Err(FeedError::Write(error)) => return Err(error),
             Err(FeedError::Closed) => return Err(self.failure().await),
         }
-        let (proof, sha256) = source.finish().await.map_err(WriteError::Body)?;
-        let digests = self.intake.end_chunk(sha256)?;
-        if self.work.send(Work::End(digests)).await.is_err() {
+        let finished = self.admitted.receive(0, pin!(source.finish())).await;
+        let (proof, sha256) = finished.map_err(WriteError::Body)?;
+        let end = Work::End(self.intake.end_chunk(sha256)?, self.admitted.end_chunk());
+        if self.work.send(end).await.is_err() {
             return Err(self.failure().await);
         }
         let sha256 = self.intake.end_body(sha256).await?;
@@ -433,6 +486,7 @@ impl BodyTask {
             work,
             chunks,
             intake,
+            admitted: _admitted,
             ..
         } = self;
         drop(work);
@@ -457,12 +511,7 @@ impl BodyTask {
     async fn feed<S: Source>(&mut self, source: &mut S) -> Result<(), FeedError> {
         let form = &self.destination.form;
         let length = source.length();
-        // More bytes may belong to the last segment of an open-ended body.
-        let begun = if source.is_open_ended() {
-            form.after_whole_segments(length)
-        } else {
-            0
-        };
+        let begun = unfinished_segment(form, source);
         let mut left = length - begun;
         let chunk_len_max = form.body_len(self.destination.chunk_len_max);
         let is_one_chunk = left <= chunk_len_max && !source.is_open_ended();
@@ -482,10 +531,13 @@ impl BodyTask {
     /// Begins a chunk of `length` bytes of the body, and ends the one before it.
     #[boxed]
     async fn open_chunk(&mut self, length: u64, hash: bool) -> Result<(), FeedError> {
+        let mut entry = Entry::First;
         if self.intake.has_chunk() {
-            let digests = self.intake.end_chunk(None)?;
-            self.send(Work::End(digests)).await?;
+            let end = Work::End(self.intake.end_chunk(None)?, self.admitted.end_chunk());
+            self.send(end).await?;
+            entry = Entry::Later;
         }
+        (self.admitted.begin_chunk(&self.destination, length, entry)).await?;
         self.intake.begin_chunk(hash);
         let stored_len = self.destination.form.stored_len(length);
         self.send(Work::Open(stored_len)).await
@@ -493,6 +545,8 @@ impl BodyTask {
 
     /// Finds the end of an open-ended body, and sends its last `begun` bytes and the rest as a chunk of their own.
     async fn feed_rest<S: Source>(&mut self, source: &mut S, begun: u64) -> Result<(), FeedError> {
+        // The client may take long for the end of the form.
+        drop(self.admitted.end_chunk());
         let mut plain = BytesMut::new();
         self.fill(source, &mut plain, begun).await?;
         let rest = source.rest().await.map_err(WriteError::Body)?;
@@ -502,7 +556,8 @@ impl BodyTask {
         self.fill(source, &mut plain, rest).await?;
         self.open_chunk(begun + rest, true).await?;
         let step = self.intake.take(source, plain)?;
-        self.send(Work::Stripes(step.stored.clone())).await?;
+        let (stored, memory) = (step.stored.clone(), (None, None));
+        self.send(Work::Stripes { stored, memory }).await?;
         self.intake.hash(source, step).await;
         Ok(())
     }
@@ -535,29 +590,43 @@ impl BodyTask {
         let mut left = length;
         while left > 0 {
             let place = self.work.reserve().await.map_err(|_| FeedError::Closed)?;
-            let load = self.load();
-            if load == UploadLoad::High {
+            let lens = step_lens(stripe_len, length - left);
+            let (long, memory) = self
+                .admitted
+                .begin_step(&self.destination, lens, left)
+                .await;
+            if long.is_none() {
                 self.intake.save_memory();
             }
-            let step_len = step_len(stripe_len, length - left, load);
+            let step_len = long.unwrap_or(stripes_together(stripe_len) * stripe_len);
             let next = left.min(form.body_len(step_len));
             left -= next;
-            let step = tokio::select! {
-                biased;
-                step = self.intake.read(source, next, step_len) => step?,
-                () = self.work.closed() => return Err(FeedError::Closed),
+            let step = {
+                let read = pin!(self.intake.read(source, next, step_len));
+                tokio::select! {
+                    biased;
+                    step = self.admitted.receive(next, read) => step?,
+                    () = self.work.closed() => return Err(FeedError::Closed),
+                }
             };
+            let for_shards = match long {
+                Some(_) => None,
+                None => Some(
+                    self.path
+                        .memory
+                        .for_shards(shard_memory(*coding, next))
+                        .await,
+                ),
+            };
+            let memory = Arc::new(memory);
             // The stripes are sent before they are hashed, so that the disks work at the same time.
-            place.send(Work::Stripes(step.stored.clone()));
-            self.intake.hash(source, step).await;
+            place.send(Work::Stripes {
+                stored: step.stored.clone(),
+                memory: (Some(Arc::clone(&memory)), for_shards),
+            });
+            self.intake.hash(source, step.holding(&memory)).await;
         }
         Ok(())
-    }
-
-    fn load(&self) -> UploadLoad {
-        // The data path itself holds one reference.
-        let running = Arc::strong_count(&self.path.uploading) - 1;
-        self.path.memory.upload_load(running)
     }
 
     async fn send(&self, work: Work) -> Result<(), FeedError> {
@@ -565,20 +634,19 @@ impl BodyTask {
     }
 }
 
-/// Returns the length of a step in a chunk of which `begun` bytes were read before.
+/// Returns the stripes of the shortest step.
+fn stripes_together(stripe_len: u64) -> u64 {
+    (STEP / stripe_len).max(1)
+}
+
+/// Returns the possible lengths of a step in a chunk of which `begun` bytes were read before, the best one first.
 ///
 /// The steps begin short, so that short bodies are hashed and written while they arrive.
-fn step_len(stripe_len: u64, begun: u64, load: UploadLoad) -> u64 {
-    let together = (STEP / stripe_len).max(1);
-    let stripes = match load {
-        UploadLoad::Low => {
-            let first = together.max(STEP_STRIPES_OF_FEW);
-            (begun / stripe_len).clamp(first, together * STEP_STRIPES_OF_FEW)
-        }
-        UploadLoad::Medium => together.max(STEP_STRIPES),
-        UploadLoad::High => together,
-    };
-    stripes * stripe_len
+fn step_lens(stripe_len: u64, begun: u64) -> impl Iterator<Item = u64> {
+    let together = stripes_together(stripe_len);
+    let best = (begun / stripe_len).clamp(together.max(STEP_STRIPES), together * STEP_STRIPES);
+    let shorter = move |stripes: &u64| (*stripes > together).then(|| together.max(stripes / 2));
+    std::iter::successors(Some(best), shorter).map(move |stripes| stripes * stripe_len)
 }
 
 /// Why reading the body stopped.
@@ -594,11 +662,20 @@ impl From<WriteError> for FeedError {
     }
 }
 
+/// The chunk that is being written.
+struct OpenChunk {
+    writer: ChunkWriter,
+    length: u64,
+    /// How long it has waited for the disks so far.
+    disk_wait: Duration,
+}
+
 /// The task that writes the chunks.
 struct Chunks {
     path: Arc<DataPath>,
     session: Entered,
     destination: Destination,
+    queue: WriteQueue,
     sealing: JoinSet<(usize, Result<wire::ExtentWrite, WriteError>)>,
     sealed: Vec<Option<wire::ExtentWrite>>,
     staged: Option<Staged>,
@@ -609,15 +686,24 @@ struct Chunks {
 impl Chunks {
     #[boxed]
     async fn write(mut self, mut waiting: mpsc::Receiver<Work>) -> Result<Sealed, WriteError> {
-        let mut open: Option<ChunkWriter> = None;
+        let mut open: Option<OpenChunk> = None;
         while let Some(work) = waiting.recv().await {
             match (work, open.take()) {
-                (Work::Open(length), None) => open = Some(self.open(length).await?),
-                (Work::Stripes(stored), Some(mut chunk)) => {
-                    chunk.push(stored).await?;
+                (Work::Open(length), None) => {
+                    open = Some(OpenChunk {
+                        writer: self.open(length).await?,
+                        length,
+                        disk_wait: Duration::ZERO,
+                    });
+                }
+                (Work::Stripes { stored, memory }, Some(mut chunk)) => {
+                    let begun = self.path.clock.monotonic();
+                    chunk.writer.push(stored).await?;
+                    drop(memory);
+                    chunk.disk_wait += self.path.clock.monotonic().saturating_sub(begun);
                     open = Some(chunk);
                 }
-                (Work::End(digests), Some(chunk)) => self.seal(chunk, digests).await?,
+                (Work::End(digests, turn), Some(chunk)) => self.seal(chunk, digests, turn).await?,
                 _ => return Err(out_of_order()),
             }
         }
@@ -692,7 +778,12 @@ impl Chunks {
     /// Seals a chunk in the background, so that the body does not wait for the flush of the disks. The number of such
     /// chunks is limited.
     #[boxed]
-    async fn seal(&mut self, chunk: ChunkWriter, digests: ChunkDigests) -> Result<(), WriteError> {
+    async fn seal(
+        &mut self,
+        chunk: OpenChunk,
+        digests: ChunkDigests,
+        turn: Option<Turn>,
+    ) -> Result<(), WriteError> {
         while self.sealing.len() >= tuning::SEALING_CHUNKS {
             if let Some(sealed) = self.sealing.join_next().await {
                 self.note(sealed)?;
@@ -700,7 +791,15 @@ impl Chunks {
         }
         let at = self.sealed.len();
         self.sealed.push(None);
-        let sealing = async move { (at, chunk.seal(digests).await) };
+        let (queue, clock) = (self.queue.clone(), Arc::clone(&self.path.clock));
+        let sealing = async move {
+            let begun = clock.monotonic();
+            let sealed = chunk.writer.seal(digests).await;
+            let disk_wait = chunk.disk_wait + clock.monotonic().saturating_sub(begun);
+            queue.note_written(chunk.length, disk_wait);
+            drop(turn);
+            (at, sealed)
+        };
         self.sealing.spawn(trace::keep(sealing));
         Ok(())
     }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use cairn_data::memory::RequestMemory;
 use cairn_model::{DomainId, limits};
 use cairn_objects::{Code, S3Error};
 use cairn_world::lock;
@@ -27,12 +28,12 @@ pub struct Shares {
 }
 
 impl Shares {
-    /// Creates the resources, with this many bytes for documents.
-    pub(crate) fn new(documents: usize) -> Self {
+    /// Creates the resources of a gateway with this memory.
+    pub(crate) fn new(memory: RequestMemory) -> Self {
         Self {
-            uploads: Shared::new(limits::UPLOADS_MAX, 0),
-            short_uploads: Shared::new(limits::SHORT_UPLOADS_MAX, 0),
-            documents: Shared::new(documents, limits::DOCUMENT_LEN_FREE),
+            uploads: Shared::new(memory.open_uploads, 0),
+            short_uploads: Shared::new(memory.open_uploads.max(limits::SHORT_UPLOADS_MAX), 0),
+            documents: Shared::new(memory.documents, limits::DOCUMENT_LEN_FREE),
             readers: Arc::new(Shared::new(limits::CHANGE_READERS_MAX, 0)),
         }
     }

@@ -239,7 +239,7 @@ impl Service {
             path: Arc::new(path.with_memory(parts.memory)),
             sessions,
             identities,
-            shares: Shares::new(parts.memory.documents),
+            shares: Shares::new(parts.memory),
             tasks: TaskBoard::new(Arc::clone(&clock)),
             health: OnceLock::new(),
             logs: accesses::Logs::default(),

@@ -16,6 +16,7 @@ use super::{Source, index};
 use crate::chunk_writer::{ChunkDigests, ChunkSha256};
 use crate::content_digest::DigestFormat;
 use crate::hashing::BodyDigest;
+use crate::memory::StepMemory;
 use crate::stored_form::{Conversion, SEGMENT_LEN, StoredForm};
 use crate::{DataPath, WriteError};
 
@@ -32,11 +33,39 @@ pub(super) struct Step {
     pub(super) stored: Bytes,
 }
 
+impl Step {
+    /// Lets the step keep its memory until it is hashed.
+    pub(super) fn holding(self, memory: &Arc<StepMemory>) -> Self {
+        let hold = |bytes| {
+            let _memory = Arc::clone(memory);
+            Bytes::from_owner(Held { bytes, _memory })
+        };
+        Self {
+            plain: hold(self.plain),
+            stored: hold(self.stored),
+        }
+    }
+}
+
+/// Bytes with the permit for their memory.
+struct Held {
+    bytes: Bytes,
+    _memory: Arc<StepMemory>,
+}
+
+impl AsRef<[u8]> for Held {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
 /// The state of a body that is being read.
 pub(super) struct Intake {
     path: Arc<DataPath>,
     /// The length that the body was announced with.
     length: u64,
+    /// The first segment, if it was read before the first step.
+    first_segment: Option<BytesMut>,
     conversion: Conversion,
     /// The buffers for encrypted bytes, if the body is encrypted.
     buffers: Option<Buffers>,
@@ -63,6 +92,7 @@ impl Intake {
         Self {
             path: Arc::clone(path),
             length,
+            first_segment: None,
             buffers: (!form.is_plain()).then(Buffers::default),
             conversion: Conversion::new(form),
             crc64nvme: 0,
@@ -121,6 +151,24 @@ impl Intake {
         self.chunk.length > 0
     }
 
+    /// Reads the first segment of `length` bytes, for which the upload needs no memory. Returns its length.
+    ///
+    /// # Errors
+    /// `Body` if the source fails.
+    pub(super) async fn read_first_segment<S: Source>(
+        &mut self,
+        source: &mut S,
+        length: u64,
+    ) -> Result<u64, WriteError> {
+        let wanted = SEGMENT_LEN.min(index(length)?);
+        if wanted > 0 {
+            let segment = self.first_segment.insert(BytesMut::with_capacity(wanted));
+            let filled = source.fill(segment, wanted).await;
+            filled.map_err(WriteError::Body)?;
+        }
+        Ok(wanted as u64)
+    }
+
     /// Reads the next `length` bytes: whole segments, or the end of the body. The buffer that is stored gets room for
     /// the padding of their last stripe, but for no more than `room` bytes.
     ///
@@ -137,8 +185,12 @@ impl Intake {
         let mut cells = stored.chunks_mut(CELL_LEN);
         for begin in (0..length).step_by(SEGMENT_LEN) {
             let next = SEGMENT_LEN.min(length - begin);
-            let filled = source.fill(&mut plain, next).await;
-            filled.map_err(WriteError::Body)?;
+            if let Some(first) = self.first_segment.take() {
+                plain.extend_from_slice(&first);
+            } else {
+                let filled = source.fill(&mut plain, next).await;
+                filled.map_err(WriteError::Body)?;
+            }
             let segment = plain.get(begin..).unwrap_or_default();
             self.convert(source, segment, cells.next())?;
         }

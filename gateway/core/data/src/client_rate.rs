@@ -1,0 +1,19 @@
+//! Tells slow clients from fast ones. A slow client would keep large buffers for long, and gains nothing from them.
+
+use std::time::Duration;
+
+use crate::tuning;
+
+/// The bytes of a transfer so far, and the time for which the gateway has waited for the client.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ClientRate {
+    pub(crate) bytes: u64,
+    pub(crate) waited: Duration,
+}
+
+impl ClientRate {
+    /// Whether the client has been slower than [`tuning::SLOW_CLIENT_RATE`] on average.
+    pub(crate) fn is_slow(self) -> bool {
+        u128::from(self.bytes) * 1_000 < self.waited.as_millis() * tuning::SLOW_CLIENT_RATE
+    }
+}
