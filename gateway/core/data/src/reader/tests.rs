@@ -336,7 +336,11 @@ async fn with_little_memory_a_reader_holds_one_stripe() {
     let before = rig.disks.reads().0;
     let sent: Vec<Bytes> = late.try_collect().await.unwrap();
     assert!(sent.concat() == body);
-    assert_eq!(rig.disks.reads().0 - before, 11, "each of 256 KiB");
+    assert_eq!(
+        rig.disks.reads().0 - before,
+        10,
+        "256 KiB each, until the client is known to be fast"
+    );
     drop(others);
     assert!(rig.path.memory.for_download(all).is_some());
 }
@@ -392,6 +396,24 @@ async fn without_memory_a_download_reads_single_cells() {
         assert_eq!(rig.disks.reads().0 - before, 1);
         let sent: Vec<Bytes> = read.unwrap().try_collect().await.unwrap();
         assert!(sent.concat() == body[start as usize..]);
+    }
+}
+
+#[tokio::test]
+async fn a_fast_download_gets_memory_although_others_hold_it_and_a_slow_one_does_not() {
+    let rig = Rig::new(1, 0, 1).await;
+    let body = pattern(3 << 20);
+    rig.put("key", Script::new(body.clone())).await.unwrap();
+    let all = crate::memory::RequestMemory::default().read_ahead;
+    let _others = rig.path.memory.for_download(all).unwrap();
+    for (pause, reads) in [(Duration::ZERO, 35), (Duration::from_secs(1), 48)] {
+        let reader = rig.reader("key", 0..3 << 20).await;
+        let before = rig.disks.reads().0;
+        let read = ReadBody::open(&rig.path, reader, 3 << 20).await.unwrap();
+        let read = read.inspect(|_| rig.clock.advance(pause));
+        let sent: Vec<Bytes> = read.try_collect().await.unwrap();
+        assert!(sent.concat() == body);
+        assert_eq!(rig.disks.reads().0 - before, reads);
     }
 }
 

@@ -1,3 +1,4 @@
+mod load;
 mod patience;
 mod slow;
 
@@ -360,16 +361,14 @@ async fn a_stale_epoch_is_followed_by_a_new_view() {
 
 #[test]
 fn the_steps_of_a_chunk_begin_short() {
-    let kib = |stripe: u64, begun: u64, load| step_len(stripe << 10, begun << 10, load) >> 10;
-    let steps = [0, 256, 512, 1_024, 8_192].map(|begun| kib(64, begun, UploadLoad::Low));
-    assert_eq!(steps, [256, 256, 512, 1_024, 1_024]);
-    assert_eq!(kib(64, 8_192, UploadLoad::Medium), 256);
-    assert_eq!(
-        [0, 8_192].map(|begun| kib(256, begun, UploadLoad::Low)),
-        [1_024; 2]
-    );
-    assert_eq!(kib(256, 8_192, UploadLoad::Medium), 512);
-    assert_eq!(kib(256, 8_192, UploadLoad::High), 256);
+    let kib = |stripe: u64, begun: u64| -> Vec<u64> {
+        let lens = step_lens(stripe << 10, begun << 10);
+        lens.map(|len| len >> 10).collect()
+    };
+    let best = [0, 256, 512, 1_024, 8_192].map(|begun| kib(64, begun)[0]);
+    assert_eq!(best, [256, 256, 512, 1_024, 1_024]);
+    assert_eq!(kib(64, 768), [768, 384, 256]);
+    assert_eq!(kib(256, 0), [1_024, 512, 256]);
 }
 
 /// Starts an upload and returns it with the number of bytes that it has read when it has to wait.
@@ -384,31 +383,23 @@ async fn fill_up(rig: &Arc<Rig>, body: &Bytes) -> (JoinHandle<Result<Written, Wr
     (writing, position.load(Ordering::SeqCst))
 }
 
-/// From the ninth concurrent upload on, each takes shorter steps.
 #[tokio::test]
-async fn memory_is_a_few_stripes_while_disks_are_behind() {
+async fn steps_get_shorter_as_the_memory_fills_while_disks_are_behind() {
     let mut rig = Rig::new(4, 2, 6).await;
     rig.disks.writes = Arc::new(Semaphore::new(0));
-    let rig = rebuilt(rig, 6);
-    let body = Bytes::from(pattern(5 * MIB));
-    let stripe_len = 4 * (64 << 10);
-    let mut all = Vec::new();
-    for number in 0..tuning::UPLOADS_FEW + 2 {
+    let rig = rebuilt(load::with_memory(rig, 64 << 20), 6);
+    let body = Bytes::from(pattern(3 * MIB));
+    let (mut all, mut stripes) = (Vec::new(), Vec::new());
+    for _ in 0..6 {
         let (writing, held) = fill_up(&rig, &body).await;
-        let stripes = if number < tuning::UPLOADS_FEW {
-            STEP_STRIPES_OF_FEW
-        } else {
-            STEP_STRIPES
-        };
-        let most = (WAITING_STEPS as u64 + 1) * stripes * stripe_len;
-        assert_eq!(held, most, "bytes read by upload {number}");
+        stripes.push(held / (4 * (64 << 10)));
         all.push(writing);
     }
+    assert_eq!(stripes, [8, 6, 2, 1, 1, 1]);
     rig.disks.writes.add_permits(100_000);
     for writing in all {
-        assert_eq!(writing.await.unwrap().unwrap().length, 5 << 20);
+        assert_eq!(writing.await.unwrap().unwrap().length, 3 << 20);
     }
-    assert_eq!(Arc::strong_count(&rig.path.uploading), 1);
 }
 
 #[tokio::test]
