@@ -26,6 +26,7 @@ use cairn_admin::{json_api, minio_admin};
 use cairn_data::origin::{self, Cause};
 use cairn_model::RowVersion;
 use cairn_requests::trail;
+use cairn_rpc::read_index::{self, RequestEffect};
 use cairn_rpc::trace;
 use cairn_s3::target::RESERVED_SEGMENTS;
 use cairn_s3::{Kind, S3Error, Target, Timestamp, error};
@@ -307,7 +308,13 @@ pub(crate) async fn s3(
     let (asked, cross_origin, request) = note(&inner, request);
     let mut lines = Lines::default();
     let pending = Pending::of_s3(&inner, &asked, begun);
-    let (operation, outcome) = pipeline::answer(&inner, request, &mut lines).await;
+    let effect = if request.method().is_safe() {
+        RequestEffect::Reads
+    } else {
+        RequestEffect::Writes
+    };
+    let (operation, outcome) =
+        read_index::of_request(effect, pipeline::answer(&inner, request, &mut lines)).await;
     let failure = outcome.as_ref().err().map(S3Error::code);
     let mut response = match outcome {
         Ok(response) => response,

@@ -118,6 +118,7 @@ pub use new_voter::NewVoter;
 pub use offline::OfflineRows;
 pub use origin::SnapshotOrigin;
 pub(crate) use readers::ReadKind;
+pub(crate) use reads::{Freshness, OnLag};
 pub(crate) use room::Room;
 pub use rows::{RunningHash, StateHash};
 pub use salvage::{Assessment, Condition, Damage, Loss, Remedy};

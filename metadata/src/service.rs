@@ -15,7 +15,7 @@ use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{NodeId, limits};
 use cairn_rpc::quic::HeartbeatSink;
-use cairn_rpc::{MetadataError, MetadataService};
+use cairn_rpc::{MetadataError, MetadataService, read_index};
 use cairn_state::apply;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::cluster::LAYOUT;
@@ -41,8 +41,8 @@ use crate::health::HealthReports;
 use crate::journal::LogPosition;
 use crate::keys::Keys;
 use crate::raft::{
-    Applied, ApplyError, Committed, ProposeError, RaftHost, RaftMetrics, ReadError, ReadKind, Room,
-    StateMachine,
+    Applied, ApplyError, Committed, Freshness, OnLag, ProposeError, RaftHost, RaftMetrics,
+    ReadError, ReadKind, Room, StateMachine,
 };
 use crate::sessions::Sessions;
 use crate::status::Reports;
@@ -318,18 +318,30 @@ impl Metadata {
         if reads_stale(asked) {
             return Ok(self.host.stale_view());
         }
-        // A backup stays with one voter.
-        let is_movable = asked.is_some_and(|asked| !matches!(asked, Asked::GetBackup(_)));
-        if is_movable && self.host.is_slow_follower() {
+        let on_lag = match asked {
+            // A backup stays with one voter.
+            Some(Asked::GetBackup(_)) | None => OnLag::Wait,
+            Some(_) => OnLag::ReferToLeader,
+        };
+        if on_lag == OnLag::ReferToLeader && self.host.is_slow_follower() {
             return Err(self.not_leader());
         }
-        self.host.read().await.map_err(|error| match error {
+        let freshness = Freshness {
+            known_index: asked.and_then(read_index::covering),
+            on_lag,
+        };
+        let read = self.host.fresh_view(freshness).await;
+        let (view, index) = read.map_err(|error| match error {
             ReadError::NotLeader { leader } => MetadataError::NotLeader {
                 leader: leader.map(|member| member.id),
             },
             ReadError::Unavailable => MetadataError::Unavailable("no quorum".into()),
             ReadError::Stopped => MetadataError::Unavailable("the replica has stopped".into()),
-        })
+        })?;
+        if let Some(index) = index {
+            read_index::note(index);
+        }
+        Ok(view)
     }
 
     async fn answer_from(
@@ -520,7 +532,7 @@ impl MetadataService for Metadata {
             return Err(MetadataError::Unavailable(OUT_OF_SERVICE.into()));
         }
         if is_status {
-            let answer = Some(Kind::Status(self.status().await));
+            let answer = Some(Kind::Status(Box::pin(self.status()).await));
             return Ok(Answer { answer });
         }
         if buggify("query-unavailable") {
@@ -534,7 +546,7 @@ impl MetadataService for Metadata {
         if let Some(Asked::GetBackup(query)) = query.query {
             // The snapshot is written after this read, so it has everything that was acknowledged before the query.
             drop(view);
-            let piece = self.backups.read(&self.host, &self.clock, query).await;
+            let piece = Box::pin(self.backups.read(&self.host, &self.clock, query)).await;
             let answer = Some(Kind::Backup(piece));
             return Ok(Answer { answer });
         }
@@ -543,7 +555,7 @@ impl MetadataService for Metadata {
             if !self.host.is_leader() {
                 return Err(self.not_leader());
             }
-            let answer = Some(Kind::Repair(self.repair_answer(view).await?));
+            let answer = Some(Kind::Repair(Box::pin(self.repair_answer(view)).await?));
             return Ok(Answer { answer });
         }
         if let Some(Asked::CheckStop(asked)) = query.query {

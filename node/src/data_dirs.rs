@@ -12,6 +12,7 @@ mod index_dirs;
 mod metadata_dirs;
 mod shard_dirs;
 mod table_reads;
+mod worker_gate;
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};

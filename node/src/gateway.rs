@@ -91,7 +91,7 @@ pub(crate) fn open(
     world: &World,
 ) -> Gateway {
     let metadata: Arc<dyn MetadataService> = match replica {
-        Some(replica) => Arc::new(member.peers.metadata_of_gateway(replica)),
+        Some(replica) => Arc::new(member.peers.metadata_of_gateway(member.node, replica)),
         None => Arc::clone(&member.metadata),
     };
     let disks = member.peers.disks(storage);

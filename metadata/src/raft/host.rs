@@ -1,4 +1,4 @@
-//! Opens a member of the Raft group, answers reads, and stops it.
+//! Opens a member of the Raft group, and stops it.
 
 use cairn_boxed::boxed;
 use cairn_store::{StoreError, View};
@@ -16,7 +16,7 @@ use super::agreement::Comparer;
 use super::appending::WaitingRequests;
 use super::applier::{Applier, blocking};
 use super::clocks::{Clocks, watch_clocks};
-use super::errors::{InitializeError, Member, OpenError, RaftMetrics, ReadError, UpkeepError};
+use super::errors::{InitializeError, Member, OpenError, RaftMetrics, UpkeepError};
 use super::fence::FencedDisk;
 use super::gateways::Gateways;
 use super::generations::StoreFactory;
@@ -302,25 +302,6 @@ impl RaftHost {
         }
     }
 
-    /// A linearizable view: it has everything that any member acknowledged before the call.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
-    pub async fn read(&self) -> Result<Box<dyn View>, ReadError> {
-        if let Some(leader) = self.successor() {
-            return Err(ReadError::NotLeader { leader });
-        }
-        if !self.leads_alone() {
-            self.inner.reads.confirm().await?;
-        }
-        // The view comes first, because the store of a stopped host may be empty.
-        let view = self.inner.stores.view();
-        if self.is_stopped() {
-            return Err(ReadError::Stopped);
-        }
-        Ok(view)
-    }
-
     /// A view of what is applied here, which may be old. It is for background tasks and metrics, not for answers.
     #[must_use]
     pub fn stale_view(&self) -> Box<dyn View> {
@@ -397,7 +378,8 @@ impl RaftHost {
     /// acknowledges only what it has applied, and entries that earlier leaders acknowledged are below its own one. No
     /// other member can become the leader before this one has committed a change of the members. That change shows here
     /// as soon as it is appended, because openraft's metrics have the effective membership and not the committed one.
-    fn leads_alone(&self) -> bool {
+    /// The change that has left this member alone must be applied, because former voters may have answered up to there.
+    pub(super) fn leads_alone(&self) -> bool {
         use openraft::async_runtime::watch::WatchReceiver;
         let watch = self.inner.raft.metrics();
         let metrics = watch.borrow_watched();
@@ -406,6 +388,7 @@ impl RaftHost {
             && metrics.state == ServerState::Leader
             && (metrics.last_applied).is_some_and(|id| id.leader_id == metrics.vote.leader_id)
             && are_all(&metrics.membership_config, own)
+            && *metrics.membership_config.log_id() <= metrics.last_applied
     }
 
     /// Whether this member is the only voter.
@@ -417,6 +400,19 @@ impl RaftHost {
             &watch.borrow_watched().membership_config,
             self.inner.settings.node_id,
         )
+    }
+
+    /// The only voter, if that is another member.
+    pub(super) fn other_only_voter(&self) -> Option<Member> {
+        use openraft::async_runtime::watch::WatchReceiver;
+        let watch = self.inner.raft.metrics();
+        let metrics = watch.borrow_watched();
+        let stored = &metrics.membership_config;
+        let voter = *stored.get_joint_config().first()?.first()?;
+        if voter == self.inner.settings.node_id || !are_all(stored, voter) {
+            return None;
+        }
+        Member::of(Some(voter), stored.membership().get_node(&voter).cloned())
     }
 
     /// Waits until [`RaftHost::is_ready`], at most for `limit`. Returns whether it is.

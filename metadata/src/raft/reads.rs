@@ -2,17 +2,21 @@
 //!
 //! The leader has a majority confirm that it still leads. Then its commit index at the start covers everything that was
 //! acknowledged before. A follower asks the leader for this index, and waits until it has applied all entries up to it.
+//! A query does not wait long for a follower that lags, because the leader can answer it at once.
 
 use cairn_model::planted::{Bug, planted};
+use cairn_store::View;
 use cairn_world::buggify;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, async_runtime::watch::WatchReceiver};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 use super::errors::{Member, ReadError};
+use super::host::RaftHost;
 use super::messages::{Answer, Call, Empty};
-use super::settings::READS_WAITING;
+use super::settings::{LAG_MAX, READS_WAITING};
 use super::transport::Peers;
 use super::types::Raft;
 
@@ -22,10 +26,68 @@ type Outcome = Result<u64, ReadError>;
 /// hangs.
 const CALLS_MAX: u32 = 3;
 
+/// What a read does on a follower that lags.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnLag {
+    /// It waits, because no other member can answer it.
+    Wait,
+    /// It fails, and names the leader.
+    ReferToLeader,
+}
+
+/// What a view must include.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Freshness {
+    /// A read index that is recent enough. Without it, the view has everything that was acknowledged before the call.
+    pub(crate) known_index: Option<u64>,
+    pub(crate) on_lag: OnLag,
+}
+
+impl RaftHost {
+    /// A linearizable view: it has everything that any member acknowledged before the call.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub async fn read(&self) -> Result<Box<dyn View>, ReadError> {
+        let freshness = Freshness {
+            known_index: None,
+            on_lag: OnLag::Wait,
+        };
+        Ok(self.fresh_view(freshness).await?.0)
+    }
+
+    /// Returns a view and its read index. The only voter needs no read index.
+    pub(crate) async fn fresh_view(
+        &self,
+        freshness: Freshness,
+    ) -> Result<(Box<dyn View>, Option<u64>), ReadError> {
+        if let Some(leader) = self.successor() {
+            return Err(ReadError::NotLeader { leader });
+        }
+        let index = match freshness.known_index {
+            // The index may come from an earlier host of this member, which had applied more.
+            Some(index) if !must_wait(&self.inner.raft, index) => Some(index),
+            _ if self.leads_alone() => None,
+            _ => Some(self.inner.reads.wait(Some(freshness.on_lag)).await?),
+        };
+        // The view comes first, because the store of a stopped host may be empty.
+        let view = self.inner.stores.view();
+        if self.is_stopped() {
+            return Err(ReadError::Stopped);
+        }
+        // An only voter answers from what it has applied, so a learner must not show an entry before that voter does.
+        if let Some(voter) = index.and_then(|_| self.other_only_voter()) {
+            let leader = Some(voter);
+            return Err(ReadError::NotLeader { leader });
+        }
+        Ok((view, index))
+    }
+}
+
 /// A read that waits for its confirmation.
 struct Waiter {
-    /// Whether the read is on this member. Otherwise another member asks the leader for the index.
-    here: bool,
+    /// `None` if another member asks for the index, which then need not be applied here.
+    on_lag: Option<OnLag>,
     outcome: oneshot::Sender<Outcome>,
 }
 
@@ -43,27 +105,20 @@ impl Reads {
         Self { waiters }
     }
 
-    /// Waits until everything that was acknowledged before the call is applied here.
-    pub(super) async fn confirm(&self) -> Result<(), ReadError> {
-        self.wait(true).await.map(|_| ())
-    }
-
     /// The index that covers everything that was acknowledged before the call. Only the leader knows it.
     pub(super) async fn index(&self) -> Outcome {
-        self.wait(false).await
+        self.wait(None).await
     }
 
-    async fn wait(&self, here: bool) -> Outcome {
+    async fn wait(&self, on_lag: Option<OnLag>) -> Outcome {
         let (outcome, receiver) = oneshot::channel();
-        let waiter = Waiter { here, outcome };
-        let sent = self.waiters.send(waiter).await;
+        let sent = self.waiters.send(Waiter { on_lag, outcome }).await;
         sent.map_err(|_| ReadError::Stopped)?;
         receiver.await.unwrap_or(Err(ReadError::Stopped))
     }
 }
 
 async fn serve(raft: Raft, peers: Arc<Peers>, mut queue: mpsc::Receiver<Waiter>) {
-    let mut waiting = Vec::new();
     loop {
         // Only reads that came before the confirmation began may use it.
         let most = if buggify("reads-one-by-one") {
@@ -71,45 +126,94 @@ async fn serve(raft: Raft, peers: Arc<Peers>, mut queue: mpsc::Receiver<Waiter>)
         } else {
             READS_WAITING
         };
-        if queue.recv_many(&mut waiting, most).await == 0 {
+        let mut readers = Vec::new();
+        if queue.recv_many(&mut readers, most).await == 0 {
             return;
         }
-        let confirmed = tokio::select! {
-            biased;
-            confirmed = raft.get_read_log_id(ReadPolicy::ReadIndex) => Some(confirmed),
-            () = peers.clock.sleep(CALLS_MAX * peers.timeout) => None,
-        };
-        let mut outcome = match confirmed {
-            Some(confirmed) => confirmed.map(|(read, _)| read.index()).map_err(read_error),
-            None => Err(ReadError::Unavailable),
-        };
-        let (readers, askers): (Vec<_>, Vec<_>) =
-            waiting.drain(..).partition(|waiter: &Waiter| waiter.here);
+        let mut outcome = own_index(&raft, &peers).await;
+        let askers = readers.extract_if(.., |waiter| waiter.on_lag.is_none());
         answer(askers, &outcome);
         if readers.is_empty() {
             continue;
         }
-        if let Err(ReadError::NotLeader {
-            leader: Some(leader),
-        }) = &outcome
-            && leader.id != peers.node_id
-        {
-            outcome = ask(&peers, leader.clone()).await;
+        let leader = match &outcome {
+            Err(ReadError::NotLeader { leader }) => leader.clone(),
+            Ok(_) | Err(ReadError::Unavailable | ReadError::Stopped) => None,
+        };
+        let leader = leader.filter(|leader| leader.id != peers.node_id);
+        if let Some(leader) = &leader {
+            outcome = ask(&peers, leader).await;
         }
-        if let Ok(index) = outcome
-            && must_wait(&raft, index)
-        {
-            let wait = raft.wait(Some(peers.timeout));
-            let applied = wait.applied_index_at_least(Some(index), "read").await;
-            if applied.is_err() {
-                outcome = Err(ReadError::Unavailable);
+        if planted(Bug::ReadIndexTooOld) {
+            readers.extend(std::iter::from_fn(|| queue.try_recv().ok()));
+        }
+        match outcome {
+            // The next confirmation does not wait for the entries of this one.
+            Ok(index) if must_wait(&raft, index) => {
+                let (raft, timeout) = (raft.clone(), peers.timeout);
+                tokio::spawn(answer_once_applied(raft, index, readers, leader, timeout));
             }
+            outcome => answer(readers, &outcome),
         }
+    }
+}
+
+/// Confirms that this member leads, and returns its read index.
+async fn own_index(raft: &Raft, peers: &Peers) -> Outcome {
+    // A follower does not ask openraft, which may wait for the disk. The member that it names confirms its leadership.
+    if let Some(leader) = other_leader(raft, peers.node_id) {
+        let leader = Some(leader);
+        return Err(ReadError::NotLeader { leader });
+    }
+    tokio::select! {
+        biased;
+        confirmed = raft.get_read_log_id(ReadPolicy::ReadIndex) => {
+            confirmed.map(|(read, _)| read.index()).map_err(read_error)
+        }
+        () = peers.clock.sleep(CALLS_MAX * peers.timeout) => Err(ReadError::Unavailable),
+    }
+}
+
+/// The leader that a running member follows.
+fn other_leader(raft: &Raft, own: u64) -> Option<Member> {
+    let watch = raft.metrics();
+    let metrics = watch.borrow_watched();
+    metrics.running_state.as_ref().ok()?;
+    let leader = metrics.current_leader.filter(|leader| *leader != own)?;
+    let node = metrics.membership_config.membership().get_node(&leader)?;
+    Member::of(Some(leader), Some(node.clone()))
+}
+
+/// Answers reads when this member has applied the entry at `index`. `leader` is the other member that has given the index.
+async fn answer_once_applied(
+    raft: Raft,
+    index: u64,
+    mut readers: Vec<Waiter>,
+    leader: Option<Member>,
+    timeout: Duration,
+) {
+    if leader.is_some() && wait_applied(&raft, index, LAG_MAX).await.is_err() {
+        let is_referred = |waiter: &mut Waiter| waiter.on_lag == Some(OnLag::ReferToLeader);
+        let referred = readers.extract_if(.., is_referred);
+        answer(referred, &Err(ReadError::NotLeader { leader }));
+    }
+    if !readers.is_empty() {
+        let outcome = wait_applied(&raft, index, timeout).await;
         answer(readers, &outcome);
     }
 }
 
-fn answer(waiters: Vec<Waiter>, outcome: &Outcome) {
+async fn wait_applied(raft: &Raft, index: u64, timeout: Duration) -> Outcome {
+    let wait = raft.wait(Some(timeout));
+    let applied = wait.applied_index_at_least(Some(index), "read").await;
+    // On a busy runtime, this task may run only after both the entry and the timeout have come.
+    if applied.is_err() && must_wait(raft, index) {
+        return Err(ReadError::Unavailable);
+    }
+    Ok(index)
+}
+
+fn answer(waiters: impl IntoIterator<Item = Waiter>, outcome: &Outcome) {
     for waiter in waiters {
         let _ = waiter.outcome.send(outcome.clone());
     }
@@ -124,8 +228,8 @@ fn must_wait(raft: &Raft, index: u64) -> bool {
 }
 
 /// Asks the leader for the index.
-async fn ask(peers: &Peers, leader: Member) -> Outcome {
-    match peers.ask(&leader, Call::ReadIndex(Empty {})).await {
+async fn ask(peers: &Peers, leader: &Member) -> Outcome {
+    match peers.ask(leader, Call::ReadIndex(Empty {})).await {
         Ok(Answer::ReadIndex(index)) => Ok(index),
         Ok(Answer::NotLeader(message)) => Err(ReadError::NotLeader {
             leader: (message.id != 0).then_some(Member {

@@ -18,6 +18,9 @@ pub(super) const APPLY_BYTES: usize = 4 * limits::MIB as usize;
 pub(super) const HASHES_KEPT: u64 = 64;
 /// Most reads that wait for one confirmation.
 pub(super) const READS_WAITING: usize = 65_536;
+/// How long a query waits for a follower to apply its read index. A follower on an SSD needs less, and the leader answers
+/// sooner than a follower whose hard disk is busy.
+pub(super) const LAG_MAX: Duration = Duration::from_millis(10);
 /// Most proposals that wait to be passed to openraft. Further callers wait for a place.
 pub(super) const PROPOSALS_WAITING: usize = 4_096;
 /// Pause between two rounds of the housekeeper.

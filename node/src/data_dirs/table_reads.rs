@@ -12,6 +12,11 @@ use cairn_store::{
     Batch, OldFiles, OrderedStore, Scan, See, StoreError, StoreImage, StoredTable, View,
 };
 
+use super::worker_gate::WorkerGate;
+
+/// All stores of the process share its runtime, including those that were given up with a read that hangs.
+static WORKERS: WorkerGate = WorkerGate::new();
+
 /// The reads in progress on the stores in one directory.
 #[derive(Debug, Default)]
 pub(crate) struct TableReads {
@@ -127,7 +132,7 @@ impl WatchedView {
     fn watched<'a>(&'a self, mut scan: Scan<'a>) -> Scan<'a> {
         Box::new(std::iter::from_fn(move || {
             let _read = self.reads.begin();
-            scan.next()
+            WORKERS.pass(|| scan.next())
         }))
     }
 }
@@ -135,7 +140,7 @@ impl WatchedView {
 impl View for WatchedView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let _read = self.reads.begin();
-        self.view.get(key)
+        WORKERS.pass(|| self.view.get(key))
     }
 
     fn scan(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Scan<'_> {
@@ -149,9 +154,11 @@ impl View for WatchedView {
         see: &mut See<'_>,
     ) -> Result<(), StoreError> {
         let mut read = self.reads.begin();
-        self.view.visit(from, to, &mut |key, value| {
-            read.renew();
-            see(key, value)
+        WORKERS.pass(|| {
+            self.view.visit(from, to, &mut |key, value| {
+                read.renew();
+                see(key, value)
+            })
         })
     }
 

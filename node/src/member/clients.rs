@@ -17,7 +17,7 @@ use super::peers::Peers;
 #[derive(Debug)]
 pub(super) struct ReplicaClients {
     pub(super) peers: Peers,
-    pub(super) own: Option<Arc<dyn MetadataService>>,
+    pub(super) own: Option<Replica>,
     /// Whether another replica is asked to pass a call on to a leader that this process cannot reach.
     pub(super) uses_relays: bool,
 }
@@ -32,7 +32,7 @@ impl Replicas for ReplicaClients {
             Some(Replica {
                 node: node.0,
                 service: if is_own {
-                    self.own.clone()?
+                    Arc::clone(&self.own.as_ref()?.service)
                 } else {
                     network.metadata(node, false)?
                 },
@@ -40,6 +40,10 @@ impl Replicas for ReplicaClients {
             })
         };
         members.voters().into_iter().filter_map(replica).collect()
+    }
+
+    fn own(&self) -> Option<&Replica> {
+        self.own.as_ref()
     }
 
     fn relay(&self, node: u64) -> Option<Arc<dyn MetadataService>> {

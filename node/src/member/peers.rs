@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use cairn_boxed::boxed;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
-use cairn_rpc::{DiskRoute, MetadataError, MetadataGroup, MetadataService};
+use cairn_rpc::{DiskRoute, MetadataError, MetadataGroup, MetadataService, Replica};
 use cairn_storage_node::{StorageNode, upkeep};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
@@ -187,20 +187,31 @@ impl Peers {
     /// The metadata of the cluster. `own` is the replica of this process, which is called directly.
     #[must_use]
     pub fn metadata(&self, own: Option<Arc<dyn MetadataService>>) -> MetadataGroup {
-        MetadataGroup::new(Arc::new(ReplicaClients {
+        let me = self.members.me();
+        self.group(ReplicaClients {
             peers: self.clone(),
             uses_relays: own.is_none(),
-            own,
-        }))
+            own: own.map(|own| local_replica(me, own)),
+        })
     }
 
-    /// The same for the gateway of a server. Its calls have not been passed on yet, so another replica may do that.
-    pub(crate) fn metadata_of_gateway(&self, own: Arc<dyn MetadataService>) -> MetadataGroup {
-        MetadataGroup::new(Arc::new(ReplicaClients {
+    /// The same for the gateway of a server, whose replica is `own` of `node`. Its calls have not been passed on yet, so
+    /// another replica may do that.
+    #[must_use]
+    pub fn metadata_of_gateway(
+        &self,
+        node: NodeId,
+        own: Arc<dyn MetadataService>,
+    ) -> MetadataGroup {
+        self.group(ReplicaClients {
             peers: self.clone(),
             uses_relays: true,
-            own: Some(own),
-        }))
+            own: Some(local_replica(node, own)),
+        })
+    }
+
+    fn group(&self, replicas: ReplicaClients) -> MetadataGroup {
+        MetadataGroup::new(Arc::new(replicas), Arc::clone(&self.clock))
     }
 
     /// The disks of the cluster. `own` holds those of this process, which are called directly.
@@ -210,6 +221,14 @@ impl Peers {
             peers: self.clone(),
             own,
         }
+    }
+}
+
+fn local_replica(node: NodeId, service: Arc<dyn MetadataService>) -> Replica {
+    Replica {
+        node: node.0,
+        service,
+        is_reachable: true,
     }
 }
 

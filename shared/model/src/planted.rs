@@ -61,6 +61,8 @@ bugs! {
     StaleRead = "stale-read",
     /// A read does not wait until its replica has applied the entry that ReadIndex returned.
     ReadsBeforeApplied = "reads-before-applied",
+    /// A read uses a read index that was requested before the read began.
+    ReadIndexTooOld = "read-index-too-old",
     /// The gateway checks the condition of a PUT before the commit, and the state machine does not
     /// check it again.
     ConditionOutsideApply = "condition-outside-apply",

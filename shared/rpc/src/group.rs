@@ -9,6 +9,11 @@
 //! A call is sent to another replica only if the previous one certainly did nothing. If the outcome
 //! is unknown, the error goes back to the caller. Only the caller can repeat the command safely,
 //! with the same (session, operation).
+//!
+//! Most queries first ask the replica of the own process, see `queries`.
+
+mod avoidance;
+mod queries;
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -16,11 +21,11 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{Answer, Query, Reply};
-use cairn_world::{buggify, lock};
+use cairn_world::{Clock, lock};
 
 use crate::{MetadataError, MetadataService};
+use queries::QueryRouting;
 
 /// A replica of the group.
 #[derive(Clone, Debug)]
@@ -37,6 +42,11 @@ pub struct Replica {
 pub trait Replicas: Send + Sync + std::fmt::Debug {
     /// Returns all known replicas, in any order.
     fn replicas(&self) -> Vec<Replica>;
+
+    /// Returns the replica that answers this process without the network, if there is one.
+    fn own(&self) -> Option<&Replica> {
+        None
+    }
 
     /// Returns a client that asks the replica to forward calls to the leader if it does not lead
     /// itself. Processes that have a replica return `None`, because a call is forwarded only once.
@@ -56,6 +66,8 @@ impl Replicas for Vec<Replica> {
 pub struct MetadataGroup {
     replicas: Arc<dyn Replicas>,
     leader: Mutex<Option<u64>>,
+    clock: Arc<dyn Clock>,
+    queries: QueryRouting,
 }
 
 /// The order in which one call tries the replicas. It tries the reachable replicas, or all if none
@@ -114,10 +126,12 @@ impl Attempts {
 impl MetadataGroup {
     /// Creates a client of these replicas.
     #[must_use]
-    pub fn new(replicas: Arc<dyn Replicas>) -> Self {
+    pub fn new(replicas: Arc<dyn Replicas>, clock: Arc<dyn Clock>) -> Self {
         Self {
             replicas,
             leader: Mutex::default(),
+            clock,
+            queries: QueryRouting::default(),
         }
     }
 
@@ -131,25 +145,33 @@ impl MetadataGroup {
         *lock(&self.leader) = leader;
     }
 
-    async fn call<T, F>(
+    fn attempts(&self) -> Attempts {
+        Attempts::new(self.replicas.replicas(), self.leader())
+    }
+
+    /// Makes a call that only the leader answers.
+    async fn call_leader<T, F>(
         &self,
-        only_leader: bool,
-        preferred: Option<u64>,
         call: impl Fn(Arc<dyn MetadataService>) -> F,
     ) -> Result<T, MetadataError>
     where
         F: Future<Output = Result<T, MetadataError>>,
     {
-        let mut attempts = Attempts::new(self.replicas.replicas(), self.leader());
-        if let Some(preferred) = preferred {
-            let remaining = attempts.remaining.make_contiguous();
-            remaining.sort_by_key(|replica| replica.node != preferred);
-        } else if !only_leader && buggify("query-asks-a-follower") {
-            attempts
-                .remaining
-                .rotate_left(1.min(attempts.remaining.len()));
-        }
-        let mut why = "no replica is known".to_owned();
+        let (answer, node) = self.call(self.attempts(), call).await?;
+        self.remember_leader(Some(node));
+        Ok(answer)
+    }
+
+    /// Returns the first answer, and the node that has given it.
+    async fn call<T, F>(
+        &self,
+        mut attempts: Attempts,
+        call: impl Fn(Arc<dyn MetadataService>) -> F,
+    ) -> Result<(T, u64), MetadataError>
+    where
+        F: Future<Output = Result<T, MetadataError>>,
+    {
+        let mut why = None;
         while let Some(replica) = attempts.next() {
             let mut answered = call(Arc::clone(&replica.service)).await;
             if let Err(MetadataError::NotLeader {
@@ -161,24 +183,19 @@ impl MetadataGroup {
                 answered = call(relay).await;
             }
             let error = match answered {
-                Ok(answer) => {
-                    if only_leader {
-                        self.remember_leader(Some(replica.node));
-                    }
-                    return Ok(answer);
-                }
+                Ok(answer) => return Ok((answer, replica.node)),
                 Err(error) => error,
             };
             match error {
                 MetadataError::NotLeader { leader } => {
                     self.remember_leader(leader);
-                    why = format!("node {:016x} is not the leader", replica.node);
+                    why = Some(format!("node {:016x} is not the leader", replica.node));
                 }
                 MetadataError::Unavailable(reason) => {
                     if self.leader() == Some(replica.node) {
                         self.remember_leader(None);
                     }
-                    why = reason;
+                    why = Some(reason);
                 }
                 MetadataError::Unknown
                 | MetadataError::Full
@@ -191,6 +208,7 @@ impl MetadataGroup {
                 }
             }
         }
+        let why = why.unwrap_or_else(|| "no replica is known".to_owned());
         Err(MetadataError::Unavailable(why))
     }
 }
@@ -207,27 +225,18 @@ impl MetadataService for MetadataGroup {
             let command = command.clone();
             async move { replica.propose(session, operation, command).await }
         };
-        self.call(true, None, send).await
+        self.call_leader(send).await
     }
 
     async fn query(&self, query: Query) -> Result<Answer, MetadataError> {
-        let send = |replica: Arc<dyn MetadataService>| {
-            let query = query.clone();
-            async move { replica.query(query).await }
-        };
-        // Each voter has other tables, so a backup stays with one of them whoever leads.
-        let preferred = match &query.query {
-            Some(Asked::GetBackup(backup)) if backup.voter != 0 => Some(backup.voter),
-            _ => None,
-        };
-        self.call(false, preferred, send).await
+        self.route_query(query).await
     }
 
     async fn keep_alive(&self, sessions: &[u64], level: u32) -> Result<(), MetadataError> {
         let send = |replica: Arc<dyn MetadataService>| async move {
             replica.keep_alive(sessions, level).await
         };
-        self.call(true, None, send).await
+        self.call_leader(send).await
     }
 }
 

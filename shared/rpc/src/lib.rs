@@ -10,6 +10,7 @@ pub mod health;
 pub mod liveness;
 pub mod metadata;
 pub mod quic;
+pub mod read_index;
 pub mod release;
 pub mod routes;
 pub mod shards;
