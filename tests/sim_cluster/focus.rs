@@ -35,6 +35,8 @@ pub(crate) struct Focus {
     pub(crate) late: bool,
     /// A command that arrives after the end of its session, tested at the end.
     pub(crate) outlived: bool,
+    /// A server whose replica lags or hangs, tested at the start. Runs without a planted bug always include it.
+    pub(crate) own_replica: bool,
     /// Versions, locks and the change log. Runs without a planted bug always include them.
     pub(crate) versions: bool,
     /// Jobs, in storms and in all rare situations. Runs without a planted bug always include those in storms.
@@ -66,6 +68,7 @@ impl Focus {
         ruin: false,
         late: false,
         outlived: false,
+        own_replica: false,
         versions: false,
         jobs: false,
         replication: false,
@@ -150,10 +153,15 @@ impl Focus {
                     Call::Delete,
                 ])
             }
-            Bug::StaleRead | Bug::ReadsBeforeApplied => {
-                Self::on(&[Kind::Lag, Kind::LeaderCutOff], &["query-asks-a-follower"])
+            Bug::StaleRead | Bug::ReadsBeforeApplied => Self {
+                own_replica: true,
+                ..Self::on(&[Kind::Lag, Kind::LeaderCutOff], &["query-asks-a-follower"])
                     .with(&[Call::Get, Call::Put])
-            }
+            },
+            Bug::ReadIndexTooOld => Self {
+                own_replica: true,
+                ..Self::on(&[Kind::Lag, Kind::Weather], &[]).with(&[Call::Get, Call::Put])
+            },
             _ => return None,
         })
     }

@@ -4,12 +4,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_gateway::{Gateway, Settings};
+use cairn_model::NodeId;
 use cairn_receipts::WitnessNetwork;
-use cairn_wire::metadata::MembersAnswer;
+use cairn_wire::metadata::{MembersAnswer, Role};
 use cairn_world::Entropy;
 use cairn_world::sim::SimEntropy;
 
 use crate::clock::MachineTime;
+use crate::cluster::FIRST_GATEWAY;
+use crate::network::metadata::OwnReplica;
 use crate::network::{Network, Services};
 use crate::peers::{keep_members, peers};
 use crate::process::Process;
@@ -20,11 +23,22 @@ pub(crate) fn gateway_name(id: u64) -> String {
     format!("gateway-{id}")
 }
 
+/// Returns the voter whose replica a gateway reads first. The first gateway shares the machine of the second voter, which
+/// begins as a follower. The others have no replica.
+fn own_voter(gateway: u64, members: &MembersAnswer) -> Option<u64> {
+    let nodes = members.nodes.iter();
+    let mut voters = nodes.filter(|node| node.roles & Role::Metadata as u32 != 0);
+    let second = voters.nth(1)?;
+    (gateway == FIRST_GATEWAY).then_some(second.node)
+}
+
 /// A running gateway.
 #[derive(Clone)]
 pub(crate) struct GatewayProcess {
     pub(crate) process: Process,
     pub(crate) gateway: Gateway,
+    /// See [`own_voter`].
+    pub(crate) own_voter: Option<u64>,
     time: MachineTime,
 }
 
@@ -49,7 +63,18 @@ impl GatewayProcess {
             storage: None,
             rebuild: None,
         });
-        let metadata = Arc::new(peers.metadata(None));
+        let own_voter = own_voter(id, &known.lock().unwrap());
+        let metadata = Arc::new(match own_voter {
+            Some(node) => {
+                let own = OwnReplica {
+                    network: network.clone(),
+                    gateway: id,
+                    node,
+                };
+                peers.metadata_of_gateway(NodeId(node), Arc::new(own))
+            }
+            None => peers.metadata(None),
+        });
         let disks = Arc::new(peers.disks(None));
         let settings = Settings {
             name: gateway_name(id),
@@ -69,6 +94,7 @@ impl GatewayProcess {
         Self {
             process,
             gateway,
+            own_voter,
             time: time.clone(),
         }
     }

@@ -10,6 +10,7 @@
 //!        │           ├─ peers     calls between processes, for the clients of `cairn-node`
 //!        │           └─ network   delays, loses, repeats and blocks calls
 //!        ├─ faults    selects and injects faults
+//!        ├─ own_replica  reads at a server whose replica lags or hangs, at the start of runs with storms
 //!        ├─ round_trip  slots that leave their disks and return, at the start of some runs
 //!        ├─ lost_segments  the check after a crash under two leaders, at the start of some runs
 //!        ├─ promises  loses what the status says that the data survives, at the start of some runs
@@ -54,6 +55,7 @@ mod node;
 mod observe;
 mod options;
 mod outlived;
+mod own_replica;
 mod peers;
 mod points;
 mod process;

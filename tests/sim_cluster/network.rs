@@ -84,6 +84,10 @@ struct Lines {
     slow: BTreeMap<u64, Duration>,
     /// Nodes that receive all messages late, and the delay.
     lag: BTreeMap<u64, Duration>,
+    /// Processes that receive all responses late, and the delay.
+    late_answers: BTreeMap<u64, Duration>,
+    /// How often each process has asked a replica on another machine for an object.
+    remote_lookups: BTreeMap<u64, u64>,
     weather: Weather,
     /// Copies of releases that were sent.
     releases: Vec<ReleaseCall>,
@@ -133,6 +137,8 @@ impl Network {
             cut: BTreeSet::new(),
             slow: BTreeMap::new(),
             lag: BTreeMap::new(),
+            late_answers: BTreeMap::new(),
+            remote_lookups: BTreeMap::new(),
             weather: Weather::fair(),
             releases: Vec::new(),
             holds_releases: false,
@@ -182,6 +188,7 @@ impl Network {
         lines.cut.clear();
         lines.slow.clear();
         lines.lag.clear();
+        lines.late_answers.clear();
         lines.holds_releases = false;
         lines.weather = Weather::fair();
     }
@@ -199,6 +206,16 @@ impl Network {
     /// Delays all messages to a node by this time.
     pub(crate) fn lag(&self, node: u64, by: Duration) {
         self.lines().lag.insert(node, by);
+    }
+
+    /// Delays the responses to all calls of a process by this time.
+    pub(crate) fn delay_answers(&self, caller: u64, by: Duration) {
+        self.lines().late_answers.insert(caller, by);
+    }
+
+    /// How often a process has asked a replica on another machine for an object since the last call of this function.
+    pub(crate) fn take_remote_lookups(&self, caller: u64) -> u64 {
+        self.lines().remote_lookups.remove(&caller).unwrap_or(0)
     }
 
     pub(crate) fn counts(&self) -> Counts {
@@ -248,7 +265,7 @@ impl Network {
             tokio::time::sleep(Duration::from_millis(50)).await;
             return Err(Loss::NoAnswer);
         }
-        let fate = self.lines().fate(to);
+        let fate = self.lines().fate(caller.id, to);
         let (told, answer) = oneshot::channel();
         let courier = Courier {
             network: self.clone(),
@@ -280,7 +297,8 @@ impl Lines {
         Duration::from_micros(if late { micros * 100 } else { micros })
     }
 
-    fn fate(&mut self, to: u64) -> Fate {
+    fn fate(&mut self, from: u64, to: u64) -> Fate {
+        let late = self.late_answers.get(&from).copied().unwrap_or_default();
         let lag = self.lag.get(&to).copied().unwrap_or_default();
         let lost = self.weather.lost;
         self.counts.calls += 1;
@@ -290,7 +308,7 @@ impl Lines {
             waits: self.random.chance(1, 2),
             turns_back: self.random.chance(1, 2),
             there: self.delay() + lag,
-            back: self.delay(),
+            back: self.delay() + late,
         }
     }
 }

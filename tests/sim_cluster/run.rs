@@ -25,8 +25,8 @@ use crate::options::Options;
 use crate::promises::Loss;
 use crate::trace::Trace;
 use crate::{
-    codings, late, look, lost_segments, observe, outlived, promises, receipts, replication,
-    restore, round_trip, ruin, seeded, sites, truth,
+    codings, late, look, lost_segments, observe, outlived, own_replica, promises, receipts,
+    replication, restore, round_trip, ruin, seeded, sites, truth,
 };
 
 /// Duration of a period without faults. Two slow reads fit into it.
@@ -182,6 +182,12 @@ async fn drive(
     if let losses @ [_, ..] = stage.focus.promises {
         stage.note(promises::phase(cluster, &transport, options.seed, losses).await?);
         return Ok(());
+    }
+    if stage.focus.own_replica || has_storms {
+        stage.note(own_replica::phase(cluster, transport.as_ref()).await?);
+        if stage.has_violations() {
+            return Ok(());
+        }
     }
     if has_round_trip {
         *faults.counts.entry("round trip").or_default() += 1;

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use cairn_node::member::timeouts;
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{Answer, Query, Reply};
 
 use super::{Loss, Network, Services};
@@ -81,6 +82,10 @@ impl MetadataService for RemoteMetadata {
     }
 
     async fn query(&self, query: Query) -> Result<Answer, MetadataError> {
+        if matches!(query.query, Some(Asked::FindObject(_))) {
+            let mut lines = self.network.lines();
+            *lines.remote_lookups.entry(self.process.id).or_default() += 1;
+        }
         let passes_on = self.passes_on;
         let serve = async move |services| Self::service(passes_on, services)?.query(query).await;
         let sent = self
@@ -99,5 +104,49 @@ impl MetadataService for RemoteMetadata {
             .network
             .call(&self.process, self.to, timeouts::METADATA, serve);
         sent.await.unwrap_or_else(|_| Err(unavailable("no answer")))
+    }
+}
+
+/// The replica that a gateway calls without the network, as that of a server does. The two remain separate processes, so
+/// that the gateway outlives all faults of its replica.
+#[derive(Debug)]
+pub(crate) struct OwnReplica {
+    pub(crate) network: Network,
+    pub(crate) gateway: u64,
+    pub(crate) node: u64,
+}
+
+impl OwnReplica {
+    /// Waits while the node is suspended.
+    async fn replica(&self) -> Result<Arc<dyn MetadataService>, MetadataError> {
+        let Self { gateway, node, .. } = *self;
+        if self.network.is_cut(gateway, node) || self.network.is_cut(node, gateway) {
+            return Err(unavailable("the gateway is cut off"));
+        }
+        let services = self.network.lines().there.get(&node).cloned();
+        let services = services.ok_or_else(|| unavailable("the node is down"))?;
+        services.process.running().await;
+        RemoteMetadata::service(false, services)
+    }
+}
+
+#[async_trait]
+impl MetadataService for OwnReplica {
+    async fn propose(
+        &self,
+        session: u64,
+        operation: u64,
+        command: Command,
+    ) -> Result<Reply, MetadataError> {
+        let replica = self.replica().await?;
+        replica.propose(session, operation, command).await
+    }
+
+    async fn query(&self, query: Query) -> Result<Answer, MetadataError> {
+        self.replica().await?.query(query).await
+    }
+
+    async fn keep_alive(&self, sessions: &[u64], level: u32) -> Result<(), MetadataError> {
+        self.replica().await?.keep_alive(sessions, level).await
     }
 }

@@ -1,8 +1,11 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cairn_wire::metadata::{GetSessions, query::Query as QueryKind};
+use cairn_world::sim::SimClock;
 
 use super::*;
+
+mod routing;
 
 /// A replica of the group with scripted answers.
 #[derive(Debug)]
@@ -60,7 +63,7 @@ impl Scene {
         let scripts: Vec<Arc<Script>> = answers.into_iter().map(script).collect();
         let all_reachable = vec![true; scripts.len()];
         let replicas = replicas(&scripts, &all_reachable);
-        let group = MetadataGroup::new(Arc::new(replicas));
+        let group = MetadataGroup::new(Arc::new(replicas), Arc::new(SimClock::new()));
         Self { group, scripts }
     }
 
@@ -184,7 +187,7 @@ async fn an_unreachable_leader_is_called_through_a_follower() {
             passes_on: Arc::clone(&passes_on),
         };
         let scene = Scene {
-            group: MetadataGroup::new(Arc::new(followers)),
+            group: MetadataGroup::new(Arc::new(followers), Arc::new(SimClock::new())),
             ..scene
         };
         assert_eq!(scene.propose().await, Ok(()));
