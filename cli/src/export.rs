@@ -59,9 +59,17 @@ fn complete_backup(
 pub(crate) async fn run(args: ExportArgs) -> Result<(), Fatal> {
     args.format.select();
     let master_key = master_key::given(args.master_key.file.as_deref())?;
+    let mut fast = args.metadata_dir.clone();
+    if fast.is_empty() {
+        fast.extend(
+            args.dirs
+                .iter()
+                .flat_map(|dir| cairn_node::sole_metadata_dirs(dir)),
+        );
+    }
     let settings = ExportSettings {
         complete_backup: complete_backup(&args, master_key.as_ref())?,
-        sources: [args.metadata_dir, args.dirs].concat(),
+        sources: [fast, args.dirs].concat(),
         folder: args.to,
         scratch_dir: args.scratch_dir,
         bucket: args.bucket,

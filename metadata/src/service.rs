@@ -246,6 +246,7 @@ impl Metadata {
             stalled: self.host.stalled_members(),
             commits_stalled: self.host.commits_stalled(),
             metadata_copies: self.host.copies(),
+            metadata_copies_wanted: self.host.copies_wanted(),
             raft: Some(raft_status(&metrics)),
             work,
             change_log,

@@ -136,6 +136,33 @@ pub(crate) fn refuse_if_locked(dirs: &[PathBuf]) -> Result<(), Fatal> {
     }
 }
 
+/// The directory whose metadata an offline command uses for the data directory `dir`. That is `dir` itself, unless the
+/// process has kept its metadata on SSDs only.
+pub(crate) fn metadata_home(dir: &Path) -> PathBuf {
+    let settings = RaftSettings::new([0; 16], 0);
+    let (own, fast) = (dir.to_path_buf(), fast_dirs::sole_metadata_dirs(dir));
+    if fast.is_empty() {
+        return own;
+    }
+    let data = identity::with_siblings(dir);
+    let found = FoundCopies::find(&data, &settings).ok();
+    let complete = found.and_then(|found| found.complete(&settings).ok());
+    let mut dirs = complete.map_or_else(Vec::new, |complete| complete.dirs);
+    // The disk of another store may be mounted in the place of an SSD.
+    dirs.retain(|one| fast.contains(one) || data.contains(one));
+    // Beside a complete copy, the files in `dir` are an old copy, or what a crash has left of its removal.
+    let has_log = data_dirs::has_log(std::slice::from_ref(&own), &settings);
+    if dirs.contains(&own) || (dirs.is_empty() && has_log) {
+        return own;
+    }
+    let has_metadata =
+        |one: &PathBuf| data_dirs::has_metadata(std::slice::from_ref(one), &settings);
+    dirs.into_iter()
+        .chain(fast)
+        .find(has_metadata)
+        .unwrap_or(own)
+}
+
 /// The folders of the metadata in the directories of one process.
 pub(crate) struct FoundCopies {
     pub(crate) dirs: Vec<PathBuf>,
@@ -145,9 +172,8 @@ pub(crate) struct FoundCopies {
 impl FoundCopies {
     /// Finds the folders in the data directories and in their `--metadata-dir`, in the order of a start.
     pub(crate) fn find(data: &[PathBuf], settings: &RaftSettings) -> Result<Self, Fatal> {
-        let fast = data
-            .iter()
-            .find_map(|dir| fast_dirs::noted_metadata_dir(dir));
+        let mut noted = data.iter().map(|dir| fast_dirs::noted_metadata_dirs(dir));
+        let fast = noted.find(|dirs| !dirs.is_empty()).unwrap_or_default();
         let (mut dirs, mut disks) = (Vec::<PathBuf>::new(), Vec::new());
         let mut failed = None;
         for dir in fast.iter().chain(data) {
@@ -272,7 +298,11 @@ impl FoundCopies {
         settings: &RaftSettings,
     ) -> Fatal {
         let has_log = |dir: &&PathBuf| data_dirs::has_log(std::slice::from_ref(dir), settings);
-        match (&error, data.iter().find(has_log)) {
+        // `cairn restore` finds the SSDs of a data directory that has no copy.
+        let is_on_ssds =
+            |dir: &&PathBuf| data_dirs::has_log(&fast_dirs::sole_metadata_dirs(dir), settings);
+        let old = data.iter().find(has_log);
+        match (&error, old.or_else(|| data.iter().find(is_on_ssds))) {
             (MirrorError::Diverged(..), _) => {
                 Fatal::new(format!("metadata in {:?}", self.dirs), error)
             }

@@ -8,6 +8,7 @@
 //!
 //! `--metadata-dir` and `--index-dir` name other places, see `fast_dirs`.
 
+mod copy_rule;
 mod index_dirs;
 mod metadata_dirs;
 mod shard_dirs;
@@ -40,6 +41,7 @@ use crate::member::{World, node_dir};
 use crate::server::cluster::default_coding;
 use crate::{Fatal, damaged_metadata};
 
+pub(crate) use copy_rule::{CopyRule, FastDevices};
 pub(crate) use index_dirs::has_index_of;
 pub(crate) use metadata_dirs::{
     MetadataDirs, OpenMirror, folders, has_log, has_metadata, metadata_in, remove_stores, stores_in,

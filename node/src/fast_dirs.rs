@@ -6,7 +6,8 @@
 //!   DIR/cairn-fast-dirs      the last choice of the operator, in every data directory
 //! ```
 //!
-//! Nothing exists only in these directories, so a process goes on without one that is not mounted.
+//! A process goes on without a directory that is not mounted. If the other directories then have no current copy of the
+//! metadata, the opening of the metadata notices that.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
@@ -17,10 +18,12 @@ use std::time::Duration;
 
 use cairn_metadata::mirror;
 use cairn_metadata::raft::RaftSettings;
+use cairn_model::limits;
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Fault, FaultKind, FaultSource, HealthBoard};
 use serde::{Deserialize, Serialize};
 
+use crate::data_dirs::{CopyRule, FastDevices};
 use crate::identity::{self, Directories, NEW_DISK};
 use crate::settings::{FastDirChoice, FastDirSettings};
 use crate::{Fatal, data_dirs, dir_probe, file_permissions, files, new_store};
@@ -40,11 +43,63 @@ struct ChoiceNote {
     revision: u64,
     /// Counts the starts with `--metadata-dir`. That directory gets the number last, so it never has a higher one.
     starts: u64,
+    /// The first `--metadata-dir`. Earlier releases know no others.
     metadata: Option<PathBuf>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    further_metadata: Vec<PathBuf>,
+    metadata_copies: Option<usize>,
     index: Option<PathBuf>,
 }
 
-/// The usable directories for one of the two options.
+impl ChoiceNote {
+    fn metadata_dirs(&self) -> Vec<PathBuf> {
+        let all = self.metadata.iter().chain(&self.further_metadata);
+        all.cloned().collect()
+    }
+
+    /// The directories of both options.
+    fn dirs(&self) -> Vec<PathBuf> {
+        let mut dirs = self.metadata_dirs();
+        dirs.extend(self.index.clone());
+        dirs
+    }
+
+    /// The note after a start with these options.
+    fn with(&self, settings: &FastDirSettings) -> Self {
+        let absolute = |dir: &PathBuf| std::path::absolute(dir).unwrap_or_else(|_| dir.clone());
+        let mut dirs = match &settings.metadata {
+            FastDirChoice::AsBefore => self.metadata_dirs(),
+            FastDirChoice::Off => Vec::new(),
+            FastDirChoice::At(dirs) => dirs.iter().map(absolute).collect(),
+        }
+        .into_iter();
+        let metadata = dirs.next();
+        let copies = settings.metadata_copies.or(self.metadata_copies);
+        let mut note = Self {
+            metadata_copies: copies.filter(|_| metadata.is_some()),
+            metadata,
+            further_metadata: dirs.collect(),
+            index: match &settings.index {
+                FastDirChoice::AsBefore => self.index.clone(),
+                FastDirChoice::Off => None,
+                FastDirChoice::At(dir) => Some(absolute(dir)),
+            },
+            ..self.clone()
+        };
+        note.revision += u64::from(note != *self);
+        note
+    }
+}
+
+/// The usable directories of `--metadata-dir`.
+#[derive(Clone, Debug)]
+pub(crate) struct FastMetadataDirs {
+    pub(crate) current: Vec<PathBuf>,
+    /// The directories of the last start that the operator no longer names.
+    pub(crate) former: Vec<PathBuf>,
+}
+
+/// The usable directories of `--index-dir`.
 #[derive(Clone, Debug)]
 pub(crate) struct FastDir {
     pub(crate) current: Option<PathBuf>,
@@ -61,7 +116,8 @@ impl FastDir {
 /// The directories of a process on fast disks.
 #[derive(Debug)]
 pub(crate) struct FastDirs {
-    pub(crate) metadata: FastDir,
+    pub(crate) metadata: FastMetadataDirs,
+    pub(crate) copy_rule: CopyRule,
     pub(crate) index: FastDir,
     note: ChoiceNote,
     /// The mark of this process.
@@ -74,10 +130,15 @@ impl FastDirs {
     /// Refuses wrong directories before a start creates a store or uses up its token.
     pub(crate) fn check(settings: &FastDirSettings, data: &[PathBuf]) -> Result<(), Fatal> {
         let is_new = data.iter().all(|dir| new_store::lacks_identity(dir));
-        for choice in [&settings.metadata, &settings.index] {
-            let FastDirChoice::At(dir) = choice else {
-                continue;
-            };
+        let mut named = Vec::new();
+        if let FastDirChoice::At(dirs) = &settings.metadata {
+            check_list(dirs)?;
+            named.extend(dirs);
+        }
+        if let FastDirChoice::At(dir) = &settings.index {
+            named.push(dir);
+        }
+        for dir in named {
             if !is_new && !dir_probe::responds(dir) {
                 continue;
             }
@@ -101,7 +162,7 @@ impl FastDirs {
         settings: &FastDirSettings,
         directories: &Directories,
     ) -> Result<Self, Fatal> {
-        let found = Self::find(settings, directories)?;
+        let mut found = Self::find(settings, directories)?;
         for dir in &found.unmarked {
             let path = dir.join(OWNER);
             files::create_dir(dir)?;
@@ -113,6 +174,16 @@ impl FastDirs {
             // The mark holds only for this disk, not for a later one.
             let _ = std::fs::remove_file(dir.join(NEW_DISK));
         }
+        if settings.metadata_copies.is_some() && found.note.metadata.is_none() {
+            tracing::warn!("ignoring --metadata-copies, which needs --metadata-dir");
+        }
+        // New directories have a device only now.
+        if fast_devices(&found.metadata.current, &directories.paths) == FastDevices::Shared {
+            tracing::warn!(
+                "several --metadata-dir are on one device, which can only be lost as a whole. Data directories keep a copy of the metadata too, unless --metadata-copies says otherwise"
+            );
+            found.copy_rule = copy_rule(&found.note, FastDevices::Shared);
+        }
         Ok(found)
     }
 
@@ -123,67 +194,43 @@ impl FastDirs {
     ) -> Result<Self, Fatal> {
         let notes = directories.paths.iter().filter_map(|dir| note_in(dir));
         let before = notes.max_by_key(|note| note.revision).unwrap_or_default();
-        let chosen = |choice: &FastDirChoice, before: &Option<PathBuf>| match choice {
-            FastDirChoice::AsBefore => before.clone(),
-            FastDirChoice::Off => None,
-            FastDirChoice::At(dir) => {
-                Some(std::path::absolute(dir).unwrap_or_else(|_| dir.clone()))
-            }
-        };
-        let mut note = ChoiceNote {
-            metadata: chosen(&settings.metadata, &before.metadata),
-            index: chosen(&settings.index, &before.index),
-            ..before.clone()
-        };
-        note.revision += u64::from(note != before);
-        let named = [&note.metadata, &note.index, &before.metadata, &before.index];
-        let named: BTreeSet<&PathBuf> = named.into_iter().flatten().collect();
+        let mut note = before.with(settings);
+        let used = before.dirs();
+        let named: BTreeSet<PathBuf> = note.dirs().into_iter().chain(before.dirs()).collect();
         let hung: Vec<PathBuf> = named
             .into_iter()
             .filter(|dir| !dir_probe::responds(dir))
-            .cloned()
             .collect();
         let (owner, mut unmarked) = (owner(directories), Vec::new());
-        let mut open = |option: &str, now: &Option<PathBuf>, last: &Option<PathBuf>| {
-            let was_used = is_same(now, &before.metadata) || is_same(now, &before.index);
-            let current = match now {
-                Some(dir) if hung.contains(dir) => {
+        let mut open = |option: &str, now: &[PathBuf], last: &[PathBuf]| {
+            let mut current = Vec::new();
+            for dir in now {
+                if hung.contains(dir) {
                     tracing::error!(dir = %dir.display(), "going on without {option}, with the data directories: {}", dir_probe::HUNG);
-                    None
+                } else if is_usable(option, dir, directories, is_among(dir, &used))? {
+                    current.push(dir.clone());
                 }
-                Some(dir) if is_usable(option, dir, directories, was_used)? => Some(dir.clone()),
-                _ => None,
+            }
+            let new = current.iter().filter(|dir| owner_of(dir).is_none());
+            unmarked.extend(new.cloned());
+            let is_left = |dir: &&PathBuf| {
+                !hung.contains(dir) && !is_among(dir, now) && owner_of(dir).as_ref() == Some(&owner)
             };
-            unmarked.extend(current.clone().filter(|dir| owner_of(dir).is_none()));
-            let is_left = |dir: &PathBuf| {
-                !hung.contains(dir) && !is_same(now, last) && owner_of(dir).as_ref() == Some(&owner)
-            };
-            let former = last.clone().filter(is_left);
-            Ok::<_, Fatal>(FastDir { current, former })
+            let former: Vec<PathBuf> = last.iter().filter(is_left).cloned().collect();
+            Ok::<_, Fatal>((current, former))
         };
-        let metadata = open("--metadata-dir", &note.metadata, &before.metadata)?;
-        let index = open("--index-dir", &note.index, &before.index)?;
-        let notes = directories.paths.iter().filter_map(|dir| any_note_in(dir));
-        // A damaged note is no sign that the data directories were put back from a copy.
-        let is_damaged = directories.paths.iter().any(|dir| dir.join(NOTE).exists());
-        let is_in_step =
-            |fast: &PathBuf| directories.paths.iter().any(|dir| are_in_step(fast, dir));
-        let unknown = || {
-            let known = metadata
-                .both()
-                .filter(|fast| is_damaged || is_in_step(fast));
-            known.map(|dir| starts_in(dir)).max()
-        };
-        let starts = notes
-            .map(|note| note.starts)
-            .max()
-            .or_else(unknown)
-            .unwrap_or(0);
-        metadata.both().try_for_each(|dir| check_age(dir, starts))?;
-        note.starts = starts + u64::from(metadata.current.is_some());
+        let (now, last) = (note.metadata_dirs(), before.metadata_dirs());
+        let (current, former) = open("--metadata-dir", &now, &last)?;
+        let metadata = FastMetadataDirs { current, former };
+        let (now, last) = (note.index.as_slice(), before.index.as_slice());
+        let (mut current, mut former) = open("--index-dir", now, last)?;
+        let (current, former) = (current.pop(), former.pop());
+        let starts = known_starts(&metadata, &directories.paths)?;
+        note.starts = starts + u64::from(!metadata.current.is_empty());
         Ok(Self {
             metadata,
-            index,
+            copy_rule: copy_rule(&note, FastDevices::Independent),
+            index: FastDir { current, former },
             note,
             owner,
             unmarked,
@@ -192,13 +239,27 @@ impl FastDirs {
 
     /// The directories that may have metadata, in the order in which they are preferred.
     pub(crate) fn with_metadata(&self, data: &[PathBuf]) -> Vec<PathBuf> {
-        let FastDir { current, former } = &self.metadata;
+        let FastMetadataDirs { current, former } = &self.metadata;
         current.iter().chain(data).chain(former).cloned().collect()
     }
 
-    /// The `--metadata-dir` of the operator, also if it is missing.
-    pub(crate) fn chosen_for_metadata(&self) -> Option<&PathBuf> {
-        self.note.metadata.as_ref()
+    /// Each `--metadata-dir` of the operator, also if it is missing.
+    pub(crate) fn chosen_for_metadata(&self) -> Vec<PathBuf> {
+        self.note.metadata_dirs()
+    }
+
+    /// Adds the missing `--metadata-dir` to the error of a start that finds no metadata.
+    pub(crate) fn explain(&self, error: Fatal) -> Fatal {
+        let mut missing = self.chosen_for_metadata();
+        missing.retain(|dir| !self.metadata.current.contains(dir));
+        if missing.is_empty() {
+            return error;
+        }
+        let missing: Vec<String> = missing.iter().map(|dir| files::pasteable(dir)).collect();
+        Fatal(format!(
+            "{error}. First try to mount --metadata-dir {}, which may have the only copies",
+            missing.join(" and ")
+        ))
     }
 
     /// Names an `--index-dir` that this start goes without, for as long as the caller keeps the result.
@@ -251,7 +312,10 @@ impl FastDirs {
                 is_everywhere = false;
             }
         }
-        if let Some(dir) = self.metadata.current.as_ref().filter(|_| is_everywhere) {
+        if !is_everywhere {
+            return;
+        }
+        for dir in &self.metadata.current {
             let starts = self.note.starts.to_string();
             if let Err(error) = files::replace(&dir.join(STARTS), starts.as_bytes(), files::OPEN) {
                 tracing::warn!(dir = %dir.display(), %error, "--metadata-dir does not record this start");
@@ -298,6 +362,68 @@ pub(crate) fn is_marked_for(dir: &Path, directories: &Directories) -> bool {
     owner_of(dir) == Some(owner(directories))
 }
 
+/// Refuses a list of `--metadata-dir` that cannot be meant.
+fn check_list(dirs: &[PathBuf]) -> Result<(), Fatal> {
+    let places: BTreeSet<PathBuf> = dirs.iter().map(|dir| identity::place(dir)).collect();
+    let why = if dirs.len() > limits::METADATA_COPIES {
+        format!("name at most {} directories", limits::METADATA_COPIES)
+    } else if places.len() < dirs.len() {
+        "a directory is named twice".to_owned()
+    } else if dirs
+        .iter()
+        .any(|dir| dir.as_os_str().eq_ignore_ascii_case("off"))
+    {
+        "name either directories or `off`".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Fatal::new("--metadata-dir", why))
+}
+
+fn copy_rule(note: &ChoiceNote, devices: FastDevices) -> CopyRule {
+    CopyRule::new(note.metadata_dirs().len(), devices, note.metadata_copies)
+}
+
+/// Data directories on the same device as the `fast` directories would add no protection.
+fn fast_devices(fast: &[PathBuf], data: &[PathBuf]) -> FastDevices {
+    if fast.len() < 2 {
+        return FastDevices::Independent;
+    }
+    let device = |dir: &PathBuf| dir.metadata().ok().map(|found| found.dev());
+    let devices: BTreeSet<u64> = fast.iter().filter_map(device).collect();
+    let mut others = data.iter().filter_map(device);
+    if devices.len() < fast.len() && others.any(|other| !devices.contains(&other)) {
+        FastDevices::Shared
+    } else {
+        FastDevices::Independent
+    }
+}
+
+/// The number of starts with `--metadata-dir` that the data directories know.
+fn known_starts(metadata: &FastMetadataDirs, data: &[PathBuf]) -> Result<u64, Fatal> {
+    let fast = || metadata.current.iter().chain(&metadata.former);
+    let noted = data.iter().filter_map(|dir| any_note_in(dir));
+    let noted = noted.map(|note| note.starts).max();
+    if !data_dirs::has_log(data, &RaftSettings::new([0; 16], 0)) {
+        // No metadata can be replaced. The counters of the disks show whether the data directories are older.
+        return Ok(fast()
+            .map(|dir| starts_in(dir))
+            .chain(noted)
+            .max()
+            .unwrap_or(0));
+    }
+    // A damaged note is no sign that the data directories were put back from a copy.
+    let is_damaged = data.iter().any(|dir| dir.join(NOTE).exists());
+    let is_in_step = |fast: &PathBuf| data.iter().any(|dir| are_in_step(fast, dir));
+    let unknown = || {
+        let known = fast().filter(|fast| is_damaged || is_in_step(fast));
+        known.map(|dir| starts_in(dir)).max()
+    };
+    let starts = noted.or_else(unknown).unwrap_or(0);
+    fast().try_for_each(|dir| check_age(dir, starts))?;
+    Ok(starts)
+}
+
 /// Refuses metadata of later starts than the data directories know. It would replace theirs, with all that was written since
 /// they were put back.
 fn check_age(dir: &Path, starts: u64) -> Result<(), Fatal> {
@@ -327,11 +453,12 @@ fn starts_in(dir: &Path) -> u64 {
     text.trim().parse().unwrap_or(0)
 }
 
+fn is_among(dir: &Path, dirs: &[PathBuf]) -> bool {
+    dirs.iter().any(|other| is_same(dir, other))
+}
+
 /// Whether two paths name one directory, also through a link or another mount.
-fn is_same(one: &Option<PathBuf>, other: &Option<PathBuf>) -> bool {
-    let (Some(one), Some(other)) = (one, other) else {
-        return false;
-    };
+fn is_same(one: &Path, other: &Path) -> bool {
     if dir_probe::is_hung(one) || dir_probe::is_hung(other) {
         return one == other;
     }
@@ -341,9 +468,22 @@ fn is_same(one: &Option<PathBuf>, other: &Option<PathBuf>) -> bool {
     }
 }
 
-/// The `--metadata-dir` of the last start with this data directory.
-pub(crate) fn noted_metadata_dir(dir: &Path) -> Option<PathBuf> {
-    note_in(dir)?.metadata
+/// Each `--metadata-dir` of the last start with this data directory.
+pub(crate) fn noted_metadata_dirs(dir: &Path) -> Vec<PathBuf> {
+    note_in(dir).unwrap_or_default().metadata_dirs()
+}
+
+/// Each `--metadata-dir` of the last start with this data directory, if they may have the only copies of the metadata.
+#[must_use]
+pub fn sole_metadata_dirs(dir: &Path) -> Vec<PathBuf> {
+    let note = note_in(dir).unwrap_or_default();
+    let mut dirs = note.metadata_dirs();
+    if copy_rule(&note, FastDevices::Independent).with_voters > dirs.len() {
+        return Vec::new();
+    }
+    let owner = Directories::existing(dir);
+    dirs.retain(|fast| owner.as_ref().is_ok_and(|owner| is_marked_for(fast, owner)));
+    dirs
 }
 
 fn note_in(dir: &Path) -> Option<ChoiceNote> {

@@ -59,6 +59,7 @@ mod users;
 mod vault;
 pub mod witness;
 
+pub use fast_dirs::sole_metadata_dirs;
 pub use notice::{ConsoleState, Notice, Notify};
 pub use users::ROOT;
 

@@ -3,6 +3,7 @@
 //! | the directory | evidence | what happens |
 //! |---|---|---|
 //! | has lost its copy, or was missing | it works again | it gets a copy, unless enough others have one |
+//! | is a data directory with a copy | the others have enough copies | it loses the copy, so that commits do not wait for it |
 //! | is read | errors, or an operation that does not end | the voter continues from another copy, or waits for this one |
 //! | is read | it is full or slow, or `--metadata-dir` is back | a voter with little metadata moves to a copy with room |
 //! | has another copy | it is slow | it loses the copy until it is quick again ([`pace`]) |
@@ -17,7 +18,7 @@ mod place;
 mod reopening;
 mod voter;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -30,7 +31,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::Fatal;
-use crate::data_dirs::{self, MetadataDirs, OpenMirror};
+use crate::data_dirs::{self, CopyRule, MetadataDirs, OpenMirror};
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
 use place::{Place, PlaceKind, Probed, Refill, on_thread};
@@ -45,6 +46,8 @@ const FAULT_ROUNDS: u32 = 10;
 const FULL_ROUNDS: u32 = 3;
 /// Rounds between two looks for a better directory, while the one that is read still works.
 const MOVE_ROUNDS: u32 = 10;
+/// Rounds for which there are too many copies before one is given up. A new voter has proven itself by then.
+const SURPLUS_ROUNDS: u32 = 10;
 /// How long a directory may take to show that it works.
 const PROBE_WITHIN: Duration = Duration::from_secs(3);
 /// How long a move waits for an orderly stop.
@@ -62,6 +65,7 @@ pub(crate) struct MetadataKeeper {
     directories: Arc<Directories>,
     /// The directories that may get a copy, in the order in which they are preferred.
     dirs: Vec<(PathBuf, PlaceKind)>,
+    copy_rule: CopyRule,
     keys: Arc<Keys>,
     faults: Mutex<Vec<Fault>>,
 }
@@ -88,12 +92,16 @@ impl MetadataKeeper {
         fast: &FastDirs,
         keys: &Arc<Keys>,
     ) -> Arc<Self> {
+        let copy_rule = fast.copy_rule;
+        // The start says what the store survives before the first round.
+        host.set_copies_wanted(copy_rule.alone);
         let fast = fast.chosen_for_metadata().into_iter();
         let data = directories.paths.iter().chain(&directories.left_out);
-        let dirs = fast.map(|dir| (dir.clone(), PlaceKind::Fast));
+        let dirs = fast.map(|dir| (dir, PlaceKind::Fast));
         let dirs = dirs.chain(data.map(|dir| (dir.clone(), PlaceKind::Data)));
         let keeper = Arc::new(Self {
             dirs: dirs.collect(),
+            copy_rule,
             voter,
             host: host.clone(),
             mirror: Arc::clone(&opened.mirror),
@@ -107,7 +115,15 @@ impl MetadataKeeper {
 
     /// How many copies there should be.
     pub(crate) fn copies_wanted(&self) -> usize {
-        self.dirs.len().min(limits::METADATA_COPIES)
+        let (host, rule) = (self.host(), self.copy_rule);
+        let voters = host.members().voters.len();
+        // Raft publishes its members shortly after its start, and a rejoin replays old ones.
+        let wanted = if voters == 0 || host.is_rejoining() {
+            rule.keeping(self.mirror().copies.count())
+        } else {
+            rule.among(voters)
+        };
+        wanted.min(self.dirs.len())
     }
 
     /// Does the work for as long as the future is polled. Returns after a failure that no other disk would help with.
@@ -143,6 +159,7 @@ impl MetadataKeeper {
             reading: Unfinished::default(),
             admission: Unfinished::default(),
             full: 0,
+            surplus: 0,
             // A start on a full disk must not reject small objects for longer than a disk that fills up later.
             until_move: FULL_ROUNDS,
             claiming: None,
@@ -221,6 +238,8 @@ struct Rounds<'a> {
     admission: Unfinished,
     /// The rounds for which the directory that is read has lacked space.
     full: u32,
+    /// The rounds for which there have been more copies than wanted.
+    surplus: u32,
     until_move: u32,
     claiming: Option<oneshot::Receiver<std::io::Result<()>>>,
     /// The complete copies that a rejoin in progress is to replace, because none of them worked.
@@ -241,6 +260,7 @@ impl Rounds<'_> {
         host.set_impairment(self.impairment(&mirror));
         let is_source_gone = self.look_for_copies(&mirror);
         host.set_copies(mirror.copies.count().saturating_sub(is_source_gone.into()));
+        host.set_copies_wanted(self.keeper.copy_rule.alone);
         if is_source_gone && self.can_do_without_source(&mirror).await {
             return self.reopen(VANISHED, Departure::Failure).await;
         }
@@ -267,6 +287,7 @@ impl Rounds<'_> {
             self.claim(&mirror);
         } else {
             self.given_up.clear();
+            self.retire_surplus(&mirror);
             self.refill();
         }
         *lock(&self.keeper.faults) = faults::of_running(self);
@@ -351,6 +372,12 @@ impl Rounds<'_> {
         Err(Fatal::new("the metadata failed", reason))
     }
 
+    /// Whether a directory is a `--metadata-dir`.
+    fn is_fast(&self, dir: &Path) -> bool {
+        let mut places = self.places.iter();
+        places.any(|place| place.kind == PlaceKind::Fast && place.dir == dir)
+    }
+
     /// The directories with a complete copy that is not read.
     fn other_copies(&self, mirror: &OpenMirror) -> Vec<PathBuf> {
         let dirs = self.places.iter().map(|place| &place.dir);
@@ -390,8 +417,7 @@ impl Rounds<'_> {
         } else if self.full >= FULL_ROUNDS {
             "the disk is nearly full"
         } else {
-            let fast = self.places.iter().find(|one| one.kind == PlaceKind::Fast);
-            dirs.retain(|dir| fast.is_some_and(|fast| fast.dir == *dir));
+            dirs.retain(|dir| self.is_fast(dir) && !self.is_fast(&mirror.source));
             "--metadata-dir is back"
         };
         let len = host.stored_len();
@@ -427,6 +453,26 @@ impl Rounds<'_> {
             Err(TryRecvError::Closed) => {}
         }
         self.claiming = None;
+    }
+
+    /// Takes the copy from the last data directory that has one, if there have been too many copies for a while.
+    fn retire_surplus(&mut self, mirror: &OpenMirror) {
+        let keeper = self.keeper;
+        let has_surplus = mirror.copies.count() > keeper.copies_wanted();
+        self.surplus = count(
+            self.surplus,
+            has_surplus && !keeper.host().commits_stalled(),
+        );
+        if self.surplus < SURPLUS_ROUNDS {
+            return;
+        }
+        let others = self.other_copies(mirror);
+        let is_surplus =
+            |place: &&mut Place| place.kind == PlaceKind::Data && others.contains(&place.dir);
+        if let Some(place) = self.places.iter_mut().rfind(is_surplus) {
+            tracing::info!(dir = %place.dir.display(), "this directory gives up its copy of the metadata, because there are enough others");
+            place.give_up_copy(mirror, &keeper.keys);
+        }
     }
 
     /// Offers the mirror the directories that it lacks.

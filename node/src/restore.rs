@@ -33,6 +33,7 @@ use cairn_world::real::{OsEntropy, RealClock, RealDisk};
 use cairn_world::{Clock as _, Disk, WallMillis};
 
 use crate::backup_file::BackupFile;
+use crate::damaged_metadata::{FoundCopies, metadata_home};
 use crate::data_dirs::METADATA;
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{self, NodeDir, State};
@@ -223,6 +224,8 @@ pub fn join_again(dir: &Path) -> Result<(), Fatal> {
 /// The directory of a stopped process with metadata.
 struct Stopped<'a> {
     dir: &'a Path,
+    /// The directory that has `disk`: `dir`, or a `--metadata-dir`.
+    home: PathBuf,
     directories: Directories,
     node_dir: Option<NodeDir>,
     disk: Arc<dyn Disk>,
@@ -231,7 +234,7 @@ struct Stopped<'a> {
 impl<'a> Stopped<'a> {
     fn open(dir: &'a Path) -> Result<Self, Fatal> {
         Self::with_metadata(dir, || {
-            let metadata = dir.join(METADATA);
+            let metadata = metadata_home(dir).join(METADATA);
             if metadata.is_dir() {
                 Ok(metadata)
             } else {
@@ -288,9 +291,11 @@ impl<'a> Stopped<'a> {
             let why = "the node keeps no metadata: name the directory of a voter";
             return Err(Fatal::new(dir.display(), why));
         }
-        let disk = RealDisk::open(&find()?).map_err(|error| Fatal::new(dir.display(), error))?;
+        let folder = find()?;
+        let disk = RealDisk::open(&folder).map_err(|error| Fatal::new(dir.display(), error))?;
         Ok(Self {
             dir,
+            home: folder.parent().unwrap_or(dir).to_path_buf(),
             directories,
             node_dir,
             disk: Arc::new(disk),
@@ -355,6 +360,11 @@ impl<'a> Stopped<'a> {
 
     /// Checks that no process uses the directory. Damaged metadata is no obstacle.
     fn check_unused(&self) -> Result<(), Fatal> {
+        // The process may have its only journals in `--metadata-dir`.
+        let copies = FoundCopies::find(&[self.dir.to_path_buf()], &self.settings());
+        if copies.is_ok_and(|copies| copies.is_in_use(&self.settings())) {
+            return Err(Fatal::new(self.dir.display(), JournalError::Locked));
+        }
         let looked = look_at_log(&self.settings(), Arc::clone(&self.disk), &OsEntropy);
         match looked {
             Err(ForceError::Journal(error)) if error == JournalError::Locked => {

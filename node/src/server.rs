@@ -333,9 +333,9 @@ async fn root(
     let (root, origin) = Credentials::find(&parts.dirs.found_in, known.clone(), entropy)?;
     users::ensure_root(parts.metadata.as_ref(), &root, entropy).await?;
     let mut dirs = directories.paths.clone();
-    if !dirs.contains(&parts.dirs.source) {
-        dirs.push(parts.dirs.source.clone());
-    }
+    let mut fast = parts.dirs.mirror().places;
+    fast.retain(|dir| !dirs.contains(dir) && parts.dirs.has_copy(dir) && !dir_probe::is_hung(dir));
+    dirs.extend(fast);
     dirs.iter().for_each(|dir| root.keep(dir));
     let is_unchanged = known.as_ref() == Some(&root);
     origin.keep(is_unchanged, &parts.dirs.found_in, &dirs);

@@ -162,22 +162,24 @@ pub struct MachineSettings {
 /// The directories on fast disks.
 #[derive(Clone, Debug, Default)]
 pub struct FastDirSettings {
-    /// The directory from which the metadata is read.
-    pub metadata: FastDirChoice,
+    /// The directories that get the first copies of the metadata, which is read from the first of them.
+    pub metadata: FastDirChoice<Vec<PathBuf>>,
+    /// The number of directories with a copy. `None` keeps the last choice.
+    pub metadata_copies: Option<usize>,
     /// The directory with the indexes of all data directories.
     pub index: FastDirChoice,
 }
 
 /// What the operator says about a directory on a fast disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum FastDirChoice {
+pub enum FastDirChoice<Dirs = PathBuf> {
     /// Nothing, so the last choice holds.
     #[default]
     AsBefore,
     /// Its contents belong into the data directories.
     Off,
-    /// This directory.
-    At(PathBuf),
+    /// This directory, or these.
+    At(Dirs),
 }
 
 /// The settings of a storage node.

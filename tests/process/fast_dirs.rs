@@ -5,7 +5,7 @@ use std::process::Command;
 
 use cairn_tests::binary;
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::HANG_LIMIT;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::Site;
 use cairn_tests::tools::{must_fail, must_run};
 
@@ -130,4 +130,135 @@ fn the_fast_disk_is_used_without_a_note_if_the_data_directory_has_the_same_metad
     std::fs::remove_file(&note).unwrap();
     run_in(&site, &mut objects, &ssd, "without the note");
     assert!(note.exists());
+}
+
+fn has_log(dir: &Path) -> bool {
+    dir.join("metadata/journal/identity").exists()
+}
+
+fn choose_for_metadata(site: &mut Site, dirs: &[&Path]) {
+    site.arguments.clear();
+    for dir in dirs {
+        site.add_arguments(&["--metadata-dir", &dir.to_string_lossy()]);
+    }
+}
+
+/// Runs the server, which must have all objects and keep the log in exactly these directories, adds an object, and kills it.
+fn run_with_logs(site: &Site, objects: &mut Objects, logs: &[&Path], when: &str) {
+    let server = site.start();
+    objects.must_be_there(&server.client, HANG_LIMIT, when);
+    objects.write(&server.client, &[100]);
+    assert!(logs.iter().all(|dir| has_log(dir)), "{when}");
+    let mut others = site.directories.iter();
+    assert!(
+        others.all(|dir| logs.contains(&dir.as_path()) || !has_log(dir)),
+        "{when}"
+    );
+    server.kill_nine();
+}
+
+#[test]
+fn two_ssds_take_the_log_from_the_data_directories_and_either_can_be_lost() {
+    let mut site = Site::new(4);
+    let [one, two, away] = ["one", "two", "away"].map(|name| site.home().join(name));
+    let data = site.directories.clone();
+    let mut objects = Objects::new(&site.start().client, "kept");
+    choose_for_metadata(&mut site, &[&one, &two]);
+    run_with_logs(&site, &mut objects, &[&one, &two], "after the move");
+    site.wait_for_output("any 1 of 4 directories or of a --metadata-dir");
+
+    site.arguments.clear();
+    std::fs::rename(&one, &away).unwrap();
+    run_with_logs(&site, &mut objects, &[&two, &data[0]], "without one SSD");
+    std::fs::rename(&away, &one).unwrap();
+    run_with_logs(&site, &mut objects, &[&one, &two], "with both again");
+
+    choose_for_metadata(&mut site, &[Path::new("off")]);
+    let logs = [data[0].as_path(), &data[1], &data[2]];
+    run_with_logs(&site, &mut objects, &logs, "moved back");
+}
+
+#[test]
+fn offline_commands_find_the_only_copies_and_a_backup_replaces_them() {
+    let mut site = Site::new(1);
+    let [one, two, folder] = ["one", "two", "folder"].map(|name| site.home().join(name));
+    let data = site.directories[0].clone();
+    choose_for_metadata(&mut site, &[&one, &two]);
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &[100, 70_000]);
+    let backup = site.home().join("backup").display().to_string();
+    must_run(&mut server.admin(&["backup", &backup]));
+    let offline = |words: &[&str]| {
+        let mut command = Command::new(binary::cairn());
+        command.args(words).arg(&data);
+        command
+    };
+    must_fail(&mut offline(&["restore", "--backup", &backup]));
+    server.stop();
+
+    must_run(offline(&["export"]).arg("--to").arg(&folder));
+    assert!(folder.join("kept").is_dir());
+    must_run(&mut offline(&["restore"]));
+    run_with_logs(&site, &mut objects, &[&one, &two], "after a restore");
+    must_run(&mut site.start().admin(&["backup", &format!("{backup}-2")]));
+
+    for ssd in [&one, &two] {
+        std::fs::remove_dir_all(ssd).unwrap();
+    }
+    site.refuses("which may have the only copies");
+    must_run(&mut offline(&[
+        "restore",
+        "--backup",
+        &format!("{backup}-2"),
+    ]));
+    run_with_logs(&site, &mut objects, &[&data], "from the backup");
+}
+
+#[test]
+#[ignore = "long: three servers, and half a minute of waiting; cairn-node::data_dirs::copy_rule and cairn-mirror::tests::recovery have the rules"]
+fn a_voter_keeps_the_log_on_one_ssd_only_while_two_other_voters_can_rebuild_it() {
+    let mut first = Site::new(2);
+    let (ssd, data) = (first.home().join("ssd"), first.directories.clone());
+    choose_for_metadata(&mut first, &[&ssd]);
+    first.add_arguments(&["--metadata-copies", "1", "--failure-domain", "node"]);
+    first.advertise();
+    let wait_for_data_copies = |count: usize| {
+        eventually("the copies in the data directories", HANG_LIMIT, || {
+            let found = data.iter().filter(|dir| has_log(dir)).count();
+            if found == count && has_log(&ssd) {
+                Ok(())
+            } else {
+                Err(format!("{found} instead of {count}: {}", first.printed()))
+            }
+        });
+    };
+    let one = first.launch();
+    wait_for_data_copies(2);
+    let [second, third] = [1, 1].map(|directories| {
+        let mut site = Site::new(directories);
+        site.join(&first);
+        site
+    });
+    let (two, three) = (second.launch(), third.start());
+    three.wait_for_members(3, 4);
+    three.wait_for_writes();
+    let mut objects = Objects::new(&three.client, "kept");
+    wait_for_data_copies(0);
+    objects.write(&three.client, &[100]);
+
+    one.kill_nine();
+    std::fs::remove_dir_all(ssd.join("metadata")).unwrap();
+    let one = first.launch();
+    first.wait_for_output("has rebuilt its metadata");
+    three.wait_for_members(3, 4);
+    wait_for_data_copies(0);
+
+    for server in [one, two, three] {
+        server.kill_nine();
+    }
+    must_run(Command::new(binary::cairn()).arg("restore").arg(&data[0]));
+    let one = first.launch();
+    wait_for_data_copies(2);
+    objects.must_be_there(&one.client, HANG_LIMIT, "on the only voter");
 }

@@ -71,10 +71,10 @@ fn services_wait_for_all_mounts_and_need_only_those_without_a_substitute() {
         generate("server.env", "cairn", two),
         "[Unit]\nAfter=a.mount\nAfter=b.mount\n"
     );
-    let fast = format!("{two}CAIRN_METADATA_DIR=/ssd\nCAIRN_INDEX_DIR=off");
+    let fast = format!("{two}CAIRN_METADATA_DIR=/ssd,/nvme\nCAIRN_INDEX_DIR=off");
     assert_eq!(
         generate("server.env", "cairn", &fast),
-        "[Unit]\nAfter=a.mount\nAfter=b.mount\nAfter=ssd.mount\n"
+        "[Unit]\nAfter=a.mount\nAfter=b.mount\nAfter=ssd.mount\nAfter=nvme.mount\n"
     );
     let node = generate("storage-node.env", "cairn-storage-node", two);
     assert_eq!(

@@ -160,8 +160,11 @@ impl Scene<'_> {
     /// The first read requests a read index. The second read begins after a write, and before that index arrives.
     async fn write_while_a_read_index_travels(&mut self) -> Result<(), String> {
         let (network, transport) = (&self.cluster.network, self.transport);
-        for _ in 0..3 {
+        for _ in 0..5 {
             sleep(RECOVERY).await;
+            // This fills the caches of both gateways, so that each read needs only one query.
+            transport.send(1, Call::new("GET", KEY)).await;
+            self.read().await?;
             network.delay_answers(self.voter, ROUND_TRIP);
             let second = async {
                 sleep(ROUND_TRIP / 4).await;

@@ -28,6 +28,7 @@ pub(crate) struct ExportArgs {
     #[arg(long, requires = "bucket")]
     pub(crate) prefix: Option<String>,
     /// The store's --metadata-dir, if it has one. It is required only if the data directories have no intact metadata
+    /// and do not name the SSDs that have it
     #[arg(long, value_name = "DIR")]
     pub(crate) metadata_dir: Vec<PathBuf>,
     /// Keep the temporary indexes in this directory instead of FOLDER. Required if FOLDER is on a file system without

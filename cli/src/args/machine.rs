@@ -79,10 +79,16 @@ fn zone(text: &str) -> Result<String, String> {
 /// Options for directories on fast disks.
 #[derive(Debug, Parser)]
 pub(crate) struct FastDirArgs {
-    /// Directory on an SSD for the metadata. The metadata is moved there at startup, and copies of its log are kept in
-    /// the data directories. The setting persists across restarts; `off` moves the metadata back
+    /// Directory on an SSD for the metadata, which is moved there at startup. With one SSD, copies of the log stay in the
+    /// data directories. Name two or three SSDs, separated by commas or by repeating the option, to keep the log only on
+    /// them. The setting persists across restarts; `off` moves the metadata back
     #[arg(long, value_name = "DIR", env = "CAIRN_METADATA_DIR", value_parser = setting::path())]
-    metadata_dir: Option<PathBuf>,
+    metadata_dir: Vec<PathBuf>,
+    /// Number of copies of the metadata log with --metadata-dir, from 1 to 3. Data directories hold the copies for which
+    /// there is no SSD. 1 takes effect only while the cluster has at least three voters. Defaults to 3 with one SSD, and
+    /// otherwise to the number of SSDs. The setting persists across restarts
+    #[arg(long, value_name = "N", env = "CAIRN_METADATA_COPIES", value_parser = Setting(clap::value_parser!(u8).range(1..=3)))]
+    metadata_copies: Option<u8>,
     /// Directory on an SSD for the indexes of all data directories. Can be the same as --metadata-dir. The setting
     /// persists across restarts; `off` moves the indexes back
     #[arg(long, value_name = "DIR", env = "CAIRN_INDEX_DIR", value_parser = setting::path())]
@@ -91,21 +97,51 @@ pub(crate) struct FastDirArgs {
 
 impl FastDirArgs {
     pub(super) fn settings(self) -> FastDirSettings {
-        let choice = |dir: Option<PathBuf>| match dir {
-            None => FastDirChoice::AsBefore,
-            Some(dir) if dir.as_os_str().eq_ignore_ascii_case("off") => FastDirChoice::Off,
-            Some(dir) => FastDirChoice::At(dir),
-        };
+        let is_off = |dir: &PathBuf| dir.as_os_str().eq_ignore_ascii_case("off");
+        let dirs: Vec<PathBuf> = self
+            .metadata_dir
+            .into_iter()
+            .flat_map(listed_dirs)
+            .collect();
         FastDirSettings {
-            metadata: choice(self.metadata_dir),
-            index: choice(self.index_dir),
+            metadata: match dirs.as_slice() {
+                [] => FastDirChoice::AsBefore,
+                [dir] if is_off(dir) => FastDirChoice::Off,
+                _ => FastDirChoice::At(dirs),
+            },
+            metadata_copies: self.metadata_copies.map(usize::from),
+            index: match self.index_dir {
+                None => FastDirChoice::AsBefore,
+                Some(dir) if is_off(&dir) => FastDirChoice::Off,
+                Some(dir) => FastDirChoice::At(dir),
+            },
         }
     }
+}
+
+/// Splits a value at each comma that an absolute path follows. Other commas belong to the name of a directory.
+fn listed_dirs(value: PathBuf) -> Vec<PathBuf> {
+    let Some(text) = value.to_str() else {
+        return vec![value];
+    };
+    let mut parts = text.split(",/");
+    let first = parts.next().map(PathBuf::from);
+    let further = parts.map(|part| PathBuf::from(format!("/{part}")));
+    first.into_iter().chain(further).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_comma_separates_only_absolute_directories() {
+        assert_eq!(
+            listed_dirs("/a,/b/c".into()),
+            ["/a", "/b/c"].map(PathBuf::from)
+        );
+        assert_eq!(listed_dirs("/a,b".into()), [PathBuf::from("/a,b")]);
+    }
 
     #[test]
     fn only_an_address_that_others_can_call_is_advertised() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cairn_world::Disk;
 
 use super::replica::Lane;
-use super::replicas::Replicas;
+use super::replicas::{RETIRED, Replicas};
 use super::{MirrorError, refill};
 
 /// What a disk has of the metadata.
@@ -85,6 +85,15 @@ impl Copies {
             for lane in Lane::BOTH {
                 replica.writer(lane).time_out(why);
             }
+        }
+    }
+
+    /// Gives up the copy on a disk beside the one that is read, because there are enough others. [`Copies::refill`] then
+    /// removes its files.
+    pub fn retire(&self, place: usize) {
+        // As after a failure, no sync that the disk has missed returns before the superblocks leave the disk out.
+        if let Some(replica) = self.replicas.at(place) {
+            replica.fail(RETIRED);
         }
     }
 

@@ -19,6 +19,8 @@ use super::{Folders, LOG_TARGET, copying, directory_of};
 /// or less than [`FREE_MAX`] on a large disk: the last space is for deletes.
 pub(super) const FREE_PART: u64 = 50;
 const FREE_MAX: u64 = 32 << 20;
+/// The failure of a replica whose copy is not needed.
+pub(super) const RETIRED: &str = "the other disks have enough copies";
 
 /// The bytes that a copy leaves free on a disk of this size.
 pub(super) fn left_free(total: u64) -> u64 {
@@ -249,6 +251,7 @@ impl Replicas {
         for replica in all.iter().filter(|one| !complete.contains(&one.number)) {
             if let Some(why) = replica.failure()
                 && replica.set_complete(false)
+                && why != RETIRED
             {
                 tracing::error!(target: LOG_TARGET, disk = directory_of(replica.disk.as_ref()), why, "this disk's copy of the metadata is incomplete until the disk works again");
             }

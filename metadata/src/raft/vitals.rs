@@ -44,6 +44,7 @@ pub(super) struct Vitals {
     are_commits_stalled: AtomicBool,
     impairment: RwLock<Impairment>,
     copies: Mutex<Option<u32>>,
+    copies_wanted: Mutex<Option<u32>>,
     /// The term in which this member has led for some rounds.
     settled_term: Mutex<Option<u64>>,
     /// When a leader last called.
@@ -174,6 +175,15 @@ impl RaftHost {
 
     pub(crate) fn copies(&self) -> Option<u32> {
         *lock(&self.inner.vitals.copies)
+    }
+
+    /// Tells the member how many copies of its files the options allow while it is the only voter.
+    pub fn set_copies_wanted(&self, copies: usize) {
+        *lock(&self.inner.vitals.copies_wanted) = copies.try_into().ok();
+    }
+
+    pub(crate) fn copies_wanted(&self) -> Option<u32> {
+        *lock(&self.inner.vitals.copies_wanted)
     }
 
     fn impairment(&self) -> Impairment {

@@ -1,7 +1,7 @@
 //! Opens the copies of the metadata in the directories of one process.
 //!
-//! `--metadata-dir` is one more disk of the mirror, and the one that is read. So a move is as safe against crashes as the
-//! filling of any other copy, and the data directories still have everything if that disk is lost.
+//! Each `--metadata-dir` is one more disk of the mirror, and the first is the one that is read. So a move is as safe against
+//! crashes as the filling of any other copy. [`CopyRule`] says how many copies there are.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Once};
@@ -17,9 +17,9 @@ use cairn_model::limits;
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Entropy, is_shortage, lock};
 
-use super::{METADATA, TableReads, made};
+use super::{CopyRule, METADATA, TableReads, made};
 use crate::damaged_metadata::{self, FoundCopies, StoredFacts};
-use crate::fast_dirs::FastDirs;
+use crate::fast_dirs::{FastDirs, FastMetadataDirs};
 use crate::master_key::{self, KeyDirs};
 use crate::{Fatal, credentials, file_system, identity};
 
@@ -79,10 +79,11 @@ pub(crate) struct MetadataDirs {
 }
 
 impl MetadataDirs {
-    /// Opens the metadata, and keeps it in up to three directories. Moves it if `--metadata-dir` has changed.
+    /// Opens the metadata, and keeps it in as many directories as `rule` says. Moves it if `--metadata-dir` has changed.
     pub(crate) fn open(
         data: &[PathBuf],
         fast: &FastDirs,
+        rule: CopyRule,
         settings: &RaftSettings,
         entropy: &Arc<dyn Entropy>,
     ) -> Result<Self, Fatal> {
@@ -91,30 +92,28 @@ impl MetadataDirs {
             Self::open_mirror(found, data, copies, settings, entropy)
         };
         let mut dirs = fast.with_metadata(data);
-        let opened = open(&dirs, limits::METADATA_COPIES)?;
-        let former = fast.metadata.former.as_ref();
-        let is_in_place = |opened: &Self| {
-            fast.metadata
-                .current
-                .as_ref()
-                .is_none_or(|dir| *dir == opened.source)
-        };
-        if former.is_none() && is_in_place(&opened) {
+        let with_log = dirs.chunks(1).filter(|dir| has_log(dir, settings)).count();
+        // Only the running voter knows whether the other voters allow fewer copies.
+        let wanted = rule.keeping(with_log);
+        let opened = open(&dirs, wanted.max(with_log.min(limits::METADATA_COPIES)))?;
+        let FastMetadataDirs { current, former } = &fast.metadata;
+        let present = opened.mirror().copies.count();
+        let lacking = current.iter().filter(|dir| !opened.has_copy(dir)).count();
+        let is_in_place = current.first().is_none_or(|dir| *dir == opened.source);
+        if is_in_place && former.is_empty() && lacking == 0 && present <= wanted {
             return Ok(opened);
         }
         let found_in = opened.source.clone();
         tracing::info!(from = %found_in.display(), "moving the metadata");
         drop(opened);
-        // The new copy is complete before an old one is given up. Of equal copies the first is read.
-        drop(open(&dirs, limits::METADATA_COPIES + 1)?);
-        dirs.retain(|dir| Some(dir) != former);
-        let opened = open(&dirs, limits::METADATA_COPIES)?;
-        if !is_in_place(&opened) {
+        // The new copies are complete before an old one is given up. Of equal copies the first is read.
+        drop(open(&dirs, (present + lacking).max(wanted + former.len()))?);
+        dirs.retain(|dir| !former.contains(dir));
+        let opened = open(&dirs, wanted)?;
+        if !current.is_empty() && !current.contains(&opened.source) {
             tracing::error!(dir = %opened.source.display(), "--metadata-dir could not take the metadata, so it is read from this directory");
         }
-        if let Some(former) = former {
-            clear(former, &dirs);
-        }
+        former.iter().for_each(|former| clear(former, &dirs));
         Ok(Self { found_in, ..opened })
     }
 
@@ -282,12 +281,21 @@ impl MetadataDirs {
         self.mirror().has_copy(dir)
     }
 
-    /// The places of the master key.
+    /// The places of the master key. If only SSDs have the metadata, the first data directories get the key too, because a
+    /// backup needs it after the loss of the SSDs.
     pub(crate) fn key_dirs(&self) -> KeyDirs {
         let (mirror, dirs) = (Arc::clone(&self.mirror), self.dirs.clone());
+        let data = self.data.clone();
         KeyDirs::new(self.dirs.clone(), &self.source, move |place| {
+            let mirror = lock(&mirror);
+            let is_reserve = |dir: &PathBuf| {
+                let mut first = data.iter().take(limits::METADATA_COPIES - 1);
+                first.any(|other| other == dir)
+                    && mirror.state(dir) == mirror::CopyState::Spare
+                    && !data.iter().any(|other| mirror.has_copy(other))
+            };
             let dir = dirs.get(place);
-            dir.is_some_and(|dir| lock(&mirror).has_copy(dir))
+            dir.is_some_and(|dir| mirror.has_copy(dir) || is_reserve(dir))
         })
     }
 }

@@ -179,13 +179,14 @@ fn the_files_of_a_fast_directory_are_rebuilt() {
     let store = store(root.path(), 1);
     let fast = root.path().join("fast");
     let settings = FastDirSettings {
-        metadata: FastDirChoice::At(fast.clone()),
+        metadata: FastDirChoice::At(vec![fast.clone()]),
+        metadata_copies: None,
         index: FastDirChoice::Off,
     };
     let start = || {
         let found = FastDirs::open(&settings, &store).unwrap();
         found.remember(&store);
-        assert_eq!(found.metadata.current.as_ref(), Some(&fast));
+        assert_eq!(found.metadata.current, std::slice::from_ref(&fast));
     };
     start();
     add_journal(&fast, &store);

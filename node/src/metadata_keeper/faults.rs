@@ -79,7 +79,9 @@ pub(super) fn of_running(rounds: &Rounds<'_>) -> Vec<Fault> {
         if place.pace.is_slow() && state == CopyState::Complete {
             faults.push(slow(&place.dir));
         } else if place.kind == PlaceKind::Fast && state == CopyState::Complete {
-            faults.push(not_read(place, &mirror.source, is_large));
+            if !rounds.is_fast(&mirror.source) {
+                faults.push(not_read(place, &mirror.source, is_large));
+            }
         } else if is_lost || place.rounds_without_copy >= NAMED_ROUNDS {
             faults.extend(without_copy(place, &state, copies, wanted));
         }

@@ -409,6 +409,19 @@ impl Place {
         }
     }
 
+    /// Makes the directory a spare one. That is no loss, so it can get a copy again at once.
+    pub(super) fn give_up_copy(&mut self, mirror: &OpenMirror, keys: &Arc<Keys>) {
+        if let Some(place) = mirror.place(&self.dir) {
+            mirror.copies.retire(place);
+            self.had_copy = false;
+            self.begin_refill(Refill {
+                mirror: mirror.clone(),
+                copies: 0,
+                keys: Arc::clone(keys),
+            });
+        }
+    }
+
     pub(super) fn begin_refill(&mut self, refill: Refill) {
         let opener = self.opener();
         self.refill = Some(on_thread(move || refill.run(&opener)));

@@ -192,6 +192,9 @@ impl Rounds<'_> {
         }
         let (next, mirror) = opened?;
         tracing::warn!(dir = %mirror.source.display(), "this voter continues with the metadata in this directory");
+        // The status must not assume the usual number of copies until the next round.
+        next.set_copies(mirror.copies.count());
+        next.set_copies_wanted(keeper.copy_rule.alone);
         *lock(&keeper.mirror) = mirror;
         keeper.host.continue_with(next);
         self.hanging = Unfinished::default();

@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 
 use crate::Fatal;
 use crate::budget::ProcessBudget;
-use crate::data_dirs::{self, MetadataDirs, OpenMirror};
+use crate::data_dirs::{self, CopyRule, MetadataDirs, OpenMirror};
 use crate::fast_dirs::FastDirs;
 use crate::member::node_dir::{NodeDir, State};
 use crate::member::{RaftClient, World};
@@ -69,13 +69,17 @@ impl Voter {
         member: Option<&NodeDir>,
     ) -> Result<(RaftHost, MetadataDirs), Fatal> {
         let (data, settings, entropy) = (&self.data, &self.settings, &self.world.entropy);
-        let rejoining = match member.filter(|member| others_can_rebuild(member)) {
-            Some(_) => MetadataDirs::open_to_rejoin(data, fast, settings, entropy)?,
-            None => None,
+        let (rejoining, rule) = if member.is_some_and(others_can_rebuild) {
+            let rejoining = MetadataDirs::open_to_rejoin(data, fast, settings, entropy)?;
+            (rejoining, fast.copy_rule)
+        } else {
+            let alone = fast.copy_rule.alone;
+            let with_voters = alone;
+            (None, CopyRule { alone, with_voters })
         };
         let mut dirs = match rejoining {
             Some(dirs) => dirs,
-            None => MetadataDirs::open(data, fast, settings, entropy)?,
+            None => MetadataDirs::open(data, fast, rule, settings, entropy)?,
         };
         let mut full = Vec::new();
         loop {

@@ -9,6 +9,7 @@ use cairn_rpc::quic::{Role, Roles};
 use cairn_world::Clock as _;
 use cairn_world::real::{OsEntropy, RealClock, RealDisk};
 
+use crate::damaged_metadata::metadata_home;
 use crate::data_dirs::METADATA;
 use crate::member::node_dir::{NodeDir, State};
 use crate::member::{World, returning};
@@ -49,7 +50,8 @@ pub fn rejoin(dir: &Path) -> Result<(), Fatal> {
     let mut node_dir = found.ok_or_else(|| fail(&"it is not the directory of a former voter"))?;
     let profile = &mut node_dir.profile;
     let settings = RaftSettings::new(profile.cluster.0, profile.node.0);
-    let mut copies: Vec<PathBuf> = dirs.iter().map(|dir| dir.join(METADATA)).collect();
+    let homes = std::iter::once(metadata_home(dir)).chain(dirs);
+    let mut copies: Vec<PathBuf> = homes.map(|dir| dir.join(METADATA)).collect();
     copies.retain(|copy| copy.is_dir());
     let chosen = copies
         .first()

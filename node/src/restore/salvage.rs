@@ -61,7 +61,7 @@ struct Finding {
 impl Stopped<'_> {
     /// Makes the voter a cluster of its own with all of its metadata that is intact.
     pub(super) fn restore_own(&mut self, generation: u16, clock: Clock) -> Result<Restored, Fatal> {
-        let (dir, settings) = (self.dir, self.settings());
+        let (dir, home, settings) = (self.dir, self.home.clone(), self.settings());
         let fail = |error: &dyn std::fmt::Display| Fatal::new(dir.display(), error);
         let data = identity::with_siblings(dir);
         let was_rejoining = self.end_rejoin(&data)?;
@@ -71,12 +71,12 @@ impl Stopped<'_> {
         let copies = FoundCopies::find(&data, &settings)?
             .complete(&settings)
             .ok();
-        let copies = copies.filter(|copies| copies.dirs.iter().any(|one| one == dir));
+        let copies = copies.filter(|copies| copies.dirs.contains(&home));
         let mut kept_in = Vec::new();
         if rollback.is_some() {
-            kept_in.push(keep_aside(dir)?);
+            kept_in.push(keep_aside(&home)?);
         }
-        if rollback.is_some() && CountedDisk::is_mixed(dir) {
+        if rollback.is_some() && CountedDisk::is_mixed(&home) {
             journal::remove_later_segments(&self.disk, &settings.journal)
                 .map_err(|error| fail(&error))?;
         }
@@ -84,7 +84,7 @@ impl Stopped<'_> {
         let found = self
             .assess(&store_dir, rollback.as_ref())
             .map_err(|error| match error {
-                OpenError::Damaged(_) => damaged_metadata::refusal(&error, dir, dir, &data),
+                OpenError::Damaged(_) => damaged_metadata::refusal(&error, &home, dir, &data),
                 _ => fail(&error),
             })?;
         let Some((assessment, Finding { cause, loss })) = found else {
@@ -106,9 +106,9 @@ impl Stopped<'_> {
             return Err(fail(&why));
         }
         if kept_in.is_empty() {
-            kept_in.push(keep_aside(dir)?);
+            kept_in.push(keep_aside(&home)?);
         }
-        if store_dir != dir {
+        if store_dir != home {
             kept_in.push(keep_aside(&store_dir)?);
         }
         let alone = self.alone()?;
@@ -130,7 +130,7 @@ impl Stopped<'_> {
     /// may also be behind because the other voters went on without it, so only a mixture counts there.
     fn rollback(&self, data: &[PathBuf]) -> Option<Rollback> {
         let own = FoundCopies {
-            dirs: vec![self.dir.to_path_buf()],
+            dirs: vec![self.home.clone()],
             disks: vec![Arc::clone(&self.disk)],
         };
         let rollback = Rollback::find(&own, data, &self.settings())?;
@@ -150,7 +150,7 @@ impl Stopped<'_> {
             Err(OpenError::Diverged(_)) => return Ok(None),
             assessed => assessed?,
         };
-        if rollback.is_some() && store_dir == self.dir {
+        if rollback.is_some() && store_dir == self.home {
             assessment = assessment.without_later_files()?;
         }
         let finding = match (damage_of(&assessment)?, rollback) {
@@ -195,7 +195,7 @@ impl Stopped<'_> {
     ///
     /// An intact journal stays as it is, because the operator may have put an older one there on purpose.
     fn combine(&self, copies: Option<&FoundCopies>) -> Result<PathBuf, Fatal> {
-        let (dir, journal) = (self.dir, self.settings().journal);
+        let (dir, journal) = (self.home.as_path(), self.settings().journal);
         let fail = |error| Fatal::new(dir.display(), error);
         let Some(copies) = copies.filter(|copies| copies.dirs.len() > 1) else {
             return Ok(dir.to_path_buf());

@@ -147,7 +147,7 @@ async fn open_replica(
             None => directories.is_founded() || holds_shards(&services.storage).await?,
         };
         if had_log {
-            return Err(lost(directories.first()?, state));
+            return Err(fast.explain(lost(directories.first()?, state)));
         }
         Ok::<_, Fatal>(())
     };
@@ -278,9 +278,9 @@ impl Parts {
             let series = metric.series(gateway.registry(), []);
             series.set(i64::try_from(count).unwrap_or(i64::MAX));
         };
-        set(catalog::METADATA_COPIES_WANTED, self.keeper.copies_wanted());
         let mut kept = std::pin::pin!(self.keeper.run());
         loop {
+            set(catalog::METADATA_COPIES_WANTED, self.keeper.copies_wanted());
             set(catalog::METADATA_COPIES, self.dirs.mirror().copies.count());
             tokio::select! {
                 failure = &mut kept => return failure,

@@ -64,6 +64,8 @@ pub struct PendingRepair {
     pub counted_spare: Option<i64>,
     /// The number of directories with a complete copy of the metadata, if the store has only one machine.
     pub metadata_copies: Option<usize>,
+    /// The number of these copies that the options of that machine allow.
+    pub metadata_copies_wanted: Option<usize>,
 }
 
 /// Data that still has a coding which its class has given up.
@@ -130,12 +132,17 @@ impl Survival {
     /// The number of parts that the store can lose while none is missing.
     #[must_use]
     pub fn losses(&self) -> usize {
-        let copies = limits::METADATA_COPIES.min(self.parts).saturating_sub(1);
+        let copies = self.copies_wanted().min(self.parts).saturating_sub(1);
         match self.part {
             Part::Directory => self.coding.parity().min(copies),
             Part::Disk if self.repair.metadata_copies.is_some() => self.coding.parity().min(copies),
             _ => self.coding.parity() / self.per_part(),
         }
+    }
+
+    fn copies_wanted(&self) -> usize {
+        let chosen = self.repair.metadata_copies_wanted;
+        chosen.unwrap_or(limits::METADATA_COPIES)
     }
 
     fn per_part(&self) -> usize {
@@ -213,6 +220,15 @@ impl Survival {
                 "{coding}: survives the loss of any {losses} of {all} and of {} more",
                 Part::Disk.count(coding.parity() % self.per_part())
             ),
+            (losses, _)
+                if losses < coding.parity() / self.per_part()
+                    && self.copies_wanted() < limits::METADATA_COPIES =>
+            {
+                format!(
+                    "{coding}: survives the loss of any {losses} of {all} or of a --metadata-dir, because the metadata has only {} copies",
+                    self.copies_wanted()
+                )
+            }
             (losses, _) if losses < coding.parity() / self.per_part() => format!(
                 "{coding}: survives the loss of any {losses} of {all}, because {} have the metadata",
                 limits::METADATA_COPIES
@@ -521,6 +537,15 @@ mod tests {
         assert_eq!(store.losses_now(), Some(2));
         store.repair.metadata_copies = Some(2);
         assert_eq!(store.losses_now(), Some(1));
+    }
+
+    #[test]
+    fn a_store_with_two_copies_of_the_metadata_is_whole_and_survives_one_loss() {
+        let mut store = server(4, 2, 6);
+        store.repair.metadata_copies = Some(2);
+        store.repair.metadata_copies_wanted = Some(2);
+        assert_eq!((store.losses(), store.losses_now()), (1, Some(1)));
+        assert!(store.data().ends_with("the metadata has only 2 copies"));
     }
 
     #[test]

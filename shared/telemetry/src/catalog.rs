@@ -226,8 +226,8 @@ catalog! {
             "Directories of this server that hold a complete copy of the metadata, at most three. Exported only by \
             `cairn server`.";
         METADATA_COPIES_WANTED: Gauge "cairn_metadata_copies_wanted" []
-            "Copies of the metadata that this server should have: one for each of its directories, at most three. \
-            Exported only by `cairn server`.";
+            "Copies of the metadata that this server should have: one for each of its directories, at most three, \
+            or as `--metadata-dir` and `--metadata-copies` say. Exported only by `cairn server`.";
         CHANGES: Gauge "cairn_changes" []
             "Entries in the change log.";
         CHANGE_OLDEST_TIMESTAMP_SECONDS: Gauge "cairn_change_oldest_timestamp_seconds" []

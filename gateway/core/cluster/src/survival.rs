@@ -75,6 +75,8 @@ pub(super) fn of(
             counted_spare: (repair.filter(|_| counts_repair))
                 .and_then(|repair| counted_spare(repair, &missing)),
             metadata_copies,
+            metadata_copies_wanted: (metadata_copies.and(status.metadata_copies_wanted))
+                .map(|copies| copies as usize),
         },
         rollbacks,
         shared: places.shared(&disks),

@@ -56,6 +56,24 @@ fn a_disk_that_works_again_gets_the_writes_to_open_files_too() {
     assert_eq!(read(alone.as_ref(), "snapshots/snapshot-1"), b"rows");
 }
 
+#[test]
+fn a_retired_copy_never_passes_for_current_and_gets_no_further_writes() {
+    let all = disks(2);
+    let mirror = open_mirror(&all, 2, 1).unwrap();
+    let (disk, copies) = (mirror.disk.as_ref(), mirror.copies());
+    disk.create_dir("log").unwrap();
+    write(disk, "log/1", b"old").unwrap();
+    copies.retire(1);
+    write(disk, "log/1", b"new").unwrap();
+    let alone = open_mirror(&crashed(&all[1..], 3), 1, 2);
+    assert!(matches!(alone, Err(MirrorError::Missing)), "{alone:?}");
+    refill(&copies, &all, 1, 1).unwrap();
+    assert_eq!(copies.state(1), CopyState::Spare);
+    let before = all[1].operations();
+    write(disk, "log/1", b"end").unwrap();
+    assert_eq!(all[1].operations(), before);
+}
+
 /// Writes, creates, renames and removes files in a folder until it is stopped.
 fn keep_changing(disk: &dyn Disk, folder: &str, seed: u64, is_stopped: &AtomicBool) {
     let mut random = SeededRng::new(seed);
