@@ -176,15 +176,17 @@ impl FoundCopies {
         let fast = noted.find(|dirs| !dirs.is_empty()).unwrap_or_default();
         let (mut dirs, mut disks) = (Vec::<PathBuf>::new(), Vec::new());
         let mut failed = None;
-        for dir in fast.iter().chain(data) {
-            let is_known = dirs
-                .iter()
-                .any(|known| identity::place(known) == identity::place(dir));
+        let named = identity::distinct(fast.iter().chain(data));
+        let opened = dir_probe::on_all(&named, |dir| {
             let folder = dir.join(METADATA);
-            if is_known || !folder.is_dir() {
+            folder.is_dir().then(|| RealDisk::open(&folder))
+        });
+        for (dir, opened) in named.iter().zip(opened) {
+            let Some(opened) = opened else {
                 continue;
-            }
-            match RealDisk::open(&folder) {
+            };
+            let folder = dir.join(METADATA);
+            match opened {
                 Ok(disk) => {
                     dirs.push(dir.clone());
                     disks.push(Arc::new(disk) as Arc<dyn Disk>);

@@ -14,6 +14,7 @@ use std::time::Duration;
 use cairn_world::lock;
 use rustix::fs::{Mode, OFlags};
 
+use crate::data_dirs::{METADATA, SHARDS};
 use crate::new_store;
 
 /// Why a directory that hangs is left out.
@@ -24,6 +25,9 @@ const STEP: Duration = Duration::from_millis(100);
 const STEPS_UNTIL_TOLD: u32 = 30;
 /// The steps without any answer after which the start may go on. A sleeping hard disk wakes up within 20 seconds.
 const STEPS_MAX: u32 = 200;
+/// The most entries of a folder that [`preload`] looks at, and the longest file that it reads.
+const PRELOADED_FILES: usize = 64;
+const PRELOADED_LEN: u64 = 16 << 10;
 
 /// The directories that the start has left behind. The thread that waits for one has the other end of its `Weak`.
 static LEFT_BEHIND: Mutex<BTreeMap<PathBuf, Weak<()>>> = Mutex::new(BTreeMap::new());
@@ -41,6 +45,7 @@ pub(crate) enum Needed {
 pub(crate) fn take_out_hung(dirs: &mut Vec<PathBuf>, needed: Needed) -> Vec<PathBuf> {
     let has_store = |dir: &Path| {
         probe(dir);
+        preload(dir);
         !new_store::lacks_identity(dir)
     };
     let answers = on_each(dirs, has_store, |answers| match needed {
@@ -94,6 +99,25 @@ fn probe(dir: &Path) {
     let _ = write(dir);
 }
 
+/// Brings the small files of a data directory into the page cache. The decisions of a start compare them one directory
+/// after the other, and would otherwise wait for each disk in turn.
+fn preload(dir: &Path) {
+    if new_store::lacks_identity(dir) {
+        return;
+    }
+    for folder in [dir.to_path_buf(), dir.join(SHARDS), dir.join(METADATA)] {
+        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+        for entry in entries.take(PRELOADED_FILES) {
+            let found = entry.metadata();
+            if found
+                .is_ok_and(|found| found.is_file() && (1..=PRELOADED_LEN).contains(&found.len()))
+            {
+                let _ = std::fs::read(entry.path());
+            }
+        }
+    }
+}
+
 /// Writes and syncs a file without a name.
 pub(crate) fn write(dir: &Path) -> io::Result<()> {
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
@@ -119,6 +143,25 @@ pub(crate) fn on_each<T: Send + 'static>(
     may_go_on: impl Fn(&[Option<T>]) -> bool,
 ) -> Vec<Option<T>> {
     on_each_in_steps(dirs, STEP, work, may_go_on)
+}
+
+/// Runs `work` for all directories at the same time, and waits for all of them. The results are in the order of `dirs`.
+pub(crate) fn on_all<T: Send>(dirs: &[PathBuf], work: impl Fn(&Path) -> T + Sync) -> Vec<T> {
+    let work = &work;
+    std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for dir in dirs {
+            let thread = std::thread::Builder::new().name("cairn-probe".to_owned());
+            threads.push((dir, thread.spawn_scoped(scope, move || work(dir))));
+        }
+        let results = threads.into_iter().map(|(dir, thread)| match thread {
+            Ok(thread) => thread
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            Err(_no_thread) => work(dir),
+        });
+        results.collect()
+    })
 }
 
 fn on_each_in_steps<T: Send + 'static>(
@@ -204,6 +247,17 @@ mod tests {
         while is_hung(&dirs[1]) {
             std::thread::sleep(step);
         }
+    }
+
+    #[test]
+    fn all_directories_are_worked_on_at_the_same_time_and_keep_their_order() {
+        let dirs = ["/c", "/a", "/b"].map(PathBuf::from);
+        let all_begun = Barrier::new(dirs.len());
+        let results = on_all(&dirs, |dir| {
+            all_begun.wait();
+            dir.to_path_buf()
+        });
+        assert_eq!(results, dirs);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use rustix::process::{getegid, geteuid};
 
 use crate::data_dirs::{INDEX, METADATA, SHARDS};
 use crate::member::node_dir;
-use crate::{Fatal, certificate, fast_dirs, identity};
+use crate::{Fatal, certificate, dir_probe, fast_dirs, identity};
 
 /// A file that the process may not open.
 #[derive(Debug)]
@@ -37,8 +37,11 @@ pub(crate) fn check(dirs: &[PathBuf]) -> Result<(), Fatal> {
     let has_store = |dir: &PathBuf| matches!(identity::is_taken(dir), Ok(true));
     let goes_on = dirs.iter().any(has_store);
     let owners = identity::Owners::of(dirs)?;
-    for dir in dirs.iter().filter(|dir| !owners.is_foreign(dir)) {
-        match refused(dir) {
+    let mut own = dirs.to_vec();
+    own.retain(|dir| !owners.is_foreign(dir));
+    // This opens every file, which takes long on a large hard disk.
+    for (dir, refusal) in own.iter().zip(dir_probe::on_all(&own, refused)) {
+        match refusal {
             // The disk is not mounted. Its mount point is often accessible only to root, and the store goes on with its
             // other directories.
             Some((path, _)) if goes_on && path == *dir => continue,

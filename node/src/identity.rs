@@ -288,9 +288,7 @@ pub(crate) fn with_siblings(dir: &Path) -> Vec<PathBuf> {
     let mut all = vec![dir.to_path_buf()];
     all.extend(siblings(dir));
     // The list has each directory with and without its symbolic links.
-    let mut places = BTreeSet::new();
-    all.retain(|dir| places.insert(place(dir)));
-    all
+    distinct(all.iter())
 }
 
 /// The directories that held a disk at an earlier start. Returns `None` if no directory has an intact list.
@@ -324,6 +322,14 @@ fn note_seen(paths: &[PathBuf], mut seen: BTreeSet<PathBuf>, dirs: &[PathBuf]) {
             tracing::warn!(path = %path.display(), %error, "the list of used directories could not be written, so an unmounted disk may be taken for a new one later");
         }
     }
+}
+
+/// Returns the directories without those that are only another name of an earlier one.
+pub(crate) fn distinct<'a>(dirs: impl Iterator<Item = &'a PathBuf>) -> Vec<PathBuf> {
+    let mut places = BTreeSet::new();
+    dirs.filter(|dir| places.insert(place(dir)))
+        .cloned()
+        .collect()
 }
 
 fn may_exist(path: &Path) -> bool {

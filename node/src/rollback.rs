@@ -3,7 +3,7 @@
 //! A start, `cairn doctor` and `cairn restore` use this decision. It needs proof: where the files cannot tell, the server
 //! starts, and its disks are compared with the running metadata like those of a cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,10 +15,10 @@ use cairn_storage_node::{RecordedCounter, VolumeIdentity};
 use cairn_wire::rollbacks::Standing;
 use cairn_world::Disk;
 
-use crate::Fatal;
 use crate::damaged_metadata::{FoundCopies, LinkedStores, StoredFacts, shell_word};
 use crate::data_dirs::{METADATA, SHARDS};
 use crate::restore::highest_fence;
+use crate::{Fatal, dir_probe};
 
 /// The counter of the disk in a data directory.
 #[derive(Clone, Debug)]
@@ -67,6 +67,8 @@ struct ReadCopy<'a> {
     dir: &'a Path,
     is_mixed: bool,
     stored: StoredCounters,
+    /// The fence in each data directory.
+    fences: &'a BTreeMap<PathBuf, u16>,
 }
 
 impl ReadCopy<'_> {
@@ -76,7 +78,8 @@ impl ReadCopy<'_> {
         let (row, counter) = (self.stored.rows.get(&disk.disk)?, disk.recorded.counter?);
         let is_undecided = self.is_mixed && row.generation == counter.generation;
         // An unpacked copy without a fence leaves a later fence in place, which would reject every write.
-        let is_fenced = u32::from(highest_fence(std::slice::from_ref(&disk.dir))) > row.generation;
+        let fence = self.fences.get(&disk.dir);
+        let is_fenced = fence.is_some_and(|fence| u32::from(*fence) > row.generation);
         Some(is_undecided || is_fenced || row.standing(Some(counter)) == Standing::Ahead)
     }
 }
@@ -100,6 +103,9 @@ impl Rollback {
             return None;
         }
         let complete = copies.complete(settings).ok()?;
+        let counted: Vec<PathBuf> = disks.iter().map(|disk| disk.dir.clone()).collect();
+        let fences = dir_probe::on_all(&counted, |dir| highest_fence(&[dir.to_path_buf()]));
+        let fences: BTreeMap<PathBuf, u16> = counted.into_iter().zip(fences).collect();
         let mut older = Vec::new();
         for (dir, files) in complete.dirs.iter().zip(&complete.disks) {
             let wanted = disks.iter().map(|disk| disk.disk).collect();
@@ -110,6 +116,7 @@ impl Rollback {
                 dir,
                 is_mixed: mixed.contains(dir),
                 stored,
+                fences: &fences,
             };
             // One current copy is enough, because the mirror reads the longest log.
             disks.retain(|disk| copy.is_behind(disk) != Some(false));

@@ -21,7 +21,7 @@ use super::{CopyRule, METADATA, TableReads, made};
 use crate::damaged_metadata::{self, FoundCopies, StoredFacts};
 use crate::fast_dirs::{FastDirs, FastMetadataDirs};
 use crate::master_key::{self, KeyDirs};
-use crate::{Fatal, credentials, file_system, identity};
+use crate::{Fatal, credentials, dir_probe, file_system, identity};
 
 /// The mirror that a voter uses.
 #[derive(Clone, Debug)]
@@ -303,12 +303,9 @@ impl MetadataDirs {
 /// Opens the folders of the metadata in the directories. Also returns the errors of those that cannot be opened.
 fn copies_in(named: &[PathBuf]) -> (FoundCopies, Vec<Fatal>) {
     let (mut dirs, mut disks, mut failed) = (Vec::<PathBuf>::new(), Vec::new(), Vec::new());
-    for directory in named {
-        let is_same = |other: &PathBuf| identity::place(other) == identity::place(directory);
-        if dirs.iter().any(is_same) {
-            continue;
-        }
-        match metadata_in(directory) {
+    let named = identity::distinct(named.iter());
+    for (directory, opened) in named.iter().zip(dir_probe::on_all(&named, metadata_in)) {
+        match opened {
             Ok(disk) => {
                 disks.push(disk);
                 dirs.push(directory.clone());
