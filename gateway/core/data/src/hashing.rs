@@ -17,7 +17,10 @@
 //! A processor without instructions for SHA-256 cannot compute both kinds of digests in one loop. There each thread has
 //! one [kind](Duty), so that the digests of an upload run side by side, and those of the same kind meet in one vector.
 //!
-//! Without threads, each upload hashes its body itself. Simulations need this, and short bodies are faster that way.
+//! Without threads, each upload hashes its body itself. Simulations need this. Short bodies are not worth a change of
+//! threads either, so their uploads hash them in groups.
+
+mod short;
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
@@ -29,6 +32,8 @@ use cairn_objects::digest::Hashes;
 use cairn_world::{ignore_poison, lock};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+use self::short::{OwnDigests, ShortBodies};
 
 /// Bodies up to this length are hashed by their uploads.
 const SHORT: u64 = limits::CELL_LEN as u64;
@@ -44,6 +49,7 @@ const SLICE: usize = 32 << 10;
 pub struct Hashing {
     queue: Arc<Queue>,
     threads: usize,
+    short: ShortBodies,
 }
 
 impl Default for Hashing {
@@ -87,7 +93,11 @@ impl Hashing {
             .count();
         // If a duty has no thread, the uploads hash their bodies themselves.
         let threads = if started < duties.len() { 0 } else { started };
-        Self { queue, threads }
+        Self {
+            queue,
+            threads,
+            short: ShortBodies::default(),
+        }
     }
 
     /// Starts the hashes that `wanted` has, for a body of `length` bytes.
@@ -138,7 +148,12 @@ impl Hashing {
             own_sha256.map(|digest| (digest, bytes)),
             chunk,
         ];
-        add_both(add_now(&mut md5), add_now(&mut sha256));
+        let (own_md5, own_sha256) = (add_now(&mut md5), add_now(&mut sha256));
+        if self.threads == 0 {
+            short::add_alone(own_md5, own_sha256);
+        } else {
+            self.short.add(own_md5, own_sha256).await;
+        }
         let md5 = pieces(&mut md5).await;
         let sha256 = pieces(&mut sha256).await;
         self.queue.push(Pieces { md5, sha256 });
@@ -149,12 +164,12 @@ impl Hashing {
 type Next<'a, R> = Option<(&'a mut BodyDigest<R>, &'a Bytes)>;
 
 /// Returns the digests that the upload computes itself.
-fn add_now<'a, R: Rounds>(next: &'a mut [Next<'_, R>]) -> Vec<Addition<'a, R>> {
+fn add_now<'a, R: Rounds>(next: &'a mut [Next<'_, R>]) -> OwnDigests<'a, R> {
     let next = next.iter_mut().flatten();
     next.filter_map(|(digest, bytes)| {
         let bytes: &Bytes = bytes;
         match &mut digest.0 {
-            Progress::Alone(chain) => Some((chain, bytes.as_ref())),
+            Progress::Alone(chain) => Some((chain, bytes)),
             Progress::Queued { .. } => None,
         }
     })
