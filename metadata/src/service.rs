@@ -500,18 +500,11 @@ impl MetadataService for Metadata {
             StampDecision::Refuse(why) => return Ok(not_dated(why)),
             StampDecision::Done => return Ok(Reply::default()),
         };
-        let entry = self.entry(stamp_ms, session, operation, command);
-        if u64::try_from(entry.byte_len()).unwrap_or(u64::MAX) > limits::ENTRY_LEN_MAX {
-            return Err(MetadataError::TooLarge);
-        }
+        let entry = self.entry(stamp_ms, session, operation, command).to_bytes();
         if session != 0 {
             self.note_calls(&[session], 0);
         }
-        let reply = self
-            .host
-            .propose(entry.to_bytes())
-            .await
-            .map_err(propose_error)?;
+        let reply = self.host.propose(entry).await.map_err(propose_error)?;
         let reply = Reply::from_bytes(reply).map_err(|_| MetadataError::Unknown)?;
         if let Some(level) = begins.filter(|_| reply.number != 0) {
             self.note_calls(&[reply.number], level);

@@ -88,18 +88,22 @@ impl Metadata {
     }
 
     /// Sends a command once. If the answer does not come in time, the outcome is unknown.
-    pub(crate) async fn propose(
+    ///
+    /// A command is large, and an `async fn` would keep a copy of it in the future of every caller.
+    pub(crate) fn propose(
         &self,
         session: u64,
         operation: u64,
         command: Command,
-    ) -> Result<wire::Reply, MetadataError> {
+    ) -> impl Future<Output = Result<wire::Reply, MetadataError>> + Send {
         let name = trace::name("commit", &command);
         let call = self.service.propose(session, operation, command);
-        tokio::select! {
-            biased;
-            outcome = trace::call(name, call) => outcome,
-            () = self.pause(tuning::METADATA_PATIENCE) => Err(MetadataError::Unknown),
+        async move {
+            tokio::select! {
+                biased;
+                outcome = trace::call(name, call) => outcome,
+                () = self.pause(tuning::METADATA_PATIENCE) => Err(MetadataError::Unknown),
+            }
         }
     }
 

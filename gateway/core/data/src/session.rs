@@ -292,12 +292,12 @@ impl Entered {
         let mut backoff = Backoff::new();
         let mut unknown = false;
         for attempt in 1..=tuning::RESOLVE_ATTEMPTS {
-            let sent = self.send(operation, Command::clone(&command)).await;
+            let sent = self.send(operation, &command).await;
             match sent {
                 Err(CommitError::Unknown | CommitError::RetryUpload)
                     if planted(Bug::CommitRetriedInNewSession) =>
                 {
-                    return respond(self.in_new_session(Command::clone(&command)).await);
+                    return respond(Box::pin(self.in_new_session(&command)).await);
                 }
                 Err(CommitError::Unknown) => unknown = true,
                 Err(CommitError::Unavailable(why)) if !unknown => {
@@ -329,15 +329,16 @@ impl Entered {
         respond(Err(CommitError::Unknown));
     }
 
-    async fn send(&self, operation: u64, mut command: Command) -> Result<wire::Reply, CommitError> {
-        // The state machine also answers these with `SessionEnded` if the session that they move from has ended.
-        let moves = commands::common_fields(&mut command).from.is_some();
-        let sent = self
-            .sessions
-            .metadata
-            .propose(self.session.id, operation, command)
-            .await;
-        let reply = sent.map_err(commit_error)?;
+    async fn send(&self, operation: u64, command: &Command) -> Result<wire::Reply, CommitError> {
+        // The block keeps the copy of the command out of the future.
+        let (moves, sending) = {
+            let mut command = command.clone();
+            // The state machine also answers these with `SessionEnded` if the session that they move from has ended.
+            let moves = commands::common_fields(&mut command).from.is_some();
+            let metadata = &self.sessions.metadata;
+            (moves, metadata.propose(self.session.id, operation, command))
+        };
+        let reply = sending.await.map_err(commit_error)?;
         if reply.refusal() == Refusal::SessionEnded && !moves {
             // The session expired, or a restore ended it. The next request begins a new one.
             self.session.abandoned.store(true, Ordering::Release);
@@ -349,7 +350,7 @@ impl Entered {
     }
 
     /// Repeats a command under another operation number, for a planted bug.
-    async fn in_new_session(&self, command: Command) -> Result<wire::Reply, CommitError> {
+    async fn in_new_session(&self, command: &Command) -> Result<wire::Reply, CommitError> {
         let session = self.sessions.begin().await?;
         let newer = Self::new(&session, &self.sessions);
         newer.send(1, command).await
