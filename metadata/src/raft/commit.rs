@@ -11,6 +11,8 @@ use super::{Applied, ApplyError, LogPosition};
 use prost::Message;
 
 const SEED: &[u8] = b"cairn applied entry 2";
+/// Room for the input of the running hash of a PUT.
+const HASHED_LEN: usize = 1_024;
 
 /// The effect of an entry.
 pub(super) enum Effect {
@@ -48,6 +50,8 @@ pub(super) fn commit(
         replies: Vec::new(),
     };
     let mut hashes = Vec::new();
+    // SHA-256 is faster with one long input than with many fields of a few bytes.
+    let mut hashed = Vec::with_capacity(HASHED_LEN);
     for (position, effect) in effects {
         if Some(position.index) <= out.progress.index() {
             return Err(ApplyError(format!(
@@ -55,24 +59,25 @@ pub(super) fn commit(
                 position.index
             )));
         }
-        let mut digest = begin(&out.progress.hash, &position);
+        begin(&mut hashed, &out.progress.hash, &position);
         let mut reply = bytes::Bytes::new();
         match effect {
-            Effect::Blank => digest.update([0]),
+            Effect::Blank => hashed.push(0),
             Effect::Membership(membership) => {
-                digest.update([2]);
-                digest.update(StoredMembershipMessage::from(&membership).encode_to_vec());
+                hashed.push(2);
+                hashed
+                    .extend_from_slice(&StoredMembershipMessage::from(&membership).encode_to_vec());
                 out.membership = Some(membership);
             }
             Effect::Application(applied) => {
-                digest.update([1]);
-                hash_changes(&mut digest, &applied.changes);
+                hashed.push(1);
+                add_changes(&mut hashed, &applied.changes);
                 merge(&mut out.batch, applied.changes)?;
                 reply = applied.reply;
             }
         }
         out.replies.push(reply);
-        let hash: RunningHash = digest.finish();
+        let hash: RunningHash = Sha256::of(&hashed);
         out.progress = Progress {
             position: Some(position),
             hash,
@@ -88,28 +93,27 @@ pub(super) fn commit(
     Ok(out)
 }
 
-fn begin(before: &RunningHash, position: &LogPosition) -> Sha256 {
-    let mut digest = Sha256::new();
-    digest.update(SEED);
-    digest.update(before);
-    digest.update(position.term.to_le_bytes());
-    digest.update(position.leader.to_le_bytes());
-    digest.update(position.index.to_le_bytes());
-    digest
+fn begin(hashed: &mut Vec<u8>, before: &RunningHash, position: &LogPosition) {
+    hashed.clear();
+    hashed.extend_from_slice(SEED);
+    hashed.extend_from_slice(before);
+    hashed.extend_from_slice(&position.term.to_le_bytes());
+    hashed.extend_from_slice(&position.leader.to_le_bytes());
+    hashed.extend_from_slice(&position.index.to_le_bytes());
 }
 
-fn hash_changes(digest: &mut Sha256, changes: &Batch) {
-    digest.update((changes.changes.len() as u64).to_le_bytes());
+fn add_changes(hashed: &mut Vec<u8>, changes: &Batch) {
+    hashed.extend_from_slice(&(changes.changes.len() as u64).to_le_bytes());
     for (key, change) in &changes.changes {
-        digest.update((key.len() as u64).to_le_bytes());
-        digest.update(key);
+        hashed.extend_from_slice(&(key.len() as u64).to_le_bytes());
+        hashed.extend_from_slice(key);
         match change {
-            Change::Delete => digest.update([0]),
+            Change::Delete => hashed.push(0),
             Change::Put(value) => {
-                digest.update([1]);
-                digest.update((value.len() as u64).to_le_bytes());
+                hashed.push(1);
+                hashed.extend_from_slice(&(value.len() as u64).to_le_bytes());
                 let sum = crc_fast::checksum(CrcAlgorithm::Crc64Nvme, value);
-                digest.update(sum.to_le_bytes());
+                hashed.extend_from_slice(&sum.to_le_bytes());
             }
         }
     }

@@ -137,7 +137,9 @@ pub(super) fn log_at(
         check(origin)?;
         row.principal = origin.principal.clone();
         row.request = origin.request.clone();
-        row.salt = salt(&origin.salt, position);
+        if !context.has_stamps() {
+            row.salt = salt(&origin.salt, position);
+        }
     }
     if context.is_site() {
         sites::complete_record(txn, context, &mut row)?;
@@ -210,7 +212,7 @@ fn salt(salt: &[u8], position: RowVersion) -> Bytes {
     hash.update(salt);
     hash.update(position.to_bytes());
     let digest: [u8; 32] = hash.finish();
-    digest.into_iter().take(limits::SALT_LEN).collect()
+    Bytes::copy_from_slice(digest.split_at(limits::SALT_LEN).0)
 }
 
 /// Deletes the oldest changes.
