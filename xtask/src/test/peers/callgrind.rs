@@ -28,11 +28,11 @@ const LAYOUT: Layout = Layout::SixDirectories;
 const MEMORY: &str = "2GiB";
 const BATCHES: usize = 3;
 const STOP_FILE: &str = "stop";
-/// The functions through which Rust calls mimalloc.
+/// The functions through which Rust calls the global allocator.
 const ALLOCATORS: [&str; 3] = [
-    "mi_malloc_aligned",
-    "mi_zalloc_aligned",
-    "mi_realloc_aligned",
+    "__rustc::__rust_alloc",
+    "__rustc::__rust_alloc_zeroed",
+    "__rustc::__rust_realloc",
 ];
 const WAITS: [&str; 3] = ["futex", "epoll_", "sched_yield"];
 
@@ -108,7 +108,7 @@ fn allocations(profile: &str) -> f64 {
             // A name with an apostrophe is a level of recursion.
             Some(("cfn", name)) => callee = name.split('\'').next().unwrap_or(name),
             Some(("calls", calls))
-                if ALLOCATORS.contains(&callee) && !caller.starts_with("mi_") =>
+                if ALLOCATORS.contains(&callee) && !caller.starts_with("__rustc::") =>
             {
                 let count = calls
                     .split(' ')
@@ -250,8 +250,8 @@ mod tests {
 
     #[test]
     fn the_output_of_valgrind_is_counted_per_request() {
-        let profile = "summary: 1000\nfn=get\ncfn=mi_malloc_aligned\ncalls=6 0\n0 50\ncfn=mi_free\ncalls=6 0\n\
-            cfn=mi_realloc_aligned'2\ncalls=2 0\nfn=mi_realloc_aligned\ncfn=mi_malloc_aligned\ncalls=2 0\n";
+        let profile = "summary: 1000\nfn=get\ncfn=__rustc::__rust_alloc\ncalls=6 0\n0 50\ncfn=mi_free\ncalls=6 0\n\
+            cfn=__rustc::__rust_realloc'2\ncalls=2 0\nfn=__rustc::__rust_realloc\ncfn=__rustc::__rust_alloc\ncalls=2 0\n";
         let calls = "SYSCALL[7,2](45) sys_recvfrom ( 9, 0x5, 8192 ) --> [async] ... \n\
             SYSCALL[7,2](45) ... [async] --> Success(0x190) \n\
             SYSCALL[7,2](3) sys_close ( 9 )[sync] --> Success(0x0) \n\
