@@ -19,6 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::connection::Exchange;
 use super::expectation::{self, Received};
+use super::framing::FramingError;
 use super::http1_body::Watched;
 use super::http2::Pace;
 use super::proxies;
@@ -56,52 +57,15 @@ pub(super) struct Handler {
 
 impl Handler {
     /// Handles a request over HTTP/1.
-    pub(super) async fn answer(
+    ///
+    /// The request begins with this call. hyper reads from the socket again before it polls the future, and that read would
+    /// otherwise start a timer for the head.
+    pub(super) fn answer(
         self: Arc<Self>,
-        mut request: Request<Incoming>,
-    ) -> Response<Answer> {
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Response<Answer>> + Send + use<> {
         let error = self.exchange.begin();
-        let ending = Ending(Arc::clone(&self));
-        let is_upgrade = request.headers().contains_key(UPGRADE);
-        let takeover = is_upgrade.then(Takeover::default);
-        if let Some(takeover) = &takeover {
-            request.extensions_mut().insert(takeover.clone());
-        }
-        let response = match error {
-            Some(error) => self.close(&request, error.message()),
-            None if is_no_path(&request) => {
-                self.close(&request, "The request target must be a path.")
-            }
-            None if self.port == Port::PlainOnHttps => {
-                let message = "This port expects HTTPS, but the request was sent over plain HTTP.";
-                self.close(&request, message)
-            }
-            None => {
-                let is_chunked = request.headers().contains_key(TRANSFER_ENCODING);
-                let response = self.respond_in_turn(request).await;
-                // hyper closes the connection if the rest of the body is still to come, or if more
-                // than one chunk has not been read. It does not announce this to the client, so the
-                // response has to.
-                let is_read = !is_chunked || response.status().is_success();
-                if self.exchange.is_sent() && is_read {
-                    response
-                } else {
-                    closing(response)
-                }
-            }
-        };
-        if response.status() == StatusCode::SWITCHING_PROTOCOLS
-            && let Some(takeover) = takeover
-        {
-            self.exchange.hand_over(takeover);
-        }
-        let mut response = response.map(|body| Answer {
-            body,
-            _ending: ending,
-            stream: None,
-        });
-        self.spelling.apply(&mut response);
-        response
+        Ending(self).answer(request, error)
     }
 
     /// Handles a request over HTTP/2.
@@ -133,7 +97,7 @@ impl Handler {
         response.map(|body| Answer {
             body,
             _ending: ending,
-            stream: Some(stream),
+            stream: Some(Box::new(stream)),
         })
     }
 
@@ -221,6 +185,56 @@ fn is_no_path<B>(request: &Request<B>) -> bool {
 #[derive(Debug)]
 struct Ending(Arc<Handler>);
 
+impl Ending {
+    /// Handles a request over HTTP/1 that has begun, with the error in its framing.
+    async fn answer(
+        self,
+        mut request: Request<Incoming>,
+        error: Option<FramingError>,
+    ) -> Response<Answer> {
+        let handler = &*self.0;
+        let is_upgrade = request.headers().contains_key(UPGRADE);
+        let takeover = is_upgrade.then(Takeover::default);
+        if let Some(takeover) = &takeover {
+            request.extensions_mut().insert(takeover.clone());
+        }
+        let mut response = match error {
+            Some(error) => handler.close(&request, error.message()),
+            None if is_no_path(&request) => {
+                handler.close(&request, "The request target must be a path.")
+            }
+            None if handler.port == Port::PlainOnHttps => {
+                let message = "This port expects HTTPS, but the request was sent over plain HTTP.";
+                handler.close(&request, message)
+            }
+            None => {
+                let is_chunked = request.headers().contains_key(TRANSFER_ENCODING);
+                let response = handler.respond_in_turn(request).await;
+                // hyper closes the connection if the rest of the body is still to come, or if more
+                // than one chunk has not been read. It does not announce this to the client, so the
+                // response has to.
+                let is_read = !is_chunked || response.status().is_success();
+                if handler.exchange.is_sent() && is_read {
+                    response
+                } else {
+                    closing(response)
+                }
+            }
+        };
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS
+            && let Some(takeover) = takeover
+        {
+            handler.exchange.hand_over(takeover);
+        }
+        handler.spelling.apply(&mut response);
+        response.map(|body| Answer {
+            body,
+            _ending: self,
+            stream: None,
+        })
+    }
+}
+
 impl Drop for Ending {
     fn drop(&mut self) {
         self.0.exchange.end();
@@ -232,7 +246,8 @@ impl Drop for Ending {
 pub(super) struct Answer {
     body: Body,
     _ending: Ending,
-    stream: Option<Stream>,
+    /// Boxed, because hyper moves the body of every response several times.
+    stream: Option<Box<Stream>>,
 }
 
 /// The additional state of a response over HTTP/2.
@@ -326,7 +341,7 @@ impl http_body::Body for Answer {
         let is_sent = |stream: &Stream| {
             stream.rest.is_empty() && stream.trailers.is_none() && stream.pace.is_sent()
         };
-        self.stream.as_ref().is_none_or(is_sent) && self.body.is_end_stream()
+        self.stream.as_deref().is_none_or(is_sent) && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
