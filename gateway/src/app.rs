@@ -229,7 +229,7 @@ pub(crate) fn refuse<B>(
 fn stamp(inner: &AppState, id: RequestId, headers: &mut HeaderMap) {
     let date = Timestamp::from_millis(inner.clock.wall()).http_date_bytes();
     let host_id = request_log::host_id(&inner.settings.name, id);
-    headers.insert(SERVER, HeaderValue::from_static("Cairn"));
+    headers.insert(SERVER, const { HeaderValue::from_static("Cairn") });
     if let Ok(id) = HeaderValue::from_bytes(&id.short_digits()) {
         headers.insert(REQUEST_ID, id);
     }

@@ -123,6 +123,18 @@ impl Call {
         ObjectBody::new(body, upload, &service.path.hashing, signs_sha256)
     }
 
+    /// Reads and discards the body of a GET or HEAD.
+    ///
+    /// # Errors
+    /// As [`Call::document`].
+    pub(crate) async fn skip_body(&self, body: Incoming) -> Result<(), S3Error> {
+        if self.head.has_body() || !body.is_at_end() {
+            // Boxed, because requests rarely take this path and would all reserve the memory for it.
+            Box::pin(self.document(body)).await?.0.finish()?;
+        }
+        Ok(())
+    }
+
     /// Reads the body of an operation that expects a document or an empty body. The reservation
     /// accounts for the memory of the document and must live as long as the document.
     ///

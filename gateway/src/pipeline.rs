@@ -244,7 +244,7 @@ async fn authorize(
     target: &Target,
     request: &BucketRequest<'_>,
 ) -> Result<(BucketAccess, Option<BucketPermit>, Option<Found>), S3Error> {
-    version::time(head)?;
+    let time = version::time(head)?;
     let (key, purpose) = match (op, target.key()) {
         (Op::GetObject, Some(key)) => (key, FoundFor::Bytes),
         (Op::HeadObject, Some(key)) => (key, FoundFor::Head),
@@ -266,7 +266,7 @@ async fn authorize(
             return Ok((BucketAccess::clone(&permit), Some(permit), None));
         }
     };
-    let version = version::of_request(head)?;
+    let version = version::at_time(head, time)?;
     let (access, found) = service.find_object(request, key, version, purpose).await?;
     Ok((access, None, Some(found)))
 }

@@ -73,14 +73,14 @@ pub(crate) async fn dispatch(
         Op::PutObject => Box::pin(put_object::put(call, body)).await,
         Op::UploadPart => Box::pin(upload_part::upload(call, body)).await,
         Op::GetObject => {
-            call.document(body).await?.0.finish()?;
+            call.skip_body(body).await?;
             match cairn_s3::byte_ranges::requested(&call.head)? {
                 Some(ranges) => Box::pin(get_ranges::get(call, found()?, ranges)).await,
                 None => get_object::get(call, found()?).await,
             }
         }
         Op::HeadObject => {
-            call.document(body).await?.0.finish()?;
+            call.skip_body(body).await?;
             head_object::head(call, found()?).await.map(whole)
         }
         Op::GetPart => {

@@ -16,7 +16,12 @@ pub(crate) const SALT_MODE: &str = "x-cairn-salt-mode";
 /// # Errors
 /// `InvalidArgument`, and the errors of [`time`].
 pub(crate) fn of_request(head: &HttpConditions) -> Result<Version, S3Error> {
-    if let Some(time) = time(head)? {
+    at_time(head, time(head)?)
+}
+
+/// Like [`of_request`], with the result of [`time`].
+pub(crate) fn at_time(head: &HttpConditions, time: Option<Timestamp>) -> Result<Version, S3Error> {
+    if let Some(time) = time {
         return Ok(Version::AsOf(time));
     }
     let id = configuration::version_id(head)?;
@@ -29,7 +34,7 @@ pub(crate) fn of_request(head: &HttpConditions) -> Result<Version, S3Error> {
 /// As [`as_of::requested`]. `InvalidRequest` for an anonymous request with the header instead of the query
 /// parameter. A cache in front of the server could otherwise show the past to everyone.
 pub(crate) fn time(head: &HttpConditions) -> Result<Option<Timestamp>, S3Error> {
-    let Some(op) = head.op else {
+    let Some(op) = head.op.filter(|_| as_of::has_own(head)) else {
         return Ok(None);
     };
     let has_salt =

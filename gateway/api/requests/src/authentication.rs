@@ -47,8 +47,13 @@ impl Authenticator {
         if is_unsigned(head) {
             Ok((Authenticated::anonymous(head)?, Arc::clone(&self.anonymous)))
         } else {
-            self.authenticate(head).await
+            self.identify(self.claim(head)?).await
         }
+    }
+
+    fn claim<'h>(&'h self, head: &'h Head) -> Result<Claim<'h>, S3Error> {
+        let now = Timestamp::from_millis(self.service.clock.wall());
+        self.verifier.claim(head, now)
     }
 
     /// Verifies the signature of a head and returns its user.
@@ -58,8 +63,7 @@ impl Authenticator {
     /// `ServiceUnavailable` if users cannot be read.
     #[boxed]
     pub async fn authenticate(&self, head: &Head) -> Result<(Authenticated, Arc<User>), S3Error> {
-        let now = Timestamp::from_millis(self.service.clock.wall());
-        self.identify(self.verifier.claim(head, now)?).await
+        self.identify(self.claim(head)?).await
     }
 
     /// Verifies the signature of a form and returns its user.

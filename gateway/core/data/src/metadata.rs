@@ -155,11 +155,11 @@ impl Metadata {
         let mut backoff = Backoff::new();
         let mut attempt = 1;
         let deadline = self.deadline();
+        let mut left = tuning::METADATA_WAIT;
         loop {
             let sent = wire::Query {
                 query: Some(query.clone()),
             };
-            let left = deadline.saturating_sub(self.clock.monotonic());
             let why = match self.query(sent, left).await {
                 Ok(answer) => {
                     return answer
@@ -182,6 +182,7 @@ impl Metadata {
             }
             attempt += 1;
             self.pause(backoff.next()).await;
+            left = deadline.saturating_sub(self.clock.monotonic());
         }
     }
 

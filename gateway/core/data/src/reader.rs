@@ -126,6 +126,7 @@ impl Reader {
 
     /// Gives the reader the key of an encrypted object.
     #[must_use]
+    #[inline]
     pub fn with_key(mut self, key: Option<DataKey>) -> Self {
         self.key = key;
         self
@@ -140,6 +141,7 @@ impl Reader {
 
     /// Has other sites asked at once for a chunk that turns out to be lost, unless the bucket is local.
     #[must_use]
+    #[inline]
     pub fn in_bucket(mut self, bucket: &wire::Bucket) -> Self {
         self.is_shared = !bucket.is_local;
         self
@@ -171,8 +173,11 @@ impl Reader {
     }
 
     /// Adds chunk rows that came with the row of the object, so that they need not be queried.
+    #[inline]
     pub fn knowing(mut self, rows: Vec<ChunkRow>) -> Self {
-        self.rows = rows.into_iter().map(|row| (row.chunk, row)).collect();
+        for row in rows {
+            self.rows.insert(row.chunk, row);
+        }
         self
     }
 

@@ -438,7 +438,11 @@ impl Sessions {
     pub async fn enter(self: &Arc<Self>) -> Result<Entered, CommitError> {
         match Lease::current() {
             Some(entered) if !planted(Bug::JobOutsideLease) => Ok(entered),
-            _ => self.enter_newest().await,
+            // The future for a new session is large, and most requests need none.
+            _ => match self.enter_current() {
+                Some(entered) => Ok(entered),
+                None => self.enter_newest().await,
+            },
         }
     }
 

@@ -125,10 +125,11 @@ impl ObjectKey {
 pub fn is_bucket_name(name: &str) -> bool {
     let (shortest, longest) = BUCKET_NAME_LEN;
     let allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+    let labels = || name.as_bytes().split(|byte| *byte == b'.');
     (shortest..=longest).contains(&name.len())
         && name.bytes().all(allowed)
-        && name.split('.').all(is_label)
-        && !is_ipv4(name)
+        && labels().all(is_label)
+        && !(labels().all(is_octet) && labels().count() == 4)
         && !["xn--", "sthree-", "amzn-s3-demo-"]
             .iter()
             .any(|prefix| name.starts_with(prefix))
@@ -137,12 +138,12 @@ pub fn is_bucket_name(name: &str) -> bool {
             .any(|suffix| name.ends_with(suffix))
 }
 
-fn is_label(label: &str) -> bool {
+fn is_label(label: &[u8]) -> bool {
     let inner = |end: Option<&u8>| end.is_some_and(u8::is_ascii_alphanumeric);
-    inner(label.as_bytes().first()) && inner(label.as_bytes().last())
+    inner(label.first()) && inner(label.last())
 }
 
-fn is_ipv4(name: &str) -> bool {
-    let is_number = |label: &str| label.len() <= 3 && label.bytes().all(|b| b.is_ascii_digit());
-    name.split('.').all(is_number) && name.split('.').count() == 4
+/// Returns whether a label can be a part of an IPv4 address.
+fn is_octet(label: &[u8]) -> bool {
+    label.len() <= 3 && label.iter().all(u8::is_ascii_digit)
 }

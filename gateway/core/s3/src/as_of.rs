@@ -148,7 +148,8 @@ pub(crate) fn is_own(name: &str) -> bool {
 }
 
 /// Returns whether a request has a header or parameter of this server.
-pub(crate) fn has_own(head: &Head) -> bool {
+#[must_use]
+pub fn has_own(head: &Head) -> bool {
     names(head).any(is_own)
 }
 

@@ -2,8 +2,7 @@
 
 use cairn_model::limits::{HEADERS_COUNT_MAX, HEADERS_LEN_MAX, URI_LEN_MAX};
 use http::header::{
-    CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH,
-    TRANSFER_ENCODING,
+    HOST, HeaderMap, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH, TRANSFER_ENCODING,
 };
 use http::{Method, Uri};
 
@@ -197,7 +196,7 @@ impl Head {
     /// # Errors
     /// `InvalidArgument` if `Content-Length` is not a single decimal number.
     pub fn content_length(&self) -> Result<Option<u64>, S3Error> {
-        let Some(text) = self.header(CONTENT_LENGTH.as_str())? else {
+        let Some(text) = self.header("content-length")? else {
             return Ok(None);
         };
         let message = "The Content-Length is not a number.";
@@ -268,9 +267,11 @@ pub(crate) fn single<'h>(headers: &'h HeaderMap, name: &str) -> Result<Option<&'
             "A header must not be given more than once.",
         ));
     }
-    let text = value.to_str().map(str::trim_ascii);
-    text.map(Some)
-        .map_err(|_| S3Error::argument(name, "", "A header value must be ASCII."))
+    // A value has no control characters except tabs, so this equals `to_str`, which checks byte by byte.
+    match str::from_utf8(value.as_bytes().trim_ascii()) {
+        Ok(text) if text.is_ascii() => Ok(Some(text)),
+        _ => Err(S3Error::argument(name, "", "A header value must be ASCII.")),
+    }
 }
 
 fn check_bounds(uri: &Uri, headers: &HeaderMap) -> Result<(), S3Error> {

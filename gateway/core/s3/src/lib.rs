@@ -40,6 +40,7 @@ pub mod minio;
 pub mod object_headers;
 pub mod op;
 pub mod query;
+mod separators;
 mod signature_parameters;
 mod signed_text;
 mod sigv2;

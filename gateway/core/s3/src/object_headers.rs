@@ -82,7 +82,10 @@ pub(crate) fn named(headers: &ObjectHeaders) -> [(HeaderName, &Option<String>); 
 /// Adds the stored headers to a response. Headers that the request overrides have the requested
 /// values.
 pub(crate) fn write(headers: &ObjectHeaders, overrides: &Overrides, out: &mut HeaderMap) {
-    out.insert(CONTENT_TYPE, HeaderValue::from_static(DEFAULT_CONTENT_TYPE));
+    out.insert(
+        CONTENT_TYPE,
+        const { HeaderValue::from_static(DEFAULT_CONTENT_TYPE) },
+    );
     for (name, value) in named(headers) {
         let wanted = overrides.get(&name).or(value.as_ref());
         if let Some(value) = wanted.and_then(|text| header_value(text)) {
@@ -120,6 +123,9 @@ impl Overrides {
     /// `InvalidArgument` for a value that is not allowed in a header.
     pub fn from_query(query: &Query) -> Result<Self, S3Error> {
         let mut found = Vec::new();
+        if query.raw().is_empty() {
+            return Ok(Self(found));
+        }
         for (parameter, header) in Self::PARAMETERS {
             let Some(value) = query.non_empty(parameter) else {
                 continue;

@@ -58,6 +58,7 @@ pub use service::signed_service;
 pub use verify::{Authenticated, Claim, Secrets, Verifier, is_unsigned, signed_region};
 
 use crate::dates::Timestamp;
+use crate::separators::rsplit_once;
 
 /// The supported algorithm.
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
@@ -104,11 +105,11 @@ impl<'h> Scope<'h> {
 
     /// Splits `akid/date/region/service/aws4_request`. The access key itself may contain slashes.
     fn split_credential(credential: &'h str) -> Option<(&'h str, Self)> {
-        let mut fields = credential.rsplitn(5, '/');
-        let terminator = fields.next()?;
-        let (service, region, date) = (fields.next()?, fields.next()?, fields.next()?);
-        let access_key = fields.next().filter(|key| !key.is_empty())?;
-        (terminator == TERMINATOR).then_some((
+        let (rest, terminator) = rsplit_once(credential, b'/')?;
+        let (rest, service) = rsplit_once(rest, b'/')?;
+        let (rest, region) = rsplit_once(rest, b'/')?;
+        let (access_key, date) = rsplit_once(rest, b'/')?;
+        (terminator == TERMINATOR && !access_key.is_empty()).then_some((
             access_key,
             Self {
                 date,

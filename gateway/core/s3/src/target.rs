@@ -12,6 +12,7 @@ use cairn_objects::names::CHUNK_API;
 pub use cairn_objects::names::{BucketName, ObjectKey};
 
 use crate::error::{Code, S3Error};
+use crate::separators::split_once;
 use crate::uri;
 
 /// The first path segments that do not belong to S3: the chunk API and the admin API.
@@ -160,9 +161,9 @@ impl Target {
         if path.is_empty() {
             return Ok(Self::Service);
         }
-        let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
+        let (bucket, key) = split_once(path, b'/').unwrap_or((path, ""));
         Self::of(
-            BucketName::parse_readable(&uri::decode(bucket, false)?)?,
+            BucketName::parse_readable(&uri::decoded(bucket, false)?)?,
             key,
         )
     }

@@ -60,9 +60,14 @@ pub(crate) fn encode_url(text: &str) -> Cow<'_, str> {
 /// # Errors
 /// `InvalidURI` for a `%` without two hexadecimal digits, and for bytes that are not UTF-8.
 pub(crate) fn decode(text: &str, plus_is_blank: bool) -> Result<String, S3Error> {
+    decoded(text, plus_is_blank).map(Cow::into_owned)
+}
+
+/// Like [`decode`], but borrows a text in which nothing is encoded.
+pub(crate) fn decoded(text: &str, plus_is_blank: bool) -> Result<Cow<'_, str>, S3Error> {
     let plus = if plus_is_blank { b'+' } else { b'%' };
     if memchr::memchr2(b'%', plus, text.as_bytes()).is_none() {
-        return Ok(text.to_owned());
+        return Ok(text.into());
     }
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.bytes();
@@ -80,7 +85,9 @@ pub(crate) fn decode(text: &str, plus_is_blank: bool) -> Result<String, S3Error>
             other => bytes.push(other),
         }
     }
-    String::from_utf8(bytes).map_err(|_| S3Error::new(Code::InvalidURI))
+    String::from_utf8(bytes)
+        .map(Cow::Owned)
+        .map_err(|_| S3Error::new(Code::InvalidURI))
 }
 
 fn hex_digit(byte: u8) -> Option<u8> {

@@ -260,8 +260,12 @@ impl Service {
         if let Some(named) = request.expected_owner.filter(|named| !is_owner(named)) {
             return Err(not_the_owner(named));
         }
+        let settings = match self.settings.of(&bucket) {
+            Some(settings) => settings,
+            None => self.settings(&bucket).await?,
+        };
         let opened = Opened {
-            settings: self.settings(&bucket).await?,
+            settings,
             origin: request.origin.clone(),
             snapshot,
             bucket,

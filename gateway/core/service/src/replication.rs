@@ -299,6 +299,7 @@ impl Service {
     }
 
     /// Returns what each destination has of a version.
+    #[boxed]
     async fn replicas(
         &self,
         bucket: &wire::Bucket,
@@ -317,7 +318,6 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
-    #[boxed]
     pub async fn replication_status(
         &self,
         access: &BucketAccess,
@@ -361,8 +361,7 @@ impl Service {
         let Some(rules) = rules else {
             return Ok(None);
         };
-        // Boxed, because reads rarely take this path and would all reserve the memory for it.
-        let found = Box::pin(self.replicas(bucket, version)).await?;
+        let found = self.replicas(bucket, version).await?;
         Ok(found
             .iter()
             .filter_map(|one| status(rules, version, one))

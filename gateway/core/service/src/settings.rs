@@ -123,11 +123,14 @@ impl KnownSettings {
         self.all().get(name).cloned()
     }
 
-    /// Returns the settings of a bucket if they are known at this revision.
-    fn at(&self, name: &str, revision: &Bytes) -> Option<Arc<BucketSettings>> {
+    /// Returns the settings of a bucket if they are known at the revision in its row.
+    pub(crate) fn of(&self, bucket: &wire::Bucket) -> Option<Arc<BucketSettings>> {
+        if bucket.settings.is_empty() {
+            return Some(Arc::clone(&self.none));
+        }
         let all = self.all();
-        let known = all.get(name).filter(|known| known.revision == *revision)?;
-        Some(Arc::clone(&known.settings))
+        let known = all.get(&bucket.name)?;
+        (known.revision == bucket.settings).then(|| Arc::clone(&known.settings))
     }
 
     fn remove(&self, name: &str) {
@@ -154,10 +157,7 @@ impl Service {
     #[boxed]
     pub async fn settings(&self, bucket: &wire::Bucket) -> Result<Arc<BucketSettings>, S3Error> {
         let name = bucket.name.as_str();
-        if bucket.settings.is_empty() {
-            return Ok(Arc::clone(&self.settings.none));
-        }
-        match self.settings.at(name, &bucket.settings) {
+        match self.settings.of(bucket) {
             Some(settings) => Ok(settings),
             // Boxed, because requests rarely take this path and would all reserve the memory for it.
             None => Box::pin(self.read_settings(name)).await?.ok_or_else(|| {

@@ -73,6 +73,11 @@ where
         }
     }
 
+    /// Returns whether the body is known to have no further bytes.
+    pub fn is_at_end(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
     /// Returns the next bytes, or `None` at the end of the body.
     ///
     /// # Errors
@@ -80,7 +85,7 @@ where
     /// disconnects or violates the framing.
     pub async fn frame(&mut self) -> Result<Option<Bytes>, S3Error> {
         // Most requests have no body, and hyper knows it.
-        if self.body.is_end_stream() {
+        if self.is_at_end() {
             return Ok(None);
         }
         loop {

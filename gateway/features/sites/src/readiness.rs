@@ -64,12 +64,11 @@ impl Exchange {
     /// # Errors
     /// `ServiceUnavailable` while the site is joining, and for a write after its removal. A removed site can still be read,
     /// because it may have versions that it never sent.
-    #[boxed]
     pub async fn require_open(&self, is_write: bool) -> Result<(), S3Error> {
         if !self.may_be_closed.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let state = Box::pin(self.state()).await?;
+        let state = self.state().await?;
         if let Some(why) = state.refusal()
             && (is_write || state == State::Joining)
         {

@@ -103,7 +103,7 @@ impl ObjectOutput {
         headers.reserve(12);
         object_headers::write(&self.headers, &self.overrides, headers);
         self.write_validators(headers);
-        headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+        headers.insert(ACCEPT_RANGES, const { HeaderValue::from_static("bytes") });
         headers.insert(CONTENT_LENGTH, HeaderValue::from(self.content_length()));
         if let Some(checksum) = &self.checksum {
             reply::set_checksum(headers, checksum);

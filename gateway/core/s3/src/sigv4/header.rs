@@ -6,6 +6,7 @@ use super::{ALGORITHM, Place, Presented, Scope};
 use crate::dates::Timestamp;
 use crate::error::{Code, S3Error};
 use crate::head::Head;
+use crate::separators::{split, split_once};
 use crate::sigv2::CLIENT_SETTINGS;
 
 /// Parses `AWS4-HMAC-SHA256 Credential=.., SignedHeaders=.., Signature=..`.
@@ -23,7 +24,7 @@ pub(super) fn parse(head: &Head) -> Result<Presented<'_>, S3Error> {
     Ok(Presented {
         access_key,
         scope,
-        signed_headers: fields.signed_headers.split(';').collect(),
+        signed_headers: split(fields.signed_headers, b';').collect(),
         signature: fields.signature,
         at: request_time(head)?,
         place: Place::Header,
@@ -68,8 +69,8 @@ struct Fields<'h> {
 impl<'h> Fields<'h> {
     fn split(text: &'h str) -> Result<Self, S3Error> {
         let (mut credential, mut signed_headers, mut signature) = (None, None, None);
-        for field in text.split(',').map(str::trim_ascii) {
-            let (name, value) = field.split_once('=').ok_or_else(|| {
+        for field in split(text, b',').map(str::trim_ascii) {
+            let (name, value) = split_once(field, b'=').ok_or_else(|| {
                 malformed("the authorization header requires three components: Credential, SignedHeaders, and Signature.")
             })?;
             let slot = match name {

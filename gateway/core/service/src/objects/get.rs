@@ -1,5 +1,7 @@
 //! Reads an object, or only its description.
 
+use std::sync::LazyLock;
+
 use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::read_body::ReadBody;
@@ -164,8 +166,8 @@ impl Service {
         object: &wire::Object,
         read: ReadObject,
     ) -> Result<ObjectInfo, S3Error> {
-        let empty = wire::Attributes::default();
-        let row = object.attributes.as_ref().unwrap_or(&empty);
+        static EMPTY: LazyLock<wire::Attributes> = LazyLock::new(wire::Attributes::default);
+        let row = object.attributes.as_ref().unwrap_or_else(|| &EMPTY);
         let customer_key = read.customer_key.as_ref();
         let encryption = self.shown_encryption(access, row.encryption.as_ref(), customer_key)?;
         let modified = attributes::modified(object);
