@@ -155,7 +155,7 @@ fn measure(program: PathBuf) -> Result<Vec<Row>, String> {
     let counts = callgrind::count(&Built::of(program.clone()), &program)?;
     if counts.iter().any(|(_, counts)| counts.allocations == 0.0) {
         return Err(format!(
-            "{} has no symbols of mimalloc, so its allocations cannot be counted",
+            "{} has no symbols of its allocator, so its allocations cannot be counted",
             program.display()
         ));
     }

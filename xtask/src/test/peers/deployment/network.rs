@@ -18,6 +18,9 @@ const HOLD: &str = "ip link set lo up; ip address add $1/32 dev lo; echo ready; 
 /// Ports are chosen below those that Linux gives to outgoing connections, so that they stay free until a server listens.
 const FIRST_PORT: u16 = 19_000;
 const PORT_TRIES: usize = 1_000;
+/// Each run begins in the block of its process ID, so that two runs do not choose a port on which neither listens yet.
+const PORT_BLOCKS: u32 = 250;
+const BLOCK_PORTS: u16 = 50;
 
 /// A network namespace. It has no name, so it disappears with its last process.
 #[derive(Debug)]
@@ -47,8 +50,9 @@ pub(in crate::test::peers) fn obstacle() -> Option<String> {
 /// Finds a free port that no other store of this run gets.
 pub(super) fn free_port() -> Result<u16, String> {
     static NEXT: AtomicU16 = AtomicU16::new(FIRST_PORT);
-    let mut ports =
-        std::iter::repeat_with(|| NEXT.fetch_add(1, Ordering::Relaxed)).take(PORT_TRIES);
+    let block = (std::process::id() % PORT_BLOCKS) as u16 * BLOCK_PORTS;
+    let next = || block + NEXT.fetch_add(1, Ordering::Relaxed);
+    let mut ports = std::iter::repeat_with(next).take(PORT_TRIES);
     let free = ports.find(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok());
     free.ok_or_else(|| format!("no port from {FIRST_PORT} on is free"))
 }
