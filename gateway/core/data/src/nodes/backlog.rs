@@ -103,7 +103,9 @@ impl ReadQueue {
         } else if silence >= self.stall_after() {
             silence.max(queue / SLOWER_BY)
         } else if queue >= HEDGE_MAX {
-            queue / SLOWER_BY
+            // Equally busy disks have queues of very different lengths by chance. Reading around the longest queue
+            // would only add to their load, so the other disks must be nearly idle or much quicker.
+            (queue / SLOWER_BY).min(self.gap.saturating_mul(SLOWER_BY))
         } else {
             Duration::ZERO
         };
@@ -168,10 +170,12 @@ mod tests {
     }
 
     #[test]
-    fn a_long_queue_is_slow_only_beside_much_shorter_ones() {
+    fn a_long_queue_is_slow_only_beside_idle_or_quicker_disks() {
         assert!(!is_slow(&queue(20, 200), &queue(20, 200), 0));
         assert!(!is_slow(&queue(20, 200), &queue(20, 60), 0));
-        assert!(is_slow(&queue(20, 200), &queue(20, 10), 0));
+        assert!(!is_slow(&queue(20, 200), &queue(20, 10), 0));
+        assert!(is_slow(&queue(20, 200), &queue(20, 1), 0));
+        assert!(is_slow(&queue(200, 20), &queue(20, 10), 0));
         assert!(is_slow(&queue(400, 0), &queue(20, 0), 0));
         assert!(!is_slow(&queue(400, 0), &queue(400, 0), 0));
         assert!(
