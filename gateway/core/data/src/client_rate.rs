@@ -16,4 +16,10 @@ impl ClientRate {
     pub(crate) fn is_slow(self) -> bool {
         u128::from(self.bytes) * 1_000 < self.waited.as_millis() * tuning::SLOW_CLIENT_RATE
     }
+
+    /// Returns how long the client may take for `bytes` more without becoming slow.
+    pub(crate) fn patience(self, bytes: u64) -> Duration {
+        let millis = u128::from(self.bytes + bytes) * 1_000 / tuning::SLOW_CLIENT_RATE;
+        Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX)).saturating_sub(self.waited)
+    }
 }

@@ -4,10 +4,12 @@
 //! An upload cannot encode less than a stripe, so it waits for that much memory and keeps it. With this alone, it reads a
 //! step when the last one is written and hashed. A fast upload takes further memory for each step if some is free.
 //!
-//! Slow clients keep their memory for long, so they must leave a part of it to fast ones.
+//! Slow clients keep their memory for long, so they must leave a part of it to fast ones. A client can begin fast and then
+//! slow down. Its upload then joins the slow ones, or is refused if they have their limit and a fast upload needs the memory.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
 use cairn_model::limits::{self, GIB, KIB};
 use cairn_model::{Coding, DomainId};
@@ -64,17 +66,21 @@ impl Default for RequestMemory {
 /// The memory that an upload keeps while it runs. It is returned when the value is dropped.
 #[derive(Debug)]
 pub(crate) struct UploadRoom {
+    account: DomainId,
+    bytes: u64,
     _of_all: Share,
-    _of_slow: Option<Share>,
+    of_slow: Option<Share>,
     /// Its permit stands for the use of this memory by a step.
     step: Arc<Semaphore>,
 }
 
 impl UploadRoom {
-    fn new(of_all: Share, of_slow: Option<Share>) -> Self {
+    fn new(account: DomainId, bytes: u64, of_all: Share, of_slow: Option<Share>) -> Self {
         Self {
+            account,
+            bytes,
             _of_all: of_all,
-            _of_slow: of_slow,
+            of_slow,
             step: Arc::new(Semaphore::new(1)),
         }
     }
@@ -107,6 +113,8 @@ struct SharedPool {
     of_account_max: u32,
     /// What the accounts with running uploads may still take.
     accounts: Mutex<BTreeMap<DomainId, Weak<Semaphore>>>,
+    /// Each waiting upload holds a clone.
+    waiting: Arc<()>,
     /// Each upload that has waited for [`tuning::MEMORY_OVERDUE`] holds a clone.
     overdue: Arc<()>,
 }
@@ -117,6 +125,7 @@ impl SharedPool {
             free: Arc::new(Semaphore::new(all as usize)),
             of_account_max: all - all / 8,
             accounts: Mutex::default(),
+            waiting: Arc::default(),
             overdue: Arc::default(),
         }
     }
@@ -150,6 +159,7 @@ impl SharedPool {
         if share.is_some() || is_impatient() || Arc::strong_count(&self.overdue) > 1 {
             return share;
         }
+        let _waiting = Arc::clone(&self.waiting);
         let wanted = permits(bytes).min(self.of_account_max);
         let (of_account, of_all) = (self.of_account(account), Arc::clone(&self.free));
         let mut taking = std::pin::pin!(async {
@@ -224,7 +234,7 @@ impl MemoryPools {
     pub(crate) fn for_any_upload(&self, account: DomainId, bytes: u64) -> Option<UploadRoom> {
         let of_slow = self.slow_uploads.try_take(account, bytes)?;
         let of_all = self.uploads.try_take(account, bytes)?;
-        Some(UploadRoom::new(of_all, Some(of_slow)))
+        Some(UploadRoom::new(account, bytes, of_all, Some(of_slow)))
     }
 
     /// Waits for the memory of an upload.
@@ -245,13 +255,37 @@ impl MemoryPools {
                 None
             };
             let of_all = self.uploads.take(clock, account, bytes).await?;
-            Some(UploadRoom::new(of_all, of_slow))
+            Some(UploadRoom::new(account, bytes, of_all, of_slow))
         };
         tokio::select! {
             biased;
             room = taking => room.ok_or(WriteError::NoMemory),
             () = async { clock.sleep(tuning::MEMORY_PATIENCE).await } => Err(WriteError::NoMemory),
         }
+    }
+
+    /// Whether an upload waits for memory that the limit of slow clients does not keep from it.
+    pub(crate) fn is_awaited(&self) -> bool {
+        Arc::strong_count(&self.uploads.waiting) > 1
+    }
+
+    /// Completes when an upload must give its memory to a fast client. Its own client becomes slow after `patience`.
+    pub(crate) async fn displacement(
+        &self,
+        clock: &dyn Clock,
+        room: &mut UploadRoom,
+        patience: Duration,
+    ) -> WriteError {
+        let mut pause = patience;
+        while room.of_slow.is_none() {
+            clock.sleep(pause).await;
+            room.of_slow = self.slow_uploads.try_take(room.account, room.bytes);
+            if room.of_slow.is_none() && self.is_awaited() {
+                return WriteError::NoMemory;
+            }
+            pause = tuning::MEMORY_LOOK;
+        }
+        std::future::pending().await
     }
 
     /// Takes memory for a step and its shards, if twice as much is free. So steps get shorter as the memory fills.
@@ -293,7 +327,6 @@ pub(crate) fn shard_memory(coding: Coding, length: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
-    use std::time::Duration;
 
     use cairn_fakes::HandClock;
     use cairn_model::limits::MIB;

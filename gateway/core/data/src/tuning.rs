@@ -143,6 +143,8 @@ pub(crate) const WRITE_QUEUE_MAX: Duration = Duration::from_secs(20);
 pub(crate) const WRITE_QUEUE_LOOK: Duration = Duration::from_secs(2);
 /// While an upload has waited this long for memory, further uploads are refused instead of waiting behind it.
 pub(crate) const MEMORY_OVERDUE: Duration = Duration::from_secs(10);
+/// How often a slow upload that holds the memory of fast clients checks whether they need it.
+pub(crate) const MEMORY_LOOK: Duration = Duration::from_millis(250);
 /// Longest wait of an upload for memory. Clients give up after a minute.
 pub(crate) const MEMORY_PATIENCE: Duration = Duration::from_secs(50);
 

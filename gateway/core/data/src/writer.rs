@@ -39,7 +39,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
 use self::admission::Admitted;
-use self::intake::Intake;
+use self::intake::{Intake, Step};
 use crate::chunk_writer::{ChunkDigests, ChunkWriter};
 use crate::content_digest::DigestFormat;
 use crate::hashing::BodyHashes;
@@ -262,10 +262,10 @@ async fn chunks<S: Source>(
     let hash = !(destination.form.is_plain() && source.makes_sha256());
     let is_encrypted = !destination.form.is_plain();
     let mut intake = Intake::new(path, destination.form.clone(), length);
-    let _room = room_for_stripe(path, &destination, &mut intake, &mut source).await?;
     intake.begin_body(&source, destination.digests);
     intake.begin_chunk(hash);
-    let step = intake.read(&mut source, length, stripe_len).await?;
+    let body = (&mut intake, &mut source);
+    let (step, _room) = read_stripe(path, &destination, body, stripe_len).await?;
     let stored = step.stored.clone();
     intake.hash(&mut source, step).await;
     let (proof, sha256) = source.finish().await.map_err(WriteError::Body)?;
@@ -293,24 +293,26 @@ async fn chunks<S: Source>(
     Ok((sealed, intake.crc64nvme(), proof))
 }
 
-/// Takes the memory for a body of one stripe. A single cell counts as a part of its connection.
-async fn room_for_stripe<S: Source>(
+/// Reads a body of one stripe, and returns it with its memory. A single cell counts as a part of its connection.
+async fn read_stripe<S: Source>(
     path: &DataPath,
     destination: &Destination,
-    intake: &mut Intake,
-    source: &mut S,
-) -> Result<Option<UploadRoom>, WriteError> {
+    (intake, source): (&mut Intake, &mut S),
+    stripe_len: u64,
+) -> Result<(Step, Option<UploadRoom>), WriteError> {
     let length = source.length();
-    if length <= u64::from(limits::CELL_LEN) {
-        return Ok(None);
+    let mut room = None;
+    if length > u64::from(limits::CELL_LEN) {
+        let bytes = destination.body_memory(length) + shard_memory(destination.coding, length);
+        room = path.memory.for_any_upload(destination.domain, bytes);
+        if room.is_none() {
+            let body = (intake, source);
+            let reading = admission::read_stripe(path, destination, body, stripe_len, bytes);
+            let (step, room) = Box::pin(reading).await?;
+            return Ok((step, Some(room)));
+        }
     }
-    let bytes = destination.body_memory(length) + shard_memory(destination.coding, length);
-    if let Some(room) = path.memory.for_any_upload(destination.domain, bytes) {
-        return Ok(Some(room));
-    }
-    // The rate of the client matters only while memory is short.
-    let reserving = admission::reserve(path, destination, (intake, source), length, bytes);
-    Ok(Some(Box::pin(reserving).await?.0))
+    Ok((intake.read(source, length, stripe_len).await?, room))
 }
 
 /// Stores a body of more than one stripe.
@@ -475,7 +477,7 @@ impl BodyTask {
             Err(FeedError::Write(error)) => return Err(error),
             Err(FeedError::Closed) => return Err(self.failure().await),
         }
-        let finished = self.admitted.receive(0, pin!(source.finish())).await;
+        let finished = self.admitted.receive(0, pin!(source.finish())).await?;
         let (proof, sha256) = finished.map_err(WriteError::Body)?;
         let end = Work::End(self.intake.end_chunk(sha256)?, self.admitted.end_chunk());
         if self.work.send(end).await.is_err() {
@@ -605,7 +607,7 @@ impl BodyTask {
                 let read = pin!(self.intake.read(source, next, step_len));
                 tokio::select! {
                     biased;
-                    step = self.admitted.receive(next, read) => step?,
+                    step = self.admitted.receive(next, read) => step??,
                     () = self.work.closed() => return Err(FeedError::Closed),
                 }
             };

@@ -9,13 +9,14 @@
 //! The first cell counts as a part of the connection. So a client that sends next to nothing holds neither memory for
 //! uploads nor space on the disks.
 
-use std::pin::{Pin, pin};
+use std::convert::Infallible;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_boxed::boxed;
 
-use super::intake::Intake;
+use super::intake::{Intake, Step};
 use super::{Destination, Source};
 use crate::client_rate::ClientRate;
 use crate::memory::{StepMemory, UploadRoom, shard_memory};
@@ -44,6 +45,29 @@ pub(super) async fn reserve<S: Source>(
         .memory
         .for_upload(clock, destination.domain, bytes, rate);
     Ok((room.await?, rate))
+}
+
+/// Reads a body of one stripe while memory is short, so that the rate of its client matters.
+///
+/// # Errors
+/// `NoMemory`, and the errors of the body.
+pub(super) async fn read_stripe<S: Source>(
+    path: &DataPath,
+    destination: &Destination,
+    (intake, source): (&mut Intake, &mut S),
+    stripe_len: u64,
+    bytes: u64,
+) -> Result<(Step, UploadRoom), WriteError> {
+    let length = source.length();
+    let body = (&mut *intake, &mut *source);
+    let (mut room, rate) = reserve(path, destination, body, length, bytes).await?;
+    let until_slow = rate.patience(length.saturating_sub(rate.bytes));
+    let step = tokio::select! {
+        biased;
+        step = intake.read(source, length, stripe_len) => step?,
+        error = path.memory.displacement(path.clock.as_ref(), &mut room, until_slow) => return Err(error),
+    };
+    Ok((step, room))
 }
 
 /// The turn of the chunk that is being read.
@@ -121,7 +145,9 @@ impl Admitted {
             let bytes = destination.body_memory(bytes) + shard_memory(destination.coding, bytes);
             Some((Some(len), self.path.memory.for_further_step(bytes)?))
         };
+        // A short step shows sooner that the client has slowed down.
         if !self.rate.is_slow()
+            && !self.path.memory.is_awaited()
             && let Some(taken) = lens.find_map(take)
         {
             return taken;
@@ -131,11 +157,14 @@ impl Admitted {
 
     /// Waits for the client to send `bytes`. The upload gives up its turn once it has spent most of it on such waits:
     /// other chunks would otherwise wait while the disks are idle.
+    ///
+    /// # Errors
+    /// `NoMemory` if the client has become slow and a fast client needs its memory.
     pub(super) async fn receive<F: Future>(
         &mut self,
         bytes: u64,
-        mut read: Pin<&mut F>,
-    ) -> F::Output {
+        read: Pin<&mut F>,
+    ) -> Result<F::Output, WriteError> {
         let clock = self.path.clock.as_ref();
         let begun = clock.monotonic();
         let patience = self.turn.as_ref().map(|held| {
@@ -144,19 +173,22 @@ impl Admitted {
             (for_server.max(tuning::TURN_CLIENT_WAIT)).saturating_sub(for_client)
         });
         let turn = &mut self.turn;
-        let giving_up = pin!(async {
+        let giving_up = async {
             if let Some(patience) = patience {
                 clock.sleep(patience).await;
                 *turn = None;
             }
-        });
+            std::future::pending::<Infallible>().await
+        };
+        let until_slow = self.rate.patience(bytes);
         let output = tokio::select! {
             biased;
-            output = &mut read => output,
-            () = giving_up => read.await,
+            output = read => output,
+            never = giving_up => match never {},
+            error = self.path.memory.displacement(clock, &mut self.room, until_slow) => return Err(error),
         };
         self.rate.bytes += bytes;
         self.rate.waited += clock.monotonic().saturating_sub(begun);
-        output
+        Ok(output)
     }
 }

@@ -101,6 +101,24 @@ async fn slow_clients_leave_memory_to_a_fast_one_and_are_served_too() {
 }
 
 #[tokio::test]
+async fn clients_that_stall_after_a_burst_give_way_to_a_fast_one() {
+    for length in [200_000, 600_000] {
+        let rig = Arc::new(with_memory(Rig::new(4, 2, 6).await, 8 << 20));
+        let body = Bytes::from(pattern(length));
+        let stalled = (0..30).map(|_| begin(&rig, &body, 1, 3_600 * SECOND));
+        let stalled: Vec<_> = stalled.collect();
+        settle().await;
+        let passing = rig.let_time_pass();
+        let fast = rig.write(Script::new(pattern(MIB))).await;
+        passing.abort();
+        assert!(fast.is_ok(), "{length}: {fast:?}");
+        let open = stalled.iter().filter(|upload| !upload.is_finished());
+        assert!(open.count() >= 6, "{length}: slow clients keep their part");
+        stalled.iter().for_each(JoinHandle::abort);
+    }
+}
+
+#[tokio::test]
 async fn further_chunks_wait_for_a_turn_and_a_client_that_stalls_loses_its_turn() {
     let rig = Arc::new(Rig::new(1, 0, 1).await);
     let body = Bytes::from(vec![0; 16 * MIB]);
