@@ -440,6 +440,20 @@ fn the_parts_of_an_object_are_imported_at_the_same_time() {
     import_eight_at_once([("parts".to_owned(), parts.collect())].into(), "");
 }
 
+#[test]
+fn a_damaged_transfer_is_repeated() {
+    let store = FolderStore::start([("key".to_owned(), vec![b"text".to_vec()])].into(), "none");
+    store.damage_next_transfer();
+    let mut site = Site::new(1);
+    site.arguments = vec!["--import-private-addresses".to_owned()];
+    let server = site.start();
+    must_run(&mut import_from(&server, &store.url, &server, &[]));
+    assert_eq!(store.count("key"), 2);
+    let stored = must(&server.client, &Call::new("GET", "photos/key"));
+    assert_eq!(stored.text(), "text");
+    server.stop();
+}
+
 /// The ETag of an object with SSE-KMS is not its MD5, so those here and there differ.
 #[test]
 fn encrypted_objects_are_imported_once() {

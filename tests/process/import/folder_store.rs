@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
 use cairn_compat_suite::checksums::{etag, multipart_etag};
@@ -24,6 +25,8 @@ struct State {
     released: Condvar,
     /// The lines of all requests for bytes of objects.
     requests: Mutex<Vec<String>>,
+    /// Whether the next bytes of an object are sent with an error.
+    damages: AtomicBool,
 }
 
 /// A request without its headers, which do not matter here.
@@ -43,6 +46,7 @@ impl FolderStore {
             held: Mutex::new(Some(held.to_owned())),
             released: Condvar::new(),
             requests: Mutex::default(),
+            damages: AtomicBool::new(false),
         });
         let shared = Arc::clone(&state);
         std::thread::spawn(move || {
@@ -60,6 +64,10 @@ impl FolderStore {
     pub(crate) fn release(&self) {
         self.state.held.lock().expect("no thread panics").take();
         self.state.released.notify_all();
+    }
+
+    pub(crate) fn damage_next_transfer(&self) {
+        self.state.damages.store(true, Ordering::Relaxed);
     }
 
     /// Returns how many requests for bytes of objects end like this.
@@ -83,11 +91,15 @@ impl State {
         let mut words = line.split_whitespace();
         let (method, target) = (words.next()?, words.next()?);
         let request = Request::new(method, target);
-        let (status, headers, body) = if request.key.is_empty() {
+        let (status, headers, mut body) = if request.key.is_empty() {
             self.bucket(&request)
         } else {
             self.object(&request, target)
         };
+        let is_transfer = !request.is_head && !request.key.is_empty() && request.query.is_empty();
+        if is_transfer && self.damages.swap(false, Ordering::Relaxed) {
+            *body.first_mut()? ^= 1;
+        }
         let head = format!(
             "HTTP/1.1 {status}\r\n{headers}content-length: {}\r\nconnection: close\r\n\r\n",
             body.len()

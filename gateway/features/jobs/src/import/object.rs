@@ -432,7 +432,12 @@ impl Transfer<'_> {
             newest,
             is_annotated: self.is_annotated(version).await?,
         };
-        let written = self.object(next).await.map_err(of_transfer);
+        let mut written = self.object(next).await;
+        // The bytes may have been damaged on their way, and a version that is left out cannot be added later.
+        if matches!(&written, Err(error) if error.code() == Code::BadDigest) {
+            written = self.object(next).await;
+        }
+        let written = written.map_err(of_transfer);
         let written = written.map(|written| Written {
             is_bare: next.is_annotated,
             ..written
