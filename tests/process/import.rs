@@ -410,6 +410,7 @@ fn import_eight_at_once(objects: Objects, held: &str) {
         let waiting = store.count(held);
         (waiting >= 8).then_some(()).ok_or(waiting.to_string())
     });
+    assert_eq!(submitted(&must_run(&mut command)), job, "it reattaches");
     store.release();
     wait_for(&server, &job, |text| text.contains("status\tdone"));
     let text = shown(&server, &job);

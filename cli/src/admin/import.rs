@@ -1,7 +1,7 @@
 //! `cairn admin import`.
 
 use cairn_api::imports::{OtherBuckets, OtherStore};
-use cairn_api::jobs::{Job, NewJob};
+use cairn_api::jobs::{Job, JobList, NewJob};
 use cairn_node::text;
 use serde_json::{Value, json};
 
@@ -17,6 +17,8 @@ pub(super) struct Importer<'a> {
     pub(super) client: &'a Client,
     pub(super) args: &'a ImportArgs,
     source: OtherStore,
+    /// The jobs that had not ended when the command began.
+    earlier: Vec<Job>,
 }
 
 /// Submits a job for each bucket, and follows them one after the other. They work at the same time.
@@ -31,10 +33,15 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         access_key: key("CAIRN_SOURCE_ACCESS_KEY")?,
         secret_key: key("CAIRN_SOURCE_SECRET_KEY")?,
     };
+    // A caller may be allowed to submit jobs, but not to list them.
+    let listed: Result<JobList, Fatal> = client.fetch("/v1/jobs");
+    let mut earlier = listed.map(|list| list.jobs).unwrap_or_default();
+    earlier.retain(|job| job.ended.is_none());
     let importer = Importer {
         client,
         args,
         source,
+        earlier,
     };
     if args.dry_run {
         return importer.dry_run();
@@ -118,7 +125,22 @@ impl Importer<'_> {
         }
     }
 
+    /// Submits a job, unless an earlier run of this command has. Two imports of one key could both write its versions.
     fn submit(&self, kind: &str, bucket: &str, missing_keys: &str) -> Result<Job, Fatal> {
+        let wanted = self.specification(bucket, missing_keys);
+        let is_same = |job: &&Job| {
+            let agrees = |name: &&str| job.specification.get(*name) == wanted.get(*name);
+            let is_live = job.specification.get("live").and_then(Value::as_bool) == Some(true);
+            let is_of_use = match kind {
+                "import" => is_live || !self.args.live,
+                // The import may have removed the differences that an earlier comparison has found.
+                _ => job.failures == 0,
+            };
+            job.kind == kind && is_of_use && ["from", "bucket", "to", "prefix"].iter().all(agrees)
+        };
+        if let Some(job) = self.earlier.iter().find(is_same) {
+            return Ok(job.clone());
+        }
         self.client
             .submit("POST", "/v1/jobs", &self.job(kind, bucket, missing_keys))
     }

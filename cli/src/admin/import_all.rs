@@ -13,8 +13,7 @@ mod page;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_api::jobs::{Job, JobList};
-use serde_json::Value;
+use cairn_api::jobs::Job;
 
 use self::failures::Differences;
 use self::page::{Outcome, Page};
@@ -51,8 +50,6 @@ struct Bucket {
 /// The other store, and what was asked for.
 struct Move<'a> {
     importer: &'a Importer<'a>,
-    /// Jobs of an earlier run that have not ended.
-    earlier: Vec<Job>,
 }
 
 impl Move<'_> {
@@ -67,23 +64,8 @@ impl Move<'_> {
 
     /// Submits the next job of a bucket, unless an earlier run of this command has.
     fn submit(&self, bucket: &Bucket) -> Result<Job, Fatal> {
-        let (from, to) = (&bucket.outcome.from, &bucket.outcome.to);
-        let is_same = |job: &&Job| {
-            let is = |name: &str, value: &str| {
-                job.specification.get(name).and_then(Value::as_str) == Some(value)
-            };
-            // The import may have removed the differences that an earlier comparison has found.
-            let is_of_use = job.kind == "import" || job.failures == 0;
-            job.kind == bucket.kind
-                && is_of_use
-                && is("from", &self.importer.args.from)
-                && is("bucket", from)
-                && is("to", to)
-                && is("prefix", &self.importer.args.prefix)
-        };
-        if let Some(job) = self.earlier.iter().find(is_same) {
-            Ok(job.clone())
-        } else if bucket.kind == "import" {
+        let from = &bucket.outcome.from;
+        if bucket.kind == "import" {
             self.importer.import(from)
         } else {
             self.importer.compare(from)
@@ -216,11 +198,7 @@ fn show(job: &Job, bucket: &str) {
 /// Something could not be copied or compared, or differs.
 pub(super) fn run(importer: &Importer<'_>) -> Result<(), Fatal> {
     let args = importer.args;
-    let JobList { jobs, .. } = importer.client.fetch("/v1/jobs")?;
-    let moving = Move {
-        importer,
-        earlier: jobs.into_iter().filter(|job| job.ended.is_none()).collect(),
-    };
+    let moving = Move { importer };
     let kind = if args.scope.compare {
         "compare"
     } else {
