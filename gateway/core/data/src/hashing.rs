@@ -36,7 +36,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use self::short::{OwnDigests, ShortBodies};
 
 /// Bodies up to this length are hashed by their uploads.
-const SHORT: u64 = limits::CELL_LEN as u64;
+const SHORT: u64 = 2 * limits::CELL_LEN as u64;
 /// The most pieces of one body in the queue and in the hands of a thread.
 const PIECES: usize = 2;
 /// The most bodies that are hashed side by side, which is the number of lanes of the widest vectors.
