@@ -21,6 +21,9 @@ use crate::session::Sessions;
 use crate::view::Views;
 use crate::{error, reader_row};
 
+/// How often an unconditional change is tried. A background job may update the same document at that moment.
+const CONFLICT_TRIES: u32 = 8;
+
 /// What the names of the documents about logs of receipts begin with.
 pub const RECEIPT_LOGS: &str = "receipts/logs/";
 
@@ -188,13 +191,32 @@ impl DocumentStore {
     /// Stores a document that does not depend on the one before it.
     ///
     /// # Errors
-    /// `OperationAborted` if somebody else writes it at the same moment.
+    /// `OperationAborted` if others keep writing it at the same moment.
     pub async fn overwrite(&self, name: &str, document: &impl Serialize) -> Result<(), S3Error> {
-        let known = self.row(name).await?.revision;
-        match reader_row::put(&self.sessions, name, &known, document, &Bytes::new()).await? {
-            Some(_) => Ok(()),
-            None => Err(S3Error::new(Code::OperationAborted)),
+        let position = Bytes::new();
+        for _ in 0..CONFLICT_TRIES {
+            let known = self.row(name).await?.revision;
+            let written = reader_row::put(&self.sessions, name, &known, document, &position);
+            if written.await?.is_some() {
+                return Ok(());
+            }
         }
+        Err(S3Error::new(Code::OperationAborted))
+    }
+
+    /// Deletes a document, whatever it contains. Returns whether it existed.
+    ///
+    /// # Errors
+    /// `OperationAborted` if others keep writing it at the same moment.
+    pub async fn remove(&self, name: &str) -> Result<bool, S3Error> {
+        for tries in 0..CONFLICT_TRIES {
+            let known = self.row(name).await?.revision;
+            if known.is_empty() {
+                return Ok(tries > 0);
+            }
+            reader_row::delete(&self.sessions, name, &known).await?;
+        }
+        Err(S3Error::new(Code::OperationAborted))
     }
 
     /// Deletes a document, unless somebody has changed it since it was read. It needs the feature level of receipts.

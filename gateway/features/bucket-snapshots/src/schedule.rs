@@ -177,25 +177,17 @@ impl BucketSnapshots<'_> {
     /// Ends a schedule. Its snapshots stay.
     ///
     /// # Errors
-    /// `NoSuchConfiguration` for an unknown name, and `OperationAborted` if the schedule changes at the same moment.
+    /// `NoSuchConfiguration` for an unknown name, and `OperationAborted` if the schedule keeps changing.
     #[boxed]
     pub async fn delete_schedule(&self, name: &ScheduleName) -> Result<(), S3Error> {
         self.check(&ACTIONS).await?;
         let documents = &self.service.documents;
-        let document_name = self.document_name(name);
-        match documents.read::<ScheduleDocument>(&document_name).await? {
-            Some(stored) => documents.delete(&stored).await?,
-            None if name.is_default() => return Ok(()),
-            // After a mistyped name, the schedule that was meant would go on deleting.
-            None => {
-                let message = format!("The bucket has no schedule {}.", name.as_str());
-                return Err(S3Error::because(Code::NoSuchConfiguration, message));
-            }
+        if documents.remove(&self.document_name(name)).await? || name.is_default() {
+            return Ok(());
         }
-        match documents.read::<ScheduleDocument>(&document_name).await? {
-            Some(_) => Err(S3Error::new(Code::OperationAborted)),
-            None => Ok(()),
-        }
+        // After a mistyped name, the schedule that was meant would go on deleting.
+        let message = format!("The bucket has no schedule {}.", name.as_str());
+        Err(S3Error::because(Code::NoSuchConfiguration, message))
     }
 
     /// Returns the snapshots of a schedule, the oldest first.

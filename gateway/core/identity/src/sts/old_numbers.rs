@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_UNITED_STORES;
-use cairn_objects::S3Error;
+use cairn_objects::{Code, S3Error};
 use serde::{Deserialize, Serialize};
 
 use super::SessionParameters;
@@ -29,13 +29,18 @@ impl Identities {
     /// Notes the numbers that accounts are about to lose, each with its 12 digits.
     ///
     /// # Errors
-    /// `ServiceUnavailable`.
+    /// `ServiceUnavailable`, and `OperationAborted` if other numbers are retired at the same moment.
     #[boxed]
     pub async fn retire_numbers(&self, numbers: Vec<String>) -> Result<(), S3Error> {
-        let mut old: OldNumbers = self.documents.read_or_default(DOCUMENT).await?.document;
+        let mut stored = self.documents.read_or_default(DOCUMENT).await?;
+        let mut old: OldNumbers = std::mem::take(&mut stored.document);
         old.numbers.extend(numbers);
         old.until_ms = self.clock.wall() + MARGIN_MS;
-        self.documents.overwrite(DOCUMENT, &old).await
+        if self.documents.replace(&mut stored, old).await? {
+            Ok(())
+        } else {
+            Err(S3Error::new(Code::OperationAborted))
+        }
     }
 
     pub(super) async fn names_old_number(

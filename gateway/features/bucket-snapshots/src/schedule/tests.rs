@@ -273,3 +273,35 @@ async fn the_schedules_of_a_bucket_share_its_limits() {
         assert!(ScheduleName::parse(name).is_err(), "{name}");
     }
 }
+
+/// Lets other futures take `steps` steps first.
+async fn after<T>(steps: usize, work: impl Future<Output = T>) -> T {
+    for _ in 0..steps {
+        tokio::task::yield_now().await;
+    }
+    work.await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_schedule_can_be_replaced_and_removed_while_the_job_carries_it_out() {
+    let gateway = TestGateway::new();
+    let _time = gateway.let_time_run();
+    let snapshots = open(&gateway).await;
+    let (name, root) = (named("often"), gateway.root().await);
+    let job = async || {
+        for mut due in StoredSchedule::due(&gateway.service).await.unwrap() {
+            due.carry_out(&gateway.service, &root).await.unwrap();
+        }
+    };
+    snapshots.put_schedule(&name, MINUTE, 2).await.unwrap();
+    for steps in 0..20 {
+        tokio::time::sleep(Duration::from_secs(MINUTE)).await;
+        let replacing = after(steps, snapshots.put_schedule(&name, MINUTE, 2));
+        tokio::join!(job(), replacing).1.unwrap();
+        tokio::time::sleep(Duration::from_secs(MINUTE)).await;
+        let removing = after(steps, snapshots.delete_schedule(&name));
+        tokio::join!(job(), removing).1.unwrap();
+        assert_eq!(snapshots.schedules().await.unwrap(), []);
+        snapshots.put_schedule(&name, MINUTE, 2).await.unwrap();
+    }
+}
