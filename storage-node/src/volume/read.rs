@@ -19,11 +19,11 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
-use cairn_rpc::{ShardCells, ShardError, ShardRead};
+use cairn_rpc::{ReadHint, ShardCells, ShardError, ShardRead};
 use cairn_world::DiskFile;
 
 use super::index::Entry;
-use super::recent::Known;
+use super::recent::{Known, Lookup};
 use super::span::{self, Source};
 use super::verify::{self, StoredCell, stored_cell};
 use super::{Unreadable, Volume};
@@ -40,10 +40,23 @@ impl Volume {
     /// all of it is left.
     pub(crate) fn read_now(&self, read: &ShardRead) -> Option<(ShardCells, Option<ShardRead>)> {
         let known = self.recent.get(read.incarnation, read.shard, read.cells)?;
-        if is_long(&known.entry, read) {
+        if needs_thread(&known, read) {
             return None;
         }
-        self.read_from_memory(&known, read)
+        self.look_up(&known, read)
+    }
+
+    /// Reads from the page cache, and remembers whether the record is cold.
+    fn look_up(&self, known: &Known, read: &ShardRead) -> Option<(ShardCells, Option<ShardRead>)> {
+        let found = self.read_from_memory(known, read);
+        if !is_download(read) {
+            match found {
+                None => self.recent.note(&known.entry, Lookup::Miss),
+                Some(_) if known.is_cold() => self.recent.note(&known.entry, Lookup::Hit),
+                Some(_) => {}
+            }
+        }
+        found
     }
 
     fn read_from_memory(
@@ -85,11 +98,11 @@ impl Volume {
     }
 
     fn follow(&self, read: &ShardRead, source: Source) -> Result<ShardCells, ShardError> {
-        // `read_now` has not tried a long read. Announcing cells that are cached would cost a tenth of their copy.
+        // `read_now` has not tried this read. Announcing cells that are cached would cost a tenth of their copy.
         if source == Source::Cache
             && let Some(known) = self.recent.get(read.incarnation, read.shard, 0)
-            && is_long(&known.entry, read)
-            && let Some((cells, None)) = self.read_from_memory(&known, read)
+            && needs_thread(&known, read)
+            && let Some((cells, None)) = self.look_up(&known, read)
         {
             return Ok(cells);
         }
@@ -196,6 +209,17 @@ impl Volume {
             entry,
         })
     }
+}
+
+/// Whether only a reader thread may look for the cells in the page cache. A lookup that misses makes the kernel read the
+/// disk, so lookups of cold records would bypass the bound, the order and the deadline of the disk's queue.
+fn needs_thread(known: &Known, read: &ShardRead) -> bool {
+    is_long(&known.entry, read) || (known.is_cold() && !is_download(read))
+}
+
+/// Whether the read is a step of a download, whose cells an earlier step has usually loaded.
+fn is_download(read: &ShardRead) -> bool {
+    read.hint != ReadHint::default()
 }
 
 /// Whether the read would keep its caller's thread for too long.

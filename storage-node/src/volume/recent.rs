@@ -4,7 +4,8 @@
 //! wait for the disk, nor a reader thread. An outdated place does no harm: a record proves which
 //! shard it is, and if it does not, the index is asked.
 //!
-//! The table also counts the cells that were read, which tells a popular record from one that is downloaded once.
+//! The table also counts the cells that were read, which tells a popular record from one that is downloaded once, and
+//! remembers whether the page cache had the cells.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -17,17 +18,33 @@ use crate::tuning::RECENT_RECORDS;
 
 type Places = BTreeMap<(Incarnation, u8), Known>;
 
+/// The hits after which a record counts as cached again. The first hit may only find what the miss has loaded.
+const HITS_AFTER_MISS: u8 = 2;
+
+/// Whether the page cache had the cells of a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lookup {
+    Hit,
+    Miss,
+}
+
 /// A record that was read lately.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Known {
     pub(super) entry: Entry,
     cells_read: u64,
+    hits_needed: u8,
 }
 
 impl Known {
     /// Whether clients have read more than one download would. The steps of a download can share a few cells.
     pub(super) fn is_popular(&self) -> bool {
         self.cells_read > self.entry.shape.cells() * 3 / 2
+    }
+
+    /// Whether the page cache has recently lacked cells of the record.
+    pub(super) fn is_cold(&self) -> bool {
+        self.hits_needed > 0
     }
 }
 
@@ -79,7 +96,18 @@ impl Recent {
         self.halves().add(Known {
             entry: *entry,
             cells_read: cells.into(),
+            hits_needed: 0,
         });
+    }
+
+    /// Records the result of a lookup in the page cache.
+    pub(super) fn note(&self, entry: &Entry, lookup: Lookup) {
+        if let Some(known) = self.halves().newer.get_mut(&key(entry)) {
+            known.hits_needed = match lookup {
+                Lookup::Hit => known.hits_needed.saturating_sub(1),
+                Lookup::Miss => HITS_AFTER_MISS,
+            };
+        }
     }
 
     /// Forgets the record of a shard, which is no longer live.

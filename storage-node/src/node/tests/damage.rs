@@ -121,6 +121,10 @@ fn cells_from_memory_and_from_the_disk_are_joined() {
     rig.put(name).unwrap();
     let read = cairn_rpc::ShardRead {
         with_table: false,
+        hint: cairn_rpc::ReadHint {
+            ahead: 1,
+            behind: 0,
+        },
         ..name.read(rig.disk)
     };
     assert!(
@@ -144,6 +148,27 @@ fn cells_from_memory_and_from_the_disk_are_joined() {
     assert!(some.is_some_and(|(cells, rest)| cells < all && rest));
     rig.delete(name).unwrap();
     assert_eq!(rig.get(name), Found::Missing);
+}
+
+#[test]
+fn a_cold_record_is_read_through_the_queue_until_it_is_cached_again() {
+    let rig = Rig::new(1);
+    let name = Name::new(1, 200_000);
+    rig.put(name).unwrap();
+    assert_eq!(rig.get(name), Found::Exact);
+    let read = name.read(rig.disk);
+    assert!(rig.volume().read_now(&read).is_none());
+
+    let (file, at, len) = rig.place(name);
+    let end = (at + len).next_multiple_of(UNIT_U64);
+    rig.sim.keep_in_memory(&file, end).unwrap();
+    let bypasses_queue = [(); 3].map(|()| {
+        let at_once = rig.volume().read_now(&read);
+        let found = now(cairn_rpc::ShardService::read(&rig.node, read)).unwrap();
+        assert_eq!(found.cells, name.cells());
+        at_once.is_some()
+    });
+    assert_eq!(bypasses_queue, [false, false, true]);
 }
 
 #[test]
