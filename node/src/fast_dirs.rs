@@ -248,10 +248,16 @@ impl FastDirs {
         self.note.metadata_dirs()
     }
 
-    /// Adds the missing `--metadata-dir` to the error of a start that finds no metadata.
-    pub(crate) fn explain(&self, error: Fatal) -> Fatal {
+    /// Each `--metadata-dir` that this start goes without.
+    pub(crate) fn missing_for_metadata(&self) -> Vec<PathBuf> {
         let mut missing = self.chosen_for_metadata();
         missing.retain(|dir| !self.metadata.current.contains(dir));
+        missing
+    }
+
+    /// Adds the missing `--metadata-dir` to the error of a start that finds no metadata.
+    pub(crate) fn explain(&self, error: Fatal) -> Fatal {
+        let missing = self.missing_for_metadata();
         if missing.is_empty() {
             return error;
         }

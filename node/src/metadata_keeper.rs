@@ -34,7 +34,7 @@ use crate::Fatal;
 use crate::data_dirs::{self, CopyRule, MetadataDirs, OpenMirror};
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
-use place::{Place, PlaceKind, Probed, Refill, on_thread};
+use place::{Obstacle, Place, PlaceKind, Probed, Refill, on_thread};
 use reopening::Departure;
 pub(crate) use voter::{Voter, others_can_rebuild};
 
@@ -65,8 +65,11 @@ pub(crate) struct MetadataKeeper {
     directories: Arc<Directories>,
     /// The directories that may get a copy, in the order in which they are preferred.
     dirs: Vec<(PathBuf, PlaceKind)>,
+    /// The directories among them that the start went without.
+    missing_at_start: Vec<PathBuf>,
     copy_rule: CopyRule,
     keys: Arc<Keys>,
+    /// The faults as of the last round.
     faults: Mutex<Vec<Fault>>,
 }
 
@@ -78,12 +81,16 @@ impl std::fmt::Debug for MetadataKeeper {
 
 impl FaultSource for MetadataKeeper {
     fn faults(&self) -> Vec<Fault> {
-        lock(&self.faults).clone()
+        let mut all = lock(&self.faults).clone();
+        let mut recent = faults::of_failed_fast_dirs(self);
+        recent.retain(|fault| all.iter().all(|known| known.part != fault.part));
+        all.append(&mut recent);
+        all
     }
 }
 
 impl MetadataKeeper {
-    /// `directories` are the data directories that may hold a copy.
+    /// `directories` are the data directories that may hold a copy. The status has the faults of the start from now on.
     pub(crate) fn new(
         voter: Voter,
         host: &RaftHost,
@@ -94,13 +101,17 @@ impl MetadataKeeper {
     ) -> Arc<Self> {
         let copy_rule = fast.copy_rule;
         // The start says what the store survives before the first round.
+        host.set_copies(opened.mirror().copies.count());
         host.set_copies_wanted(copy_rule.alone);
+        let mut missing_at_start = fast.missing_for_metadata();
+        missing_at_start.extend_from_slice(&directories.left_out);
         let fast = fast.chosen_for_metadata().into_iter();
         let data = directories.paths.iter().chain(&directories.left_out);
         let dirs = fast.map(|dir| (dir, PlaceKind::Fast));
         let dirs = dirs.chain(data.map(|dir| (dir.clone(), PlaceKind::Data)));
         let keeper = Arc::new(Self {
             dirs: dirs.collect(),
+            missing_at_start,
             copy_rule,
             voter,
             host: host.clone(),
@@ -109,6 +120,7 @@ impl MetadataKeeper {
             keys: Arc::clone(keys),
             faults: Mutex::default(),
         });
+        keeper.first_rounds(Handle::current()).publish_faults();
         keeper.voter.world.health.watch(&keeper);
         keeper
     }
@@ -147,11 +159,31 @@ impl MetadataKeeper {
         failure.unwrap_or_else(|| Fatal::new("metadata", "no thread could be started to watch it"))
     }
 
-    async fn keep(&self, runtime: Handle) -> Fatal {
+    /// Why the start has left a directory without a copy, if that is a fault. The first refill finds the exact cause.
+    fn obstacle_at_start(&self, dir: &Path, kind: PlaceKind) -> Option<Obstacle> {
+        if self.missing_at_start.iter().any(|missing| missing == dir) {
+            return Some(Obstacle::Missing);
+        }
+        let mirror = self.mirror();
+        match mirror.state(dir) {
+            CopyState::Complete | CopyState::Filling => None,
+            CopyState::Failed(why) => Some(Obstacle::Failed(why)),
+            // A start copies the metadata to each `--metadata-dir` that works, unless the other voters have to rebuild it.
+            CopyState::Spare | CopyState::Absent => {
+                let has_failed = kind == PlaceKind::Fast && !mirror.is_provisional;
+                has_failed.then(|| Obstacle::Failed("the start could not make the copy".to_owned()))
+            }
+        }
+    }
+
+    /// What is known before the first round.
+    fn first_rounds(&self, runtime: Handle) -> Rounds<'_> {
         let place = |(dir, kind): &(PathBuf, PlaceKind)| {
-            Place::new(dir.clone(), *kind, Arc::clone(&self.directories))
+            let mut place = Place::new(dir.clone(), *kind, Arc::clone(&self.directories));
+            place.obstacle = self.obstacle_at_start(dir, *kind);
+            place
         };
-        let mut rounds = Rounds {
+        Rounds {
             keeper: self,
             runtime,
             places: self.dirs.iter().map(place).collect(),
@@ -164,7 +196,11 @@ impl MetadataKeeper {
             until_move: FULL_ROUNDS,
             claiming: None,
             given_up: Vec::new(),
-        };
+        }
+    }
+
+    async fn keep(&self, runtime: Handle) -> Fatal {
+        let mut rounds = self.first_rounds(runtime);
         loop {
             if let Err(failure) = rounds.round().await {
                 let source = self.mirror().source;
@@ -290,8 +326,14 @@ impl Rounds<'_> {
             self.retire_surplus(&mirror);
             self.refill();
         }
-        *lock(&self.keeper.faults) = faults::of_running(self);
+        self.publish_faults();
         Ok(())
+    }
+
+    /// Puts the faults of a voter whose metadata is open into the status.
+    fn publish_faults(&self) {
+        let found = faults::of_running(self);
+        *lock(&self.keeper.faults) = found;
     }
 
     /// Gives up the other copies that have vanished. Returns whether the copy that is read has.

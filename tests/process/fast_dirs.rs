@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::process::Command;
 
+use cairn_compat_suite::{Call, Signing};
 use cairn_tests::binary;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::server::Site;
+use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 
 fn choose(site: &mut Site, dir: &Path) {
@@ -176,6 +177,60 @@ fn two_ssds_take_the_log_from_the_data_directories_and_either_can_be_lost() {
     choose_for_metadata(&mut site, &[Path::new("off")]);
     let logs = [data[0].as_path(), &data[1], &data[2]];
     run_with_logs(&site, &mut objects, &logs, "moved back");
+}
+
+/// The `status` of `/health`.
+fn health(server: &Server<'_>) -> serde_json::Value {
+    let call = Call::new("GET", "health").signing(Signing::None);
+    let response = server.client.send(&call).expect("the server answers");
+    let summary: serde_json::Value = serde_json::from_str(&response.text()).expect("it is JSON");
+    summary.get("status").expect("it has a status").clone()
+}
+
+fn warning_about(dir: &Path) -> String {
+    let dir = dir.display();
+    format!("metadata disk {dir}: this --metadata-dir has no copy")
+}
+
+#[test]
+fn the_first_status_after_a_start_names_an_ssd_that_is_not_mounted() {
+    let mut site = Site::new(1);
+    let [one, two, away] = ["one", "two", "away"].map(|name| site.home().join(name));
+    choose_for_metadata(&mut site, &[&one, &two]);
+    let server = site.start();
+    assert_eq!(health(&server), "ok");
+    server.kill_nine();
+
+    std::fs::rename(&one, &away).unwrap();
+    std::fs::create_dir(&one).unwrap();
+    let server = site.start();
+    assert_eq!(health(&server), "degraded");
+    let status = must_run(&mut server.admin(&["cluster"]));
+    assert!(status.contains(&warning_about(&one)), "{status}");
+    assert!(!status.contains(&warning_about(&two)), "{status}");
+}
+
+#[test]
+fn the_first_status_after_a_failover_between_ssds_does_not_overstate_the_protection() {
+    let mut site = Site::new(4);
+    let [one, two, away] = ["one", "two", "away"].map(|name| site.home().join(name));
+    choose_for_metadata(&mut site, &[&one, &two]);
+    let server = site.start();
+    std::fs::rename(&one, &away).unwrap();
+    site.wait_for_output("this voter continues with the metadata");
+
+    let status = server.wait_for_status("the metadata is open", |said| said.contains("survives"));
+    let with_two_copies = "any 1 of 4 directories or of a --metadata-dir";
+    assert!(status.contains(with_two_copies), "{status}");
+    let has_replacement = site.directories.iter().any(|dir| has_log(dir));
+    assert!(
+        has_replacement || status.contains("Now it survives no loss"),
+        "{status}"
+    );
+    assert_ne!(health(&server), "ok");
+    server.wait_for_status("the SSD is named", |said| {
+        said.contains(&warning_about(&one))
+    });
 }
 
 #[test]

@@ -1,4 +1,7 @@
 //! What the status says about the directories of the metadata.
+//!
+//! A known fault, such as an I/O error or a missing directory, is named at once. Only states that can be normal for a moment
+//! have a grace period.
 
 use std::path::Path;
 
@@ -6,14 +9,15 @@ use cairn_metadata::mirror::CopyState;
 use cairn_world::{Fault, FaultKind};
 
 use super::place::{Obstacle, Place, PlaceKind};
-use super::{FAULT_ROUNDS, MOVE_LEN_MAX, Rounds, VANISHED};
+use super::{FAULT_ROUNDS, MOVE_LEN_MAX, MetadataKeeper, Rounds, VANISHED};
 use crate::data_dirs::{METADATA, OpenMirror};
 use crate::{Fatal, fast_dirs, files};
 
-/// Rounds after which a full disk or a missing copy is named.
+/// Rounds after which a nearly full disk is named, or a copy that is missing although no error is known.
 const NAMED_ROUNDS: u32 = 5;
 
 const CHECK_DISK: &str = "Check the disk and the kernel log";
+const RETURNS: &str = "the copy is made again as soon as the disk works";
 
 fn fault(dir: &Path, problem: String, remedy: String) -> Fault {
     // This does not look at the disk.
@@ -61,6 +65,13 @@ pub(super) fn suspended(
     }
 }
 
+/// The fault of the directory that was read, while the voter opens its metadata again.
+pub(super) fn abandoned(dir: &Path, cause: &str) -> Fault {
+    let problem = format!("this voter has stopped using the metadata here: {cause}");
+    let remedy = format!("{CHECK_DISK}: the voter continues from a copy that works");
+    fault(dir, problem, remedy)
+}
+
 pub(super) fn failed_for_good(dir: &Path, failure: &Fatal) -> Fault {
     let remedy = "Restart the process, which repairs the metadata or names the way to continue";
     let problem = format!("this voter has stopped: {failure}");
@@ -75,7 +86,8 @@ pub(super) fn of_running(rounds: &Rounds<'_>) -> Vec<Fault> {
     let is_large = keeper.host().stored_len() > MOVE_LEN_MAX;
     for place in rounds.places.iter().filter(|one| one.dir != mirror.source) {
         let state = mirror.state(&place.dir);
-        let is_lost = place.pace.lags() || rounds.given_up.contains(&place.dir);
+        let has_obstacle = place.obstacle.is_some() && state != CopyState::Complete;
+        let is_lost = has_obstacle || place.pace.lags() || rounds.given_up.contains(&place.dir);
         if place.pace.is_slow() && state == CopyState::Complete {
             faults.push(slow(&place.dir));
         } else if place.kind == PlaceKind::Fast && state == CopyState::Complete {
@@ -84,6 +96,24 @@ pub(super) fn of_running(rounds: &Rounds<'_>) -> Vec<Fault> {
             }
         } else if is_lost || place.rounds_without_copy >= NAMED_ROUNDS {
             faults.extend(without_copy(place, &state, copies, wanted));
+        }
+    }
+    faults
+}
+
+/// The faults of each `--metadata-dir` whose failure the mirror has seen, perhaps after the last round. No disk is accessed.
+pub(super) fn of_failed_fast_dirs(keeper: &MetadataKeeper) -> Vec<Fault> {
+    let (host, mirror) = (keeper.host(), keeper.mirror());
+    let mut faults = Vec::new();
+    for (dir, kind) in &keeper.dirs {
+        if *kind == PlaceKind::Fast
+            && let CopyState::Failed(why) = mirror.state(dir)
+            // A voter that has stopped closes its mirror, which also fails the copies on disks that work.
+            && host.metrics().failure.is_none()
+        {
+            let others = other_copies(mirror.copies.count(), keeper.copies_wanted());
+            let problem = no_copy(*kind, &others, &why);
+            faults.push(fault(dir, problem, format!("{CHECK_DISK}: {RETURNS}")));
         }
     }
     faults
@@ -140,7 +170,6 @@ fn not_read(place: &Place, source: &Path, is_large: bool) -> Fault {
 /// The fault of a directory without a complete copy, unless it is a spare one.
 fn without_copy(place: &Place, state: &CopyState, copies: usize, wanted: usize) -> Option<Fault> {
     let is_needed = copies < wanted || place.kind == PlaceKind::Fast;
-    let returns = "the copy is made again as soon as the disk works";
     let (cause, remedy) = match (state, &place.obstacle) {
         (CopyState::Filling, _) => (
             "its copy is being made".to_owned(),
@@ -153,7 +182,7 @@ fn without_copy(place: &Place, state: &CopyState, copies: usize, wanted: usize) 
                 format!("Restart the server, which uses the newest copy or says what to do. To give up this copy instead, run `mv {folder} {folder}.old`"),
             )
         }
-        (_, Some(Obstacle::Failed(why))) => (why.clone(), format!("{CHECK_DISK}: {returns}")),
+        (_, Some(Obstacle::Failed(why))) => (why.clone(), format!("{CHECK_DISK}: {RETURNS}")),
         // The status of the shards names a data directory that is missing or full.
         _ if !is_needed => return None,
         (_, Some(Obstacle::Full)) => (
@@ -164,18 +193,21 @@ fn without_copy(place: &Place, state: &CopyState, copies: usize, wanted: usize) 
         (_, Some(Obstacle::Missing) | None) => (
             "it is not mounted, or does not respond".to_owned(),
             format!(
-                "Mount the disk: {returns}. {}",
+                "Mount the disk: {RETURNS}. {}",
                 fast_dirs::new_disk_advice(&place.dir)
             ),
         ),
     };
-    let role = match place.kind {
+    let problem = no_copy(place.kind, &other_copies(copies, wanted), &cause);
+    Some(fault(&place.dir, problem, remedy))
+}
+
+fn no_copy(kind: PlaceKind, others: &str, cause: &str) -> String {
+    let role = match kind {
         PlaceKind::Fast => "this --metadata-dir",
         PlaceKind::Data => "this directory",
     };
-    let others = other_copies(copies, wanted);
-    let problem = format!("{role} has no copy of the metadata, {others}: {cause}");
-    Some(fault(&place.dir, problem, remedy))
+    format!("{role} has no copy of the metadata, {others}: {cause}")
 }
 
 fn other_copies(copies: usize, wanted: usize) -> String {

@@ -113,6 +113,11 @@ impl Rounds<'_> {
         if let Some(place) = place.filter(|_| has_failed) {
             avoided_until = place.note_loss(cause.to_owned(), now);
             avoided_until = avoided_until.min(now + REOPEN_PAUSE_MAX);
+            // Opening another copy can take minutes, in which no round runs.
+            let fault = faults::abandoned(&old.source, cause);
+            let mut named = lock(&keeper.faults);
+            named.retain(|known| known.part != fault.part);
+            named.push(fault);
         }
         Closed {
             source: old.source,
@@ -201,7 +206,7 @@ impl Rounds<'_> {
         self.reading = Unfinished::default();
         self.admission = Unfinished::default();
         (self.full, self.until_move) = (0, super::MOVE_ROUNDS);
-        lock(&keeper.faults).clear();
+        self.publish_faults();
         Ok(())
     }
 
