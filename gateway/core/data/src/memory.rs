@@ -195,7 +195,8 @@ pub(crate) struct MemoryPools {
     pub(crate) cell_reads: Semaphore,
 }
 
-fn permits(bytes: u64) -> u32 {
+/// Returns the permits for this much memory. A permit stands for a KiB.
+pub(crate) fn permits(bytes: u64) -> u32 {
     u32::try_from(bytes.min(64 * GIB).div_ceil(KIB)).unwrap_or(u32::MAX)
 }
 

@@ -16,7 +16,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_model::limits::{GIB, KIB, MIB};
+use cairn_model::limits::{KIB, MIB};
 use cairn_world::Clock;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -24,6 +24,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, JoinSet};
 
+use crate::memory::permits;
 use crate::session::Lease;
 use crate::{DataPath, origin};
 
@@ -49,7 +50,7 @@ pub(crate) struct JobMemory {
 
 impl JobMemory {
     pub(crate) fn new(upload_memory: u64) -> Self {
-        let total = kibibytes(upload_memory / MEMORY_PART);
+        let total = permits(upload_memory / MEMORY_PART);
         Self {
             free: Arc::new(Semaphore::new(total as usize)),
             total,
@@ -57,12 +58,8 @@ impl JobMemory {
     }
 
     fn permits(&self, load: Load) -> u32 {
-        kibibytes(load.memory).min(self.total)
+        permits(load.memory).min(self.total)
     }
-}
-
-fn kibibytes(bytes: u64) -> u32 {
-    u32::try_from(bytes.min(64 * GIB).div_ceil(KIB)).unwrap_or(u32::MAX)
 }
 
 /// What a task takes of a window.

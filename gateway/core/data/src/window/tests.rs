@@ -2,6 +2,7 @@ use std::sync::Barrier;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cairn_fakes::HandClock;
+use cairn_model::limits::GIB;
 use cairn_telemetry::RequestId;
 use tokio::time::sleep;
 
