@@ -1,12 +1,16 @@
 //! A single digest on a processor that has vectors but no instructions for SHA-256.
 //!
 //! Only the rounds depend on the block before. The message schedule does not, so it is computed for
-//! eight blocks at a time, one in each lane.
+//! eight blocks at a time, one in each lane. Signatures and other short messages have fewer blocks.
+//! Their schedule is computed for two blocks at a time, with four consecutive words of a block in
+//! each half of a vector.
 
 #![expect(
     clippy::indexing_slicing,
     reason = "arrays, indexed by constants and by lanes below their length"
 )]
+
+use std::arch::x86_64::{_mm256_alignr_epi8, _mm256_bslli_epi128, _mm256_bsrli_epi128};
 
 use bytemuck::must_cast;
 
@@ -15,14 +19,18 @@ use super::batch::functions::avx2::scheduled;
 use super::batch::sixteen_steps;
 use crate::chain::BLOCK;
 use crate::lanes::columns;
-use crate::vectors::avx2::{add as sum, all, big_endian};
+use crate::vectors::avx2::{Vector, add as sum, all, big_endian};
 
 /// Blocks that share one computation of the schedule.
 const AT_ONCE: usize = 8;
 
 /// What each step adds, in rows of sixteen steps: the word of the message schedule plus the
 /// constant of the step.
-type Schedule<Words> = [[Words; 16]; 4];
+type Schedule<Row> = [Row; 4];
+/// A row for eight blocks, indexed by step and block.
+type RowOfEight = [[u32; AT_ONCE]; 16];
+/// A row for two blocks, indexed by group of four steps, block, and step within the group.
+type RowOfTwo = [[[u32; 4]; 2]; 4];
 
 /// Adds blocks to a state.
 #[target_feature(enable = "avx2,bmi1,bmi2")]
@@ -31,17 +39,23 @@ pub(super) fn add(state: &mut [u32; 8], blocks: &[[u8; BLOCK]]) {
     for eight in eights {
         let schedule = of_eight(eight);
         for block in 0..AT_ONCE {
-            rounds(state, &schedule, |words| words[block % AT_ONCE]);
+            rounds(state, &schedule, |row, step| row[step][block % AT_ONCE]);
         }
     }
-    for block in rest {
-        rounds(state, &of_one(block), |word| *word);
+    for two in rest.chunks(2) {
+        // A single block fills both halves.
+        let schedule = of_two(&two[0], &two[two.len() - 1]);
+        for block in 0..two.len() {
+            rounds(state, &schedule, |row, step| {
+                row[step / 4][block % 2][step % 4]
+            });
+        }
     }
 }
 
 #[inline]
 #[target_feature(enable = "avx2,bmi1,bmi2")]
-fn of_eight(blocks: &[[u8; BLOCK]; AT_ONCE]) -> Schedule<[u32; AT_ONCE]> {
+fn of_eight(blocks: &[[u8; BLOCK]; AT_ONCE]) -> Schedule<RowOfEight> {
     let [a, b, c, d, e, f, g, h] = blocks;
     let mut words = columns::eight(&[a, b, c, d, e, f, g, h]);
     for word in &mut words {
@@ -65,33 +79,38 @@ fn of_eight(blocks: &[[u8; BLOCK]; AT_ONCE]) -> Schedule<[u32; AT_ONCE]> {
 
 #[inline]
 #[target_feature(enable = "avx2,bmi1,bmi2")]
-fn of_one(block: &[u8; BLOCK]) -> Schedule<u32> {
-    let mut words = [0_u32; 16];
-    for (word, bytes) in words.iter_mut().zip(block.as_chunks().0) {
-        *word = u32::from_be_bytes(*bytes);
+fn of_two(first: &[u8; BLOCK], second: &[u8; BLOCK]) -> Schedule<RowOfTwo> {
+    let quarters: [[[u8; 16]; 4]; 2] = must_cast([*first, *second]);
+    let mut words = [all(0); 4];
+    for (at, word) in words.iter_mut().enumerate() {
+        *word = big_endian(must_cast([quarters[0][at], quarters[1][at]]));
     }
-    let mut schedule = [[0; 16]; 4];
-    for (row, (adds, roots)) in schedule.iter_mut().zip(&ROOTS).enumerate() {
-        macro_rules! steps {
-            ($($n:literal)*) => {$(
-                if row > 0 {
-                    let (w15, w2) = (words[($n + 1) % 16], words[($n + 14) % 16]);
-                    let small0 = w15.rotate_right(7) ^ w15.rotate_right(18) ^ (w15 >> 3);
-                    let small1 = w2.rotate_right(17) ^ w2.rotate_right(19) ^ (w2 >> 10);
-                    let old = words[$n].wrapping_add(words[($n + 9) % 16]);
-                    words[$n] = old.wrapping_add(small0).wrapping_add(small1);
-                }
-                adds[$n] = words[$n].wrapping_add(roots[$n]);
-            )*};
+    let mut schedule = [[[[0_u32; 4]; 2]; 4]; 4];
+    for (row, (groups, roots)) in schedule.iter_mut().zip(&ROOTS).enumerate() {
+        for (adds, roots) in groups.iter_mut().zip(roots.as_chunks::<4>().0) {
+            let next = if row == 0 { words[0] } else { next_four(words) };
+            words = [words[1], words[2], words[3], next];
+            *adds = must_cast(sum(next, must_cast([*roots; 2])));
         }
-        steps!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
     }
     schedule
 }
 
+/// The four words of the schedule that follow these sixteen, in each half of the vectors.
+#[inline]
+#[target_feature(enable = "avx2,bmi1,bmi2")]
+fn next_four([w16, w12, w8, w4]: [Vector; 4]) -> Vector {
+    let w15 = _mm256_alignr_epi8::<4>(w12, w16);
+    let w7 = _mm256_alignr_epi8::<4>(w4, w8);
+    // The last two words depend on the first two, so a second pass adds that term. An input of zero
+    // adds nothing.
+    let partial = scheduled(w16, w15, w7, _mm256_bsrli_epi128::<8>(w4));
+    scheduled(partial, all(0), all(0), _mm256_bslli_epi128::<8>(partial))
+}
+
 /// The 64 steps of one block.
 #[inline(always)]
-fn rounds<Words>(state: &mut [u32; 8], schedule: &Schedule<Words>, of: impl Fn(&Words) -> u32) {
+fn rounds<Row>(state: &mut [u32; 8], schedule: &Schedule<Row>, of: impl Fn(&Row, usize) -> u32) {
     let [mut a, mut b, mut c, mut d, mut e, mut f, mut g, mut h] = *state;
     for adds in schedule {
         macro_rules! step {
@@ -102,7 +121,7 @@ fn rounds<Words>(state: &mut [u32; 8], schedule: &Schedule<Words>, of: impl Fn(&
                 // reorder the additions and waits less.
                 let chosen = ($e & $f).wrapping_add(!$e & $g);
                 $h = $h
-                    .wrapping_add(of(&adds[$n]))
+                    .wrapping_add(of(adds, $n))
                     .wrapping_add(chosen)
                     .wrapping_add(big1);
                 $d = $d.wrapping_add($h);
