@@ -351,7 +351,8 @@ impl Metadata {
         query: Query,
     ) -> Result<Answer, MetadataError> {
         let kind = read_kind(query.query.as_ref());
-        let read = move || query::answer(view.as_ref(), query);
+        // An answer is large, and each of the futures below would copy it.
+        let read = move || query::answer(view.as_ref(), query).map(Box::new);
         let Some(answer) = self.host.read_rows(kind, read).await else {
             return Err(MetadataError::Unavailable(OUT_OF_SERVICE.into()));
         };
@@ -360,7 +361,7 @@ impl Metadata {
         {
             self.host.doubt_store().await;
         }
-        answer.map_err(query_error)
+        answer.map(|boxed| *boxed).map_err(query_error)
     }
 
     /// Brings the rows of a command into the cache, so that `apply` does not wait for the disk.

@@ -254,6 +254,10 @@ impl Head {
 
     fn header(&mut self, line: &[u8]) {
         self.folded |= line.first().is_some_and(u8::is_ascii_whitespace);
+        // Only Content-Length and Transfer-Encoding matter.
+        if !matches!(line.first(), Some(b'C' | b'c' | b'T' | b't')) {
+            return;
+        }
         let (name, value) = match line.iter().position(|byte| *byte == b':') {
             Some(colon) => line.split_at(colon),
             None => (line, b":".as_slice()),

@@ -99,8 +99,7 @@ impl ObjectOutput {
     pub fn into_head(self) -> Response<()> {
         let mut response = Response::new(());
         let headers = response.headers_mut();
-        // Most responses have nine headers, and the map begins with room for six.
-        headers.reserve(12);
+        headers.reserve(reply::OBJECT_HEADERS);
         object_headers::write(&self.headers, &self.overrides, headers);
         self.write_validators(headers);
         headers.insert(ACCEPT_RANGES, const { HeaderValue::from_static("bytes") });

@@ -6,6 +6,10 @@ use http::{Response, StatusCode};
 
 use crate::digest::ObjectChecksum;
 
+/// The capacity for the headers of a response about an object. Most have eight or nine, and a map begins with six.
+pub(super) const OBJECT_HEADERS: usize = 12;
+const CHECKSUM_TYPE: HeaderName = HeaderName::from_static("x-amz-checksum-type");
+
 /// Builds a response with the status 200 and an XML document.
 pub(super) fn xml(document: Bytes) -> Response<Bytes> {
     let mut response = Response::new(document);
@@ -52,7 +56,10 @@ pub(super) fn set_checksum(headers: &mut HeaderMap, checksum: &ObjectChecksum) {
         checksum.checksum.algorithm().header(),
         &checksum.to_text(),
     );
-    set(headers, "x-amz-checksum-type", checksum.kind.name());
+    headers.insert(
+        CHECKSUM_TYPE,
+        HeaderValue::from_static(checksum.kind.name()),
+    );
 }
 
 /// Sets the headers that describe an object which was just written.
@@ -62,6 +69,7 @@ pub(super) fn set_written(
     checksum: Option<&ObjectChecksum>,
     version_id: Option<&str>,
 ) {
+    headers.reserve(OBJECT_HEADERS);
     set_etag(headers, etag);
     if let Some(checksum) = checksum {
         set_checksum(headers, checksum);
