@@ -125,7 +125,7 @@ impl Importer<'_> {
         }
     }
 
-    /// Submits a job, unless an earlier run of this command has. Two imports of one key could both write its versions.
+    /// Submits a job, unless an earlier run of this command has.
     fn submit(&self, kind: &str, bucket: &str, missing_keys: &str) -> Result<Job, Fatal> {
         let wanted = self.specification(bucket, missing_keys);
         let is_same = |job: &&Job| {

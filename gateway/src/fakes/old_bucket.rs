@@ -151,6 +151,11 @@ impl OldBucket {
         });
     }
 
+    /// Sends no final response to requests whose first line contains a text. A client keeps waiting after the status 102.
+    pub(crate) fn hang(&self, text: &str) {
+        self.refuse(text, 102, usize::MAX);
+    }
+
     /// As [`OldBucket::refuse`], for a store that is too busy and asks to wait for some seconds.
     pub(crate) fn be_busy(&self, text: &str, seconds: u64, times: usize) {
         self.state().troubles.push(Trouble {

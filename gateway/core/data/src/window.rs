@@ -14,6 +14,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_model::limits::{KIB, MIB};
@@ -125,6 +126,7 @@ pub struct Window {
     width: usize,
     memory: JobMemory,
     clock: Arc<dyn Clock>,
+    is_closed: Arc<AtomicBool>,
 }
 
 /// The room of a task in a window. It is free again when this is dropped.
@@ -149,7 +151,13 @@ impl Window {
             width,
             memory,
             clock,
+            is_closed: Arc::default(),
         }
+    }
+
+    /// Starts no items after the time of [`Admission::Until`], even if an earlier item is still running.
+    pub fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
     }
 
     /// Returns how many large chunks the cores allow at a time.
@@ -187,6 +195,9 @@ impl Window {
             }
             if matches!(admission, Admission::Until(end) if index > 0 && self.clock.monotonic() >= end)
             {
+                if self.is_closed.load(Ordering::Relaxed) {
+                    break;
+                }
                 let awaited = awaited.get_or_insert(0..index);
                 let rest = results.iter().take(awaited.end).skip(awaited.start);
                 awaited.start += rest.take_while(|result| result.is_some()).count();

@@ -72,6 +72,17 @@ struct Position {
     planned: PlannedUsage,
 }
 
+impl Position {
+    fn first(began_ms: u64) -> Self {
+        Self {
+            began_ms,
+            cursor: Value::Null,
+            failed: 0,
+            planned: PlannedUsage::default(),
+        }
+    }
+}
+
 /// The result of a step of a dry run.
 #[derive(Debug)]
 pub struct DryRunStep {
@@ -121,12 +132,7 @@ impl Jobs {
                 ..submission
             };
             warning = known.kind.warning(service, &stored).await;
-            Position {
-                began_ms: service.cluster().cluster_clock().await?.time.millis(),
-                cursor: Value::Null,
-                failed: 0,
-                planned: PlannedUsage::default(),
-            }
+            Position::first(service.cluster().cluster_clock().await?.time.millis())
         };
         let dry_run = Arc::new(DryRun {
             data: prepared.data,
@@ -139,6 +145,7 @@ impl Jobs {
             origin: origin.clone(),
             submitted: Timestamp::from_millis(position.began_ms),
             is_repeated: false,
+            was_interrupted: false,
             troubles: 0,
             counted: 0,
             failed: position.failed,
@@ -147,6 +154,7 @@ impl Jobs {
             specification: prepared.specification,
             cursor: position.cursor.take(),
             pace: Pace::new(100, tuning::JOB_STEP, service.clock.as_ref()),
+            finished: std::sync::Mutex::default(),
             interims: mpsc::channel(1).0,
         });
         let step = known.kind.step(&shared.work()).await?;

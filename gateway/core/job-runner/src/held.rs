@@ -1,7 +1,7 @@
 //! A job that this gateway holds, and the loop of its steps.
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_data::error;
@@ -15,16 +15,17 @@ use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{JobState, Refusal};
-use tokio::sync::mpsc;
+use cairn_world::lock;
+use tokio::sync::{mpsc, oneshot};
 
-use super::kind::{Kind, Next, SharedWork, Step};
+use super::kind::{Interim, Kind, Next, SharedWork, Step, Tally};
 use super::manage::clean_up;
 use super::metrics::Metrics;
 use super::pace::Pace;
 use super::progress::{self, Order, Progress};
 use super::report::{self, Report};
 use super::submitter::{self, Cluster, KeyRule, Standing};
-use super::{pages, rows, tuning};
+use super::{pages, rivals, rows, tuning};
 
 const LOG_TARGET: &str = "cairn_jobs::held";
 
@@ -41,14 +42,17 @@ pub(super) struct Held<'a> {
     pub(super) lease: Arc<Lease>,
     /// How often the next step has failed in a row.
     pub(super) troubles: u32,
+    /// Whether the gateway has yet to find that no other job works on the same keys.
+    pub(super) may_have_rivals: bool,
 }
+
+/// An interim result, and the channel that confirms that it is stored.
+type Saving = (Interim, oneshot::Sender<()>);
 
 /// Why a step has no result.
 enum Stopped {
     /// The job has to be left: another gateway may have it.
     Left,
-    /// The job was paused or cancelled during a long step.
-    Steered,
     /// No access key of the submitter lets the job work, for this reason.
     Locked(String),
     /// The step has failed.
@@ -76,10 +80,6 @@ impl Held<'_> {
                     goes_on
                 }
                 Err(Stopped::Left) => false,
-                Err(Stopped::Steered) => {
-                    self.progress.is_partial = true;
-                    self.store_progress(wire::StepJob::default()).await
-                }
                 Err(Stopped::Locked(reason)) => self.pause(reason).await,
                 Err(Stopped::Failed(error)) if is_final(&error) => self.fail(&error).await,
                 Err(Stopped::Failed(error)) => self.wait_after(&error).await,
@@ -122,10 +122,36 @@ impl Held<'_> {
         if is_complete {
             return Ok(self.end(JobState::Done).await);
         }
+        if self.may_have_rivals && !self.progress.cursor.is_null() {
+            return Ok(self.wait_for_rivals().await?);
+        }
         let begun = self.service.clock.monotonic();
         let step = self.step().await?;
         let took = self.service.clock.monotonic().saturating_sub(begun);
         Ok(self.finish_step(step, took).await)
+    }
+
+    /// Waits once if another job works on the same keys. Returns whether the job goes on here.
+    async fn wait_for_rivals(&mut self) -> Result<bool, S3Error> {
+        let rival = match self.kind.exclusive_keys(&self.order.specification) {
+            Some(keys) => rivals::oldest(self.service, self.kind, &self.name, &keys).await?,
+            None => None,
+        };
+        let Some(rival) = rival else {
+            self.may_have_rivals = false;
+            let has_waited = self.progress.waits_for.take().is_some();
+            return Ok(!has_waited || self.store_progress(wire::StepJob::default()).await);
+        };
+        let waiting = wire::StepJob {
+            released: (rival.submitted_ms, &rival.name) < (self.submitted.millis(), &self.name),
+            ..wire::StepJob::default()
+        };
+        self.progress.waits_for = Some(rival.name);
+        let holds = self.store_progress(waiting).await;
+        if holds {
+            self.service.clock.sleep(tuning::JOB_LOOKS).await;
+        }
+        Ok(holds)
     }
 
     /// Does the next step. Nothing that it has sent takes effect later.
@@ -134,22 +160,33 @@ impl Held<'_> {
             self.progress.begin_pass();
             self.report.clear();
         }
-        let mut saved = None;
-        let done = self.try_step(&mut saved).await;
-        if let Some(saved) = saved {
-            self.progress = saved;
-        }
-        if let Err(Stopped::Failed(_) | Stopped::Steered) = &done {
-            self.progress.lose_step();
-        }
+        self.progress.was_interrupted |= self.progress.is_partial;
+        let (interims, received) = mpsc::channel(1);
+        let shared = self.prepare_step(interims).await?;
+        let mut progress = self.progress.clone();
+        let done = self.run_step(&shared, received, &mut progress).await;
         self.lease.settled().await;
-        done
+        self.progress = progress;
+        let finished = std::mem::take(&mut *lock(&shared.finished));
+        if let Ok(Some(step)) = done {
+            self.progress.reach(&finished);
+            return Ok(step);
+        }
+        self.progress.interrupt(&finished);
+        self.progress.lose_step();
+        done?;
+        let tally = Tally {
+            healed: finished.healed,
+            ..Tally::default()
+        };
+        Ok(Step::interrupted(&self.progress.cursor, tally)?)
     }
 
-    /// Does the next step. If it takes long, its interim results are stored, and the job moves to newer sessions. `saved`
-    /// is the progress that was stored in this way.
-    async fn try_step(&mut self, saved: &mut Option<Progress>) -> Result<Step, Stopped> {
-        let (interims, mut received) = mpsc::channel(1);
+    /// Checks that the job may work, and returns what its next step gets to know.
+    async fn prepare_step(
+        &mut self,
+        interims: mpsc::Sender<Saving>,
+    ) -> Result<Arc<SharedWork>, Stopped> {
         let service = self.service;
         let (origin, keys) = self.standing().await?;
         if std::mem::replace(&mut self.progress.keys, keys) == KeyRule::Lacking {
@@ -159,13 +196,13 @@ impl Held<'_> {
             service.identities.check_operator(&origin, action)?;
         }
         let share = self.order.share.unwrap_or_else(|| self.kind.share());
-        let cause = self.cause(&origin);
-        let shared = Arc::new(SharedWork {
+        Ok(Arc::new(SharedWork {
             service: Arc::clone(service),
             name: self.name.clone(),
             origin,
             submitted: self.submitted,
             is_repeated: self.progress.is_partial,
+            was_interrupted: self.progress.was_interrupted,
             troubles: self.troubles,
             counted: self.progress.objects,
             failed: self.progress.failures,
@@ -174,46 +211,94 @@ impl Held<'_> {
             specification: self.order.specification.clone(),
             cursor: self.progress.cursor.clone(),
             pace: Pace::new(share, tuning::JOB_STEP, service.clock.as_ref()),
+            finished: Mutex::default(),
             interims,
-        });
-        let work = shared.work();
+        }))
+    }
+
+    /// Runs a step. If it takes long, its counts and interim results are stored, and the job moves to newer sessions. The
+    /// interim results are added to `progress`. Returns `None` if a pause or a cancellation has dropped the step.
+    async fn run_step(
+        &self,
+        shared: &Arc<SharedWork>,
+        mut received: mpsc::Receiver<Saving>,
+        progress: &mut Progress,
+    ) -> Result<Option<Step>, Stopped> {
+        let clock = &self.service.clock;
+        let (cause, work) = (self.cause(&shared.origin), shared.work());
         let step = origin::follow(&cause, self.kind.step(&work));
         let mut step = pin!(self.lease.follow(step));
-        let mut last_interim = service.clock.monotonic();
+        let begun = clock.monotonic();
+        let mut last_stored = begun;
         loop {
-            let interim = tokio::select! {
+            let saving = tokio::select! {
                 biased;
-                done = &mut step => return Ok(done?),
-                Some(interim) = received.recv() => Some(interim),
-                () = service.clock.sleep(tuning::JOB_MOVES) => None,
+                done = &mut step => return Ok(Some(done?)),
+                Some(saving) = received.recv() => Some(saving),
+                is_steered = self.is_steered_at_next_look() => {
+                    if is_steered {
+                        break;
+                    }
+                    None
+                }
             };
-            let partial = saved.get_or_insert_with(|| Progress {
-                is_partial: true,
-                ..self.progress.clone()
-            });
-            let (interim, stored) = interim.unzip();
+            let now = clock.monotonic();
+            let unstored = now.saturating_sub(last_stored);
+            let finished = lock(&shared.finished).clone();
+            let (interim, stored) = saving.unzip();
             if let Some(interim) = interim {
-                let now = service.clock.monotonic();
-                let took = now.saturating_sub(std::mem::replace(&mut last_interim, now));
-                self.metrics.add(&partial.add_interim(interim, took));
+                self.metrics.add(&progress.add_interim(interim, unstored));
+                if self.is_steered().await {
+                    return Ok(None);
+                }
+            } else if finished.is_empty() && unstored < tuning::JOB_MOVES {
+                continue;
             }
-            if self.is_steered().await {
-                return Err(Stopped::Steered);
-            }
-            match self.standing().await {
-                Err(Stopped::Failed(error)) if !is_final(&error) => {}
-                standing => drop(standing?),
-            }
-            let moved = wire::StepJob {
-                progress: progress::write(&*partial)?,
-                ..wire::StepJob::default()
-            };
-            if !self.store(moved).await {
-                return Err(Stopped::Left);
+            last_stored = now;
+            let interim = progress.during_step(&finished, now.saturating_sub(begun));
+            let mut storing = pin!(self.store_interim(interim));
+            // The step keeps running, because it may hold a lock that storing needs.
+            tokio::select! {
+                biased;
+                outcome = &mut storing => outcome?,
+                done = &mut step => {
+                    storing.await?;
+                    return Ok(Some(done?));
+                }
             }
             if let Some(stored) = stored {
                 stored.send(()).ok();
             }
+        }
+        shared.pace.stop();
+        shared.window.close();
+        let grace = if self.kind.keeps_counts_when_dropped() {
+            tuning::JOB_GRACE
+        } else {
+            tuning::JOB_LONG_GRACE
+        };
+        tokio::select! {
+            biased;
+            done = &mut step => Ok(Some(done?)),
+            Some(_) = received.recv() => Ok(None),
+            () = clock.sleep(grace) => Ok(None),
+        }
+    }
+
+    /// Stores the progress of a step that is still running, unless the job may no longer work.
+    async fn store_interim(&self, progress: Progress) -> Result<(), Stopped> {
+        match self.standing().await {
+            Err(Stopped::Failed(error)) if !is_final(&error) => {}
+            standing => drop(standing?),
+        }
+        let moved = wire::StepJob {
+            progress: progress::write(&progress)?,
+            ..wire::StepJob::default()
+        };
+        if self.store(moved).await {
+            Ok(())
+        } else {
+            Err(Stopped::Left)
         }
     }
 
@@ -231,6 +316,12 @@ impl Held<'_> {
     async fn is_steered(&self) -> bool {
         let row = rows::one(self.service, &self.name).await;
         matches!(row, Ok(Some(job)) if job.state() != JobState::Active)
+    }
+
+    /// Waits for the time between two looks at the row, and returns whether the job was paused or cancelled.
+    async fn is_steered_at_next_look(&self) -> bool {
+        self.service.clock.sleep(tuning::JOB_LOOKS).await;
+        self.is_steered().await
     }
 
     /// Returns for whom the job acts now, and which access keys count from now on.
@@ -273,8 +364,14 @@ impl Held<'_> {
         let mut pages = self.report.add(&step.tally);
         let last = pages.pop();
         for page in pages {
+            // If the job was paused or cancelled, this is the last command that the metadata accepts from this gateway.
+            let progress = Progress {
+                is_interim: true,
+                ..self.progress.clone()
+            };
             let page = wire::StepJob {
                 page: Some(page),
+                progress: progress::write(&progress).unwrap_or_default(),
                 ..wire::StepJob::default()
             };
             if !self.store(page).await {
@@ -365,8 +462,12 @@ impl Held<'_> {
         self.progress.problem = Some(error.to_string());
         let pause = tuning::JOB_PAUSE * 2_u32.saturating_pow(self.troubles.min(8));
         self.troubles += 1;
-        let clock = &self.service.clock;
-        clock.sleep(pause.min(tuning::JOB_PAUSE_MAX)).await;
+        let steered = async { while !self.is_steered_at_next_look().await {} };
+        tokio::select! {
+            biased;
+            () = self.service.clock.sleep(pause.min(tuning::JOB_PAUSE_MAX)) => {}
+            () = steered => {}
+        }
         self.store_progress(wire::StepJob::default()).await
     }
 

@@ -17,7 +17,7 @@ pub enum JobStatus {
     Running,
     /// It is permanent, and there is nothing to do for a while.
     Resting,
-    /// A gateway finishes the last step before the job is paused.
+    /// A gateway finishes or drops the last step before the job is paused.
     Pausing,
     /// An operator or its submitter has paused it.
     Paused,
@@ -161,7 +161,11 @@ impl JobInfo {
     /// # Errors
     /// `InvalidArgument` if a newer release has written its row.
     pub(super) fn new(job: wire::Job, order: Order, now_ms: u64) -> Result<Self, S3Error> {
-        let progress: Progress = progress::read(&job.progress)?;
+        let mut progress: Progress = progress::read(&job.progress)?;
+        if progress.is_interim && job.session == 0 {
+            progress.lose_step();
+        }
+        let shown = progress.shown();
         let status = JobStatus::of(&job);
         let time = |millis| Some(Timestamp::from_millis(millis)).filter(|_| millis != 0);
         let is_running = status == JobStatus::Running;
@@ -173,6 +177,13 @@ impl JobInfo {
                 status,
                 JobStatus::Waiting | JobStatus::Running | JobStatus::Cancelled
             );
+        let problem = match (status, progress.waits_for) {
+            (JobStatus::Waiting | JobStatus::Running, Some(rival)) => Some(format!(
+                "it waits for the job {rival}, which writes the same keys"
+            )),
+            _ if is_outdated => None,
+            _ => progress.problem,
+        };
         let rate = |rate: f64| if is_running { rate } else { 0.0 };
         let report = |number| {
             let report = order.report.as_ref()?;
@@ -187,9 +198,9 @@ impl JobInfo {
             ended: time(job.ended_ms),
             rests_until: time(job.rests_until_ms)
                 .filter(|_| status == JobStatus::Resting && is_rest_known),
-            objects: progress.objects,
-            bytes: progress.bytes,
-            skipped: progress.skipped,
+            objects: shown.objects,
+            bytes: shown.bytes,
+            skipped: shown.looked_at.saturating_sub(shown.objects),
             failures: progress.failures,
             healed: progress.healed,
             deleted: progress.deleted,
@@ -201,7 +212,7 @@ impl JobInfo {
             seconds_left: None,
             objects_per_second: rate(progress.objects_per_second),
             bytes_per_second: rate(progress.bytes_per_second),
-            problem: if is_outdated { None } else { progress.problem },
+            problem,
             details: progress.details,
             warning: None,
             reports: (1..=progress.report_objects).filter_map(report).collect(),

@@ -1,7 +1,7 @@
 //! What a kind of job implements, and what its steps get to know.
 
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -11,13 +11,16 @@ use cairn_data::window::{Admission, Window};
 use cairn_identity::{OperatorAction, Origin};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::{Service, accesses};
+use cairn_world::lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
 use super::dry_run::DryRun;
+use super::finished::{Finished, Repetition};
 use super::pace::Pace;
+use super::progress::Destination;
 use super::{pages, tuning};
 
 const LOG_TARGET: &str = "cairn_jobs::kind";
@@ -26,7 +29,7 @@ const LOG_TARGET: &str = "cairn_jobs::kind";
 ///
 /// A job consists of steps. Each begins at the cursor that the last one has returned, works for as long as
 /// [`Work::goes_on`] says, and returns the next cursor. The metadata stores cursor and counts with one command, so a
-/// step counts completely or not at all.
+/// step counts completely or not at all, apart from the items that it passes to [`Work::note_finished`].
 ///
 /// A step that was interrupted begins again at the same cursor, possibly on another gateway. Doing the same twice must
 /// therefore have the same result as doing it once.
@@ -93,6 +96,18 @@ pub trait Kind: Debug + Send + Sync {
     /// [`Tally::changes`] what they would do.
     fn has_dry_run(&self) -> bool {
         false
+    }
+
+    /// Returns whether [`Work::note_finished`] preserves all counts of a step that is dropped. A pause or a cancellation
+    /// then waits only briefly for the step.
+    fn keeps_counts_when_dropped(&self) -> bool {
+        false
+    }
+
+    /// Returns the keys that no other job of this kind may work on at the same time. The first step of a job does not wait
+    /// for other jobs, so that step must only prepare the work.
+    fn exclusive_keys(&self, _specification: &Value) -> Option<Destination> {
+        None
     }
 
     /// Returns what the submitter of a prepared job may not have intended.
@@ -218,6 +233,8 @@ pub struct Work<'a> {
     pub submitted: Timestamp,
     /// Whether this step may repeat one that was interrupted after a part of its work.
     pub is_repeated: bool,
+    /// Whether any earlier step was interrupted. That step may have finished more items than its repetition has reached.
+    pub was_interrupted: bool,
     /// How often this step has failed in a row.
     pub troubles: u32,
     /// The objects that earlier steps have counted as processed.
@@ -240,6 +257,7 @@ pub struct SharedWork {
     pub(super) origin: Origin,
     pub(super) submitted: Timestamp,
     pub(super) is_repeated: bool,
+    pub(super) was_interrupted: bool,
     pub(super) troubles: u32,
     pub(super) counted: u64,
     pub(super) failed: u64,
@@ -248,6 +266,7 @@ pub struct SharedWork {
     pub(super) specification: Value,
     pub(super) cursor: Value,
     pub(super) pace: Pace,
+    pub(super) finished: Mutex<Finished>,
     /// Passes an interim result to the runner, which responds when it is stored.
     pub(super) interims: mpsc::Sender<(Interim, oneshot::Sender<()>)>,
 }
@@ -262,6 +281,7 @@ impl SharedWork {
             origin: &self.origin,
             submitted: self.submitted,
             is_repeated: self.is_repeated,
+            was_interrupted: self.was_interrupted,
             troubles: self.troubles,
             counted: self.counted,
             failed: self.failed,
@@ -324,6 +344,12 @@ impl Work<'_> {
         if self.shared.interims.send((interim, stored)).await.is_err() || is_stored.await.is_err() {
             std::future::pending::<()>().await;
         }
+    }
+
+    /// Counts items as soon as they are finished, wherever the cursor is. The description of the job then shows them, also
+    /// if the step is dropped or fails. A step that returns must still have them in its own [`Tally`].
+    pub fn note_finished(&self, tally: &Tally, repetition: Repetition) {
+        lock(&self.shared.finished).add(tally, repetition);
     }
 
     /// Returns which items the window starts before the step has to ask [`Work::goes_on`].
@@ -472,6 +498,16 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// Describes processed objects of this total length.
+    #[must_use]
+    pub fn processed(objects: u64, bytes: u64) -> Self {
+        Self {
+            objects,
+            bytes,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn count(&self, is_counted: impl Fn(&Effect) -> bool) -> u64 {
         self.changes
             .iter()

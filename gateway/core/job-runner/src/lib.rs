@@ -19,6 +19,7 @@
 //! Log lines have targets below `cairn_jobs`, the name that operators use in `CAIRN_LOG`.
 
 mod dry_run;
+mod finished;
 mod held;
 mod info;
 mod kind;
@@ -28,6 +29,7 @@ mod pace;
 mod pages;
 mod progress;
 mod report;
+mod rivals;
 mod rows;
 mod runner;
 mod submitter;
@@ -35,6 +37,7 @@ mod system;
 mod tuning;
 
 pub use dry_run::{DryRun, DryRunStep};
+pub use finished::Repetition;
 pub use info::{JobInfo, JobStatus};
 pub use kind::{
     AfterRest, Effect, Failure, HealedVersion, Interim, Kind, Next, ObjectChange, Prepared,

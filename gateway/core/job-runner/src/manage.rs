@@ -71,11 +71,11 @@ pub struct NewJob {
 /// What happens to a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Steer {
-    /// It stops after its current step.
+    /// It stops. A step that does not end soon is dropped, and repeated later.
     Pause,
     /// It goes on where it was paused or has failed.
     Resume,
-    /// It ends after its current step. What it has done stays.
+    /// It stops in the same way, and ends. What it has done stays.
     Cancel,
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_data::window::Admission;
 use cairn_world::token_bucket::Rate;
 use cairn_world::{Clock, lock};
+use tokio::sync::watch;
 
 /// The pauses of a step, and its end.
 #[derive(Debug)]
@@ -16,6 +17,8 @@ pub(super) struct Pace {
     end: Duration,
     /// When the work since the last pause began.
     resumed: Mutex<Duration>,
+    /// Becomes true when the job is paused or cancelled.
+    is_stopped: watch::Sender<bool>,
 }
 
 impl Pace {
@@ -26,7 +29,13 @@ impl Pace {
             share: share.clamp(1, 100),
             end: now + length,
             resumed: Mutex::new(now),
+            is_stopped: watch::Sender::new(false),
         }
+    }
+
+    /// Ends the pauses that the share demands, so that a step whose time is over returns at once.
+    pub(super) fn stop(&self) {
+        self.is_stopped.send_replace(true);
     }
 
     /// Pauses after a piece of work, so that the job works for at most `most` percent of the time. Returns whether the
@@ -36,7 +45,12 @@ impl Pace {
         let share = self.share.min(most.max(1));
         let pause = pause(share, now.saturating_sub(self.resumed()));
         if !pause.is_zero() {
-            clock.sleep(pause).await;
+            let mut is_stopped = self.is_stopped.subscribe();
+            tokio::select! {
+                biased;
+                () = clock.sleep(pause) => {}
+                _ = is_stopped.wait_for(|is_stopped| *is_stopped) => {}
+            }
         }
         let now = clock.monotonic();
         *lock(&self.resumed) = now;

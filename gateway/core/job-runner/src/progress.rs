@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::finished::{Finished, HighWaterMark};
 use super::kind::{Effect, Interim, Next, Step, Tally};
 use super::submitter::{KeyRule, Submitter};
 
@@ -70,6 +71,8 @@ pub(super) struct Progress {
     pub(super) deleted: u64,
     pub(super) replaced: u64,
     pub(super) kept: u64,
+    /// The highest counts that a step has reached, including the items behind its cursor.
+    pub(super) reached: HighWaterMark,
     pub(super) accuracy: Accuracy,
     pub(super) expected: Option<u64>,
     /// The rates of the last steps.
@@ -86,6 +89,13 @@ pub(super) struct Progress {
     pub(super) details: Value,
     /// Whether a part of the next step may have been done already.
     pub(super) is_partial: bool,
+    /// Whether `is_partial` was true for any step of this pass.
+    pub(super) was_interrupted: bool,
+    /// Whether this was stored before the end of a step, so that later changes of that step are not counted.
+    pub(super) is_interim: bool,
+    /// The job with overlapping keys that has to stop first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) waits_for: Option<String>,
     /// Whether the data of the job is still being stored. No gateway can work on it before.
     pub(super) is_incomplete: bool,
     /// Whether the last step was done, and only the end of the job has to be noted.
@@ -116,9 +126,61 @@ impl Progress {
             Next::Rest { cursor, .. } => {
                 self.cursor.clone_from(cursor);
                 self.has_rested = true;
+                self.reached = HighWaterMark::default();
             }
-            Next::Done => self.is_complete = true,
+            Next::Done => {
+                self.is_complete = true;
+                self.reached = HighWaterMark::default();
+            }
         }
+    }
+
+    /// Returns the counts that the job shows.
+    pub(super) fn shown(&self) -> HighWaterMark {
+        self.reached
+            .raised_to(self.counts_with(&Finished::default()))
+    }
+
+    fn counts_with(&self, finished: &Finished) -> HighWaterMark {
+        let objects = self.objects + finished.objects;
+        HighWaterMark {
+            objects,
+            bytes: self.bytes + finished.bytes,
+            looked_at: objects + self.skipped + finished.skipped,
+        }
+    }
+
+    /// Raises the shown counts by what the current step has finished. The step itself is added afterwards.
+    pub(super) fn reach(&mut self, finished: &Finished) {
+        // The counts of an `Interim` can fall, and must leave no mark.
+        if !finished.is_empty() {
+            self.reached = self.reached.raised_to(self.counts_with(finished));
+        }
+    }
+
+    /// Keeps what a step without a result has finished.
+    pub(super) fn interrupt(&mut self, finished: &Finished) {
+        self.reach(finished);
+        self.objects += finished.omitted_objects;
+        self.bytes += finished.omitted_bytes;
+        self.deleted += finished.deleted;
+        self.replaced += finished.replaced;
+        self.is_partial = true;
+    }
+
+    /// Returns what is stored while a step is running, which has finished these items in the time `took`.
+    pub(super) fn during_step(&self, finished: &Finished, took: Duration) -> Self {
+        let mut progress = self.clone();
+        progress.interrupt(finished);
+        progress.is_interim = true;
+        if !finished.is_empty() {
+            let tally = Tally {
+                skipped: finished.skipped,
+                ..Tally::processed(finished.objects, finished.bytes)
+            };
+            progress.add_rates(&tally, took);
+        }
+        progress
     }
 
     /// Notes that a step may have made changes which are not counted.
@@ -204,6 +266,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::finished::Repetition;
 
     fn step(objects: u64, next: Next) -> Step {
         let tally = Tally {
@@ -214,6 +277,23 @@ mod tests {
             next,
             tally,
             is_partial: false,
+        }
+    }
+
+    #[test]
+    fn the_items_of_an_interrupted_step_are_shown_and_counted_once() {
+        // The job has ten items. The interrupted step finishes six, and two further steps complete the job.
+        for (repetition, rest) in [(Repetition::CountsAgain, 9), (Repetition::Omits, 3)] {
+            let second = Duration::from_secs(1);
+            let mut finished = Finished::default();
+            finished.add(&Tally::processed(6, 0), repetition);
+            let stored = write(&Progress::default().during_step(&finished, second)).unwrap();
+            let mut progress: Progress = read(&stored).unwrap();
+            assert_eq!(progress.shown().objects, 6);
+            progress.add(&step(1, Next::Continue(json!("a"))), second);
+            assert!((6..=7).contains(&progress.shown().objects));
+            progress.add(&step(rest, Next::Done), second);
+            assert_eq!(progress.shown().objects, 10);
         }
     }
 

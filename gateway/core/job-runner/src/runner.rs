@@ -25,7 +25,7 @@ use super::kind::{AfterRest, Kind};
 use super::metrics::Metrics;
 use super::progress::{self, Order, Progress};
 use super::report::Report;
-use super::{rows, tuning};
+use super::{rivals, rows, tuning};
 
 const LOG_TARGET: &str = "cairn_jobs::runner";
 
@@ -177,7 +177,10 @@ impl Jobs {
             if is_unreleased && self.needs_release(&job.kind) {
                 continue;
             }
-            if self.is_due(&job).await && self.begin(&job) && found.send(job).is_err() {
+            if !self.is_due(&job).await || rivals::is_blocked(&self.service, &job).await {
+                continue;
+            }
+            if self.begin(&job) && found.send(job).is_err() {
                 break;
             }
         }
@@ -339,7 +342,7 @@ impl Jobs {
         };
         let order: Order = progress::read(&job.specification)?;
         let mut progress: Progress = progress::read(&job.progress)?;
-        if is_interrupted {
+        if std::mem::take(&mut progress.is_interim) || is_interrupted {
             progress.is_partial = true;
             progress.lose_step();
         }
@@ -355,6 +358,7 @@ impl Jobs {
             report,
             lease,
             troubles: 0,
+            may_have_rivals: true,
         }))
     }
 }

@@ -41,7 +41,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use self::objects::{Cursor, Item, Objects};
-use super::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
+use super::{Failure, Kind, Prepared, Repetition, Step, Submission, Tally, Work};
 
 /// The items in one batch of an operation that only changes metadata, and of a dry run.
 const AT_ONCE: usize = 32;
@@ -77,6 +77,8 @@ trait Specified: Debug + Serialize + DeserializeOwned + Send + Sync + 'static {
     const WRITES: bool = true;
     /// Whether the operation heeds [`Work::dry_run`].
     const HAS_DRY_RUN: bool = false;
+    /// Whether the operation passes each outcome to [`Batch::note_finished`].
+    const NOTES_ITEMS: bool = false;
 
     /// Returns which keys the prefix of the job selects.
     fn selects(&self) -> Listed {
@@ -110,6 +112,10 @@ impl<S: Specified> Kind for BatchKind<S> {
 
     fn has_dry_run(&self) -> bool {
         S::HAS_DRY_RUN
+    }
+
+    fn keeps_counts_when_dropped(&self) -> bool {
+        S::NOTES_ITEMS
     }
 
     async fn warning(&self, service: &Service, prepared: &Submission<'_>) -> Option<String> {
@@ -254,7 +260,9 @@ impl Batch<'_> {
                 };
                 let mut outcomes = Vec::with_capacity(items.len());
                 for item in &items {
-                    outcomes.push(Outcome::from(operation.apply_to(&batch, item).await));
+                    let outcome = Outcome::from(operation.apply_to(&batch, item).await);
+                    batch.note_finished(item, &outcome);
+                    outcomes.push(outcome);
                 }
                 outcomes
             })
@@ -264,6 +272,15 @@ impl Batch<'_> {
             outcomes.iter().any(|one| passing_error(one).is_some())
         });
         outcomes.await.into_iter().flatten().collect()
+    }
+
+    /// Counts an item before the cursor has passed it.
+    fn note_finished(&self, item: &Item, outcome: &Outcome) {
+        let mut tally = Tally::default();
+        tally.healed.extend(healed(outcome));
+        let (bucket, name) = (&self.access.bucket().name, (&item.key, item.version));
+        add(&mut tally, bucket, name, outcome.clone());
+        self.work.note_finished(&tally, Repetition::CountsAgain);
     }
 
     /// Returns the version that an item means, if the job may change it. It may not if the version was written after the

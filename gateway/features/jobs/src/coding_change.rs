@@ -83,6 +83,10 @@ impl Kind for CodingChange {
         false
     }
 
+    fn keeps_counts_when_dropped(&self) -> bool {
+        true
+    }
+
     async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
         let cursor = Cursor::deserialize(cursor).unwrap_or_default();
         let view = service.path.views.get().await.map_err(error::of_query)?;

@@ -37,7 +37,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use crate::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
+use crate::{Destination, Failure, Kind, Prepared, Step, Submission, Tally, Work};
 use async_trait::async_trait;
 use cairn_api::imports::usual_region;
 use cairn_identity::{OperatorAction, Origin};
@@ -357,7 +357,9 @@ impl Import {
         let mut cursor = match work.cursor::<Cursor>()? {
             Some(cursor) => cursor.sorted(),
             None if work.dry_run.is_some() => Cursor::new(bucket.has_versions().await?),
-            None => bucket.begin(prefix).await?,
+            // This is a step of its own. A repetition could not tell how the bucket was before, and a live import has to
+            // serve requests while it waits for another import.
+            None => return Step::onward(&bucket.begin(prefix).await?, Tally::default()),
         };
         if work.dry_run.is_some() {
             return step.transfer().dry_run(work, prefix, cursor).await;
@@ -535,6 +537,16 @@ impl Kind for Import {
 
     fn changes_objects(&self) -> bool {
         true
+    }
+
+    fn keeps_counts_when_dropped(&self) -> bool {
+        true
+    }
+
+    /// Two imports of one key could both write a version, because no condition tells equal versions apart.
+    fn exclusive_keys(&self, specification: &Value) -> Option<Destination> {
+        let Specification { to, prefix, .. } = Specification::stored(specification).ok()?;
+        Some(Destination { bucket: to, prefix })
     }
 
     async fn prepare(

@@ -20,8 +20,8 @@ use cairn_service::spare_copies::CopyKeeper;
 
 pub use cairn_job_runner::{
     Accuracy, AfterRest, Destination, DryRunStep, Effect, Failure, JobError, JobInfo, JobStatus,
-    Jobs, Kind, NewJob, Next, ObjectChange, Prepared, SharedWork, Steer, Step, Submission, Tally,
-    UnfinishedJob, Work, names_of_kind, unfinished,
+    Jobs, Kind, NewJob, Next, ObjectChange, Prepared, Repetition, SharedWork, Steer, Step,
+    Submission, Tally, UnfinishedJob, Work, names_of_kind, unfinished,
 };
 pub use compression::{CompressedBytes, CompressionControl};
 pub use import::{Compare, Import, ImportSettings, PassedOn};

@@ -18,7 +18,7 @@ use cairn_wire::metadata::entry::Command;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{AfterRest, Failure, Kind, Step, Tally, Work};
+use super::{AfterRest, Failure, Kind, Repetition, Step, Tally, Work};
 use crate::rewriter::{ChunkRewriter, DueChunk, RewriteError, Transition, assign_classes};
 
 /// How long the job rests when no version waits, in milliseconds.
@@ -62,6 +62,10 @@ impl Kind for Recoding {
         false
     }
 
+    fn keeps_counts_when_dropped(&self) -> bool {
+        true
+    }
+
     async fn after_rest(&self, service: &Service, _cursor: &Value) -> Result<AfterRest, S3Error> {
         let waiting = service
             .path
@@ -99,7 +103,7 @@ impl Kind for Recoding {
             }
             let rewriter = ChunkRewriter::with_leftover(work).await?;
             for version in &waiting {
-                if !recode(service, &rewriter, &view, version, &mut cursor, &mut tally).await? {
+                if !recode(work, &rewriter, &view, version, &mut cursor, &mut tally).await? {
                     return Step::onward(&cursor, tally);
                 }
             }
@@ -109,14 +113,14 @@ impl Kind for Recoding {
 
 /// Processes a version from the cursor on. Returns `false` if the step is over.
 async fn recode(
-    service: &Service,
+    work: &Work<'_>,
     rewriter: &ChunkRewriter<'_>,
     view: &View,
     version: &wire::Recoding,
     cursor: &mut Cursor,
     tally: &mut Tally,
 ) -> Result<bool, S3Error> {
-    let id = hex::encode(&version.version);
+    let (service, id) = (work.service, hex::encode(&version.version));
     if cursor.version != id {
         *cursor = Cursor {
             version: id,
@@ -168,8 +172,16 @@ async fn recode(
             }
         }
     }
-    tally.objects += 1;
-    tally.bytes += version.object.as_ref().map_or(0, |object| object.length);
+    finish(work, version, tally).await?;
+    Ok(rewriter.goes_on().await)
+}
+
+/// Removes a version from those that wait, and counts it.
+async fn finish(
+    work: &Work<'_>,
+    version: &wire::Recoding,
+    tally: &mut Tally,
+) -> Result<(), S3Error> {
     let done = Command::RecodeChunk(wire::RecodeChunk {
         bucket: version.bucket,
         key: version.key.clone(),
@@ -177,9 +189,13 @@ async fn recode(
         chunk: None,
         from: Bytes::new(),
     });
-    let done = service.enter().await?.propose(done).await;
+    let done = work.service.enter().await?.propose(done).await;
     done.map_err(error::of_commit)?;
-    Ok(rewriter.goes_on().await)
+    let length = version.object.as_ref().map_or(0, |object| object.length);
+    tally.objects += 1;
+    tally.bytes += length;
+    work.note_finished(&Tally::processed(1, length), Repetition::Omits);
+    Ok(())
 }
 
 /// Selects the leading chunks, until their shards have `budget` bytes.

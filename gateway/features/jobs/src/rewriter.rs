@@ -37,7 +37,7 @@ use cairn_world::token_bucket::BatchLimiter;
 
 use self::allowance::Allowance;
 pub(crate) use self::allowance::Priority;
-use crate::Work;
+use crate::{Repetition, Tally, Work};
 
 /// How long a job waits before it asks the leader again what it may write. The disks report about so often.
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -279,10 +279,12 @@ impl<'a> ChunkRewriter<'a> {
     ) -> Result<Vec<Recoded>, RewriteError> {
         let mut chunks = Vec::new();
         let mut outcomes = Vec::new();
-        for written in self.write(session, batch).await {
+        let mut bytes = 0;
+        for (due, written) in batch.iter().zip(self.write(session, batch).await) {
             outcomes.push(match written {
                 Ok(chunk) => {
                     chunks.push(chunk);
+                    bytes += due.row.length;
                     Ok(Recoded::Written)
                 }
                 Err(RewriteError::Lost) => Ok(Recoded::Lost),
@@ -290,11 +292,13 @@ impl<'a> ChunkRewriter<'a> {
             });
         }
         if !chunks.is_empty() {
+            let recoded = Tally::processed(chunks.len() as u64, bytes);
             let command = Command::RecodeChunks(wire::RecodeChunks { chunks });
             session
                 .propose(command)
                 .await
                 .map_err(RewriteError::failed)?;
+            self.work.note_finished(&recoded, Repetition::Omits);
         }
         outcomes.into_iter().collect()
     }

@@ -14,6 +14,7 @@ use crate::settings::Settings;
 mod dry_runs;
 mod kept;
 mod lost;
+mod stuck;
 mod versions;
 
 /// How often a step is repeated before the objects that cannot be transferred now count as failures.
@@ -150,6 +151,19 @@ async fn an_object_that_the_store_has_lost_is_a_failure() {
     submit(&site, &old, false).await;
     let working = work(&site);
     assert_eq!(counts(&site).await, [1, 0, 1, 1]);
+    working.abort();
+}
+
+#[tokio::test]
+async fn a_damaged_object_is_blamed_on_the_other_store() {
+    let (site, old) = (site(), OldBucket::start(&["a"], false).await);
+    old.set_etag("a", "0123456789abcdef0123456789abcdef");
+    submit(&site, &old, false).await;
+    let working = work(&site);
+    assert_eq!(counts(&site).await, [0, 0, 1, 0]);
+    let failures = call(&site, Method::GET, "/v1/jobs/job/failures", "").await;
+    let expected = "BadDigest,\"The bytes from the other store do not match";
+    assert!(failures.contains(expected), "{failures}");
     working.abort();
 }
 

@@ -375,6 +375,33 @@ async fn a_job_that_has_lost_a_step_says_that_its_counts_are_too_low() {
 }
 
 #[tokio::test]
+async fn a_repeated_copy_takes_no_other_object_of_the_same_length_for_its_own() {
+    let site = with_objects(&["a/1"]).await;
+    let job = json!({
+        "kind": "copy", "name": "job", "specification": {
+            "objects": { "bucket": "bucket", "prefix": "a/" },
+            "to": { "bucket": "bucket", "prefix": "b/" },
+        },
+    });
+    assert_eq!(submit(&site, "alice", &job).await.status, 201);
+    let take = Command::StepJob(wire::StepJob {
+        name: "job".to_owned(),
+        ..wire::StepJob::default()
+    });
+    let session = site.gateway.inner.service.enter().await.unwrap();
+    session.propose(take).await.unwrap();
+    drop(session);
+    put(&site, "b/1", "old").await;
+    site.gateway.close().await;
+    let another = site.another_gateway();
+    let working = work(&another);
+    until(&another, "job", "done").await;
+    let copy = another.call(Method::GET, "/bucket/b/1", "").await;
+    assert_eq!(copy.text(), "a/1");
+    working.abort();
+}
+
+#[tokio::test]
 async fn only_the_operator_sees_the_tasks_and_an_error_outlasts_its_outage() {
     let site = Site::new(1, 0);
     let service = site.gateway.inner.service.clone();

@@ -90,6 +90,15 @@ async fn the_results_are_those_of_the_leading_items() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_closed_window_starts_no_late_items() {
+    let window = window_of(2, &ample());
+    window.close();
+    let task = |_: &u8| Task::new(Load::of_stream(0), sleep(SECOND));
+    let late = Admission::Until(Duration::ZERO);
+    assert_eq!(window.run(&[0; 9], late, task, |_| false).await.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn nested_sets_finish_in_a_full_window() {
     let window = window_of(2, &JobMemory::new(MIB));
     let load = Load::of_stream(GIB);

@@ -243,9 +243,10 @@ impl Specification {
         source: &wire::Object,
         listed: &ListedTargets,
     ) -> Result<Option<Outcome>, S3Error> {
-        // A copy that is encrypted with another key has another ETag, so its length has to be enough.
         let is_newer = old.modified_ms > work.submitted.millis();
-        if work.is_repeated && is_newer && old.length == source.length {
+        let is_earlier_copy = (work.is_repeated && may_be_equal(old, source))
+            || (work.was_interrupted && is_equal(old, source));
+        if is_newer && is_earlier_copy {
             return Ok(Some(Outcome::Done(source.length)));
         }
         if self.overwrite && self.is_source(key, listed) && !is_equal(old, source) {
@@ -429,6 +430,14 @@ fn is_equal(one: &wire::Object, other: &wire::Object) -> bool {
     one.length == other.length && has_same_digest
 }
 
+/// Returns whether neither the lengths nor the CRC-64 tell two objects apart. The ETags do not count, because a copy can
+/// get another ETag.
+fn may_be_equal(one: &wire::Object, other: &wire::Object) -> bool {
+    let crc = |object: &wire::Object| crc64nvme(&object.attributes.as_ref()?.checksums);
+    let crcs = crc(one).zip(crc(other));
+    one.length == other.length && crcs.is_none_or(|(first, second)| first == second)
+}
+
 /// The operation of a job.
 #[derive(Clone)]
 struct Copying {
@@ -472,7 +481,12 @@ impl Operation for Copying {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         if self.job.is_fork(batch) {
             match self.job.copy_at_once(batch, items).await {
-                Ok(outcomes) => return outcomes,
+                Ok(outcomes) => {
+                    for (item, outcome) in items.iter().zip(&outcomes) {
+                        batch.note_finished(item, outcome);
+                    }
+                    return outcomes;
+                }
                 Err(error) if error.status() >= 500 => {
                     return vec![Outcome::Failed(error); items.len()];
                 }
@@ -488,6 +502,7 @@ impl Operation for Copying {
 impl Specified for Specification {
     const NAME: &'static str = "copy";
     const HAS_DRY_RUN: bool = true;
+    const NOTES_ITEMS: bool = true;
     const ONLY_READS: bool = true;
 
     fn objects(&self) -> &Objects {

@@ -156,6 +156,10 @@ impl Kind for VerifyKind {
         Specification::NAME
     }
 
+    fn keeps_counts_when_dropped(&self) -> bool {
+        true
+    }
+
     async fn prepare(
         &self,
         service: &Service,

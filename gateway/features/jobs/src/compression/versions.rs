@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::buckets::{BucketState, CompressedBytes};
 use crate::rewriter::{self, ChunkRewriter, DueChunk, RewriteError};
-use crate::{Failure, Tally, Work};
+use crate::{Failure, Repetition, Tally, Work};
 
 /// A version up to this length is short: one query finds its chunks, unless they are very small.
 const SHORT_LEN: u64 = limits::CHUNK_LEN_DEFAULT;
@@ -54,6 +54,18 @@ struct Outcome {
     next: Option<u64>,
     /// Why they have to be tried again.
     trouble: Option<S3Error>,
+}
+
+impl Outcome {
+    /// Counts the compressed chunks, and their version if they are its last chunks.
+    fn note_finished(&self, work: &Work<'_>) {
+        let bytes = self.done.bytes_before;
+        work.note_finished(&Tally::processed(0, bytes), Repetition::Omits);
+        let is_complete = self.next.is_none() && self.trouble.is_none();
+        if bytes > 0 && is_complete && self.done.unreadable_chunks == 0 {
+            work.note_finished(&Tally::processed(1, 0), Repetition::CountsAgain);
+        }
+    }
 }
 
 impl DueVersion {
@@ -96,6 +108,7 @@ impl DueVersion {
                 .try_to_compress(&work, offset, length, &mut outcome)
                 .await;
             outcome.trouble = tried.err();
+            outcome.note_finished(&work);
             outcome
         })
     }

@@ -17,7 +17,7 @@ mod settings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::{Failure, Kind, Prepared, SharedWork, Step, Submission, Tally, Work};
+use crate::{Failure, Kind, Prepared, Repetition, SharedWork, Step, Submission, Tally, Work};
 use async_trait::async_trait;
 use cairn_data::window::Task;
 use cairn_identity::{OperatorAction, Origin};
@@ -285,7 +285,10 @@ impl CompareStep {
         let task = |key: &Key| {
             let (step, key) = (Arc::clone(self), key.clone());
             Task::new(load_of(&key.there), async move {
-                step.comparison().key(&key, has_versions).await
+                let compared = step.comparison().key(&key, has_versions).await;
+                let work = step.work.work();
+                work.note_finished(&compared.tally, Repetition::CountsAgain);
+                compared
             })
         };
         let work = self.work.work();
@@ -355,6 +358,10 @@ impl Kind for Compare {
 
     fn operator_action(&self) -> Option<OperatorAction> {
         Some(OperatorAction::ControlImports)
+    }
+
+    fn keeps_counts_when_dropped(&self) -> bool {
+        true
     }
 
     async fn prepare(

@@ -91,8 +91,7 @@ impl Transfer<'_> {
                 return Err(S3Error::because(Code::DataLost, message));
             }
         };
-        moved.objects += 1;
-        moved.bytes += written.length;
+        self.count_version(moved, written.length);
         if written.is_bare {
             let id = written.id.unwrap_or(VersionId::Null);
             self.complete_details(missing, version, id, moved).await?;

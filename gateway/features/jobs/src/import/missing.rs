@@ -40,7 +40,7 @@ pub(super) struct Missing<'a> {
     outdated: Vec<StandIn>,
     /// The newest version here, if it is an object.
     pub(super) last: Option<Held>,
-    /// Whether the key showed an object here before the comparison.
+    /// Whether the key showed an object here before the comparison, and before the job wrote to the key.
     pub(super) had_object: bool,
 }
 
@@ -96,7 +96,7 @@ impl Transfer<'_> {
         let key = ObjectKey::parse(first.key.clone())?;
         let access = self.access(&key).await?;
         let (mut held, mut history) = self.compare(&access, &key, versions).await?;
-        let had_object = held.last().is_some_and(|newest| !newest.is_delete_marker);
+        let mut had_object = held.last().is_some_and(|newest| !newest.is_delete_marker);
         for _ in 0..UNDONE_MAX {
             let is_undone = history.is_ahead && history.has_common() && !last.is_delete_marker;
             if !is_undone || !self.undo_marker(&access, &key, held.last()).await? {
@@ -126,6 +126,10 @@ impl Transfer<'_> {
             done = 1;
         }
         let (here, missing) = versions.split_at_checked(done).unwrap_or((versions, &[]));
+        if !missing.is_empty() {
+            let earlier = self.had_object_before_job(&access, &key, &held).await?;
+            had_object = earlier.unwrap_or(had_object);
+        }
         let lost = history.lost().into_iter();
         let waiting = history.waiting().into_iter().filter_map(|stand_in| {
             let at = stand_in.at.checked_sub(done)?;
@@ -151,6 +155,29 @@ impl Transfer<'_> {
             access,
             key,
         }))
+    }
+
+    /// Returns whether the key showed an object before an earlier try of the job wrote its newest versions. Returns `None`
+    /// if the job has not written the newest version.
+    async fn had_object_before_job(
+        &self,
+        access: &BucketAccess,
+        key: &ObjectKey,
+        held: &[Held],
+    ) -> Result<Option<bool>, S3Error> {
+        let Some(job) = self.job else {
+            return Ok(None);
+        };
+        let access = access.for_store();
+        let mut had_object = None;
+        for version in held.iter().rev() {
+            let committed = self.service.committed(&access, key, version.id).await?;
+            if committed.is_none_or(|time| time <= job.submitted || time == version.modified) {
+                return Ok(had_object.and(Some(!version.is_delete_marker)));
+            }
+            had_object = Some(false);
+        }
+        Ok(had_object)
     }
 
     async fn compare(

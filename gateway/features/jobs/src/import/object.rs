@@ -27,7 +27,7 @@ use super::conditions::{Newest, unchanged};
 use super::later::Job;
 use super::missing::{Missing, Writing};
 use super::{encryption, may_pass, plan, versions_of};
-use crate::{Effect, ObjectChange};
+use crate::{Effect, ObjectChange, Repetition, Tally};
 
 /// A read waits for the transfer of objects up to this length.
 const AWAITED_LEN_MAX: u64 = 64 * MIB;
@@ -174,12 +174,18 @@ fn can_be_mended(error: &S3Error) -> bool {
     is_known || (may_pass(error) && !is_fault(error))
 }
 
-/// Returns the error of a transfer. A body that ends early or is too slow can be whole the next time.
+/// Returns the error of a transfer, without the wording for clients that upload. A body that ends early or is too slow
+/// can be whole the next time.
 pub(super) fn of_transfer(error: S3Error) -> S3Error {
     match error.code() {
         Code::IncompleteBody | Code::RequestTimeout => {
             let message = "The other store has not sent the whole object.";
             fault(Code::ServiceUnavailable, message)
+        }
+        Code::BadDigest => {
+            let message = "The bytes from the other store do not match the ETag or the checksum that it reports. The \
+                           object is damaged there, or was damaged in transit.";
+            fault(Code::BadDigest, message)
         }
         _ => error,
     }
@@ -207,6 +213,16 @@ impl Transfer<'_> {
         moved: &Moved,
     ) -> Option<ObjectChange> {
         Some(self.change(&versions.first()?.key, moved.displaced?))
+    }
+
+    /// Counts a version that is here now. The job shows it at once, because the next version of the key may take long.
+    pub(super) fn count_version(&self, moved: &mut Moved, length: u64) {
+        moved.objects += 1;
+        moved.bytes += length;
+        if let Some(job) = self.job {
+            let work = job.step.work.work();
+            work.note_finished(&Tally::processed(1, length), Repetition::CountsAgain);
+        }
     }
 
     /// Transfers what is missing. `versions` begin with the oldest one.
@@ -282,8 +298,7 @@ impl Transfer<'_> {
             let (service, access) = (self.service, missing.access.for_store());
             let committed = service.committed(&access, &missing.key, version.id);
             if committed.await?.is_some_and(|time| time > submitted) {
-                moved.objects += 1;
-                moved.bytes += version.length;
+                self.count_version(moved, version.length);
             }
         }
         Ok(())
@@ -378,8 +393,7 @@ impl Transfer<'_> {
             match written {
                 Ok(None) => writing.settle(missing, at),
                 Ok(Some(written)) => {
-                    moved.objects += 1;
-                    moved.bytes += written.length;
+                    self.count_version(moved, written.length);
                     writing.has_written = true;
                     writing.settle(missing, at);
                     if written.is_bare {

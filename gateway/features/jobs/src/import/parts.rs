@@ -304,10 +304,7 @@ impl Parts<'_> {
         let expected = &self.next.version.etag;
         match digests {
             Some(digests) if self.has_same_etag && multipart_etag(&digests) != *expected => {
-                let message = format!(
-                    "The transferred parts do not have the ETag of the other store, {expected}."
-                );
-                Err(S3Error::because(Code::BadDigest, message))
+                Err(S3Error::new(Code::BadDigest))
             }
             _ => Ok(()),
         }

@@ -11,7 +11,7 @@ use super::encryption::MissingKeys;
 use super::later::{Changed, Job};
 use super::object::{Moved, Transfer};
 use super::{Cursor, Specification, passing_error};
-use crate::SharedWork;
+use crate::{Repetition, SharedWork, Tally};
 
 /// What the tasks of one step share.
 pub(super) struct ImportStep {
@@ -38,7 +38,7 @@ impl ImportStep {
             store: &self.store,
             from: &self.specification.bucket,
             to: &self.to,
-            repeats: work.is_repeated.then_some(work.submitted),
+            repeats: work.was_interrupted.then_some(work.submitted),
             job: Some(Job {
                 submitted: work.submitted,
                 changed: &self.changed,
@@ -109,11 +109,23 @@ impl ImportStep {
                     ..step.transfer()
                 },
             };
-            if checks {
+            let moved = if checks {
                 transfer.check(&versions).await
             } else {
                 transfer.key(&versions).await
+            };
+            // The transfer has noted each copied version. A key that is tried again notes the rest then.
+            if transfer.gives_up || passing_error(&moved).is_none() {
+                let rest = Tally {
+                    // The last try also skips what the first try has copied.
+                    skipped: if transfer.gives_up { 0 } else { moved.skipped },
+                    changes: Vec::from_iter(transfer.displacement(&versions, &moved)),
+                    ..Tally::default()
+                };
+                let work = step.work.work();
+                work.note_finished(&rest, Repetition::CountsAgain);
             }
+            moved
         })
     }
 }

@@ -1,0 +1,74 @@
+//! Keeps jobs apart that must not write the same keys at the same time.
+//!
+//! A gateway first takes its job, and then looks for *rivals*: jobs with overlapping keys that a gateway holds. Reads are
+//! linearizable, so at least one of two gateways sees the job of the other. A job that sees no rival works until its
+//! gateway leaves it. Otherwise the job waits. Only the oldest job stays held while it waits, so two jobs never wait for
+//! each other forever.
+
+use cairn_objects::S3Error;
+use cairn_service::Service;
+use cairn_wire::metadata as wire;
+
+use super::kind::Kind;
+use super::progress::{self, Destination, Order, Progress};
+use super::rows;
+
+/// Returns the oldest rival of the job `name`, which writes `keys`.
+pub(super) async fn oldest(
+    service: &Service,
+    kind: &dyn Kind,
+    name: &str,
+    keys: &Destination,
+) -> Result<Option<wire::Job>, S3Error> {
+    let is_rival = |job: &wire::Job| {
+        if job.session == 0 || job.kind != kind.name() || job.name == name {
+            return false;
+        }
+        progress::read::<Order>(&job.specification)
+            .ok()
+            .and_then(|order| kind.exclusive_keys(&order.specification))
+            .is_some_and(|other| overlap(keys, &other))
+    };
+    let jobs = rows::all(service, false).await?.into_iter();
+    // The rows are sorted by name, which decides between jobs of the same age.
+    Ok(jobs.filter(is_rival).min_by_key(|job| job.submitted_ms))
+}
+
+/// Returns whether a gateway still holds the rival for which a free job waits.
+pub(super) async fn is_blocked(service: &Service, job: &wire::Job) -> bool {
+    let progress = progress::read::<Progress>(&job.progress);
+    let Some(rival) = progress.ok().and_then(|progress| progress.waits_for) else {
+        return false;
+    };
+    matches!(rows::one(service, &rival).await, Ok(Some(rival)) if rival.session != 0)
+}
+
+fn overlap(one: &Destination, other: &Destination) -> bool {
+    one.bucket == other.bucket
+        && (one.prefix.starts_with(&other.prefix) || other.prefix.starts_with(&one.prefix))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_overlap_only_in_one_bucket_and_under_nested_prefixes() {
+        let keys = |bucket: &str, prefix: &str| Destination {
+            bucket: bucket.to_owned(),
+            prefix: prefix.to_owned(),
+        };
+        for (other, expected) in [
+            (keys("photos", ""), true),
+            (keys("photos", "a/b/"), true),
+            (keys("photos", "b/"), false),
+            (keys("videos", "a/"), false),
+        ] {
+            assert_eq!(
+                overlap(&keys("photos", "a/"), &other),
+                expected,
+                "{other:?}"
+            );
+        }
+    }
+}
