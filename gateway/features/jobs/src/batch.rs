@@ -77,8 +77,6 @@ trait Specified: Debug + Serialize + DeserializeOwned + Send + Sync + 'static {
     const WRITES: bool = true;
     /// Whether the operation heeds [`Work::dry_run`].
     const HAS_DRY_RUN: bool = false;
-    /// Whether the operation passes each outcome to [`Batch::note_finished`].
-    const NOTES_ITEMS: bool = false;
 
     /// Returns which keys the prefix of the job selects.
     fn selects(&self) -> Listed {
@@ -112,10 +110,6 @@ impl<S: Specified> Kind for BatchKind<S> {
 
     fn has_dry_run(&self) -> bool {
         S::HAS_DRY_RUN
-    }
-
-    fn keeps_counts_when_dropped(&self) -> bool {
-        S::NOTES_ITEMS
     }
 
     async fn warning(&self, service: &Service, prepared: &Submission<'_>) -> Option<String> {

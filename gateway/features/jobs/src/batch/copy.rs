@@ -502,7 +502,6 @@ impl Operation for Copying {
 impl Specified for Specification {
     const NAME: &'static str = "copy";
     const HAS_DRY_RUN: bool = true;
-    const NOTES_ITEMS: bool = true;
     const ONLY_READS: bool = true;
 
     fn objects(&self) -> &Objects {
