@@ -216,12 +216,17 @@ fn the_first_status_after_a_failover_between_ssds_does_not_overstate_the_protect
     let [one, two, away] = ["one", "two", "away"].map(|name| site.home().join(name));
     choose_for_metadata(&mut site, &[&one, &two]);
     let server = site.start();
+    // By then, the data directories have been without a copy for longer than a faulty directory may be.
+    std::thread::sleep(std::time::Duration::from_secs(6));
     std::fs::rename(&one, &away).unwrap();
     site.wait_for_output("this voter continues with the metadata");
 
     let status = server.wait_for_status("the metadata is open", |said| said.contains("survives"));
     let with_two_copies = "any 1 of 4 directories or of a --metadata-dir";
     assert!(status.contains(with_two_copies), "{status}");
+    let blames_data_directory =
+        |line: &str| line.contains("this directory has no copy") && line.contains("not mounted");
+    assert!(!status.lines().any(blames_data_directory), "{status}");
     let has_replacement = site.directories.iter().any(|dir| has_log(dir));
     assert!(
         has_replacement || status.contains("Now it survives no loss"),

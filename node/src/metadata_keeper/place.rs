@@ -220,7 +220,7 @@ pub(super) struct Place {
     backoff: Backoff,
     had_copy: bool,
     pub(super) obstacle: Option<Obstacle>,
-    /// The rounds for which the directory has had no complete copy.
+    /// The rounds for which the directory has had no complete copy, although it was to get a copy.
     pub(super) rounds_without_copy: u32,
 }
 
@@ -379,7 +379,11 @@ impl Place {
             }
             None => {}
         }
-        if has_copy {
+        // Nothing is known against a data directory that has not been asked for a copy.
+        let is_untried = self.kind == PlaceKind::Data
+            && self.obstacle.is_none()
+            && matches!(state, CopyState::Spare | CopyState::Absent);
+        if has_copy || is_untried {
             self.rounds_without_copy = 0;
         }
         let lacks_something = match state {
