@@ -100,6 +100,10 @@ pub(super) fn changes(job: &Job) -> Option<String> {
     }
     if job.undercounted {
         text.push_str("; the job was interrupted, and may have changed more");
+        if job.kind == "import" {
+            // A version does not record which job has written it.
+            text.push_str("; its count includes any versions that other imports copied meanwhile");
+        }
     }
     Some(text)
 }
@@ -145,7 +149,8 @@ pub(super) fn lines(job: &Job, reader: Reader) -> Vec<String> {
             .as_ref()
             .map(|value| format!("{name}\t{}", printable(value)))
     };
-    let rate = (job.status == "running").then(|| {
+    let is_stalled = job.problem.is_some() && job.objects_per_second + job.bytes_per_second <= 0.0;
+    let rate = (job.status == "running" && !is_stalled).then(|| {
         format!(
             "rate\t{} objects/s, {} bytes/s",
             job.objects_per_second, job.bytes_per_second
@@ -246,5 +251,15 @@ mod tests {
         let line = "copy-1\tcopy\trunning\t50 of 200 objects (25 %)\t1 failures\tSlowDown";
         assert_eq!(super::line(&job), line);
         assert!(lines(&job, Reader::Script).contains(&"rate\t5 objects/s, 1 bytes/s".to_owned()));
+        let stalled = Job {
+            objects_per_second: 0.0,
+            bytes_per_second: 0.0,
+            ..job
+        };
+        assert!(
+            !lines(&stalled, Reader::Script)
+                .join("\n")
+                .contains("rate\t")
+        );
     }
 }

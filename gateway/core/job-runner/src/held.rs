@@ -22,7 +22,8 @@ use super::kind::{Interim, Kind, Next, SharedWork, Step, Tally};
 use super::manage::clean_up;
 use super::metrics::Metrics;
 use super::pace::Pace;
-use super::progress::{self, Order, Progress};
+use super::progress::{self, Heartbeat, Order, Progress};
+use super::rates::RateMeter;
 use super::report::{self, Report};
 use super::submitter::{self, Cluster, KeyRule, Standing};
 use super::{pages, rivals, rows, tuning};
@@ -40,6 +41,7 @@ pub(super) struct Held<'a> {
     pub(super) progress: Progress,
     pub(super) report: Report,
     pub(super) lease: Arc<Lease>,
+    pub(super) meter: Mutex<RateMeter>,
     /// How often the next step has failed in a row.
     pub(super) troubles: u32,
     /// Whether the gateway has yet to find that no other job works on the same keys.
@@ -73,6 +75,10 @@ fn is_final(error: &S3Error) -> bool {
 impl Held<'_> {
     /// Works on the job until it ends, rests, is paused or belongs to another gateway.
     pub(super) async fn work(mut self) {
+        // The first heartbeat. A permanent job saves this write, because it is taken for every pass.
+        if self.order.submitter.is_some() && !self.store_progress(wire::StepJob::default()).await {
+            return self.clean_up().await;
+        }
         loop {
             let goes_on = match self.turn().await {
                 Ok(goes_on) => {
@@ -125,10 +131,8 @@ impl Held<'_> {
         if self.may_have_rivals && !self.progress.cursor.is_null() {
             return Ok(self.wait_for_rivals().await?);
         }
-        let begun = self.service.clock.monotonic();
         let step = self.step().await?;
-        let took = self.service.clock.monotonic().saturating_sub(begun);
-        Ok(self.finish_step(step, took).await)
+        Ok(self.finish_step(step).await)
     }
 
     /// Waits once if another job works on the same keys. Returns whether the job goes on here.
@@ -158,6 +162,8 @@ impl Held<'_> {
     async fn step(&mut self) -> Result<Step, Stopped> {
         if self.progress.has_rested {
             self.progress.begin_pass();
+            *lock(&self.meter) =
+                RateMeter::new(self.service.clock.monotonic(), self.progress.shown());
             self.report.clear();
         }
         self.progress.was_interrupted |= self.progress.is_partial;
@@ -228,34 +234,37 @@ impl Held<'_> {
         let (cause, work) = (self.cause(&shared.origin), shared.work());
         let step = origin::follow(&cause, self.kind.step(&work));
         let mut step = pin!(self.lease.follow(step));
-        let begun = clock.monotonic();
-        let mut last_stored = begun;
+        let mut grace_end: Option<Duration> = None;
         loop {
+            let grace = async move {
+                match grace_end {
+                    Some(end) => clock.sleep(end.saturating_sub(clock.monotonic())).await,
+                    None => std::future::pending().await,
+                }
+            };
             let saving = tokio::select! {
                 biased;
                 done = &mut step => return Ok(Some(done?)),
                 Some(saving) = received.recv() => Some(saving),
+                () = grace => return Ok(None),
                 is_steered = self.is_steered_at_next_look() => {
                     if is_steered {
-                        break;
+                        // Storing would release the job, so the heartbeats continue only after a resume.
+                        grace_end = grace_end.or_else(|| Some(self.ask_step_to_end(shared)));
+                        continue;
                     }
                     None
                 }
             };
-            let now = clock.monotonic();
-            let unstored = now.saturating_sub(last_stored);
             let finished = lock(&shared.finished).clone();
             let (interim, stored) = saving.unzip();
             if let Some(interim) = interim {
-                self.metrics.add(&progress.add_interim(interim, unstored));
+                self.metrics.add(&progress.add_interim(interim));
                 if self.is_steered().await {
                     return Ok(None);
                 }
-            } else if finished.is_empty() && unstored < tuning::JOB_MOVES {
-                continue;
             }
-            last_stored = now;
-            let interim = progress.during_step(&finished, now.saturating_sub(begun));
+            let interim = progress.during_step(&finished);
             let mut storing = pin!(self.store_interim(interim));
             // The step keeps running, because it may hold a lock that storing needs.
             tokio::select! {
@@ -270,6 +279,10 @@ impl Held<'_> {
                 stored.send(()).ok();
             }
         }
+    }
+
+    /// Asks the step of a paused or cancelled job to end. Returns when the step is dropped, by the monotonic clock.
+    fn ask_step_to_end(&self, shared: &SharedWork) -> Duration {
         shared.pace.stop();
         shared.window.close();
         let grace = if self.kind.keeps_counts_when_dropped() {
@@ -277,12 +290,7 @@ impl Held<'_> {
         } else {
             tuning::JOB_LONG_GRACE
         };
-        tokio::select! {
-            biased;
-            done = &mut step => Ok(Some(done?)),
-            Some(_) = received.recv() => Ok(None),
-            () = clock.sleep(grace) => Ok(None),
-        }
+        self.service.clock.monotonic() + grace
     }
 
     /// Stores the progress of a step that is still running, unless the job may no longer work.
@@ -291,11 +299,7 @@ impl Held<'_> {
             Err(Stopped::Failed(error)) if !is_final(&error) => {}
             standing => drop(standing?),
         }
-        let moved = wire::StepJob {
-            progress: progress::write(&progress)?,
-            ..wire::StepJob::default()
-        };
-        if self.store(moved).await {
+        if self.store(&progress, wire::StepJob::default()).await {
             Ok(())
         } else {
             Err(Stopped::Left)
@@ -358,7 +362,7 @@ impl Held<'_> {
     }
 
     /// Stores a step that was done. Returns whether the job goes on here.
-    async fn finish_step(&mut self, step: Step, took: Duration) -> bool {
+    async fn finish_step(&mut self, step: Step) -> bool {
         self.progress.is_partial = step.is_partial;
         self.metrics.add(&step.tally);
         let mut pages = self.report.add(&step.tally);
@@ -371,14 +375,13 @@ impl Held<'_> {
             };
             let page = wire::StepJob {
                 page: Some(page),
-                progress: progress::write(&progress).unwrap_or_default(),
                 ..wire::StepJob::default()
             };
-            if !self.store(page).await {
+            if !self.store(&progress, page).await {
                 return false;
             }
         }
-        self.progress.add(&step, took);
+        self.progress.add(&step);
         self.progress.report = self.report.length();
         self.store_progress(wire::StepJob {
             page: last,
@@ -462,25 +465,28 @@ impl Held<'_> {
         self.progress.problem = Some(error.to_string());
         let pause = tuning::JOB_PAUSE * 2_u32.saturating_pow(self.troubles.min(8));
         self.troubles += 1;
-        let steered = async { while !self.is_steered_at_next_look().await {} };
-        tokio::select! {
-            biased;
-            () = self.service.clock.sleep(pause.min(tuning::JOB_PAUSE_MAX)) => {}
-            () = steered => {}
+        let mut left = pause.min(tuning::JOB_PAUSE_MAX);
+        // Each write is a heartbeat, and notices a pause or a cancellation.
+        while !left.is_zero() {
+            let part = left.min(tuning::JOB_LOOKS);
+            self.service.clock.sleep(part).await;
+            left = left.saturating_sub(part);
+            if !self.store_progress(wire::StepJob::default()).await {
+                return false;
+            }
         }
-        self.store_progress(wire::StepJob::default()).await
+        true
     }
 
     async fn store_progress(&self, step: wire::StepJob) -> bool {
-        let progress = progress::write(&self.progress).unwrap_or_default();
-        self.store(wire::StepJob { progress, ..step }).await
+        self.store(&self.progress, step).await
     }
 
     /// Stores a step in the newest session, which then holds the job. Returns whether the job goes on here.
-    async fn store(&self, step: wire::StepJob) -> bool {
+    async fn store(&self, progress: &Progress, step: wire::StepJob) -> bool {
         let mut pause = tuning::JOB_PAUSE;
         loop {
-            let why = match self.try_to_store(step.clone()).await {
+            let why = match self.try_to_store(progress, step.clone()).await {
                 Ok(holds) => return holds,
                 Err(CommitError::Refused { refusal, detail }) => {
                     if !matches!(refusal, Refusal::RowChanged | Refusal::NoSuchKey) {
@@ -498,11 +504,27 @@ impl Held<'_> {
         }
     }
 
-    async fn try_to_store(&self, step: wire::StepJob) -> Result<bool, CommitError> {
+    async fn try_to_store(
+        &self,
+        progress: &Progress,
+        step: wire::StepJob,
+    ) -> Result<bool, CommitError> {
         let newest = self.service.sessions.enter_newest().await?;
+        let clock = &self.service.clock;
+        let rates = lock(&self.meter).measure(clock.monotonic(), progress.shown());
+        let progress = Progress {
+            objects_per_second: rates.objects,
+            bytes_per_second: rates.bytes,
+            heartbeat: Some(Heartbeat {
+                session: newest.id(),
+                wall_ms: clock.wall(),
+            }),
+            ..progress.clone()
+        };
         let command = Command::StepJob(wire::StepJob {
             name: self.name.clone(),
             from: self.lease.session().id(),
+            progress: progress::write(&progress).unwrap_or_default(),
             ..step
         });
         let reply = newest.persist(command).await?;

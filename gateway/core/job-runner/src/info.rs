@@ -1,5 +1,8 @@
 //! The description of a job.
 
+use std::time::Duration;
+
+use cairn_model::limits;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::JobState;
@@ -7,11 +10,12 @@ use serde_json::Value;
 
 use super::progress::{self, Accuracy, Order, Progress};
 use super::submitter::KeyRule;
+use super::tuning;
 
 /// What a job is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JobStatus {
-    /// It waits for a gateway.
+    /// It waits for a gateway, or for a job that writes the same keys.
     Waiting,
     /// A gateway works on it.
     Running,
@@ -58,6 +62,23 @@ impl JobStatus {
             JobState::Failed => Self::Failed,
         }
     }
+}
+
+/// Returns the problem of an active job whose gateway has promised to report, and has not done so.
+fn silence(job: &wire::Job, progress: &Progress, now_ms: u64) -> Option<String> {
+    let heartbeat = progress.heartbeat?;
+    // A resume also changes the row. The gateway stores nothing between a pause and a resume.
+    let last_ms = heartbeat.wall_ms.max(job.changed_ms);
+    let silent = Duration::from_millis(now_ms.saturating_sub(last_ms));
+    let is_promised = JobStatus::of(job) == JobStatus::Running && heartbeat.session == job.session;
+    (is_promised && silent >= tuning::JOB_SILENCE).then(|| {
+        format!(
+            "its gateway has not reported for {} seconds; if that gateway has stopped, another gateway will take over about {} \
+             seconds after the stop",
+            silent.as_secs(),
+            limits::SESSION_EXPIRY_SECS + tuning::JOBS_EVERY.as_secs()
+        )
+    })
 }
 
 /// The description of a job.
@@ -156,19 +177,31 @@ impl JobInfo {
         }
     }
 
-    /// Describes a job.
+    /// Describes a job. `blocker` is the job for which it waits.
     ///
     /// # Errors
     /// `InvalidArgument` if a newer release has written its row.
-    pub(super) fn new(job: wire::Job, order: Order, now_ms: u64) -> Result<Self, S3Error> {
+    pub(super) fn new(
+        job: wire::Job,
+        order: Order,
+        blocker: Option<String>,
+        now_ms: u64,
+    ) -> Result<Self, S3Error> {
         let mut progress: Progress = progress::read(&job.progress)?;
         if progress.is_interim && job.session == 0 {
             progress.lose_step();
         }
         let shown = progress.shown();
-        let status = JobStatus::of(&job);
+        let status = match JobStatus::of(&job) {
+            JobStatus::Running if blocker.is_some() => JobStatus::Waiting,
+            status => status,
+        };
+        let silence = silence(&job, &progress, now_ms);
         let time = |millis| Some(Timestamp::from_millis(millis)).filter(|_| millis != 0);
-        let is_running = status == JobStatus::Running;
+        let is_of_holder = progress
+            .heartbeat
+            .is_none_or(|heartbeat| heartbeat.session == job.session);
+        let has_rates = status == JobStatus::Running && is_of_holder && silence.is_none();
         // A permanent job without work rests beyond the time in its row.
         let is_rest_known = order.submitter.is_some() || job.rests_until_ms > now_ms;
         // The row has the reason of such a pause until the next step.
@@ -177,14 +210,14 @@ impl JobInfo {
                 status,
                 JobStatus::Waiting | JobStatus::Running | JobStatus::Cancelled
             );
-        let problem = match (status, progress.waits_for) {
-            (JobStatus::Waiting | JobStatus::Running, Some(rival)) => Some(format!(
+        let problem = match (status, blocker) {
+            (JobStatus::Waiting, Some(rival)) => Some(format!(
                 "it waits for the job {rival}, which writes the same keys"
             )),
             _ if is_outdated => None,
             _ => progress.problem,
         };
-        let rate = |rate: f64| if is_running { rate } else { 0.0 };
+        let rate = |rate: f64| if has_rates { rate } else { 0.0 };
         let report = |number| {
             let report = order.report.as_ref()?;
             let (bucket, prefix) = (&report.bucket, &report.prefix);
@@ -212,7 +245,7 @@ impl JobInfo {
             seconds_left: None,
             objects_per_second: rate(progress.objects_per_second),
             bytes_per_second: rate(progress.bytes_per_second),
-            problem,
+            problem: silence.or(problem),
             details: progress.details,
             warning: None,
             reports: (1..=progress.report_objects).filter_map(report).collect(),
@@ -221,5 +254,40 @@ impl JobInfo {
             name: job.name,
             kind: job.kind,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::progress::Heartbeat;
+
+    #[test]
+    fn only_a_gateway_that_has_promised_to_report_is_missed() {
+        // A gateway of an earlier release leaves no heartbeat, or that of the previous holder.
+        for (session, now_ms, is_missed, has_rate) in [
+            (Some(7), 9_000, false, true),
+            (Some(7), 15_000, true, false),
+            (Some(6), 80_000, false, false),
+            (None, 80_000, false, true),
+        ] {
+            let progress = Progress {
+                heartbeat: session.map(|session| Heartbeat {
+                    session,
+                    wall_ms: 0,
+                }),
+                objects_per_second: 7.0,
+                ..Progress::default()
+            };
+            let job = wire::Job {
+                state: JobState::Active.into(),
+                session: 7,
+                progress: progress::write(&progress).unwrap(),
+                ..wire::Job::default()
+            };
+            let info = JobInfo::new(job, Order::default(), None, now_ms).unwrap();
+            let shown = (info.problem.is_some(), info.objects_per_second > 0.0);
+            assert_eq!(shown, (is_missed, has_rate), "{session:?} at {now_ms}");
+        }
     }
 }

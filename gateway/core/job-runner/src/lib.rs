@@ -28,6 +28,7 @@ mod metrics;
 mod pace;
 mod pages;
 mod progress;
+mod rates;
 mod report;
 mod rivals;
 mod rows;

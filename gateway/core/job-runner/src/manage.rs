@@ -26,7 +26,7 @@ use super::info::{JobInfo, JobStatus};
 use super::kind::{Kind, Prepared, Submission};
 use super::progress::{self, Accuracy, Destination, Order, Progress};
 use super::submitter::{KeyRule, Standing, Submitter};
-use super::{Jobs, pages, report, rows, submitter, system};
+use super::{Jobs, pages, report, rivals, rows, submitter, system};
 
 const LOG_TARGET: &str = "cairn_jobs::manage";
 
@@ -219,7 +219,8 @@ impl Jobs {
     /// Describes a job. In a restored store, its row may still name the session that held it during the backup.
     async fn info(&self, job: wire::Job, order: Order) -> Result<JobInfo, S3Error> {
         let is_held_back = self.needs_release(&job.kind) && self.is_unreleased().await?;
-        let mut info = JobInfo::new(job, order, self.service.clock.wall())?;
+        let blocker = rivals::blocker(&self.service, &job).await;
+        let mut info = JobInfo::new(job, order, blocker, self.service.clock.wall())?;
         match info.status {
             JobStatus::Waiting | JobStatus::Running | JobStatus::Resting if is_held_back => {
                 info.status = JobStatus::Waiting;

@@ -1,7 +1,5 @@
 //! The documents in the row of a job: what was submitted, and how far it is.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use cairn_objects::{Code, S3Error};
 use serde::de::DeserializeOwned;
@@ -13,9 +11,6 @@ use super::kind::{Effect, Interim, Next, Step, Tally};
 use super::submitter::{KeyRule, Submitter};
 
 const LOG_TARGET: &str = "cairn_jobs::progress";
-
-/// How long the rates that a job shows look back.
-const RATE_WINDOW: Duration = Duration::from_secs(10);
 
 /// What is stored when a job is submitted, and never changes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -57,6 +52,16 @@ pub enum Accuracy {
     LowerBound,
 }
 
+/// The promise of a gateway to store the progress every few seconds for as long as its session holds the job.
+///
+/// Earlier releases store less often. They drop the heartbeat, and hold the job in another session until then.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Heartbeat {
+    pub(super) session: u64,
+    /// When the progress was stored, by the clock of the gateway.
+    pub(super) wall_ms: u64,
+}
+
 /// How far a job is. Each step replaces it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -75,9 +80,11 @@ pub(super) struct Progress {
     pub(super) reached: HighWaterMark,
     pub(super) accuracy: Accuracy,
     pub(super) expected: Option<u64>,
-    /// The rates of the last steps.
+    /// The rates of the last seconds.
     pub(super) objects_per_second: f64,
     pub(super) bytes_per_second: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) heartbeat: Option<Heartbeat>,
     /// The length of the stored part of the report.
     pub(super) report: u64,
     /// The objects to which earlier parts of the report were written.
@@ -107,8 +114,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Adds what a step has done, apart from the report. `took` is its duration.
-    pub(super) fn add(&mut self, step: &Step, took: Duration) {
+    /// Adds what a step has done, apart from the report.
+    pub(super) fn add(&mut self, step: &Step) {
         let tally = &step.tally;
         self.objects += tally.objects;
         self.bytes += tally.bytes;
@@ -120,7 +127,6 @@ impl Progress {
         self.kept += tally.count(|effect| matches!(effect, Effect::Kept(_)));
         self.expected = tally.expected.or(self.expected);
         self.problem = None;
-        self.add_rates(tally, took);
         match &step.next {
             Next::Continue(cursor) => self.cursor.clone_from(cursor),
             Next::Rest { cursor, .. } => {
@@ -168,18 +174,11 @@ impl Progress {
         self.is_partial = true;
     }
 
-    /// Returns what is stored while a step is running, which has finished these items in the time `took`.
-    pub(super) fn during_step(&self, finished: &Finished, took: Duration) -> Self {
+    /// Returns what is stored while a step is running, which has finished these items.
+    pub(super) fn during_step(&self, finished: &Finished) -> Self {
         let mut progress = self.clone();
         progress.interrupt(finished);
         progress.is_interim = true;
-        if !finished.is_empty() {
-            let tally = Tally {
-                skipped: finished.skipped,
-                ..Tally::processed(finished.objects, finished.bytes)
-            };
-            progress.add_rates(&tally, took);
-        }
         progress
     }
 
@@ -190,8 +189,8 @@ impl Progress {
         }
     }
 
-    /// Adds an interim result, and returns what was done in the time `took` since the last one.
-    pub(super) fn add_interim(&mut self, interim: Interim, took: Duration) -> Tally {
+    /// Adds an interim result, and returns what was done since the last one.
+    pub(super) fn add_interim(&mut self, interim: Interim) -> Tally {
         let tally = Tally {
             objects: interim.objects.saturating_sub(self.objects),
             bytes: interim.new_bytes,
@@ -202,27 +201,7 @@ impl Progress {
         self.bytes += interim.new_bytes;
         self.details = interim.details;
         self.problem = interim.problem;
-        self.add_rates(&tally, took);
         tally
-    }
-
-    #[allow(
-        clippy::cast_precision_loss,
-        reason = "the rates are shown with a few digits"
-    )]
-    fn add_rates(&mut self, tally: &Tally, took: Duration) {
-        let seconds = took.as_secs_f64().max(0.001);
-        let weight = seconds / (seconds + RATE_WINDOW.as_secs_f64());
-        // The first step has no earlier rate to be averaged with.
-        let weight = if self.objects_per_second == 0.0 && self.bytes_per_second == 0.0 {
-            1.0
-        } else {
-            weight
-        };
-        let average = |rate: f64, done: u64| rate + weight * (done as f64 / seconds - rate);
-        let looked_at = tally.objects + tally.skipped;
-        self.objects_per_second = average(self.objects_per_second, looked_at);
-        self.bytes_per_second = average(self.bytes_per_second, tally.bytes);
     }
 
     /// Begins the next pass of a permanent job.
@@ -284,15 +263,14 @@ mod tests {
     fn the_items_of_an_interrupted_step_are_shown_and_counted_once() {
         // The job has ten items. The interrupted step finishes six, and two further steps complete the job.
         for (repetition, rest) in [(Repetition::CountsAgain, 9), (Repetition::Omits, 3)] {
-            let second = Duration::from_secs(1);
             let mut finished = Finished::default();
             finished.add(&Tally::processed(6, 0), repetition);
-            let stored = write(&Progress::default().during_step(&finished, second)).unwrap();
+            let stored = write(&Progress::default().during_step(&finished)).unwrap();
             let mut progress: Progress = read(&stored).unwrap();
             assert_eq!(progress.shown().objects, 6);
-            progress.add(&step(1, Next::Continue(json!("a"))), second);
+            progress.add(&step(1, Next::Continue(json!("a"))));
             assert!((6..=7).contains(&progress.shown().objects));
-            progress.add(&step(rest, Next::Done), second);
+            progress.add(&step(rest, Next::Done));
             assert_eq!(progress.shown().objects, 10);
         }
     }
@@ -300,11 +278,9 @@ mod tests {
     #[test]
     fn steps_add_up_until_a_pass_ends() {
         let mut progress = Progress::default();
-        let second = Duration::from_secs(1);
-        progress.add(&step(10, Next::Continue(json!("a"))), second);
-        progress.add(&step(10, Next::Continue(json!("b"))), second);
+        progress.add(&step(10, Next::Continue(json!("a"))));
+        progress.add(&step(10, Next::Continue(json!("b"))));
         assert_eq!((progress.objects, &progress.cursor), (20, &json!("b")));
-        assert!((progress.objects_per_second - 10.0).abs() < 1e-9);
         let stored: Progress = read(&write(&progress).unwrap()).unwrap();
         assert_eq!(stored.cursor, json!("b"));
         let until = cairn_objects::Timestamp::from_millis(5);
@@ -312,7 +288,7 @@ mod tests {
             cursor: json!("c"),
             until,
         };
-        progress.add(&step(1, rest), second);
+        progress.add(&step(1, rest));
         assert!(progress.has_rested);
         progress.begin_pass();
         assert_eq!((progress.objects, &progress.cursor), (0, &json!("c")));

@@ -34,13 +34,11 @@ pub(super) async fn oldest(
     Ok(jobs.filter(is_rival).min_by_key(|job| job.submitted_ms))
 }
 
-/// Returns whether a gateway still holds the rival for which a free job waits.
-pub(super) async fn is_blocked(service: &Service, job: &wire::Job) -> bool {
-    let progress = progress::read::<Progress>(&job.progress);
-    let Some(rival) = progress.ok().and_then(|progress| progress.waits_for) else {
-        return false;
-    };
-    matches!(rows::one(service, &rival).await, Ok(Some(rival)) if rival.session != 0)
+/// Returns the rival for which a job waits, if a gateway still holds that rival.
+pub(super) async fn blocker(service: &Service, job: &wire::Job) -> Option<String> {
+    let name = progress::read::<Progress>(&job.progress).ok()?.waits_for?;
+    let rival = rows::one(service, &name).await.ok()??;
+    (rival.session != 0).then_some(name)
 }
 
 fn overlap(one: &Destination, other: &Destination) -> bool {

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::info::JobInfo;
 use super::progress::Order;
-use super::{pages, progress, submitter};
+use super::{pages, progress, rivals, submitter};
 
 /// A job on which requests depend.
 #[derive(Clone, Debug)]
@@ -109,7 +109,8 @@ pub async fn describe_unchecked(service: &Service, name: &str) -> Result<Option<
         return Ok(None);
     };
     let order = progress::read(&job.specification)?;
-    JobInfo::new(job, order, service.clock.wall()).map(Some)
+    let blocker = rivals::blocker(service, &job).await;
+    JobInfo::new(job, order, blocker, service.clock.wall()).map(Some)
 }
 
 /// Returns a job that is neither complete nor cancelled. One that has failed can be resumed.

@@ -24,6 +24,7 @@ use super::held::Held;
 use super::kind::{AfterRest, Kind};
 use super::metrics::Metrics;
 use super::progress::{self, Order, Progress};
+use super::rates::RateMeter;
 use super::report::Report;
 use super::{rivals, rows, tuning};
 
@@ -177,7 +178,7 @@ impl Jobs {
             if is_unreleased && self.needs_release(&job.kind) {
                 continue;
             }
-            if !self.is_due(&job).await || rivals::is_blocked(&self.service, &job).await {
+            if !self.is_due(&job).await || rivals::blocker(&self.service, &job).await.is_some() {
                 continue;
             }
             if self.begin(&job) && found.send(job).is_err() {
@@ -347,6 +348,7 @@ impl Jobs {
             progress.lose_step();
         }
         let report = Report::open(&self.service, name, progress.report).await?;
+        let meter = RateMeter::new(self.service.clock.monotonic(), progress.shown());
         Ok(Some(Held {
             service: &self.service,
             kind: known.kind.as_ref(),
@@ -357,6 +359,7 @@ impl Jobs {
             progress,
             report,
             lease,
+            meter: Mutex::new(meter),
             troubles: 0,
             may_have_rivals: true,
         }))

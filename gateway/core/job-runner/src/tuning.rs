@@ -13,14 +13,14 @@ pub(crate) const JOB_STEP: Duration = Duration::from_secs(2);
 /// How much longer the window of a repeated step starts items. The interrupted step may have finished many items behind
 /// its cursor, and only a repeated step counts those as processed.
 pub(crate) const JOB_REPEAT_EXTRA: Duration = Duration::from_secs(8);
-/// How often a gateway stores the counts of a long step, and looks whether the job was paused or cancelled.
+/// How often a gateway stores the progress of a job during a long step or a wait, and looks whether the job was paused or cancelled.
 pub(crate) const JOB_LOOKS: Duration = Duration::from_secs(3);
 /// How long the items of a paused or cancelled job have to finish before they are dropped.
 pub(crate) const JOB_GRACE: Duration = Duration::from_secs(2);
 /// The same for a kind whose counts are lost when its step is dropped.
 pub(crate) const JOB_LONG_GRACE: Duration = Duration::from_secs(60);
-/// How often a job moves to the newest session during a long step.
-pub(crate) const JOB_MOVES: Duration = Duration::from_secs(60);
+/// After this time without stored progress, a job says that its gateway has not reported.
+pub(crate) const JOB_SILENCE: Duration = Duration::from_secs(12);
 /// The pause after a step that has failed. It doubles up to [`JOB_PAUSE_MAX`].
 pub(crate) const JOB_PAUSE: Duration = Duration::from_secs(1);
 /// The longest pause after a step that has failed.

@@ -106,6 +106,60 @@ async fn an_import_waits_while_another_import_writes_its_keys() {
     working.abort();
 }
 
+/// Lets time pass, and returns `job`, which must have no problem meanwhile.
+async fn watch(site: &Site, seconds: u64) -> Value {
+    let end = site.clock.monotonic() + Duration::from_secs(seconds);
+    until(site, async || {
+        let job = show(site, "job").await;
+        assert!(job["problem"].is_null(), "{job}");
+        site.clock.monotonic() >= end
+    })
+    .await;
+    show(site, "job").await
+}
+
+#[tokio::test]
+async fn a_stuck_import_has_no_rate_and_misses_only_a_lost_gateway() {
+    let (site, _old, working) = stuck_import().await;
+    assert_eq!(watch(&site, 16).await["bytes_per_second"], 0.0);
+    stop(&site, "pause").await;
+    call(&site, Method::POST, "/v1/jobs/job/resume", "").await;
+    let job = watch(&site, 4).await;
+    assert!(
+        job["status"] == "running" && job["bytes_per_second"] == 0.0,
+        "{job}"
+    );
+    // The session stays open, as after a crash.
+    let _session = site.gateway.inner.service.enter().await.unwrap();
+    working.abort();
+    working.await.unwrap_err();
+    site.clock.advance(Duration::from_secs(15));
+    let job = show(&site, "job").await;
+    let problem = job["problem"].as_str().unwrap_or_default();
+    assert!(problem.contains("has not reported"), "{job}");
+}
+
+#[tokio::test]
+async fn a_resumed_import_waits_like_a_new_import() {
+    let (site, old, working) = stuck_import().await;
+    stop(&site, "pause").await;
+    let second = document(&old, "second", false, "skip");
+    call(&site, Method::POST, "/v1/jobs", &second).await;
+    until(&site, async || show(&site, "second").await["skipped"] != 0).await;
+    call(&site, Method::POST, "/v1/jobs/job/resume", "").await;
+    until(&site, async || {
+        show(&site, "job").await["problem"].is_string()
+    })
+    .await;
+    let job = show(&site, "job").await;
+    let problem = job["problem"].as_str().unwrap();
+    assert!(
+        job["status"] == "waiting" && problem.contains("the job second"),
+        "{job}"
+    );
+    working.abort();
+}
+
 #[tokio::test]
 async fn a_stuck_verification_pauses_and_resumes_with_true_counts() {
     let site = site();
