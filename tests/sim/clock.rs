@@ -7,11 +7,38 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-pub(crate) use cairn_fakes::PausedClock;
 use cairn_world::{Clock, WallMillis};
 
-/// Wall time at the start of every simulation.
-pub(crate) const START: WallMillis = PausedClock::START;
+/// Wall time at the start of every simulation: 2026-01-01T00:00:00Z.
+pub(crate) const START: WallMillis = 1_767_225_600_000;
+
+/// A clock that follows tokio's clock.
+#[derive(Debug)]
+pub(crate) struct PausedClock(tokio::time::Instant);
+
+impl PausedClock {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "tokio's paused clock is the simulated one"
+    )]
+    pub(crate) fn new() -> Self {
+        Self(tokio::time::Instant::now())
+    }
+}
+
+impl Clock for PausedClock {
+    fn monotonic(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    fn wall(&self) -> WallMillis {
+        START + u64::try_from(self.monotonic().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin(tokio::time::sleep(duration))
+    }
+}
 
 /// A wall clock that the test controls. Timers use the paused clock.
 #[derive(Debug)]

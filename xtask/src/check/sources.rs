@@ -7,8 +7,6 @@ const RULE: &str = "sources";
 
 /// Where the clock of the system may be read: in `cairn-world`, in measurements, tests and tools.
 const CLOCK: &[&str] = &[
-    // It reads the paused clock of tokio.
-    "gateway/core/fakes/src/clock.rs",
     "compat-suite/",
     "shared/erasure/examples/",
     "shared/store/src/suite/",

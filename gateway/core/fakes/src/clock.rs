@@ -1,4 +1,4 @@
-//! Clocks for tests in simulated time.
+//! A clock that advances only when a test advances it.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -51,43 +51,5 @@ impl Clock for HandClock {
                 .await
                 .expect("the clock outlives its sleepers");
         })
-    }
-}
-
-/// A clock that follows tokio's paused clock, which jumps to the next timer when all tasks are waiting.
-#[derive(Debug)]
-pub struct PausedClock(tokio::time::Instant);
-
-impl Default for PausedClock {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
-impl PausedClock {
-    /// The wall time of a new clock: 2026-01-01T00:00:00Z.
-    pub const START: WallMillis = 1_767_225_600_000;
-
-    /// Creates a clock whose monotonic time starts at zero.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "tokio's paused clock is the simulated one"
-    )]
-    pub fn new() -> Self {
-        Self(tokio::time::Instant::now())
-    }
-}
-
-impl Clock for PausedClock {
-    fn monotonic(&self) -> Duration {
-        self.0.elapsed()
-    }
-
-    fn wall(&self) -> WallMillis {
-        Self::START + u64::try_from(self.monotonic().as_millis()).unwrap_or(u64::MAX)
-    }
-
-    fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        Box::pin(tokio::time::sleep(duration))
     }
 }

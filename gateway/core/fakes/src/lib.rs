@@ -19,7 +19,7 @@ mod log;
 mod metadata;
 mod pattern;
 
-pub use clock::{HandClock, PausedClock};
+pub use clock::HandClock;
 pub use disks::{DiskFault, FakeDisks, Place, Sealed};
 pub use history::History;
 pub use key_states::{KeyStates, all_versions, current_objects, key_states};

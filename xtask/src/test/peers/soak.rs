@@ -21,8 +21,8 @@ use crate::measured::Measured;
 const USAGE: &str = "usage: cargo xtask bench-soak PROGRAM ... [--seconds N] [--generator PROGRAM]";
 const LAYOUT: Layout = Layout::ThreeMachines;
 const LOAD: &str = "churn --size 4KiB --max-size 16MiB --objects 200 --clients 32";
-/// The memory of each server. Its caches must fill during the warm-up, also on a slow machine.
-const MEMORY: &str = "1GiB";
+/// The memory of each server. Its caches must be full early in the run.
+const MEMORY: &str = "2GiB";
 const INTERVALS: u32 = 60;
 /// A shorter interval has too few requests for a 99th percentile.
 const INTERVAL_SECONDS_MIN: u32 = 5;

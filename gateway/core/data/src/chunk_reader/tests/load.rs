@@ -1,18 +1,18 @@
 //! Many clients read short ranges from hard disks, in simulated time.
 
+use std::pin::Pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
-use cairn_fakes::PausedClock;
 use cairn_rpc::{
     DiskRoute, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead, ShardRoutes,
     ShardService, ShardUpload,
 };
 use cairn_world::sim::SeededRng;
-use cairn_world::{Clock as _, lock};
+use cairn_world::{Clock, WallMillis, lock};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::*;
 use crate::hashing::Hashing;
@@ -22,6 +22,23 @@ const SECOND: Duration = Duration::from_secs(1);
 const ACCESS: Duration = Duration::from_millis(40);
 /// A storage node refuses a read that has waited for longer.
 const WAIT_MAX: Duration = Duration::from_secs(9);
+
+#[derive(Debug)]
+struct PausedClock(Instant);
+
+impl Clock for PausedClock {
+    fn monotonic(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    fn wall(&self) -> WallMillis {
+        0
+    }
+
+    fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin(sleep(duration))
+    }
+}
 
 /// Disks that carry out one read at a time, in the order of arrival.
 #[derive(Clone, Debug)]
@@ -105,7 +122,7 @@ impl Scene {
     async fn new(gateways: usize) -> Self {
         let rig = rig(4, 2).await;
         let head = |disk| (FakeDisks::id(disk), tokio::sync::Mutex::new(ACCESS));
-        let clock = Arc::new(PausedClock::new());
+        let clock = Arc::new(PausedClock(sleep(Duration::ZERO).deadline()));
         let disks = HardDisks {
             clock: Arc::clone(&clock),
             content: rig.disks.clone(),
