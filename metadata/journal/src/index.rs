@@ -1,8 +1,11 @@
 //! The index of the log in memory: which entries there are, and where.
 
+mod evicted;
+
 use bytes::Bytes;
 use std::collections::VecDeque;
 
+use self::evicted::{EntryId, Evicted};
 use super::format::Record;
 use super::{JournalError, LogEntry, LogPosition, Vote};
 
@@ -47,12 +50,12 @@ impl Pointers {
 /// one with the same index.
 pub(super) type Serial = u64;
 
+/// An entry whose payload is in memory.
 #[derive(Clone, Debug)]
 struct Slot {
-    position: LogPosition,
-    serial: Serial,
+    id: EntryId,
     location: Option<Location>,
-    payload: Option<Bytes>,
+    payload: Bytes,
 }
 
 /// An entry in memory, or its place on the disk.
@@ -62,16 +65,15 @@ pub(super) enum Found {
     OnDisk(LogPosition, Serial, Location),
 }
 
-/// The index of the log. The indexes of `slots` are consecutive.
+/// The index of the log. The entries of `evicted` and then of `slots` have consecutive indexes.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     pub(super) pointers: Pointers,
+    evicted: Evicted,
     slots: VecDeque<Slot>,
     next_serial: Serial,
     cached: usize,
     cache_len: usize,
-    /// How many slots at the front have no payload in memory.
-    evicted: usize,
 }
 
 impl Index {
@@ -83,20 +85,22 @@ impl Index {
     }
 
     pub(super) fn first_index(&self) -> Option<u64> {
-        self.slots.front().map(|slot| slot.position.index)
+        let first_cached = self.slots.front().map(|slot| slot.id.position.index);
+        self.evicted.first_index().or(first_cached)
     }
 
     /// The last entry, or the last purged one if the log is empty.
     pub(super) fn last(&self) -> Option<LogPosition> {
         self.slots
             .back()
-            .map(|slot| slot.position)
+            .map(|slot| slot.id.position)
+            .or_else(|| self.evicted.last())
             .or(self.pointers.purged)
     }
 
     /// The number of entries.
     pub(super) fn len(&self) -> usize {
-        self.slots.len()
+        self.evicted.len() + self.slots.len()
     }
 
     /// The next index of the log. `None` before the first entry, which may have any index.
@@ -114,41 +118,39 @@ impl Index {
                 found: entry.position.index,
             });
         }
-        let serial = self.next_serial;
-        self.next_serial += 1;
+        let id = self.identify(entry.position);
         self.cached += entry.payload.len();
         self.slots.push_back(Slot {
-            position: entry.position,
-            serial,
+            id,
             location: None,
-            payload: Some(entry.payload),
+            payload: entry.payload,
         });
-        Ok(serial)
+        Ok(id.serial)
     }
 
-    /// Adds an entry that recovery has read. The log may begin with any index, because older segments may have been
-    /// removed.
+    /// Adds an entry that recovery has read, before any entry is pushed. The log may begin with any index, because older
+    /// segments may have been removed.
     pub(super) fn restore(&mut self, position: LogPosition, location: Location) -> bool {
-        if let Some(last) = self.slots.back()
-            && last.position.index.checked_add(1) != Some(position.index)
+        if let Some(last) = self.evicted.last()
+            && last.index.checked_add(1) != Some(position.index)
         {
             return false;
         }
+        let id = self.identify(position);
+        self.evicted.push(id, location);
+        true
+    }
+
+    fn identify(&mut self, position: LogPosition) -> EntryId {
         let serial = self.next_serial;
         self.next_serial += 1;
-        self.slots.push_back(Slot {
-            position,
-            serial,
-            location: Some(location),
-            payload: None,
-        });
-        true
+        EntryId { position, serial }
     }
 
     /// Records the place of an entry that is durable now, unless the entry was removed in the meantime.
     pub(super) fn written(&mut self, index: u64, serial: Serial, location: Location) {
         if let Some(slot) = self.slot_mut(index)
-            && slot.serial == serial
+            && slot.id.serial == serial
         {
             slot.location = Some(location);
         }
@@ -157,39 +159,37 @@ impl Index {
     /// Removes the entries above `keep`, or all entries if it is `None`.
     pub(super) fn truncate(&mut self, keep: Option<u64>) {
         while let Some(last) = self.slots.back()
-            && keep.is_none_or(|keep| last.position.index > keep)
+            && keep.is_none_or(|keep| last.id.position.index > keep)
         {
             if let Some(slot) = self.slots.pop_back() {
-                self.cached -= slot.payload.map_or(0, |payload| payload.len());
+                self.cached -= slot.payload.len();
             }
         }
-        self.evicted = self.evicted.min(self.slots.len());
+        self.evicted.truncate(keep);
     }
 
     /// Removes the entries up to `upto`.
     pub(super) fn purge(&mut self, upto: LogPosition) {
         self.pointers.apply(&Record::Purged(upto));
+        self.evicted.purge(upto.index);
         while let Some(first) = self.slots.front()
-            && first.position.index <= upto.index
+            && first.id.position.index <= upto.index
         {
             if let Some(slot) = self.slots.pop_front() {
-                self.cached -= slot.payload.map_or(0, |payload| payload.len());
-                self.evicted = self.evicted.saturating_sub(1);
+                self.cached -= slot.payload.len();
             }
         }
     }
 
     /// Drops the oldest durable payloads from memory until the cache is small enough.
     pub(super) fn evict(&mut self) {
-        while self.cached > self.cache_len {
-            let Some(slot) = self.slots.get_mut(self.evicted) else {
-                return;
-            };
-            if slot.location.is_none() {
-                return;
-            }
-            self.cached -= slot.payload.take().map_or(0, |payload| payload.len());
-            self.evicted += 1;
+        while self.cached > self.cache_len
+            && let Some(slot) = self.slots.front()
+            && let Some(location) = slot.location
+        {
+            self.cached -= slot.payload.len();
+            self.evicted.push(slot.id, location);
+            self.slots.pop_front();
         }
     }
 
@@ -208,7 +208,7 @@ impl Index {
     }
 
     fn slot_at(&self, index: u64) -> Option<usize> {
-        let first = self.first_index()?;
+        let first = self.slots.front()?.id.position.index;
         usize::try_from(index.checked_sub(first)?).ok()
     }
 
@@ -217,38 +217,45 @@ impl Index {
         self.slots.get_mut(at)
     }
 
+    fn slot(&self, index: u64) -> Option<&Slot> {
+        self.slots.get(self.slot_at(index)?)
+    }
+
+    fn id(&self, index: u64) -> Option<EntryId> {
+        match self.slot(index) {
+            Some(slot) => Some(slot.id),
+            None => self.evicted.get(index).map(|(id, _)| id),
+        }
+    }
+
     /// The position of the entry at `index`.
     pub(super) fn position(&self, index: u64) -> Option<LogPosition> {
-        self.slots
-            .get(self.slot_at(index)?)
-            .map(|slot| slot.position)
+        self.id(index).map(|id| id.position)
     }
 
     /// The entry at `index`.
     pub(super) fn find(&self, index: u64) -> Option<Found> {
-        let slot = self.slots.get(self.slot_at(index)?)?;
-        match (&slot.payload, slot.location) {
-            (Some(payload), _) => Some(Found::Ready(LogEntry {
-                position: slot.position,
-                payload: payload.clone(),
-            })),
-            (None, Some(location)) => Some(Found::OnDisk(slot.position, slot.serial, location)),
-            (None, None) => None,
+        if let Some(slot) = self.slot(index) {
+            return Some(Found::Ready(LogEntry {
+                position: slot.id.position,
+                payload: slot.payload.clone(),
+            }));
         }
+        let (id, location) = self.evicted.get(index)?;
+        Some(Found::OnDisk(id.position, id.serial, location))
     }
 
     /// Whether the entry at `index` is durable.
     pub(super) fn is_durable(&self, index: u64) -> bool {
-        self.slot_at(index)
-            .and_then(|at| self.slots.get(at))
-            .is_some_and(|slot| slot.location.is_some())
+        match self.slot(index) {
+            Some(slot) => slot.location.is_some(),
+            None => self.evicted.get(index).is_some(),
+        }
     }
 
     /// Whether the entry at `index` is still the one with this serial number.
     pub(super) fn holds(&self, index: u64, serial: Serial) -> bool {
-        self.slot_at(index)
-            .and_then(|at| self.slots.get(at))
-            .is_some_and(|slot| slot.serial == serial)
+        self.id(index).is_some_and(|id| id.serial == serial)
     }
 }
 

@@ -97,7 +97,21 @@ fn only_durable_payloads_are_dropped_from_memory_oldest_first() {
     assert_eq!((index.cached(), index.len()), (0, 0));
 }
 
-/// A change for [`LapRuns`].
+#[test]
+fn a_long_log_takes_little_memory_for_each_entry() {
+    // Just above a power of two, where a queue that doubles wastes the most.
+    const ENTRIES: u64 = 70_000;
+    let mut index = Index::new(1_000);
+    for n in 0..ENTRIES {
+        let serial = index.push(entry(n, 100)).unwrap();
+        index.written(n, serial, location(n));
+        index.evict();
+    }
+    let allocated = index.slots.capacity() * size_of::<Slot>() + index.evicted.allocated();
+    assert!(allocated as u64 <= 28 * ENTRIES, "{allocated}");
+}
+
+/// A change of the log.
 #[derive(Clone, Debug)]
 enum Step {
     Append(u8),
@@ -115,7 +129,85 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
+/// The index beside a plain map of its entries.
+#[derive(Default)]
+struct Modelled {
+    index: Index,
+    entries: BTreeMap<u64, EntryId>,
+    term: u64,
+}
+
+impl Modelled {
+    fn next(&self) -> u64 {
+        self.index.expected().unwrap_or(0)
+    }
+
+    fn apply(&mut self, step: &Step) {
+        let next = self.next();
+        match *step {
+            Step::Append(count) => {
+                for n in next..next + u64::from(count) {
+                    let position = LogPosition {
+                        term: self.term,
+                        ..at(n)
+                    };
+                    let serial = self
+                        .index
+                        .push(LogEntry {
+                            position,
+                            ..entry(n, 1)
+                        })
+                        .unwrap();
+                    self.index.written(n, serial, location(serial));
+                    self.entries.insert(n, EntryId { position, serial });
+                }
+                self.index.evict();
+            }
+            Step::Truncate(back) => {
+                let keep = next.checked_sub(u64::from(back % 8));
+                self.index.truncate(keep);
+                self.entries.retain(|n, _| Some(*n) <= keep);
+            }
+            Step::Purge(back) => {
+                let upto = next.saturating_sub(u64::from(back % 16));
+                self.index.purge(at(upto));
+                self.entries.retain(|n, _| *n > upto);
+            }
+            Step::NextLap => self.term += 1,
+        }
+    }
+
+    fn check(&self) {
+        let Self { index, entries, .. } = self;
+        let last = entries.values().last().map(|id| id.position);
+        assert_eq!(index.last(), last.or(index.pointers.purged));
+        assert_eq!(index.first_index(), entries.keys().next().copied());
+        assert_eq!(index.len(), entries.len());
+        for n in 0..=self.next() {
+            assert_eq!(index.id(n), entries.get(&n).copied());
+            assert_eq!(index.is_durable(n), entries.contains_key(&n));
+            match index.find(n) {
+                Some(Found::Ready(entry)) => assert_eq!(entry.position, entries[&n].position),
+                Some(Found::OnDisk(position, serial, found)) => {
+                    assert_eq!(EntryId { position, serial }, entries[&n]);
+                    assert_eq!(found, location(serial));
+                }
+                None => assert!(!entries.contains_key(&n)),
+            }
+        }
+    }
+}
+
 proptest! {
+    #[test]
+    fn the_index_agrees_with_a_plain_map(cache_len in 0usize..6, steps in prop::collection::vec(step(), 0..60)) {
+        let mut modelled = Modelled { index: Index::new(cache_len), ..Modelled::default() };
+        for step in &steps {
+            modelled.apply(step);
+            modelled.check();
+        }
+    }
+
     /// The oldest lap is always that of the first entry in the log.
     #[test]
     fn lap_runs_agree_with_a_plain_map(steps in prop::collection::vec(step(), 0..60)) {
