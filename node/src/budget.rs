@@ -69,6 +69,8 @@ const OPEN_SEGMENTS_MAX: usize = 131_072;
 const MEMORY_PER_OPEN_SEGMENT: u64 = 8 * KIB;
 /// A disk may have one reader thread for so much memory. The thread needs about a hundredth of that.
 const MEMORY_PER_READER: u64 = 16 * MIB;
+/// A disk remembers the place of one record for so much memory. The place needs about a 64th of that.
+const MEMORY_PER_RECENT_RECORD: u64 = 16 * KIB;
 /// The most merges of one tree of the metadata at a time. Each needs four processors.
 const MERGE_THREADS_MAX: usize = 4;
 
@@ -183,6 +185,12 @@ impl ProcessBudget {
             1,
             most,
         )
+    }
+
+    /// The recently read records of one disk whose places stay in memory.
+    pub(crate) fn recent_records(self, most: usize) -> usize {
+        let of_disk = self.memory / self.directories.max(1);
+        count(of_disk / MEMORY_PER_RECENT_RECORD, 256, most)
     }
 
     fn connections(self) -> ConnectionLimits {
@@ -326,6 +334,17 @@ mod tests {
         assert_eq!(budget(MEMORY_MIN, 524_288, 12).open_segments(), 256);
         assert_eq!(budget(4 * GIB, 1_024, 6).readers_of_disk(32), 32);
         assert_eq!(budget(MEMORY_MIN, 1_024, 4).readers_of_disk(32), 4);
+    }
+
+    #[test]
+    fn further_disks_share_the_memory_for_recent_records() {
+        for (memory, disks, records) in [
+            (MEMORY_MIN, 1, 16_384),
+            (MEMORY_MIN, 16, 1_024),
+            (4 * GIB, 16, 16_384),
+        ] {
+            assert_eq!(budget(memory, 1_024, disks).recent_records(16_384), records);
+        }
     }
 
     #[test]

@@ -5,8 +5,8 @@ use std::time::Duration;
 use cairn_model::limits;
 
 use crate::tuning::{
-    FILES_OPEN, KEEP_FREE_PERCENT, KEEP_FREE_PERCENT_MAX, KEEP_FREE_SEGMENTS, SCRUB_PERIOD,
-    SCRUB_PERIOD_MAX, SCRUB_PERIOD_MIN, SEGMENT_UNITS_MIN, UNIT_U64,
+    FILES_OPEN, KEEP_FREE_PERCENT, KEEP_FREE_PERCENT_MAX, KEEP_FREE_SEGMENTS, RECENT_RECORDS,
+    SCRUB_PERIOD, SCRUB_PERIOD_MAX, SCRUB_PERIOD_MIN, SEGMENT_UNITS_MIN, UNIT_U64,
 };
 
 /// What runs the background steps and commits of a disk.
@@ -40,6 +40,8 @@ pub struct Settings {
     pub open_uploads: usize,
     /// Sealed segments per disk whose files stay open.
     pub open_segments: usize,
+    /// Recently read records per disk whose places stay in memory.
+    pub recent_records: usize,
     /// The shortest pause of the background thread between two steps of scrubbing.
     pub maintenance_pause: Duration,
     /// The time within which every record is verified, from 1 to 365 days.
@@ -62,6 +64,7 @@ impl Default for Settings {
             upload_memory: u64::MAX,
             open_uploads: limits::UPLOADS_MAX,
             open_segments: FILES_OPEN,
+            recent_records: RECENT_RECORDS,
             maintenance_pause: Duration::from_millis(20),
             scrub_period: SCRUB_PERIOD,
             scrub_pause: Some(Duration::from_millis(200)),

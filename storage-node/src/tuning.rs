@@ -71,9 +71,8 @@ pub(crate) const READ_CACHED_LEN: u64 = 264 << 10;
 /// Longest read that the caller's own thread carries out if the page cache has the bytes. It takes a
 /// fraction of a millisecond.
 pub(crate) const READ_NOW_LEN: u64 = 1 << 20;
-/// Half of the records per disk whose places are kept in memory because clients have read them lately.
-/// All of them take about 4 MiB.
-pub(crate) const RECENT_RECORDS: usize = 8_192;
+/// The records per disk whose places are kept in memory because clients have read them lately. They take about 4 MiB.
+pub(crate) const RECENT_RECORDS: usize = 16_384;
 /// Damage reports that are kept until they are collected.
 pub(crate) const DAMAGE_KEPT: usize = 1_024;
 /// A segment is compacted if at least this percentage of its blocks is garbage.

@@ -67,6 +67,7 @@ pub(crate) fn storage_node(
         upload_memory: budget.uploads_of_disk(),
         open_uploads: budget.open_uploads_of_disk(),
         open_segments: budget.open_segments(),
+        recent_records: budget.recent_records(StorageSettings::default().recent_records),
         readers_max: budget.readers_of_disk(StorageSettings::default().readers_max),
         ..settings(sizes.min().unwrap_or(u64::MAX), keep_free)
     };

@@ -104,10 +104,10 @@ impl Volume {
         };
         Ok(Arc::new(Self {
             identity,
+            recent: Recent::new(settings.recent_records),
             settings,
             index,
             files,
-            recent: Recent::default(),
             disk,
             entropy,
             ledger: Mutex::new(found.ledger),

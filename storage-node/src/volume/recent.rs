@@ -14,7 +14,6 @@ use cairn_model::Incarnation;
 use cairn_world::lock;
 
 use super::index::Entry;
-use crate::tuning::RECENT_RECORDS;
 
 type Places = BTreeMap<(Incarnation, u8), Known>;
 
@@ -49,18 +48,19 @@ impl Known {
 }
 
 /// A bounded table of records. When the newer half is full, it replaces the older half.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Recent(Mutex<Halves>);
 
 #[derive(Debug, Default)]
 struct Halves {
     newer: Places,
     older: Places,
+    half_len: usize,
 }
 
 impl Halves {
     fn add(&mut self, known: Known) {
-        if self.newer.len() >= RECENT_RECORDS {
+        if self.newer.len() >= self.half_len {
             self.older = std::mem::take(&mut self.newer);
         }
         self.newer.insert(key(&known.entry), known);
@@ -72,6 +72,13 @@ fn key(entry: &Entry) -> (Incarnation, u8) {
 }
 
 impl Recent {
+    pub(super) fn new(records: usize) -> Self {
+        Self(Mutex::new(Halves {
+            half_len: records / 2,
+            ..Halves::default()
+        }))
+    }
+
     fn halves(&self) -> MutexGuard<'_, Halves> {
         lock(&self.0)
     }
