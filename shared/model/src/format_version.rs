@@ -31,11 +31,11 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// rollbacks are detected, and there are complete backups. Level 21: parts that half work are isolated. Level 22: sites
 /// merge the changes of a bucket in rounds, and heal each other. Level 23: named administrators, access keys that expire, and
 /// the users of identity providers and directories. Level 24: restores that copy before they delete, named snapshot schedules,
-/// and renames that remember their source.
+/// and renames that remember their source. Level 25: a write can require that its key was not deleted.
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.
-pub const FEATURE_LEVEL: u32 = 24;
+pub const FEATURE_LEVEL: u32 = 25;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -116,6 +116,8 @@ pub const LEVEL_OF_ORGANISATIONS: u32 = 23;
 /// From this level on, restore jobs copy before they delete, snapshot schedules have names, and renames remember their
 /// source and never backdate a version.
 pub const LEVEL_OF_SAFE_RESTORES: u32 = 24;
+/// From this level on, a write can require that no client has deleted its key since a given time.
+pub const LEVEL_OF_DELETION_CONDITIONS: u32 = 25;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

@@ -156,8 +156,6 @@ pub struct Service {
     tail: Tail,
     /// The stores from which buckets are being imported.
     old_store: Arc<dyn OldStore>,
-    /// Shared by the commits of live imports, and exclusive to a deletion in their buckets.
-    imported_commits: Arc<tokio::sync::RwLock<()>>,
 }
 
 /// The dependencies of a [`Service`].
@@ -239,7 +237,6 @@ impl Service {
             unlimited: Cache::default(),
             tail: Tail::default(),
             old_store: parts.old_store,
-            imported_commits: Arc::default(),
             clock,
         }
     }

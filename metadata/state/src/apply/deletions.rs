@@ -87,7 +87,10 @@ pub(super) fn delete_one(
     let current = objects::current(txn, bucket.id, key)?;
     let existed = current.is_some();
     let knew = sites::conflicts::knowledge(txn, context, bucket, current.as_ref())?;
-    if let Err(stop) = conditions::check(item.conditions.as_ref(), current.as_ref()) {
+    let required = item.conditions.as_ref();
+    let checked = conditions::check(required, current.as_ref())
+        .and_then(|()| imports::check_not_deleted(txn, context, bucket.id, key, required));
+    if let Err(stop) = checked {
         return refused(stop);
     }
     let current = sites::losers::keep_undecided(txn, context, bucket, key, current)?;

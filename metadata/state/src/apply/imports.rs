@@ -3,9 +3,10 @@
 //! Clients see the time at which the old store wrote a version. Everything that happens in this cluster goes by the time
 //! of the commit: reads of the past, retentions, lifecycle rules and the change log.
 
-use cairn_model::format_version::LEVEL_OF_IMPORTS;
+use cairn_model::format_version::{LEVEL_OF_DELETION_CONDITIONS, LEVEL_OF_IMPORTS};
+use cairn_wire::metadata::{Conditions, Refusal};
 
-use super::Context;
+use super::{Context, Stop, Transaction, refuse, versions};
 
 /// Returns the time to store, or 0 if there is none. Clocks differ, but no version was written after its commit. Builds
 /// without imports store no such time.
@@ -16,4 +17,27 @@ pub(super) fn original_ms(context: &Context, original_ms: u64) -> u64 {
     } else {
         0
     }
+}
+
+/// Refuses an imported version if a client has deleted its key since the time in the conditions. `If-None-Match` cannot
+/// tell such a key from a key that was never written.
+pub(super) fn check_not_deleted(
+    txn: &Transaction<'_>,
+    context: &Context,
+    bucket: u64,
+    key: &[u8],
+    conditions: Option<&Conditions>,
+) -> Result<(), Stop> {
+    let since_ms = conditions.map_or(0, |conditions| conditions.if_not_deleted_since_ms);
+    if since_ms == 0 || !context.cluster()?.has_level(LEVEL_OF_DELETION_CONDITIONS) {
+        return Ok(());
+    }
+    let is_deleted = versions::highest(txn, bucket, key)?.is_some_and(|row| {
+        let is_imported = row.attributes.is_some_and(|stored| stored.original_ms != 0);
+        row.delete_marker && !is_imported && row.modified_ms > since_ms
+    });
+    if is_deleted {
+        return refuse(Refusal::PreconditionFailed);
+    }
+    Ok(())
 }

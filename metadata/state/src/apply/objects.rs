@@ -33,7 +33,9 @@ pub(super) fn put(
     }
     check_settings(context, &bucket, command.settings.as_ref())?;
     let current = current(txn, command.bucket, &command.key)?;
-    conditions::check(command.conditions.as_ref(), current.as_ref())?;
+    let required = command.conditions.as_ref();
+    conditions::check(required, current.as_ref())?;
+    imports::check_not_deleted(txn, context, command.bucket, &command.key, required)?;
     let Some(content) = command.content else {
         return malformed("no content");
     };

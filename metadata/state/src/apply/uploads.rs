@@ -17,8 +17,8 @@ use cairn_wire::metadata::{
 };
 
 use super::{
-    Context, Stop, Transaction, buckets, conditions, malformed, manifests, objects, open_uploads,
-    recodings, refuse,
+    Context, Stop, Transaction, buckets, conditions, imports, malformed, manifests, objects,
+    open_uploads, recodings, refuse,
 };
 use crate::keyspace::manifest::{PageKey, PagePart, PageRow};
 use crate::keyspace::object::ObjectRow;
@@ -176,7 +176,9 @@ pub(super) fn complete(
     if context.cluster()?.has_level(3) && has_pages(txn, key.upload)? {
         return malformed("the upload's stamp is in use");
     }
-    conditions::check(command.conditions.as_ref(), current.as_ref())?;
+    let required = command.conditions.as_ref();
+    conditions::check(required, current.as_ref())?;
+    imports::check_not_deleted(txn, context, command.bucket, &command.key, required)?;
     let parts = chosen_parts(txn, &key, &command)?;
     let length = parts.iter().map(|(_, part)| part.length).sum();
     if length > limits::OBJECT_LEN_MAX {

@@ -123,9 +123,7 @@ impl Service {
             Removal::Nothing => return Ok(DeletedObject::default()),
         };
         access.name_settings(&mut command);
-        let imports = self.exclude_imports(access).await;
         let proposed = self.enter().await?.propose(command).await;
-        drop(imports);
         let reply = match proposed {
             Ok(reply) => reply,
             Err(CommitError::Refused {
@@ -175,14 +173,14 @@ impl Service {
             let message = "A delete marker needs a bucket with versions.";
             return Err(S3Error::because(Code::InvalidRequest, message));
         }
-        let _imported = self
-            .exclude_deletions(access, key, original.millis())
+        let mut conditions = attributes::conditions(conditions);
+        self.require_not_deleted(access, key, original.millis(), &mut conditions)
             .await?;
         let command = Command::DeleteObjects(wire::DeleteObjects {
             bucket: access.bucket().id,
             items: vec![wire::DeleteItem {
                 key: to_bytes(key),
-                conditions: attributes::conditions(conditions),
+                conditions,
             }],
             original_ms: original.millis(),
             ..Default::default()
@@ -255,7 +253,6 @@ impl Service {
             .map(|batch| split(batch, |items| delete_objects(bucket, items)));
         let session = self.enter().await?;
         let commands = versions.chain(objects).collect();
-        let _imports = self.exclude_imports(access).await;
         carry_out(access, &session, commands, &mut results).await;
         Ok(results)
     }

@@ -263,8 +263,9 @@ impl Service {
         };
         let checked = self.drop_inherited_md5(access, key, &mut attributes);
         checked.await.map_err(WriteError::Body)?;
-        let imported = self.begin_imported_commit(access, key, &mut attributes);
-        let _imported = imported.await.map_err(WriteError::Body)?;
+        let mut conditions = conditions;
+        let prepared = self.prepare_imported_commit(access, key, &mut attributes, &mut conditions);
+        prepared.await.map_err(WriteError::Body)?;
         let expires = !access.settings().rules.actions.is_empty();
         let judged = expires.then(|| attributes.clone());
         let command = wire::PutObject {

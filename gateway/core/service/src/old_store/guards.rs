@@ -1,34 +1,32 @@
 //! Keeps a live import from undoing a deletion.
 //!
 //! An import writes with `If-None-Match: *`, which also holds for a delete marker that a client wrote during the transfer. So
-//! the import looks for such a marker just before its commit, and the deletions of this gateway wait until that commit is over.
+//! its commits have a second condition, which such a marker fails.
 
 use cairn_boxed::boxed;
+use cairn_model::format_version::LEVEL_OF_DELETION_CONDITIONS;
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
-use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
 
 use super::away;
 use crate::objects::{Version, to_bytes};
 use crate::{BucketAccess, Service, attributes};
-
-/// Deletions wait while this value exists.
-pub(crate) type ImportedCommit = Option<OwnedRwLockReadGuard<()>>;
 
 impl Service {
     /// Prepares the commit of a version, if a live import writes the version.
     ///
     /// # Errors
     /// `PreconditionFailed` if the key was deleted here after the other store wrote the version.
-    pub(crate) async fn begin_imported_commit(
+    pub(crate) async fn prepare_imported_commit(
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
         new: &mut wire::Attributes,
-    ) -> Result<ImportedCommit, S3Error> {
+        conditions: &mut Option<wire::Conditions>,
+    ) -> Result<(), S3Error> {
         let source = match &access.settings().import_source {
             Some(source) if new.original_ms != 0 => source,
-            Some(_) | None => return Ok(None),
+            Some(_) | None => return Ok(()),
         };
         if access.bucket().default_retention.is_some()
             && self.old_store.is_takeover(self, source).await?
@@ -39,21 +37,28 @@ impl Service {
                 .retention
                 .get_or_insert_default();
         }
-        self.exclude_deletions(access, key, new.original_ms).await
+        self.require_not_deleted(access, key, new.original_ms, conditions)
+            .await
     }
 
-    /// As [`Service::begin_imported_commit`], for a version or delete marker of the time `original_ms`.
+    /// As [`Service::prepare_imported_commit`], for a version or delete marker of the time `original_ms`.
     #[boxed]
-    pub(crate) async fn exclude_deletions(
+    pub(crate) async fn require_not_deleted(
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
         original_ms: u64,
-    ) -> Result<ImportedCommit, S3Error> {
+        conditions: &mut Option<wire::Conditions>,
+    ) -> Result<(), S3Error> {
         if access.settings().import_source.is_none() {
-            return Ok(None);
+            return Ok(());
         }
-        let guard = self.imported_commits.clone().read_owned().await;
+        conditions.get_or_insert_default().if_not_deleted_since_ms = original_ms;
+        let views = &self.path.views;
+        if views.has_level(LEVEL_OF_DELETION_CONDITIONS).await? {
+            return Ok(());
+        }
+        // The metadata ignores the condition during an upgrade. A lookup misses only a deletion at the moment of the commit.
         let newest = self
             .named_row(access, to_bytes(key), Version::Newest)
             .await?;
@@ -63,16 +68,7 @@ impl Service {
         if is_deleted {
             return Err(S3Error::new(Code::PreconditionFailed));
         }
-        Ok(Some(guard))
-    }
-
-    /// Waits for the commits of live imports, and delays further commits while the result exists.
-    pub(crate) async fn exclude_imports(
-        &self,
-        access: &BucketAccess,
-    ) -> Option<OwnedRwLockWriteGuard<()>> {
-        access.settings().import_source.as_ref()?;
-        Some(Box::pin(self.imported_commits.clone().write_owned()).await)
+        Ok(())
     }
 
     /// Refuses to delete a version of a key that a takeover would copy again. Such a deletion leaves no marker.

@@ -158,13 +158,11 @@ impl Service {
             let attributes = upload.row.attributes.clone().unwrap_or_default();
             let mut command =
                 selection.to_command(access.bucket().id, &complete, upload.row, new)?;
-            let _imported = match &mut command.attributes {
-                Some(new) => {
-                    self.drop_inherited_md5(access, key, new).await?;
-                    self.begin_imported_commit(access, key, new).await?
-                }
-                None => None,
-            };
+            if let Some(new) = &mut command.attributes {
+                self.drop_inherited_md5(access, key, new).await?;
+                self.prepare_imported_commit(access, key, new, &mut command.conditions)
+                    .await?;
+            }
             let session = self.enter().await?;
             #[cfg(debug_assertions)]
             self.simulate_late_complete().await;

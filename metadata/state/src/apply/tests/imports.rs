@@ -1,5 +1,6 @@
 //! Versions that were imported from another store.
 
+use cairn_model::format_version::LEVEL_OF_DELETION_CONDITIONS;
 use cairn_wire::metadata::{Attributes, Conditions, ListObjects, Versioning};
 
 use super::*;
@@ -101,4 +102,54 @@ fn older_builds_store_no_such_time() {
     let mut state = State::with_bucket();
     state.done(imported("a", ORIGINAL_MS));
     assert_eq!(listed(&state, false), [state.now_ms]);
+}
+
+/// Returns the refusal of an imported object and that of an imported delete marker, each after a deletion of the key.
+fn after_deletion(
+    level: u32,
+    versioning: Versioning,
+    marker_ms: u64,
+    since_ms: u64,
+) -> [Refusal; 2] {
+    let conditions = Some(Conditions {
+        if_not_deleted_since_ms: since_ms,
+        ..Conditions::default()
+    });
+    let (Command::PutObject(mut put), Command::DeleteObjects(mut mark)) =
+        (imported("a", since_ms), delete("a"))
+    else {
+        unreachable!()
+    };
+    let deletion = DeleteObjects {
+        original_ms: marker_ms,
+        ..mark.clone()
+    };
+    put.conditions.clone_from(&conditions);
+    mark.items[0].conditions = conditions;
+    [Command::PutObject(put), Command::DeleteObjects(mark)].map(|command| {
+        let mut state = State::with_versioning_at(level, versioning);
+        state.done(Command::DeleteObjects(deletion.clone()));
+        let reply = state.run(command);
+        audit::check(&state);
+        match reply.deleted.first() {
+            Some(outcome) => outcome.refusal(),
+            None => reply.refusal(),
+        }
+    })
+}
+
+#[test]
+fn only_a_later_deletion_by_a_client_stops_an_import() {
+    const LEVEL: u32 = LEVEL_OF_DELETION_CONDITIONS;
+    for versioning in [Versioning::Enabled, Versioning::Suspended] {
+        for (case, level, marker_ms, since_ms, expected) in [
+            ("later", LEVEL, 0, ORIGINAL_MS, Refusal::PreconditionFailed),
+            ("earlier", LEVEL, 0, u64::MAX, Refusal::None),
+            ("imported", LEVEL, 1, ORIGINAL_MS, Refusal::None),
+            ("older build", LEVEL - 1, 0, ORIGINAL_MS, Refusal::None),
+        ] {
+            let refusals = after_deletion(level, versioning, marker_ms, since_ms);
+            assert_eq!(refusals, [expected; 2], "{case} {versioning:?}");
+        }
+    }
 }

@@ -2,7 +2,8 @@
 
 use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
 use cairn_wire::metadata::{
-    AbortUpload, CompleteUpload, CountUsage, CreateUpload, DeleteBucket, GetUsage, PutPart,
+    AbortUpload, CompleteUpload, Conditions, CountUsage, CreateUpload, DeleteBucket, GetUsage,
+    PutPart, Versioning,
 };
 
 use super::*;
@@ -108,6 +109,23 @@ fn complete_hands_the_parts_over_and_answers_a_repeat() {
     assert!(state.rows_of::<PageKey>().is_empty());
     let gone = state.run_in(later, complete(&upload, 3, &chosen));
     assert_eq!(gone.refusal(), Refusal::NoSuchUpload);
+}
+
+#[test]
+fn an_imported_upload_does_not_undo_a_deletion() {
+    let mut state = State::with_versioning(Versioning::Enabled);
+    let upload = begin(&mut state);
+    part(&mut state, &upload, 1, 1, 100);
+    state.done(delete("big"));
+    let Command::CompleteUpload(mut command) = complete(&upload, 1, &[(1, 100, "part 1")]) else {
+        unreachable!()
+    };
+    command.conditions = Some(Conditions {
+        if_not_deleted_since_ms: 1,
+        ..Conditions::default()
+    });
+    let reply = state.run_in(upload.session, Command::CompleteUpload(command));
+    assert_eq!(reply.refusal(), Refusal::PreconditionFailed);
 }
 
 #[test]
