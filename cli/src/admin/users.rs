@@ -79,7 +79,7 @@ fn add(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
     }
     if args.id == ROOT {
         console::line(
-            "the file root-credentials in the first node's directory still has the old keys",
+            "servers of a cluster update their file root-credentials, but on a storage node that file keeps the old keys",
         );
     }
     Ok(())

@@ -106,7 +106,7 @@ impl StoreSettings {
         let profiles = &self.profiles;
         let found = match (self.keys, &self.dir) {
             (KeysFrom::Directory, Some(dir)) => {
-                let why = "it has no root credentials. Name the first data directory of a server with --dir";
+                let why = "it has no root credentials. Name the first data directory of a server with --dir. A new member has them only after it has joined, and its log says what it waits for";
                 let root = Credentials::read(dir)?.ok_or_else(|| Fatal::new(dir.display(), why))?;
                 Some(KeySource::fixed(&root.access_key, &root.secret_key, None))
             }

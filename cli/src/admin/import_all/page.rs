@@ -9,10 +9,9 @@ const SHOWN: (usize, usize) = (30, 5);
 /// The number of buckets without differences that are shown.
 const EQUAL_SHOWN: usize = 20;
 /// What no store tells others, or what it tells is of no use here.
-const BY_HAND: [&str; 6] = [
+const BY_HAND: [&str; 5] = [
     "users, groups, policies and access keys: mc admin cluster iam export, then cairn admin import-iam",
-    "KMS keys of encrypted buckets: cairn admin kms-key create NAME, with the names of the other store",
-    "quotas: cairn admin bucket quota; targets of notifications: --notify of the servers",
+    "targets of notifications: --notify of the servers",
     "identity providers (OpenID, LDAP), tiers of lifecycle rules",
     "replication rules: cairn admin target add, then aws s3api put-bucket-replication",
     "applications: stop writing to the other store, repeat this command, then use the new URL (DNS)",

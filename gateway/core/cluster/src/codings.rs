@@ -237,14 +237,17 @@ pub(super) fn facts(
     let standard = pools.of_class(STANDARD)?;
     let rule = pools.rule(standard.pool)?;
     let spread = spread_of(rule)?;
+    let stays = |disk: &&DiskInfo| disk.leaving.is_none() && cluster.admits(rule, &disk.id);
     let mut machines: BTreeMap<u64, usize> = BTreeMap::new();
-    let works = |disk: &&DiskInfo| {
-        disk.leaving.is_none() && disk.is_ready == Some(true) && cluster.admits(rule, &disk.id)
-    };
-    for disk in disks.iter().filter(works) {
+    for disk in disks.iter().filter(stays) {
         *machines.entry(disk.node).or_default() += 1;
     }
     let machines: Vec<usize> = machines.into_values().collect();
+    // An outage is no reason to recode all data, and a bad time for it.
+    let are_ready = disks
+        .iter()
+        .filter(stays)
+        .all(|disk| disk.is_ready == Some(true));
     let recoding = repair.and_then(|repair| repair.recoding.as_ref());
     let old = recoding
         .into_iter()
@@ -262,7 +265,7 @@ pub(super) fn facts(
         per_part: spread.per_domain,
         spare_disks: repair.and_then(|repair| repair.least_spare_disks),
         old: old.collect(),
-        advice: advice.filter(|_| awaited.is_none()),
+        advice: advice.filter(|_| are_ready && awaited.is_none()),
         awaited,
     })
 }

@@ -323,7 +323,9 @@ impl AwayInfo {
                 "the other disks lack {}. Add disks, or delete data",
                 size(disk.lacking)
             )),
-            Remedy::Restore => not_rebuilt("the check after a restore has not ended"),
+            Remedy::Restore => not_rebuilt(
+                "the check after a restore has not ended. If its node is gone or was emptied, run `cairn admin node lost NODE`",
+            ),
             Remedy::OldLevel => not_rebuilt(
                 "the cluster is below feature level 12. Finish the upgrade, or declare the disk lost",
             ),

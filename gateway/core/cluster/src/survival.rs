@@ -203,7 +203,10 @@ impl NodeInfo {
     fn name(&self) -> String {
         match self.address.as_str() {
             "" => format!("node {:016x}", self.id),
-            address if self.is_replaced => format!("node {:016x} (replaced at {address})", self.id),
+            address if self.is_replaced => format!(
+                "node {:016x} (already replaced at {address}; `cairn admin repair` shows the rebuild)",
+                self.id
+            ),
             address => address.to_owned(),
         }
     }
@@ -390,6 +393,14 @@ pub(super) mod tests {
         let cluster = survival(&store("node", &["n1", "n2", "n3", "n4"]));
         assert_eq!(cluster.data(), "2+2: survives the loss of any 2 of 4 nodes");
         assert!(cluster.warnings().is_empty(), "{:?}", cluster.warnings());
+    }
+
+    #[test]
+    fn no_other_coding_is_proposed_during_an_outage() {
+        let mut store = store("node", &["n1", "n2", "n3", "n4", "n5", "n6", "n7"]);
+        assert!(survival(&store).codings.advice.unwrap().contains("4+2"));
+        store.1.nodes[2].disks[0].ready = false;
+        assert_eq!(survival(&store).codings.advice, None);
     }
 
     #[test]
