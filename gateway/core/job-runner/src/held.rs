@@ -76,6 +76,10 @@ fn is_final(error: &S3Error) -> bool {
 impl Held<'_> {
     /// Works on the job until it ends, rests, is paused or belongs to another gateway.
     pub(super) async fn work(mut self) {
+        if self.progress.is_partial {
+            // The error is that of an earlier holder. If its cause remains, the next step reports the error again.
+            self.progress.problem = None;
+        }
         // The first heartbeat. A permanent job saves this write, because it is taken for every pass.
         if self.order.submitter.is_some() && !self.store_progress(wire::StepJob::default()).await {
             return self.clean_up().await;

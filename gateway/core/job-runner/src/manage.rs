@@ -416,6 +416,9 @@ impl Jobs {
             return Err(JobError::NotNow(reason));
         }
         self.put_job_state(&job.name, steer).await?;
+        if steer == Steer::Resume && order.submitter.is_some() && job.rests_until_ms != 0 {
+            self.wake(name).await?;
+        }
         self.news.notify_one();
         if steer == Steer::Cancel
             && let Some(known) = self.kind(&job.kind)
@@ -425,6 +428,24 @@ impl Jobs {
         }
         let (job, order) = self.stored_job(name).await?;
         Ok(self.info(job, order).await?)
+    }
+
+    /// Ends the rest of a job, by taking the job and releasing it in one entry.
+    async fn wake(&self, name: &str) -> Result<(), S3Error> {
+        let command = Command::StepJob(wire::StepJob {
+            name: name.to_owned(),
+            released: true,
+            ..wire::StepJob::default()
+        });
+        match self.service.enter().await?.propose(command).await {
+            // A gateway has just taken the job.
+            Ok(_)
+            | Err(CommitError::Refused {
+                refusal: Refusal::RowChanged,
+                ..
+            }) => Ok(()),
+            Err(other) => Err(error::of_commit(other)),
+        }
     }
 
     pub(super) async fn put_job_state(&self, name: &str, steer: Steer) -> Result<(), JobError> {

@@ -8,6 +8,9 @@ use cairn_world::token_bucket::Rate;
 use cairn_world::{Clock, lock};
 use tokio::sync::watch;
 
+/// The longest pause. The time in which a transfer hangs counts as work, and must not stop the job for days afterwards.
+const PAUSE_MAX: Duration = Duration::from_secs(300);
+
 /// The pauses of a step, and its end.
 #[derive(Debug)]
 pub(super) struct Pace {
@@ -86,12 +89,17 @@ fn pause(share: u32, worked: Duration) -> Duration {
         amount: share.into(),
         period: worked,
     };
-    percent.time_for(100).saturating_sub(worked)
+    percent.time_for(100).saturating_sub(worked).min(PAUSE_MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_hang_is_not_followed_by_a_far_longer_pause() {
+        assert_eq!(pause(1, Duration::from_secs(3_600)), PAUSE_MAX);
+    }
 
     #[test]
     fn a_job_works_for_its_share_of_the_time() {
