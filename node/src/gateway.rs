@@ -54,7 +54,7 @@ async fn run_until_stopped(settings: GatewaySettings) -> Result<(), Fatal> {
             listen: ANY_ADDRESS,
         },
         contacts: settings.join.contacts(),
-        local_peer: None,
+        peer_list: None,
         tcp_port: TcpPort::Off,
         build: settings.build.clone(),
         recorder: None,

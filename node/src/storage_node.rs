@@ -76,7 +76,7 @@ async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fata
     let port = NodePort {
         addresses: addresses(&settings),
         contacts: settings.join.contacts(),
-        local_peer: None,
+        peer_list: None,
         tcp_port: settings.tcp_port,
         build: settings.build.clone(),
         recorder: traces.as_ref().map(Traces::recorder),

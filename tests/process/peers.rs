@@ -171,6 +171,20 @@ fn a_standalone_store_becomes_the_cluster_and_another_one_is_refused() {
 }
 
 #[test]
+fn a_member_admits_nobody_while_its_list_names_only_itself() {
+    let peers: [String; 3] = addresses();
+    let (mut first, second) = (machine(&peers[0], &peers[..1]), machine(&peers[1], &peers));
+    let (one, mut two) = (first.start(), second.launch());
+    second.wait_for_output("restart it with the complete list");
+    assert!(is_empty(&second));
+    one.stop();
+    first.arguments = vec!["--advertise".to_owned(), peers[0].clone()];
+    add_peers(&mut first, &peers);
+    let _one = first.start();
+    two.wait_ready();
+}
+
+#[test]
 fn mistakes_are_named_and_leave_the_directories_empty() {
     let peers = addresses();
     let [first, second, third] = machines(&peers);

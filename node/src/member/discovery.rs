@@ -116,7 +116,7 @@ impl PeerList {
         Err(Fatal::new("--peers", why))
     }
 
-    fn others(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn others(&self) -> impl Iterator<Item = &str> {
         let all = self.addresses.iter().map(String::as_str);
         all.filter(|address| *address != self.local.address)
     }

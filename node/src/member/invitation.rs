@@ -10,6 +10,7 @@ use cairn_rpc::quic::{Role, Roles};
 use cairn_wire::control::peer_answer::State;
 
 use super::Peers;
+use super::discovery::PeerList;
 use crate::storage_node::founding::{self, TokenIssuer};
 
 /// The lifetime of a token, which is far longer than one attempt to join.
@@ -20,7 +21,7 @@ const TOKEN_WITHIN: Duration = Duration::from_secs(5);
 /// The member's side of [`discovery`](super::discovery).
 #[derive(Debug)]
 pub(crate) struct Inviter {
-    pub(crate) local: LocalPeer,
+    pub(crate) list: PeerList,
     pub(crate) issuer: TokenIssuer,
     /// The metadata and the other members. They are set once the process is on the network.
     pub(crate) metadata: Arc<OnceLock<Arc<dyn MetadataService>>>,
@@ -30,14 +31,22 @@ pub(crate) struct Inviter {
 #[async_trait]
 impl PeerResponder for Inviter {
     fn local(&self) -> &LocalPeer {
-        &self.local
+        &self.list.local
     }
 
     async fn state_for(&self, caller: &str) -> State {
+        // If this machine were emptied later, it would ask nobody and found a second cluster.
+        if self.list.others().next().is_none() {
+            let why = "its --peers names no other machine: restart it with the complete list";
+            return State::Unavailable(why.to_owned());
+        }
         let (Some(metadata), Some(peers)) = (self.metadata.get(), self.peers.get()) else {
             return State::Unavailable("the member is starting".to_owned());
         };
-        let (secret, roles) = (self.local.secret.token_for(caller), Roles::of(&Role::ALL));
+        let (secret, roles) = (
+            self.list.local.secret.token_for(caller),
+            Roles::of(&Role::ALL),
+        );
         tokio::select! {
             stored = founding::put_token(metadata.as_ref(), &secret, roles, TOKEN_MS) => {
                 if let Err(error) = stored {
@@ -50,8 +59,8 @@ impl PeerResponder for Inviter {
         }
         // This member comes first, because the caller is known to reach it.
         let mut addresses = peers.members().admission_addresses();
-        addresses.retain(|address| address != caller && *address != self.local.address);
-        addresses.insert(0, self.local.address.clone());
+        addresses.retain(|address| address != caller && *address != self.list.local.address);
+        addresses.insert(0, self.list.local.address.clone());
         addresses.truncate(JoinToken::ADDRESSES_MAX);
         State::Token(self.issuer.token(secret, addresses).text().to_string())
     }

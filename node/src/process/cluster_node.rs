@@ -8,7 +8,6 @@ use cairn_metadata::planner::voters;
 use cairn_metadata::{Metadata, Planner};
 use cairn_model::NodeId;
 use cairn_rpc::MetadataService;
-use cairn_rpc::quic::join::LocalPeer;
 use cairn_rpc::quic::{Dispatcher, HeartbeatHandler, MetadataHandler, ShardHandler, TcpPort};
 use cairn_rpc::trace::Recorder;
 use cairn_storage_node::{Rebuilder, StorageNode, counting, upkeep};
@@ -18,6 +17,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::LocalServices;
+use crate::member::discovery::PeerList;
 use crate::member::node_dir::{NodeAddresses, NodeDir, State};
 use crate::member::{
     ConsensusHandler, GROUP, Inviter, LateDiskClients, Locator, Member, Members, Peers,
@@ -38,7 +38,7 @@ pub(crate) struct NodePort {
     /// The addresses of other members that the operator has given.
     pub(crate) contacts: Vec<String>,
     /// With it, a voter admits machines that have the cluster secret.
-    pub(crate) local_peer: Option<LocalPeer>,
+    pub(crate) peer_list: Option<PeerList>,
     pub(crate) tcp_port: TcpPort,
     pub(crate) build: BuildName,
     pub(crate) recorder: Option<Arc<Recorder>>,
@@ -74,7 +74,7 @@ impl ClusterNode {
             let mut calls = shards(storage, &disks, world);
             if let Some(metadata) = &metadata {
                 metadata.host().seal_counters();
-                calls = voter(calls, metadata, &node_dir, port.local_peer, &group, &peers)?;
+                calls = voter(calls, metadata, &node_dir, port.peer_list, &group, &peers)?;
             }
             calls = heartbeats(calls, profile.node, metadata.as_ref(), &locator);
             dispatcher = Some(calls.tracing(port.recorder).with_tcp(port.tcp_port));
@@ -288,15 +288,15 @@ fn voter(
     dispatcher: Dispatcher,
     metadata: &Arc<Metadata>,
     node_dir: &NodeDir,
-    local_peer: Option<LocalPeer>,
+    peer_list: Option<PeerList>,
     group: &Arc<OnceLock<Arc<dyn MetadataService>>>,
     peers: &Arc<OnceLock<Peers>>,
 ) -> Result<Dispatcher, Fatal> {
     let service: Arc<dyn MetadataService> = Arc::clone(metadata) as _;
     let issuer = founding::TokenIssuer::of(node_dir)?;
     let admission = VoterAdmission {
-        inviter: local_peer.map(|local| Inviter {
-            local,
+        inviter: peer_list.map(|list| Inviter {
+            list,
             issuer,
             metadata: Arc::clone(group),
             peers: Arc::clone(peers),

@@ -49,7 +49,7 @@ impl<'a> Machine<'a> {
         let port = NodePort {
             addresses: membership.addresses.clone(),
             contacts: settings.machine.contacts(),
-            local_peer: membership.peers.as_ref().map(|peers| peers.local.clone()),
+            peer_list: membership.peers.clone(),
             tcp_port: settings.machine.tcp_port,
             build: settings.build.clone(),
             recorder: traces.map(Traces::recorder),
