@@ -8,11 +8,11 @@ use std::borrow::Cow;
 /// The folder of the objects that cannot keep their names.
 const RENAMED: &str = "_cairn-renamed/";
 
-/// Returns the name of the entry for the part of a key that follows the open folder.
-pub(super) fn of_entry(name: &str) -> Cow<'_, str> {
-    let (path, end) = name
-        .strip_suffix('/')
-        .map_or((name, ""), |path| (path, "/"));
+/// Returns the name of the entry for the part of a key that follows the open folder. `length` is that of the object.
+pub(super) fn of_entry(name: &str, length: u64) -> Cow<'_, str> {
+    // Extraction drops the bytes of a folder, so only an empty object can be a folder.
+    let folder = name.strip_suffix('/').filter(|_| length == 0);
+    let (path, end) = folder.map_or((name, ""), |path| (path, "/"));
     if is_harmless(path) && !name.starts_with(RENAMED) {
         return Cow::Borrowed(name);
     }
@@ -52,9 +52,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_object_with_bytes_never_becomes_a_folder() {
+        assert_eq!(of_entry("a/", 5), format!("{RENAMED}a/%"));
+    }
+
+    #[test]
     fn only_a_name_that_could_lead_out_is_changed() {
         for name in ["a", "a/b.txt", "a/", ".a/..b", "é &%.txt", "12:30", "a\\b"] {
-            assert_eq!(of_entry(name), name);
+            assert_eq!(of_entry(name, 0), name);
         }
         for (name, renamed) in [
             ("../../up.txt", "%2E%2E/%2E%2E/up.txt"),
@@ -68,7 +73,7 @@ mod tests {
             ("a\nb", "a%0Ab"),
             ("_cairn-renamed/%/top", "_cairn-renamed/%25/top"),
         ] {
-            assert_eq!(of_entry(name), format!("{RENAMED}{renamed}"));
+            assert_eq!(of_entry(name, 0), format!("{RENAMED}{renamed}"));
         }
     }
 }

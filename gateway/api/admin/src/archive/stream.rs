@@ -135,11 +135,11 @@ impl Archive {
         let Some(answer) = self.objects.reader.object(key).await? else {
             return Ok(());
         };
+        let name = names::of_entry(name, length(answer.headers())).into_owned();
         let options = options(answer.headers()).map_err(broken)?;
+        let options = options.unix_permissions(if name.ends_with('/') { 0o755 } else { 0o644 });
         if let Some(writer) = &mut self.writer {
-            writer
-                .start_file(names::of_entry(name).into_owned(), options)
-                .map_err(broken)?;
+            writer.start_file(name, options).map_err(broken)?;
         }
         self.current = Some(answer.into_body());
         Ok(())
@@ -165,14 +165,12 @@ pub(crate) async fn body(
 /// Describes an object. Most objects that are worth it are compressed already, so the archive only contains them.
 fn options(headers: &HeaderMap) -> ZipResult<FullFileOptions<'static>> {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let length = text(CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok());
     let modified = text(LAST_MODIFIED).and_then(Timestamp::from_http_date);
     let seconds = modified.map_or(0, Timestamp::seconds);
     // This time belongs to the time zone of the reader, which the server does not know. The field below has the exact one.
     let mut options = FullFileOptions::default()
         .compression_method(CompressionMethod::Stored)
-        .large_file(length.is_none_or(|length| length > SHORT_LEN_MAX))
-        .unix_permissions(0o644)
+        .large_file(length(headers) > SHORT_LEN_MAX)
         .last_modified_time(local_time(seconds).unwrap_or(DateTime::DEFAULT));
     if let Ok(seconds) = u32::try_from(seconds) {
         let mut time = vec![HAS_MODIFICATION_TIME];
@@ -180,6 +178,14 @@ fn options(headers: &HeaderMap) -> ZipResult<FullFileOptions<'static>> {
         options.add_extra_data(EXTENDED_TIMESTAMP, time, false)?;
     }
     Ok(options)
+}
+
+/// Returns the length of an object, or the largest number if the length is unknown.
+fn length(headers: &HeaderMap) -> u64 {
+    let length = headers
+        .get(CONTENT_LENGTH)
+        .and_then(|value| value.to_str().ok()?.parse().ok());
+    length.unwrap_or(u64::MAX)
 }
 
 fn local_time(seconds: u64) -> Option<DateTime> {
