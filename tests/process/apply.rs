@@ -72,7 +72,7 @@ fn the_store_follows_the_declaration() {
 }
 
 #[test]
-fn a_deactivated_key_stays_inactive() {
+fn a_revoked_key_stays_revoked() {
     let site = Site::new(1);
     let server = site.start();
     let mut command = apply(&site, &server, &declaration("photos", "own"), SECRET);
@@ -80,6 +80,16 @@ fn a_deactivated_key_stays_inactive() {
     must_run(&mut server.admin(&["key", "deactivate", "app", "--user=app", "--account=root"]));
     assert!(must_run_and_say(&mut command).contains("is inactive"));
     await_access(&server, SECRET, [403, 403]);
+    must_run(&mut server.admin(&["key", "remove", "app", "--user=app", "--account=root"]));
+    assert!(must_run_and_say(&mut command).contains("stays revoked"));
+    await_access(&server, SECRET, [403, 403]);
+    must_run(&mut apply(
+        &site,
+        &server,
+        &declaration("photos", "own"),
+        "second-secret",
+    ));
+    await_access(&server, "second-secret", [200, 403]);
 }
 
 #[test]
@@ -90,7 +100,11 @@ fn a_mistake_is_named_and_costs_no_access() {
     must_run(&mut apply(&site, &server, &good, SECRET));
     let twice = json!({ "buckets": [{ "name": "new" }, { "name": "new" }] });
     let empty = json!({ "policies": [{ "name": "own", "document": {} }] });
+    let user = |name| json!({ "users": [{ "name": name, "secret_key_file": "key", "policies": ["readwrite"] }] });
     for (declared, secret, named) in [
+        (user("App"), SECRET, "more than their case"),
+        (user("a,b"), SECRET, "no comma"),
+        (user("app"), "second-secret\n# comment", "a single line"),
         (good, "short", "a secret key has 8"),
         (declaration("photos", "typo"), "second-secret", "typo"),
         (json!({ "user": [] }), SECRET, "unknown field `user`"),

@@ -3,6 +3,7 @@
 //! The Helm chart runs the command at every upgrade, while applications use their keys. So each step first compares, and
 //! writes only what differs. An interrupted run can be repeated. Records that the file does not name are left alone.
 
+mod applied_secret;
 mod declaration;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use cairn_policy::minio;
 use cairn_transfer::{BucketVersioning, RemoteStore, StoreOptions};
 use serde_json::{Value, json};
 
+use self::applied_secret::Fingerprint;
 use self::declaration::{Bucket, Declaration, Policy, User};
 use super::accounts::{self, Account, text_of};
 use super::{Client, printable};
@@ -147,19 +149,25 @@ fn apply_user(account: &Account<'_>, user: &User, secret_key: &str) -> Result<Ou
     let arns = user.policies.iter().map(|name| policy_arn(account, name));
     let arns = arns.collect::<Result<_, _>>()?;
     let named = json!({ "UserName": user.name });
-    let record = match account.call("GetUser", &named) {
-        Ok(_) => Outcome::Unchanged,
+    let (response, creation) = match account.call("GetUser", &named) {
+        Ok(response) => (response, Outcome::Unchanged),
         Err(why) if why.to_string().starts_with("NoSuchEntity") => {
-            account.call("CreateUser", &named)?;
-            Outcome::Created
+            (account.call("CreateUser", &named)?, Outcome::Created)
         }
         Err(why) => return Err(why),
     };
+    let record = response.get("User").unwrap_or(&Value::Null);
+    let stored_name = text_of(record, "UserName");
+    if stored_name != user.name {
+        // The keys of that user would get the declared policies.
+        let why = "this user exists, and user names must differ by more than their case";
+        return Err(Fatal::new(printable(stored_name), why));
+    }
     // The key comes last, so that a new user never works without a policy that denies something.
     let policies = set_policies(account, &user.name, &arns)?;
-    Ok(record
+    Ok(creation
         .max(policies)
-        .max(set_key(account, &user.name, secret_key)?))
+        .max(set_key(account, record, secret_key)?))
 }
 
 /// Attaches before it detaches, so that a user keeps its access when its policy is renamed.
@@ -185,25 +193,43 @@ fn set_policies(
     Ok(Outcome::Updated)
 }
 
-fn set_key(account: &Account<'_>, user: &str, secret_key: &str) -> Result<Outcome, Fatal> {
+/// The store never reveals a secret key, so only a signed request can compare it.
+fn has_secret(account: &Account<'_>, access_key: &str, secret_key: &str) -> Result<bool, Fatal> {
+    match account.client.try_keys(access_key, secret_key) {
+        Ok(()) => Ok(true),
+        Err(why) if why.to_string().starts_with("SignatureDoesNotMatch") => Ok(false),
+        Err(why) => Err(why),
+    }
+}
+
+/// Applies each secret key once. An operator may have revoked a leaked key, and an upgrade must not bring that key back.
+fn set_key(account: &Account<'_>, record: &Value, secret_key: &str) -> Result<Outcome, Fatal> {
+    let user = text_of(record, "UserName");
     let named = json!({ "UserName": user });
     let keys = account.list("ListAccessKeys", &named, "AccessKeyMetadata")?;
     let known = keys.iter().find(|key| text_of(key, "AccessKeyId") == user);
+    if known.is_some_and(|key| text_of(key, "Status") != "Active" || accounts::has_expired(key)) {
+        console::notice(format_args!(
+            "The access key {user} is inactive or expired, and stays so. To replace it, remove it with `cairn admin key remove`, and declare a new secret key."
+        ));
+        return Ok(Outcome::Unchanged);
+    }
+    let fingerprint = Fingerprint::of(record, secret_key)?;
+    let works = known.is_some() && has_secret(account, user, secret_key)?;
+    if fingerprint.is_recorded(account)? {
+        if !works {
+            console::notice(format_args!(
+                "The access key {user} was removed or replaced, so the declared secret key stays revoked. Declare a new secret key."
+            ));
+        }
+        return Ok(Outcome::Unchanged);
+    }
+    if works {
+        fingerprint.record(account)?;
+        return Ok(Outcome::Unchanged);
+    }
     let mut new = json!({ "UserName": user, "AccessKeyId": user, "SecretAccessKey": secret_key });
     if let Some(known) = known {
-        // An operator may have revoked a leaked key, and an upgrade must not bring that key back.
-        if text_of(known, "Status") != "Active" || accounts::has_expired(known) {
-            console::notice(format_args!(
-                "The access key {user} is inactive or expired, and stays so. To replace it, remove it with `cairn admin key remove`."
-            ));
-            return Ok(Outcome::Unchanged);
-        }
-        // The store never reveals a secret key, so only a signed request can compare it.
-        match account.client.try_keys(user, secret_key) {
-            Ok(()) => return Ok(Outcome::Unchanged),
-            Err(why) if why.to_string().starts_with("SignatureDoesNotMatch") => {}
-            Err(why) => return Err(why),
-        }
         if let Some(expiry) = known.get("Expiration") {
             accounts::set(&mut new, "Expiration", expiry.clone());
         }
@@ -213,5 +239,6 @@ fn set_key(account: &Account<'_>, user: &str, secret_key: &str) -> Result<Outcom
         )?;
     }
     account.call("CreateAccessKey", &new)?;
+    fingerprint.record(account)?;
     Ok(Outcome::Updated)
 }

@@ -53,9 +53,13 @@ impl Declaration {
         check_names("policy", all.policies.iter().map(|policy| &policy.name))?;
         check_names("user", all.users.iter().map(|user| &user.name))?;
         let (shortest, _) = ACCESS_KEY_LEN;
-        match all.users.iter().find(|user| user.name.len() < shortest) {
+        match all
+            .users
+            .iter()
+            .find(|user| user.name.len() < shortest || user.name.contains(','))
+        {
             Some(User { name, .. }) => Err(format!(
-                "the user name {name} is also an access key, so it needs at least {shortest} characters"
+                "the user name {name} is also an access key, so it needs at least {shortest} characters and no comma"
             )),
             None => Ok(all),
         }
@@ -81,6 +85,9 @@ impl User {
     pub(super) fn secret_key(&self, declaration: &Path) -> Result<String, Fatal> {
         let file = declaration.with_file_name(&self.secret_key_file);
         let key = text::read(&file)?.trim().to_owned();
+        if key.contains(char::is_control) {
+            return Err(Fatal::new(file.display(), "a secret key is a single line"));
+        }
         if (SECRET_KEY_LEN_MIN..=SECRET_KEY_LEN_MAX).contains(&key.len()) {
             return Ok(key);
         }
