@@ -68,7 +68,12 @@ def test_the_linters_find_nothing() -> None:
 
 def test_the_default_is_one_server_that_blocks_no_drain() -> None:
     resources = render({"existingSecret": "own"})
-    assert sorted(resources) == ["Service/cairn", "Service/cairn-servers", "StatefulSet/cairn"]
+    assert sorted(resources) == [
+        "Secret/cairn-provision",
+        "Service/cairn",
+        "Service/cairn-servers",
+        "StatefulSet/cairn",
+    ]
     assert pod(resources)["spec"]["containers"][0]["args"] == ["server", "/data/node", "--console=:9001"]
 
 
@@ -124,6 +129,14 @@ def test_rendering_is_repeatable_and_a_new_bucket_restarts_no_server(everything:
     changed = render(EVERYTHING | {"buckets": [{"name": "logs"}]})
     assert pod(changed) == pod(everything)
     assert changed["Job"]["metadata"]["name"] != everything["Job"]["metadata"]["name"]
+
+
+def test_a_job_applies_only_its_own_revision(everything: Resources, tmp_path: Path) -> None:
+    script = pod(everything, "Job")["spec"]["containers"][0]["command"][-1]
+    script = script.replace("/provision", str(tmp_path)).replace("cairn ", "echo ")
+    for current, applies in [(everything, True), (render(SINGLE), False)]:
+        (tmp_path / "revision").write_text(decoded(current["Secret/cairn-provision"])["revision"])
+        assert ("admin apply" in run("sh", "-c", f"({script}); true")) == applies
 
 
 def test_the_chart_works_as_a_subchart_of_a_release_with_the_longest_name(tmp_path: Path) -> None:

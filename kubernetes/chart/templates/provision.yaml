@@ -1,4 +1,4 @@
-{{- if or .Values.buckets .Values.policies .Values.users }}
+{{- $revision := list .Release.Revision .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
 {{- $policies := list }}
 {{- range .Values.policies }}
   {{- $document := dict "Version" "2012-10-17" "Statement" .statements }}
@@ -17,19 +17,22 @@ metadata:
   labels:
     {{- include "cairn.labels" . | nindent 4 }}
 data:
+  # Helm does not delete the job of a failed revision. This entry keeps such a job from applying its credentials later.
+  revision: {{ b64enc $revision | quote }}
   declaration.json: {{ dict "buckets" (.Values.buckets | default list) "policies" $policies "users" $users | toJson | b64enc }}
   {{- range .Values.users }}
   {{- if .secretKey }}
   {{ sha256sum .name | quote }}: {{ b64enc .secretKey | quote }}
   {{- end }}
   {{- end }}
+{{- if or .Values.buckets .Values.policies .Values.users }}
 ---
 # This job is not a hook. With --wait, Helm runs hooks after all pods are ready, and an application in the same release
 # may need its bucket to become ready. A job is immutable, so each revision gets a new name.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "cairn.name" . }}-provision-{{ list .Release.Revision .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
+  name: {{ include "cairn.name" . }}-provision-{{ $revision }}
   namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "cairn.labels" . | nindent 4 }}
@@ -52,6 +55,7 @@ spec:
             - |
               trap 'exit 1' TERM
               until cairn health --writes; do sleep 2; done
+              grep -qx {{ $revision }} /provision/revision || { echo "another revision has replaced this job"; exit 1; }
               exec cairn admin apply /provision/declaration.json
           env:
             {{- include "cairn.adminEnv" . | nindent 12 }}
