@@ -161,6 +161,10 @@ impl<'a> Import<'a> {
         }
         if !user.is_active() {
             self.disable_user(&name, access_key)?;
+        } else if let Some(group) = self.export.disabled_group_of(access_key) {
+            self.disable_user(&name, access_key)?;
+            let reason = format!("it is disabled, because its group {group} is disabled in MinIO");
+            self.left("user", access_key, &reason);
         }
         Ok(())
     }
@@ -329,7 +333,9 @@ impl<'a> Import<'a> {
             let tag = json!([{ "Key": DISABLED_TAG, "Value": "true" }]);
             let tagged = json!({ "UserName": name, "Tags": tag });
             self.account.call("TagUser", &tagged)?;
-        } else if parent.is_some_and(|parent| !parent.is_active()) {
+        } else if parent.is_some_and(|parent| !parent.is_active())
+            || self.export.disabled_group_of(&account.parent).is_some()
+        {
             self.disable_user(&name, access_key)?;
         }
         if let Some(time) = &end {

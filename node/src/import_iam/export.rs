@@ -254,6 +254,14 @@ impl Export {
         groups.filter_map(move |(name, group)| is_member(group).then_some(name.as_str()))
     }
 
+    /// Returns a disabled group of a user. MinIO denies such a user everything, whatever other policies the user has.
+    pub(super) fn disabled_group_of(&self, user: &str) -> Option<&str> {
+        let mut disabled = self.groups.iter().filter(|(_, group)| !group.is_active());
+        let found =
+            disabled.find(|(_, group)| group.members.iter().flatten().any(|member| member == user));
+        found.map(|(name, _)| name.as_str())
+    }
+
     /// Returns the policies of a user and of its groups.
     pub(super) fn policies_of(&self, user: &str) -> BTreeSet<&str> {
         let own = self.user_policies.get(user);
