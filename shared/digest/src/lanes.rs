@@ -1,6 +1,6 @@
 //! The lanes of a vector. A batch places the state of each digest into one lane.
 
-#![expect(
+#![allow(
     clippy::indexing_slicing,
     reason = "arrays, indexed by constants and by lanes below their length"
 )]
