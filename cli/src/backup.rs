@@ -14,7 +14,7 @@ use cairn_node::master_key;
 
 use crate::admin::printable;
 use crate::args::{BackupCommand, OpenTargetArgs, ReadBackupsArgs};
-use crate::{Fatal, block_on};
+use crate::{Fatal, block_on, console};
 
 pub(crate) use self::status::status_lines;
 
@@ -51,6 +51,12 @@ async fn open(args: &ReadBackupsArgs) -> Result<Archive, Fatal> {
 
 async fn open_with(target: &OpenTargetArgs, key: MasterKey) -> Result<Archive, Fatal> {
     Archive::open(&target.connection(key)?).await.map_err(fatal)
+}
+
+fn warn_of_imports(importing_buckets: u64) {
+    if let Some(warning) = cairn_archive::import_warning(importing_buckets) {
+        console::notice(warning);
+    }
 }
 
 fn counted(count: u64, noun: &str) -> String {

@@ -157,6 +157,7 @@ pub fn open(settings: &mut ServerSettings) -> Result<(), Fatal> {
                 stage,
                 last_use: volume.last_use().to_owned(),
                 digest: survey.digest,
+                keys: survey.keys,
             };
             record.write(&store)?;
             record
@@ -277,7 +278,8 @@ pub(crate) async fn prepare(settings: &ServeSettings, gateway: &Gateway) -> Resu
     let Some(takeover) = &settings.takeover else {
         return Ok(());
     };
-    gateway.connect_volume(Arc::new(VolumeSource::new(Arc::clone(&takeover.volume))));
+    let source = VolumeSource::new(Arc::clone(&takeover.volume), takeover.record.keys.clone());
+    gateway.connect_volume(Arc::new(source));
     match takeover.record.stage {
         Stage::Serving => Ok(()),
         Stage::Preparing => tokio::select! {

@@ -1,5 +1,7 @@
 //! `cairn server --from-minio` on volumes that the real MinIO has written.
 
+mod unfinished;
+
 use std::collections::BTreeMap;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -157,6 +159,11 @@ fn fill(minio: &Minio, home: &Path) {
         "admin user add old anna anna-secret",
         "admin user add old bert bert-secret",
         "admin group add old team bert",
+        "admin user add old carl carl-secret",
+        "admin policy attach old readwrite --user carl",
+        "admin user svcacct add old carl --access-key carls --secret-key carls-secret",
+        "admin group add old former carl",
+        "admin group disable old former",
         "admin policy attach old readwrite --user anna",
         "admin policy attach old read-a --group team",
         "admin user svcacct add old anna --access-key narrow --secret-key narrow-secret",
@@ -190,7 +197,7 @@ fn observe(client: &Client) -> Vec<String> {
         ));
     }
     for path in ["plain/a-b", "plain/a0", "plain/d/xl.meta"] {
-        for key in ["anna", "bert", "narrow"] {
+        for key in ["anna", "bert", "carl", "carls", "narrow"] {
             let user = client.with_credentials(key, &format!("{key}-secret"));
             seen.push(format!("{key} {path} {}", status(&user, &get(path))));
         }

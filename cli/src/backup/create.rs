@@ -34,6 +34,7 @@ pub(super) fn create(args: &CreateBackupArgs) -> Result<(), Fatal> {
                 size(job.bytes),
                 job.bytes
             ));
+            super::warn_of_imports(made.importing_buckets);
         }
     })
 }

@@ -53,6 +53,7 @@ fn show(info: &BackupInfo) {
         }));
     }
     let state = match counts.gaps {
+        0 if counts.importing_buckets > 0 => "import unfinished".to_owned(),
         0 => "complete".to_owned(),
         1 => "1 gap".to_owned(),
         gaps => super::counted(gaps, "gap"),

@@ -53,6 +53,8 @@ fn target_lines(target: &BackupTargetStatus) -> Vec<String> {
     let schedule = target.schedule.as_ref();
     let schedule = schedule.map_or_else(|| "no schedule".to_owned(), schedule_text);
     let mut lines = vec![format!("backup {name}\t{last}{overdue}\t{schedule}")];
+    let last = target.last_backup.as_ref();
+    lines.extend(last.and_then(|last| cairn_archive::import_warning(last.importing_buckets)));
     let running = target.running.iter().map(running_text);
     lines.extend(running.map(|running| format!("backup {name}\t{running}")));
     lines.extend(

@@ -43,6 +43,7 @@ pub(super) async fn run(args: &VerifyBackupArgs) -> Result<(), Fatal> {
     if console::is_json() {
         console::json(&document(info, &time, &verified));
     }
+    super::warn_of_imports(info.counts.importing_buckets);
     if verified.is_intact() {
         if !args.output.quiet {
             let objects = counted(info.counts.objects, "object");

@@ -49,7 +49,7 @@ pub use crate::backup::{Backup, ChunkPlaces, ChunkStream, LocationStream, ReadCh
 pub use crate::entry::{Location, StoredChunk};
 pub use crate::error::{ArchiveError, ErrorKind, Fault, Loss};
 pub use crate::finder::ChunkFinder;
-pub use crate::manifest::{BackupInfo, Counts, History};
+pub use crate::manifest::{BackupInfo, Counts, History, import_warning};
 pub use crate::names::{BackupId, TargetId};
 pub use crate::prune::{PruneMode, Pruned};
 pub use crate::row_reader::RowStream;

@@ -47,6 +47,17 @@ pub struct Counts {
     /// The chunks that were unreadable in the store.
     #[prost(uint64, tag = "8")]
     pub gaps: u64,
+    /// The buckets that were being imported live. Some of their objects were still only in the source.
+    #[prost(uint64, tag = "9")]
+    #[serde(default)]
+    pub importing_buckets: u64,
+}
+
+/// Returns the warning for a backup with so many [`Counts::importing_buckets`].
+#[must_use]
+pub fn import_warning(importing_buckets: u64) -> Option<String> {
+    (importing_buckets > 0).then(|| format!(
+"WARNING: this backup was taken while {importing_buckets} of the buckets were being imported, and lacks the objects that had not arrived. Keep the source until the import has finished and you have a newer backup."))
 }
 
 /// What a manifest says about its backup.

@@ -326,6 +326,11 @@ impl Writer {
         Ok(())
     }
 
+    /// Records how many buckets were being imported live.
+    pub fn note_importing_buckets(&mut self, count: u64) {
+        self.manifest.info.counts.importing_buckets = count;
+    }
+
     /// Writes the manifest, with which the backup exists.
     ///
     /// # Errors

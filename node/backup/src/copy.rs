@@ -27,6 +27,8 @@ pub(crate) async fn back_up(
     run: &Run,
 ) -> Result<MadeBackup, BackupError> {
     let time_ms = service.clock.wall();
+    // They are read first, because an import can end after the rows were fixed.
+    let importing_buckets = service.importing_buckets().await?.len() as u64;
     let mut rows = Rows::begin(service).await?;
     let first = rows.next().await?;
     // It is read after the rows were fixed, so that its feature level is at least theirs.
@@ -56,6 +58,7 @@ pub(crate) async fn back_up(
         copying.writer.suspend().await.ok();
         return Err(error);
     }
+    copying.writer.note_importing_buckets(importing_buckets);
     let info = copying.writer.finish().await.map_err(failed)?;
     run.note_sent(
         info.counts
@@ -68,6 +71,7 @@ pub(crate) async fn back_up(
         objects: info.counts.objects,
         chunks: info.counts.chunks,
         gaps: info.counts.gaps,
+        importing_buckets,
     })
 }
 

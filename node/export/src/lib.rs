@@ -108,6 +108,7 @@ pub fn export(
         None => Arc::new(DiskChunks::open(&sources, &scratch, &report)?),
     };
     let reader = ObjectReader::new(Arc::clone(&rows), chunks, master_key);
+    reader.report_imports(settings.bucket.as_deref(), &report);
 
     let listing = Mutex::new(listing);
     let next = || lock(&listing).next();

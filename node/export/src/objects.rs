@@ -225,6 +225,24 @@ impl ObjectReader {
         self.store.chunks.as_ref()
     }
 
+    /// Reports the buckets whose objects were not all in this store yet.
+    pub(crate) fn report_imports(&self, only: Option<&str>, report: &Report<'_>) {
+        let names = match self.runtime.block_on(self.service.importing_buckets()) {
+            Ok(names) => names,
+            Err(_) => {
+                return report.note(
+                    "the damaged metadata does not tell whether a bucket was being imported",
+                );
+            }
+        };
+        for name in names
+            .iter()
+            .filter(|name| only.is_none_or(|only| only == *name))
+        {
+            report.gap(&format!("the import of {name} is unfinished, so some of its objects are only in the source of that import"));
+        }
+    }
+
     /// The bytes of an object. Nothing is read before they are needed.
     pub(crate) fn content<'a>(
         &'a self,

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cairn_minio::Survey;
+use cairn_minio::{KeyCounts, Survey};
 use serde::{Deserialize, Serialize};
 
 use crate::{Fatal, files, text};
@@ -27,6 +27,8 @@ pub(super) struct Record {
     pub(super) last_use: String,
     /// The digest of the survey.
     pub(super) digest: String,
+    #[serde(default)]
+    pub(super) keys: KeyCounts,
 }
 
 impl Record {

@@ -85,6 +85,9 @@ pub struct LastBackup {
     /// The moment that the backup contains.
     #[schema(format = DateTime)]
     pub time: String,
+    /// The buckets that were being imported live at that moment.
+    #[serde(default)]
+    pub importing_buckets: u64,
 }
 
 /// A failed backup or prune.
@@ -143,6 +146,9 @@ pub struct WrittenBackup {
     pub chunks: u64,
     /// The chunks that could not be read.
     pub gaps: u64,
+    /// The buckets that were being imported live. The backup lacks their objects that were still only in the source.
+    #[serde(default)]
+    pub importing_buckets: u64,
 }
 
 /// What a restored store holds back until its release. The lists are empty in any other store.

@@ -17,6 +17,7 @@
 mod changed;
 mod deleted;
 mod guards;
+mod unfinished;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Debug, Display};
@@ -135,6 +136,15 @@ pub fn away(why: impl Display) -> S3Error {
     S3Error::because(Code::ServiceUnavailable, message).noting(why.to_string())
 }
 
+/// Returns whether a transfer has failed because this store has no space for the object.
+#[must_use]
+pub fn lacks_space(error: &S3Error) -> bool {
+    matches!(
+        error.code(),
+        Code::InsufficientStorage | Code::QuotaExceeded
+    )
+}
+
 /// Returns whether no newer version of an object can follow from another store.
 fn is_settled(newest: &wire::Object) -> bool {
     let may_be_followed = newest.delete_marker && attributes::is_imported(newest);
@@ -222,7 +232,13 @@ impl Service {
         }
         let imported = newest.map(|row| Timestamp::from_millis(row.modified_ms));
         let fetched = self.old_store.fetch(self, source, key, imported, passes_on);
-        fetched.await.map_err(away)
+        fetched.await.map_err(|error| {
+            if lacks_space(&error) {
+                error
+            } else {
+                away(error)
+            }
+        })
     }
 
     /// Adds the objects that are not imported yet to a page of a listing.

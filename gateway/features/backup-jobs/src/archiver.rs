@@ -122,6 +122,9 @@ pub struct MadeBackup {
     pub chunks: u64,
     /// The chunks that could not be read.
     pub gaps: u64,
+    /// The buckets that were being imported live. The backup lacks their objects that were still only in the source.
+    #[serde(default)]
+    pub importing_buckets: u64,
 }
 
 impl From<MadeBackup> for WrittenBackup {
@@ -133,6 +136,7 @@ impl From<MadeBackup> for WrittenBackup {
             objects: made.objects,
             chunks: made.chunks,
             gaps: made.gaps,
+            importing_buckets: made.importing_buckets,
         }
     }
 }
@@ -146,6 +150,7 @@ impl From<WrittenBackup> for MadeBackup {
             objects: written.objects,
             chunks: written.chunks,
             gaps: written.gaps,
+            importing_buckets: written.importing_buckets,
         }
     }
 }

@@ -58,6 +58,7 @@ fn status_of(known: &Target, now_ms: u64) -> BackupTargetStatus {
     BackupTargetStatus {
         target: known.name.clone(),
         last_backup: good.map(|good| LastBackup {
+            importing_buckets: good.importing_buckets,
             id: good.name.id.clone(),
             time: time(good.time_ms),
         }),

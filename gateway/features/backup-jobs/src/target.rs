@@ -303,6 +303,7 @@ mod tests {
             objects: u64::MAX,
             chunks: u64::MAX,
             gaps,
+            importing_buckets: 0,
         }
     }
 

@@ -125,10 +125,8 @@ impl<'a> BucketSnapshots<'a> {
 
     pub(crate) async fn commit_creation(&self, name: &str, scheduled: bool) -> Result<(), S3Error> {
         let alias = BucketName::of_snapshot(self.alias(name))?;
-        if self.access.settings().import_source.is_some() {
-            let message = "The bucket is being imported, so a snapshot would lack the objects that have not arrived.";
-            return Err(S3Error::because(Code::InvalidBucketState, message));
-        }
+        let bucket = self.access.bucket();
+        self.service.require_imported(bucket, "a snapshot").await?;
         let command = Command::CreateBucketSnapshot(wire::CreateBucketSnapshot {
             bucket: self.access.bucket().id,
             name: name.to_owned(),

@@ -176,7 +176,7 @@ impl SearchCall<'_> {
         let permissions = ObjectPermissions::new(service, access);
         let readable_owner = permissions.readable_owner().unwrap_or_default();
         let filter = self.request.query.filter.clone().unwrap_or_default();
-        if access.settings().import_source.is_some() {
+        if service.unfinished_import(access.bucket()).await?.is_some() {
             scan.page.importing.push(access.bucket().name.clone());
         }
         loop {

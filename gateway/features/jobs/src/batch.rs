@@ -134,10 +134,13 @@ impl<S: Specified> Kind for BatchKind<S> {
             BucketName::parse(specification.objects().bucket())?;
         }
         specification.check(service, submission.origin).await?;
-        let data = specification
-            .objects_mut()
-            .prepare(service, submission.origin);
-        Prepared::of(data.await?, &specification)
+        let objects = specification.objects_mut();
+        let data = objects.prepare(service, submission.origin).await?;
+        if S::WRITES {
+            let access = objects.access(service, submission.origin).await?;
+            service.require_imported(access.bucket(), "the job").await?;
+        }
+        Prepared::of(data, &specification)
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {

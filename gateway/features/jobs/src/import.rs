@@ -53,7 +53,7 @@ use cairn_world::{Clock, lock};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use self::bucket::Bucket;
+use self::bucket::{Bucket, Early};
 pub use self::compare::Compare;
 use self::encryption::MissingKeys;
 use self::later::Changed;
@@ -129,6 +129,8 @@ struct Specification {
     /// Whether [`Import::take_over`] has prepared the bucket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     takeover: bool,
+    #[serde(default, skip_serializing_if = "Early::is_default")]
+    early: Early,
     #[serde(default = "usual_region")]
     region: String,
     /// The SHA-1 fingerprints of certificates that are trusted besides those of public authorities.
@@ -380,6 +382,7 @@ impl Import {
             notifications: &self.notifications,
             is_live: specification.live,
             is_takeover: specification.takeover,
+            early: specification.early,
         };
         let prefix = &specification.prefix;
         let mut cursor = match work.cursor::<Cursor>()? {

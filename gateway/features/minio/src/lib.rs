@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 
 pub use iam::IamRecords;
 pub use source::VolumeSource;
-pub use survey::Survey;
+pub use survey::{KeyCounts, Survey};
 pub use volume::{SYSTEM_FOLDER, Volume};
 
 /// A file or folder that cannot be read. The path is quoted, because clients have chosen a part of it.

@@ -1,5 +1,6 @@
 //! A volume as the source of imports.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -18,7 +19,7 @@ use crate::cache::Cache;
 use crate::content::Content;
 use crate::walk::Walk;
 use crate::xl_meta::Version;
-use crate::{Unreadable, Volume, response, tuning};
+use crate::{KeyCounts, Unreadable, Volume, response, tuning};
 
 /// All readers of an object wait for one verification, which continues if they give up.
 type Verification = Shared<BoxFuture<'static, Result<(), S3Error>>>;
@@ -27,6 +28,7 @@ type Verification = Shared<BoxFuture<'static, Result<(), S3Error>>>;
 #[derive(Debug)]
 pub struct VolumeSource {
     volume: Arc<Volume>,
+    surveyed: KeyCounts,
     verifications: Mutex<Cache<Verification>>,
 }
 
@@ -109,11 +111,12 @@ fn page(volume: &Volume, root: &Path, list: Listing<'_>) -> Result<Page, Unreada
 }
 
 impl VolumeSource {
-    /// Creates the source.
+    /// Creates the source. `surveyed` is what the first start has counted.
     #[must_use]
-    pub fn new(volume: Arc<Volume>) -> Self {
+    pub fn new(volume: Arc<Volume>, surveyed: KeyCounts) -> Self {
         Self {
             volume,
+            surveyed,
             verifications: Mutex::new(Cache::new(tuning::VERIFIED_MAX)),
         }
     }
@@ -143,10 +146,10 @@ impl VolumeSource {
 impl LocalStore for VolumeSource {
     async fn buckets(&self) -> Result<Vec<String>, S3Error> {
         let buckets = read(&self.volume, Volume::buckets).await?;
-        Ok(buckets
-            .iter()
-            .map(|name| name.as_str().to_owned())
-            .collect())
+        // A comparison must not overlook a bucket whose folder has vanished.
+        let mut names: BTreeSet<String> = self.surveyed.keys().cloned().collect();
+        names.extend(buckets.iter().map(|name| name.as_str().to_owned()));
+        Ok(names.into_iter().collect())
     }
 
     async fn list(&self, bucket: &str, list: Listing<'_>) -> Result<Page, S3Error> {
@@ -219,6 +222,22 @@ impl LocalStore for VolumeSource {
             }
         };
         verification.await
+    }
+
+    async fn check_complete(&self, bucket: &str) -> Result<(), S3Error> {
+        let Some(&expected) = self.surveyed.get(bucket) else {
+            return Ok(());
+        };
+        let bucket = bucket.to_owned();
+        let found = read(&self.volume, move |volume| volume.count_keys(&bucket)).await?;
+        if found >= expected {
+            return Ok(());
+        }
+        let message = format!(
+            "{} of {expected} keys have vanished from MinIO's volume since the first start. Unless they were copied before, Cairn lacks them. Restore their folders and import the bucket again.",
+            expected - found
+        );
+        Err(S3Error::because(Code::InvalidBucketState, message))
     }
 
     async fn respond(

@@ -1,13 +1,17 @@
 //! Reads all metadata of a volume once, so that nobody relies on an import that cannot finish.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use cairn_digest::Sha256;
 use cairn_s3::digest::hex_digits;
 
 use crate::content::Content;
-use crate::walk::Walk;
-use crate::{Unreadable, Volume, response, tuning};
+use crate::walk::{self, Walk};
+use crate::{Unreadable, Volume, response, tuning, xl_meta};
+
+/// The number of keys in each bucket.
+pub type KeyCounts = BTreeMap<String, u64>;
 
 /// What a volume contains.
 #[derive(Debug, Default)]
@@ -18,6 +22,8 @@ pub struct Survey {
     pub bytes: u64,
     /// A digest of all versions, bucket settings and IAM records.
     pub digest: String,
+    /// The keys with at least one version or delete marker.
+    pub keys: KeyCounts,
 }
 
 struct Surveyor<'a> {
@@ -51,6 +57,7 @@ impl Surveyor<'_> {
                 self.add(document);
             }
             let root = volume.bucket(bucket.as_str())?;
+            let earlier_keys = self.keys;
             for key in Walk::new(&volume.listings, &root, "", "")? {
                 if let Err(problem) = key.and_then(|key| self.key(&root, &key)) {
                     self.problems.push(problem);
@@ -59,6 +66,8 @@ impl Surveyor<'_> {
                     return Ok(());
                 }
             }
+            let keys = self.keys - earlier_keys;
+            self.survey.keys.insert(bucket.as_str().to_owned(), keys);
         }
         Ok(())
     }
@@ -94,6 +103,16 @@ impl Surveyor<'_> {
 }
 
 impl Volume {
+    /// Counts the keys of a bucket without reading their files.
+    pub(crate) fn count_keys(&self, bucket: &str) -> Result<u64, Unreadable> {
+        let (root, mut count) = (self.bucket(bucket)?, 0);
+        for key in Walk::new(&self.listings, &root, "", "")? {
+            let folder = walk::folder_of(&root, &key?);
+            count += u64::from(folder.is_some_and(|folder| folder.join(xl_meta::FILE).is_file()));
+        }
+        Ok(count)
+    }
+
     /// Checks and counts everything except the contents of part files.
     ///
     /// # Errors

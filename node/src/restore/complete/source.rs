@@ -60,6 +60,9 @@ impl<'a> Source<'a> {
             "Reading backup {} of {time} from {target}.",
             info.id
         ));
+        if let Some(warning) = cairn_archive::import_warning(info.counts.importing_buckets) {
+            output.note(&warning);
+        }
         Ok(Self {
             backup,
             output,

@@ -141,6 +141,7 @@ impl OpenTarget for FakeTarget {
             objects: 7,
             chunks: 7,
             gaps: u64::from(fault == Some(Fault::Gaps)),
+            importing_buckets: 0,
         })
     }
 

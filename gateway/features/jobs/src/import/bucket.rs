@@ -17,6 +17,7 @@ use cairn_service::buckets::CreateBucket;
 use cairn_service::usage::{Holder, Quota, UsageError};
 use cairn_wire::metadata::Versioning;
 use http::HeaderMap;
+use serde::{Deserialize, Serialize};
 
 use super::{Cursor, encryption, may_pass, plan, uploads};
 use crate::notifications::Notifications;
@@ -38,9 +39,29 @@ const LEFT: [Kind; 5] = [
     Kind::Replication,
 ];
 
-/// The settings that a takeover applies before the first request. They are not applied again at the end, when clients may
+/// The settings that a takeover has applied before the first request. They are not applied again at the end, when clients may
 /// have removed them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Early {
+    /// Those in [`EARLY`].
+    #[default]
+    Basic,
+    /// Also the lifecycle rules, to which clients may add their own rules.
+    WithLifecycle,
+}
+
 const EARLY: [Kind; 3] = [Kind::BucketEncryption, Kind::BucketPolicy, Kind::Tagging];
+
+impl Early {
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    fn contains(self, kind: Kind) -> bool {
+        EARLY.contains(&kind) || (self == Self::WithLifecycle && kind == Kind::Lifecycle)
+    }
+}
 
 /// The bucket of an import.
 #[derive(Clone, Copy)]
@@ -61,6 +82,7 @@ pub(super) struct Bucket<'a> {
     pub(super) is_live: bool,
     /// Whether [`Bucket::take_over`] takes the place of [`Bucket::begin`].
     pub(super) is_takeover: bool,
+    pub(super) early: Early,
 }
 
 /// Returns whether the versioning of a bucket in another store is enabled or suspended.
@@ -155,7 +177,7 @@ impl Bucket<'_> {
     }
 
     /// Creates the bucket with all settings that decide on access or protect new objects.
-    pub(super) async fn take_over(&self) -> Result<(), S3Error> {
+    pub(super) async fn take_over(&self) -> Result<Early, S3Error> {
         self.create().await?;
         let has_versions = self.has_versions().await?;
         if has_versions || self.is_live {
@@ -189,7 +211,11 @@ impl Bucket<'_> {
                 "the replication rules of MinIO were not imported"
             );
         }
-        Ok(())
+        match self.setting(Kind::Lifecycle).await {
+            Ok(()) => Ok(Early::WithLifecycle),
+            // The job tries again at its end, and lists the failure.
+            Err(_) => Ok(Early::Basic),
+        }
     }
 
     /// Returns the cursor with which the job of a takeover begins.
@@ -219,12 +245,15 @@ impl Bucket<'_> {
             Ok(()) => Ok(()),
         };
         for kind in Kind::ALL.iter().filter(|kind| !LEFT.contains(kind)) {
-            if !(self.is_takeover && EARLY.contains(kind)) {
+            if !(self.is_takeover && self.early.contains(*kind)) {
                 note(kind.parameter(), self.setting(*kind).await)?;
             }
         }
         if !self.is_takeover {
             note("object-lock", self.retention().await)?;
+        }
+        if let Some(local) = self.store.local() {
+            note("objects", local.check_complete(self.from).await)?;
         }
         note("quota", self.quota().await)?;
         note("versioning", self.excluded_prefixes().await)?;
@@ -314,6 +343,10 @@ impl Bucket<'_> {
         };
         let is_imported = |rule: &NotificationRule| there.rules().any(|one| one.id() == rule.id());
         if !here.rules().all(is_imported) {
+            if self.is_takeover && there.rules().next().is_some() {
+                let message = "A client has set other rules during the import, so MinIO's rules were not imported.";
+                return Err(S3Error::because(Code::InvalidBucketState, message));
+            }
             return Ok(());
         }
         let (service, targets) = (self.service, self.notifications);

@@ -18,7 +18,7 @@ use cairn_s3::{
 };
 use cairn_service::access::{self, BucketRequest};
 use cairn_service::objects::PutObject;
-use cairn_service::old_store::Fetched;
+use cairn_service::old_store::{Fetched, lacks_space};
 use cairn_service::{BucketAccess, Service};
 use http::Response;
 use http::header::HeaderMap;
@@ -359,6 +359,7 @@ impl Transfer<'_> {
             let newest = moved.left.into_iter().find(|left| left.is_newest);
             match done.and(newest.map_or(Ok(()), |left| Err(left.error))) {
                 Ok(()) => return Ok(Fetched::Here),
+                Err(error) if passes_on && lacks_space(&error) => return Ok(Fetched::Elsewhere),
                 Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => {
                     return Ok(Fetched::Here);
                 }

@@ -14,7 +14,7 @@ use cairn_s3::{BucketName, Code, S3Error};
 use serde_json::json;
 
 use super::Import;
-use super::bucket::Bucket;
+use super::bucket::{Bucket, Early};
 use crate::{JobError, Jobs, NewJob};
 
 /// Names the volume in the place of a URL.
@@ -37,7 +37,7 @@ impl Import {
     }
 
     pub(super) fn volume(&self) -> Result<&Arc<dyn LocalStore>, S3Error> {
-        let message = "This server was not started with --from-minio on the volume of a MinIO.";
+        let message = "This server has no volume of MinIO: it was not started with --from-minio, or MinIO's files were removed.";
         self.volume
             .get()
             .ok_or_else(|| S3Error::because(Code::ServiceUnavailable, message))
@@ -74,13 +74,14 @@ impl Import {
             notifications: &self.notifications,
             is_live,
             is_takeover: true,
+            early: Early::default(),
         };
-        bucket.take_over().await?;
+        let early = bucket.take_over().await?;
         let new = NewJob {
             kind: "import".to_owned(),
             name: Some(job),
             specification: json!({
-                "from": MINIO_VOLUME, "bucket": from, "live": is_live, "takeover": true,
+                "from": MINIO_VOLUME, "bucket": from, "live": is_live, "takeover": true, "early": early,
                 "access_key": "", "secret_key": "",
             }),
             share: None,

@@ -118,6 +118,10 @@ impl<'w> Walk<'w> {
             Err(gone) if gone.code() == Code::NoSuchBucket => return Ok(true),
             Err(error) => return Err(error),
         };
+        // The import would bring back what the rules delete. Its end changes the settings, so the next pass visits the bucket.
+        if self.work.service.unfinished_import(bucket).await?.is_some() {
+            return Ok(true);
+        }
         let ruled = Ruled {
             bucket,
             rules: &settings.rules,

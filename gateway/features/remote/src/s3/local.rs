@@ -40,6 +40,9 @@ pub trait LocalStore: Debug + Send + Sync {
     /// Checks the newest version of a key against its ETag. [`LocalStore::respond`] leaves that to its caller.
     async fn verify(&self, bucket: &str, key: &str) -> Result<(), S3Error>;
 
+    /// Checks that a bucket still has as many keys as when the import began. A listing cannot tell that files have vanished.
+    async fn check_complete(&self, bucket: &str) -> Result<(), S3Error>;
+
     /// Answers a request for an object, its tags, or a setting of a bucket.
     async fn respond(
         &self,

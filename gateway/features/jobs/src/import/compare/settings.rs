@@ -77,6 +77,9 @@ impl Comparison<'_> {
         let is_missing = replicates && self.access.settings().replication.is_none();
         let difference = is_missing.then(|| S3Error::because(Code::NotImplemented, by_hand));
         note(REPLICATION, difference);
+        if let Some(local) = self.store.local() {
+            note("objects", local.check_complete(self.from).await.err());
+        }
         Ok(failures)
     }
 

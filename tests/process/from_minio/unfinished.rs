@@ -1,0 +1,168 @@
+//! The other features while an object is still only on MinIO's volume.
+
+use std::process::Command;
+
+use cairn_compat_suite::Call;
+use cairn_tests::binary;
+use cairn_tests::s3::{make_bucket, must_put};
+use cairn_tests::server::{Server, Site};
+use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
+
+use super::{admin, flip, get, status, wait_for_job};
+use crate::import_minio::must;
+use crate::minio::Minio;
+
+/// The keys of the stores in `tests/released`.
+const KEYS: (&str, &str) = ("released", "released-secret-key");
+
+fn site() -> Site {
+    let mut site = super::site();
+    site.set_variables(&[
+        &format!("MINIO_ROOT_USER={}", KEYS.0),
+        &format!("MINIO_ROOT_PASSWORD={}", KEYS.1),
+    ]);
+    site
+}
+
+fn start(site: &Site) -> Server<'_> {
+    let mut server = site.start();
+    server.client = server.client.with_credentials(KEYS.0, KEYS.1);
+    server
+}
+
+/// Starts a takeover, and pauses its job before `plain/pending` is copied.
+fn paused(site: &Site) -> Option<Server<'_>> {
+    let minio = Minio::start_with(site.home(), &[])?;
+    make_bucket(&minio.client, "plain");
+    for path in ["plain/copied", "plain/replaced", "plain/deleted"] {
+        must_put(&minio.client, path, b"old");
+    }
+    must_put(&minio.client, "plain/pending", &vec![7; 200_000]);
+    minio.mc(&[
+        "ilm",
+        "rule",
+        "add",
+        "old/plain",
+        "--prefix=logs/",
+        "--expire-days=300",
+    ]);
+    drop(minio);
+    // The damage keeps the job from copying this object.
+    let pending = site.home().join("data/plain/pending");
+    flip(&pending, "part.1");
+    let server = start(site);
+    wait_for_job(site, "plain", "resting");
+    must_run(&mut admin(site, "job pause minio-plain"));
+    wait_for_job(site, "plain", "paused");
+    flip(&pending, "part.1");
+    Some(server)
+}
+
+fn cairn(site: &Site, line: &str) -> Command {
+    let mut command = Command::new(binary::cairn());
+    command.current_dir(site.home()).args(line.split(' '));
+    command
+}
+
+#[test]
+fn nothing_takes_the_copied_objects_for_the_whole_bucket() {
+    let site = site();
+    let Some(server) = paused(&site) else {
+        return;
+    };
+    let jobs = [
+        "delete s3://plain/p",
+        "copy s3://plain/p s3://plain/q",
+        "move s3://plain/p s3://plain/q",
+    ];
+    let submit = |job: &str| admin(&site, &format!("job submit {job}"));
+    for job in jobs {
+        let said = must_fail(&mut submit(job));
+        assert!(
+            said.contains("Wait for the job minio-plain"),
+            "{job}: {said}"
+        );
+    }
+    let target = site.home().join("backup").display().to_string();
+    for line in [
+        format!("backup create {target} --dir data"),
+        "admin cluster --dir data".to_owned(),
+        format!("backup verify {target} --dir data/.cairn"),
+        format!(
+            "backup restore {target} restored --master-key-file data/.cairn/master-key --keep-free 0"
+        ),
+    ] {
+        let said = must_run_and_say(&mut cairn(&site, &line));
+        assert!(said.contains("were being imported"), "{line}: {said}");
+    }
+    server.stop();
+    let said = must_fail(&mut cairn(&site, "export data/.cairn --to files"));
+    assert!(said.contains("the import of plain is unfinished"), "{said}");
+    assert!(site.home().join("files/plain/copied").exists());
+
+    let _server = start(&site);
+    must_run(&mut admin(&site, "job cancel minio-plain"));
+    must_run(&mut submit(jobs[0]));
+}
+
+#[test]
+fn vanished_files_are_reported_and_removed_rules_stay_removed() {
+    let site = site();
+    let Some(server) = paused(&site) else {
+        return;
+    };
+    let rules = |method| Call::new(method, "plain").query("lifecycle", "");
+    assert!(must(&server.client, &rules("GET")).text().contains("logs/"));
+    must(&server.client, &rules("DELETE"));
+    let bucket = site.home().join("data/plain");
+    std::fs::remove_dir_all(bucket.join("pending")).unwrap();
+    must_run(&mut admin(&site, "job resume minio-plain"));
+    wait_for_job(&site, "plain", "done");
+    assert_eq!(status(&server.client, &rules("GET")), 404);
+    let compare = || {
+        must_fail(&mut admin(
+            &site,
+            "import --from minio-volume --all --compare",
+        ))
+    };
+    for said in [
+        must_run(&mut admin(&site, "job show minio-plain --failures")),
+        compare(),
+    ] {
+        assert!(said.contains("1 of 4 keys have vanished"), "{said}");
+    }
+    std::fs::remove_dir_all(bucket).unwrap();
+    let said = compare();
+    assert!(said.contains("no such bucket"), "{said}");
+}
+
+#[test]
+fn an_object_is_read_although_there_is_no_space_to_copy_it() {
+    let site = site();
+    let Some(server) = paused(&site) else {
+        return;
+    };
+    must_run(&mut admin(&site, "bucket quota plain --bytes 100"));
+    assert!(must(&server.client, &get("plain/pending")).body == vec![7; 200_000]);
+}
+
+/// With an absolute path in `CAIRN_ARCHIVE`, this test packs the volume into that file.
+#[test]
+#[ignore = "long: makes the archive for released::takeover"]
+fn a_volume_is_left_for_later_releases() {
+    let site = site();
+    let Some(server) = paused(&site) else {
+        return;
+    };
+    must_put(&server.client, "plain/replaced", b"new");
+    must(&server.client, &Call::new("DELETE", "plain/deleted"));
+    assert_eq!(status(&server.client, &get("plain/deleted")), 404);
+    server.kill_nine();
+    if let Some(archive) = std::env::var_os("CAIRN_ARCHIVE") {
+        // This file and `pool.bin` have the path of the temporary folder.
+        std::fs::write(site.home().join("data/.cairn/cairn-directories"), "").unwrap();
+        let mut tar = Command::new("tar");
+        tar.arg("-czSf").arg(archive).arg("-C").arg(site.home());
+        must_run(tar.args(["--exclude=pool.bin", "data"]));
+    }
+}
