@@ -37,6 +37,7 @@ mod safe_restores;
 mod salvage;
 mod sites;
 mod stored;
+mod takeover;
 mod versions;
 
 /// The build that a process runs.
