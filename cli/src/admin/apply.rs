@@ -163,6 +163,12 @@ fn apply_user(account: &Account<'_>, user: &User, secret_key: &str) -> Result<Ou
         let why = "this user exists, and user names must differ by more than their case";
         return Err(Fatal::new(printable(stored_name), why));
     }
+    if minio::parent_of(text_of(record, "Path")).is_some() {
+        return Err(Fatal::new(
+            printable(stored_name),
+            "a service account has this name",
+        ));
+    }
     // The key comes last, so that a new user never works without a policy that denies something.
     let policies = set_policies(account, &user.name, &arns)?;
     Ok(creation

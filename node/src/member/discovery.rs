@@ -116,7 +116,12 @@ impl PeerList {
         Err(Fatal::new("--peers", why))
     }
 
-    pub(super) fn others(&self) -> impl Iterator<Item = &str> {
+    /// Whether the list names only this machine, which would then found a cluster without asking anybody.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.others().next().is_none()
+    }
+
+    fn others(&self) -> impl Iterator<Item = &str> {
         let all = self.addresses.iter().map(String::as_str);
         all.filter(|address| *address != self.local.address)
     }

@@ -36,7 +36,7 @@ impl PeerResponder for Inviter {
 
     async fn state_for(&self, caller: &str) -> State {
         // If this machine were emptied later, it would ask nobody and found a second cluster.
-        if self.list.others().next().is_none() {
+        if self.list.is_alone() {
             let why = "its --peers names no other machine: restart it with the complete list";
             return State::Unavailable(why.to_owned());
         }

@@ -65,6 +65,13 @@ impl ClusterNode {
         let storage = services.map(|services| Arc::clone(&services.storage));
         let metadata = services.and_then(|services| services.metadata.clone());
         let members = Arc::new(Members::new(profile.node, node_dir.members()?));
+        if port.peer_list.as_ref().is_some_and(PeerList::is_alone)
+            && !members.addresses().is_empty()
+        {
+            tracing::warn!(
+                "--peers names only this machine, so it would found a second cluster if it were emptied: list all servers"
+            );
+        }
         let disks = LateDiskClients::default();
         let (group, peers) = (Arc::default(), Arc::default());
         let address = port.addresses.advertised;
