@@ -83,9 +83,30 @@ pub struct BucketSettingRow {
     /// The row version of the last change (12 bytes), or nothing below feature level 8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stamp: Bytes,
+    /// In the deleted setting of a live import, when the setting was stored. Otherwise 0.
+    #[prost(uint64, tag = "3")]
+    pub import_began_ms: u64,
+}
+
+impl BucketSettingRow {
+    /// The time of the last change, if the stamp has a time.
+    #[must_use]
+    pub fn changed_ms(&self) -> Option<u64> {
+        Some(
+            cairn_model::RowVersion::from_bytes(&self.stamp)?
+                .timed()?
+                .time_ms,
+        )
+    }
 }
 
 impl BucketSettingKey {
+    /// The setting that a bucket has during a live import.
+    #[must_use]
+    pub const fn of_import(bucket: u64) -> Self {
+        Self { bucket, kind: 14 }
+    }
+
     /// The start of all keys of a bucket's settings.
     #[must_use]
     pub fn keys_of(bucket: u64) -> Vec<u8> {

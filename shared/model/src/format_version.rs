@@ -31,7 +31,7 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// rollbacks are detected, and there are complete backups. Level 21: parts that half work are isolated. Level 22: sites
 /// merge the changes of a bucket in rounds, and heal each other. Level 23: named administrators, access keys that expire, and
 /// the users of identity providers and directories. Level 24: restores that copy before they delete, named snapshot schedules,
-/// and renames that remember their source. Level 25: a write can require that its key was not deleted.
+/// and renames that remember their source. Level 25: live imports undo no deletion, and hide their period from time travel.
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.
@@ -116,8 +116,9 @@ pub const LEVEL_OF_ORGANISATIONS: u32 = 23;
 /// From this level on, restore jobs copy before they delete, snapshot schedules have names, and renames remember their
 /// source and never backdate a version.
 pub const LEVEL_OF_SAFE_RESTORES: u32 = 24;
-/// From this level on, a write can require that no client has deleted its key since a given time.
-pub const LEVEL_OF_DELETION_CONDITIONS: u32 = 25;
+/// From this level on, a write can require that no client has deleted its key since a given time, and a bucket remembers
+/// the period of its last live import.
+pub const LEVEL_OF_SAFE_IMPORTS: u32 = 25;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

@@ -74,6 +74,7 @@ fn nothing_takes_the_copied_objects_for_the_whole_bucket() {
         "delete s3://plain/p",
         "copy s3://plain/p s3://plain/q",
         "move s3://plain/p s3://plain/q",
+        "verify s3://plain --versions all",
     ];
     let submit = |job: &str| admin(&site, &format!("job submit {job}"));
     for job in jobs {
@@ -83,6 +84,8 @@ fn nothing_takes_the_copied_objects_for_the_whole_bucket() {
             "{job}: {said}"
         );
     }
+    let past = get("plain").header("x-cairn-as-of", "2020-01-01T00:00:00Z");
+    assert_eq!(status(&server.client, &past), 409);
     let target = site.home().join("backup").display().to_string();
     for line in [
         format!("backup create {target} --dir data"),
@@ -118,6 +121,10 @@ fn vanished_files_are_reported_and_removed_rules_stay_removed() {
     std::fs::remove_dir_all(bucket.join("pending")).unwrap();
     must_run(&mut admin(&site, "job resume minio-plain"));
     wait_for_job(&site, "plain", "done");
+    must_fail(&mut admin(
+        &site,
+        "import --from minio-volume --bucket plain --live --wait",
+    ));
     assert_eq!(status(&server.client, &rules("GET")), 404);
     let compare = || {
         must_fail(&mut admin(

@@ -40,7 +40,7 @@ use cairn_wire::metadata as wire;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use self::objects::{Cursor, Item, Objects};
+use self::objects::{Cursor, Item, Objects, Versions};
 use super::{Failure, Kind, Prepared, Repetition, Step, Submission, Tally, Work};
 
 /// The items in one batch of an operation that only changes metadata, and of a dry run.
@@ -136,7 +136,8 @@ impl<S: Specified> Kind for BatchKind<S> {
         specification.check(service, submission.origin).await?;
         let objects = specification.objects_mut();
         let data = objects.prepare(service, submission.origin).await?;
-        if S::WRITES {
+        // Only a verification of the current objects fetches what a live import has not copied.
+        if S::WRITES || objects.versions != Versions::Current {
             let access = objects.access(service, submission.origin).await?;
             service.require_imported(access.bucket(), "the job").await?;
         }

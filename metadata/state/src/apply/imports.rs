@@ -3,7 +3,7 @@
 //! Clients see the time at which the old store wrote a version. Everything that happens in this cluster goes by the time
 //! of the commit: reads of the past, retentions, lifecycle rules and the change log.
 
-use cairn_model::format_version::{LEVEL_OF_DELETION_CONDITIONS, LEVEL_OF_IMPORTS};
+use cairn_model::format_version::{LEVEL_OF_IMPORTS, LEVEL_OF_SAFE_IMPORTS};
 use cairn_wire::metadata::{Conditions, Refusal};
 
 use super::{Context, Stop, Transaction, refuse, versions};
@@ -29,7 +29,7 @@ pub(super) fn check_not_deleted(
     conditions: Option<&Conditions>,
 ) -> Result<(), Stop> {
     let since_ms = conditions.map_or(0, |conditions| conditions.if_not_deleted_since_ms);
-    if since_ms == 0 || !context.cluster()?.has_level(LEVEL_OF_DELETION_CONDITIONS) {
+    if since_ms == 0 || !context.cluster()?.has_level(LEVEL_OF_SAFE_IMPORTS) {
         return Ok(());
     }
     let is_deleted = versions::highest(txn, bucket, key)?.is_some_and(|row| {

@@ -2,7 +2,7 @@
 //! them a new revision with every change.
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_BUCKET_SETTINGS;
+use cairn_model::format_version::{LEVEL_OF_BUCKET_SETTINGS, LEVEL_OF_SAFE_IMPORTS};
 use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::{
     Bucket, BucketPart, BucketSetting, ChangeEvent, ChangeRecord, DeleteBucketSetting, Origin,
@@ -51,14 +51,17 @@ pub(super) fn delete(
 ) -> Result<Reply, Stop> {
     let bucket = buckets::require(txn, command.bucket)?;
     let key = key(bucket.id, command.kind)?;
-    if txn.get(&key)?.is_none_or(|row| row.document.is_empty()) {
+    let Some(deleted) = txn.get(&key)?.filter(|row| !row.document.is_empty()) else {
         return Ok(Reply::default());
-    }
+    };
     let position = txn.next_version();
     if context.has_stamps() {
+        let ends_import = key == BucketSettingKey::of_import(bucket.id)
+            && context.cluster()?.has_level(LEVEL_OF_SAFE_IMPORTS);
         let row = BucketSettingRow {
             document: Bytes::new(),
             stamp: stamps::stored(Some(position)),
+            import_began_ms: deleted.changed_ms().filter(|_| ends_import).unwrap_or(0),
         };
         txn.put(&key, &row);
     } else {
@@ -108,6 +111,7 @@ fn store(
     let row = BucketSettingRow {
         document: setting.document,
         stamp: stamps::stored(Some(position).filter(|_| context.has_stamps())),
+        import_began_ms: 0,
     };
     txn.put(&key(bucket, setting.kind)?, &row);
     Ok(())

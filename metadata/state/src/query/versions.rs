@@ -9,6 +9,7 @@ use cairn_wire::metadata::{Bucket, FindVersion, FoundAnswer, Versioning};
 use super::moment::Moment;
 use super::{QueryError, Rows, bucket_snapshots, objects};
 use crate::apply::ApplyError;
+use crate::keyspace::bucket::BucketSettingKey;
 use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::version::{NullVersionKey, VersionKey};
@@ -149,6 +150,10 @@ pub(super) fn earliest(rows: &Rows<'_>, bucket: &Bucket, time_ms: u64) -> Result
         Versioning::Enabled => bucket.versioned_since_ms,
         Versioning::None | Versioning::Suspended => now_ms,
     };
+    // During a live import, clients saw objects that had no rows yet.
+    let import = rows.get(&BucketSettingKey::of_import(bucket.id))?;
+    let begun = import.filter(|row| (1..=time_ms).contains(&row.import_began_ms));
+    let earliest = earliest.max(begun.and_then(|row| row.changed_ms()).unwrap_or(0));
     Ok(if time_ms >= earliest { 0 } else { earliest })
 }
 

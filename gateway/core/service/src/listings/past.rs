@@ -26,6 +26,10 @@ impl Service {
         if time.is_some() && query.snapshot.is_some() {
             return Err(bucket_snapshots::has_no_past());
         }
+        if time.is_some() {
+            self.require_imported(bucket, "a listing of the past")
+                .await?;
+        }
         query.as_of_ms = time.map(Timestamp::millis);
         loop {
             let answer = self.path.metadata.objects(query.clone()).await;

@@ -4,7 +4,7 @@
 //! its commits have a second condition, which such a marker fails.
 
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_DELETION_CONDITIONS;
+use cairn_model::format_version::LEVEL_OF_SAFE_IMPORTS;
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 
@@ -55,7 +55,7 @@ impl Service {
         }
         conditions.get_or_insert_default().if_not_deleted_since_ms = original_ms;
         let views = &self.path.views;
-        if views.has_level(LEVEL_OF_DELETION_CONDITIONS).await? {
+        if views.has_level(LEVEL_OF_SAFE_IMPORTS).await? {
             return Ok(());
         }
         // The metadata ignores the condition during an upgrade. A lookup misses only a deletion at the moment of the commit.

@@ -228,6 +228,15 @@ impl Bucket<'_> {
         })
     }
 
+    /// Returns the settings that the takeover of this bucket has applied. A later import from the volume must not bring them back either.
+    fn applied_early(&self) -> Option<Early> {
+        if self.is_takeover {
+            return Some(self.early);
+        }
+        let repeats_takeover = self.store.local().is_some() && self.from == self.to.as_str();
+        repeats_takeover.then_some(Early::WithLifecycle)
+    }
+
     /// Takes over the settings. Returns those that Cairn cannot take, with the reasons.
     async fn settings(&self, kept_versions: bool) -> Result<Vec<Failure>, S3Error> {
         let mut failures = Vec::new();
@@ -244,12 +253,13 @@ impl Bucket<'_> {
             }
             Ok(()) => Ok(()),
         };
+        let applied = self.applied_early();
         for kind in Kind::ALL.iter().filter(|kind| !LEFT.contains(kind)) {
-            if !(self.is_takeover && self.early.contains(*kind)) {
+            if !applied.is_some_and(|early| early.contains(*kind)) {
                 note(kind.parameter(), self.setting(*kind).await)?;
             }
         }
-        if !self.is_takeover {
+        if applied.is_none() {
             note("object-lock", self.retention().await)?;
         }
         if let Some(local) = self.store.local() {

@@ -1,9 +1,13 @@
 //! Versions that were imported from another store.
 
-use cairn_model::format_version::LEVEL_OF_DELETION_CONDITIONS;
-use cairn_wire::metadata::{Attributes, Conditions, ListObjects, Versioning};
+use cairn_model::format_version::LEVEL_OF_SAFE_IMPORTS;
+use cairn_wire::metadata::{
+    Attributes, BucketSetting, Conditions, DeleteBucketSetting, ListObjects, PutBucketSetting,
+    Versioning,
+};
 
 use super::*;
+use crate::keyspace::bucket::BucketSettingKey;
 use crate::keyspace::object::ObjectKey;
 
 const ORIGINAL_MS: u64 = 5_000;
@@ -140,7 +144,7 @@ fn after_deletion(
 
 #[test]
 fn only_a_later_deletion_by_a_client_stops_an_import() {
-    const LEVEL: u32 = LEVEL_OF_DELETION_CONDITIONS;
+    const LEVEL: u32 = LEVEL_OF_SAFE_IMPORTS;
     for versioning in [Versioning::Enabled, Versioning::Suspended] {
         for (case, level, marker_ms, since_ms, expected) in [
             ("later", LEVEL, 0, ORIGINAL_MS, Refusal::PreconditionFailed),
@@ -152,4 +156,41 @@ fn only_a_later_deletion_by_a_client_stops_an_import() {
             assert_eq!(refusals, [expected; 2], "{case} {versioning:?}");
         }
     }
+}
+
+#[test]
+fn the_past_is_unknown_only_during_a_live_import() {
+    let mut state = State::with_versioning(Versioning::Enabled);
+    let (kind, before) = (BucketSettingKey::of_import(1).kind.into(), state.now_ms);
+    state.now_ms += 1_000;
+    let setting = Some(BucketSetting {
+        kind,
+        document: "{}".into(),
+    });
+    state.done(Command::PutBucketSetting(PutBucketSetting {
+        bucket: 1,
+        setting,
+        ..Default::default()
+    }));
+    let during = state.now_ms;
+    state.now_ms += 1_000;
+    state.done(Command::DeleteBucketSetting(DeleteBucketSetting {
+        bucket: 1,
+        kind,
+        origin: None,
+    }));
+    let after = state.now_ms;
+    let earliest = |time| {
+        let query = ListObjects {
+            bucket: 1,
+            limit: 1,
+            as_of_ms: Some(time),
+            ..Default::default()
+        };
+        match state.answer(Asked::ListObjects(query)) {
+            Kind::List(page) => page.earliest_ms,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!([before, during, after].map(earliest), [0, after, 0]);
 }
