@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::console;
 use crate::repository::Repository;
-use crate::subprocess::{linting_cargo, run_quiet, run_shown};
+use crate::subprocess::{cargo, linting_cargo, run_quiet, run_shown};
 use crate::test::{self, Job, JobResult, Tally};
 use harvest::{Harvest, Outcome};
 use options::Options;
@@ -33,6 +33,15 @@ pub(crate) const PROGRAM: &str = "cairn-tests/sim_cluster";
 /// Number of simulations that run at the same time. Each uses one CPU.
 const AT_ONCE: usize = 2;
 
+/// How the simulation is compiled. A seed has the same trace in both builds.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Build {
+    /// Shares its libraries with all other tests, and so is ready soon after a change.
+    Dev,
+    /// Takes as long to compile as a release, and runs several times faster.
+    Optimised,
+}
+
 /// Runs the command line after `sim`. Returns whether the result is as expected.
 pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
     let options = match Options::parse(words) {
@@ -42,7 +51,11 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
             return false;
         }
     };
-    let program = match build(repository) {
+    let kind = match (options.seed, &options.only) {
+        (None, None) => Build::Optimised,
+        (Some(_), _) | (_, Some(_)) => Build::Dev,
+    };
+    let program = match build(repository, kind) {
         Ok(program) => program,
         Err(why) => {
             console::say(&why);
@@ -90,10 +103,16 @@ fn hunted(repository: &Repository, program: &Path, options: &Options) -> bool {
     missed == 0
 }
 
-/// Builds the simulation with the same libraries as all other tests, and returns its path.
-fn build(repository: &Repository) -> Result<PathBuf, String> {
-    let mut command = linting_cargo();
-    command.args(["test", "--no-run"]).args(test::WORKSPACE);
+/// Builds the simulation and returns its path.
+pub(crate) fn build(repository: &Repository, kind: Build) -> Result<PathBuf, String> {
+    let (mut command, selection): (Command, &[&str]) = match kind {
+        Build::Dev => (linting_cargo(), &test::WORKSPACE),
+        Build::Optimised => (
+            cargo(),
+            &["--locked", "--package=cairn-tests", "--profile=simulation"],
+        ),
+    };
+    command.args(["test", "--no-run"]).args(selection);
     command.args(["--test", "sim_cluster", "--message-format", "json"]);
     console::say("building the simulation");
     let built = run_quiet(&mut command, repository.root());

@@ -135,6 +135,12 @@ impl<'r> Bench<'r> {
         self.target.join("debug")
     }
 
+    /// The program under test. `CAIRN_BIN` can name another build for a long run.
+    fn cairn(&self) -> PathBuf {
+        let given = path_in("CAIRN_BIN").filter(|_| self.length == Length::Long);
+        given.unwrap_or_else(|| self.binaries().join("cairn"))
+    }
+
     fn clients(&self) -> PathBuf {
         self.target.join("clients")
     }
@@ -156,7 +162,7 @@ impl<'r> Bench<'r> {
             if command.get_current_dir().is_none() {
                 command.current_dir(root);
             }
-            command.env("CAIRN_BIN", self.binaries().join("cairn"));
+            command.env("CAIRN_BIN", self.cairn());
             command.env("CAIRN_CLIENTS", self.clients());
             match self.released.get() {
                 Some(released) => command.env("CAIRN_RELEASED", released),
@@ -317,7 +323,7 @@ fn tested(bench: &Bench<'_>, plan: &Plan<'_>, programs: &[TestProgram]) -> Resul
         if program.has_tests {
             jobs.extend(program.jobs()?);
         } else if program.name == sim::PROGRAM {
-            jobs.extend(sim::jobs(&program.executable)?);
+            jobs.extend(simulations(bench, plan, program)?);
         }
     }
     let chosen = plan.choose(jobs);
@@ -344,6 +350,18 @@ fn tested(bench: &Bench<'_>, plan: &Plan<'_>, programs: &[TestProgram]) -> Resul
         skipped: chosen.skipped.values().sum(),
     };
     Ok(compared + not_run + results.iter().map(|result| result.tally).sum())
+}
+
+/// The jobs of the simulation. A long run that has any of them builds the optimised program first.
+fn simulations(bench: &Bench<'_>, plan: &Plan<'_>, dev: &TestProgram) -> Result<Vec<Job>, String> {
+    let jobs = sim::jobs(&dev.executable)?;
+    if bench.length == Length::Short {
+        return Ok(jobs);
+    }
+    if plan.choose(jobs).jobs.is_empty() {
+        return Ok(Vec::new());
+    }
+    sim::jobs(&sim::build(bench.repository, sim::Build::Optimised)?)
 }
 
 /// Installs only the clients and the servers for comparison. Returns whether all are installed.

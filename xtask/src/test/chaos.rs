@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::tally::Tally;
-use super::{Bench, Build, Length, clients, path_in};
+use super::{Bench, Build, Length, clients};
 use crate::console;
 use crate::repository::Repository;
 use crate::subprocess::{run_quiet, run_shown};
@@ -30,8 +30,7 @@ pub(super) fn run(bench: &Bench<'_>) -> Tally {
 }
 
 fn passes(bench: &Bench<'_>, words: &[&str]) -> bool {
-    let cairn = path_in("CAIRN_BIN").unwrap_or_else(|| bench.binaries().join("cairn"));
     let mut command = Command::new(bench.binaries().join("chaos"));
-    command.args(words).env("CAIRN_BIN", cairn);
+    command.args(words).env("CAIRN_BIN", bench.cairn());
     Build::binaries(bench) && run_shown(&mut command, bench.repository.root()).success
 }

@@ -56,9 +56,7 @@ fn suite(bench: &Bench<'_>, folder: &Path) -> Tally {
     command.arg("--bootstrap").arg(folder.join(BOOTSTRAP));
     command.arg("--").arg(folder.join(RUNNER));
     command.args(["--endpoint", "{address}", "--select", "open", "--out"]);
-    command
-        .arg(&out)
-        .env("CAIRN_BIN", bench.binaries().join("cairn"));
+    command.arg(&out).env("CAIRN_BIN", bench.cairn());
     // The exit code is 0 only if every test passed. The reasons decide instead.
     run_shown(&mut command, bench.repository.root());
     let Some(counts) = std::fs::read_to_string(&results)
