@@ -118,6 +118,25 @@ fn the_first_release_is_exported() {
 }
 
 #[test]
+fn the_export_of_an_unfinished_takeover_has_the_copied_objects_and_fails() {
+    let site = Site::new(0);
+    release::unpack("../level-25/takeover.tar.gz", site.home());
+    let mut export = Command::new(binary::cairn());
+    export.current_dir(site.home());
+    let output = export
+        .args(["export", "data/.cairn", "--to", "exported"])
+        .output()
+        .unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success(), "{said}");
+    assert!(said.contains("the import of plain is unfinished"), "{said}");
+    let bucket = site.home().join("exported/plain");
+    assert_eq!(std::fs::read(bucket.join("copied")).unwrap(), b"old");
+    assert_eq!(std::fs::read(bucket.join("replaced")).unwrap(), b"new");
+    assert_eq!(count_files(&bucket), 2);
+}
+
+#[test]
 #[ignore = "long: starts a server on each archive; the_first_release_is_exported checks the oldest"]
 fn every_feature_level_is_exported() {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
@@ -126,10 +145,11 @@ fn every_feature_level_is_exported() {
         .flat_map(|folder| entries(&folder));
     let names =
         archives.filter_map(|path| Some(path.strip_prefix(&released).ok()?.to_str()?.to_owned()));
-    // The archive of a cluster needs its own network to start, and a backup is no data directory.
+    // The archive of a cluster needs its own network to start, and a backup is no data directory. The export of a
+    // takeover is incomplete, and has its own test.
     let names: Vec<String> = names
         .filter(|name| name.ends_with(".tar.gz") && !name.contains("cluster"))
-        .filter(|name| !name.contains("complete-backup"))
+        .filter(|name| !name.contains("complete-backup") && !name.contains("takeover"))
         .collect();
     assert!(names.len() > 20, "{names:?}");
     names.iter().rev().for_each(|name| exports(name));
