@@ -116,6 +116,7 @@ pub struct UserDocument {
     pub keys: Vec<KeyDocument>,
     /// The access keys that were deactivated by themselves, and so may have leaked. Enabling the user does not activate them.
     /// The list is apart from `keys`, so that it survives if another site disables the user at the same time.
+    /// A user without keys has its last key here, if that key was inactive when it was deleted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub deactivated_keys: Vec<String>,
     /// The owner, if this is a service account.

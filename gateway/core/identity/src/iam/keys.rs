@@ -82,6 +82,9 @@ impl Directory {
             is_inactive: false,
             follows_user: false,
         };
+        if user.keys.is_empty() {
+            user.deactivated_keys.clear();
+        }
         user.keys.push(key.clone());
         let user = user.id.clone();
         self.key_changes.push(KeyChange::Create {
@@ -175,9 +178,13 @@ impl Directory {
     pub fn delete_key(&mut self, who: &Who, access_key: &str) -> Result<(), IamError> {
         let user = self.edit_user(who)?;
         let place = user.keys.iter().position(|key| key.id == access_key);
-        user.keys.remove(place.ok_or_else(|| no_key(access_key))?);
+        let deleted = user.keys.remove(place.ok_or_else(|| no_key(access_key))?);
         user.forget_expiry(access_key);
         user.deactivated_keys.retain(|id| id != access_key);
+        if user.keys.is_empty() {
+            // A deletion must not start the service accounts that a deactivation has stopped.
+            user.deactivated_keys = Vec::from_iter(deleted.is_inactive.then_some(deleted.id));
+        }
         self.key_changes.push(KeyChange::Remove {
             access_key: access_key.to_owned(),
         });

@@ -92,10 +92,12 @@ impl UserDocument {
         policy.filter(|policy| *policy != NO_LIMIT)
     }
 
-    /// Returns whether the user has access keys and none of them is active. Its service accounts stop then.
+    /// Returns whether the user has only inactive access keys, or its last key was deleted while inactive. Its service
+    /// accounts stop then.
     #[must_use]
     pub fn is_disabled(&self) -> bool {
-        self.id != ROOT_ID && !self.keys.is_empty() && self.keys.iter().all(|key| key.is_inactive)
+        let has_had_keys = !self.keys.is_empty() || !self.deactivated_keys.is_empty();
+        self.id != ROOT_ID && has_had_keys && self.keys.iter().all(|key| key.is_inactive)
     }
 
     /// Returns the IDs of the groups and managed policies, and the names of the inline policies.

@@ -421,3 +421,17 @@ fn between_sites_the_earlier_expiry_and_the_narrower_policy_win() {
         }
     }
 }
+
+#[test]
+fn deleting_the_last_key_of_a_user_neither_starts_nor_stops_its_service_accounts() {
+    let (mut all, anna) = (with_anna(), named("anna"));
+    create(&mut all, None);
+    all.set_key_status(&anna, "anna", true).unwrap();
+    all.delete_key(&anna, "anna").unwrap();
+    assert!(user(&all, "app").is_none());
+    all.import_key(&anna, "new", "new-secret", &stamp())
+        .unwrap();
+    assert!(user(&all, "app").is_some());
+    all.delete_key(&anna, "new").unwrap();
+    assert!(user(&all, "app").is_some());
+}
