@@ -17,12 +17,16 @@ pub(super) async fn put(call: &Call, body: Incoming) -> Result<Response<Body>, S
     let payload = call.authenticated.payload();
     let upload = object_lock::check_upload(input.headers.lock, &call.head, payload)
         .and_then(|()| Upload::for_object(&call.head, payload));
+    let (encryption, upload) = match encryption::requested(&call.head) {
+        Ok(encryption) => (encryption, upload),
+        Err(malformed) => (None, Err(malformed)),
+    };
     let object = objects::PutObject {
         key: call.key()?,
         headers: input.headers,
         conditions: input.conditions,
         acl: acl::from_headers(&call.head)?,
-        encryption: encryption::requested(&call.head)?,
+        encryption,
         is_form: false,
     };
     if upload.is_err() {

@@ -295,3 +295,19 @@ async fn conditions_see_the_request_and_not_what_the_client_claims() {
     put_policy(&site, policy(&[read])).await;
     assert_eq!(bob(&site, Method::GET, "/bucket/private/x").await, 200);
 }
+
+#[tokio::test]
+async fn a_denial_comes_before_the_error_about_an_unknown_encryption() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let headers = [("x-amz-server-side-encryption", "AES192")];
+    let put = async || {
+        site.call_as("bob", Method::PUT, "/bucket/a", &headers, "")
+            .await
+            .status
+    };
+    for (operator, status) in [("StringEquals", 403), ("StringNotEquals", 400)] {
+        let condition = json!({ operator: { "s3:x-amz-server-side-encryption": "AES256" } });
+        allow_bob(&site, &["s3:PutObject"], condition).await;
+        assert_eq!(put().await, status, "{operator}");
+    }
+}
