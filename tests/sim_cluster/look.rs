@@ -32,6 +32,7 @@ const MEMORY_KIB: u64 = 3 << 20;
 pub(crate) async fn healed(cluster: &Cluster) -> Result<Vec<String>, String> {
     let rows = rows(cluster).await?;
     let mut wrong = shards::not_healed(&rows, &shards_on_disks(cluster)?);
+    observe::let_followers_apply(cluster).await;
     let voters: Vec<Voter> = observe::voters(cluster)?
         .into_iter()
         .map(|(node, applied, hash)| Voter {

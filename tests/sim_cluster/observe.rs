@@ -327,6 +327,17 @@ pub(crate) fn voters(cluster: &Cluster) -> Result<Vec<(u64, u64, [u8; 32])>, Str
     Ok(found)
 }
 
+/// Waits up to two seconds until all voters have applied the same entries. The leader applies each entry before its followers.
+pub(crate) async fn let_followers_apply(cluster: &Cluster) {
+    for _ in 0..200 {
+        let applied = applied(cluster);
+        if applied.values().min() == applied.values().max() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
 /// Returns the rows that the leader has applied, without letting time pass.
 pub(crate) fn leader_view(cluster: &Cluster) -> Option<Box<dyn View>> {
     let leader = cluster.nodes.get(&cluster.leader()?)?;
