@@ -83,9 +83,20 @@ pub struct BucketSettingRow {
     /// The row version of the last change (12 bytes), or nothing below feature level 8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stamp: Bytes,
-    /// In the deleted setting of a live import, when the setting was stored. Otherwise 0.
-    #[prost(uint64, tag = "3")]
-    pub import_began_ms: u64,
+    /// In the setting of a live import, the periods in which the bucket has had this setting. The oldest period is first.
+    #[prost(message, repeated, tag = "3")]
+    pub imports: Vec<ImportPeriod>,
+}
+
+/// A period in which clients saw objects that had no rows yet.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct ImportPeriod {
+    /// The first moment of the period.
+    #[prost(uint64, tag = "1")]
+    pub began_ms: u64,
+    /// The first moment after the period, unless the import is unfinished.
+    #[prost(uint64, optional, tag = "2")]
+    pub ended_ms: Option<u64>,
 }
 
 impl BucketSettingRow {

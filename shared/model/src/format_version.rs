@@ -117,7 +117,7 @@ pub const LEVEL_OF_ORGANISATIONS: u32 = 23;
 /// source and never backdate a version.
 pub const LEVEL_OF_SAFE_RESTORES: u32 = 24;
 /// From this level on, a write can require that no client has deleted its key since a given time, and a bucket remembers
-/// the period of its last live import.
+/// the periods of its live imports.
 pub const LEVEL_OF_SAFE_IMPORTS: u32 = 25;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before

@@ -396,6 +396,7 @@ impl Import {
         if work.dry_run.is_some() {
             return step.transfer().dry_run(work, prefix, cursor).await;
         }
+        bucket.keep_linked(cursor.has_versions).await?;
         let (mut tally, begun) = (Tally::default(), cursor.place());
         let moved = self.objects(step, &mut cursor, &mut tally).await;
         let ended = match moved {
@@ -660,10 +661,14 @@ impl Kind for Import {
     ) -> Result<(), S3Error> {
         let specification = Specification::stored(specification)?;
         let to = BucketName::parse(&specification.to)?;
-        match uploads::abort(service, origin, &to, &specification.prefix).await {
+        let mut cleaned = uploads::abort(service, origin, &to, &specification.prefix).await;
+        if specification.live {
+            cleaned = cleaned.and(bucket::unlink_cancelled(service, origin, &to).await);
+        }
+        match cleaned {
             // The import had not begun.
             Err(error) if error.code() == Code::NoSuchBucket => Ok(()),
-            aborted => aborted,
+            cleaned => cleaned,
         }
     }
 }

@@ -7,6 +7,10 @@ use cairn_model::format_version::{LEVEL_OF_IMPORTS, LEVEL_OF_SAFE_IMPORTS};
 use cairn_wire::metadata::{Conditions, Refusal};
 
 use super::{Context, Stop, Transaction, refuse, versions};
+use crate::keyspace::bucket::{BucketSettingRow, ImportPeriod};
+
+/// A bucket remembers this many live imports. Beyond that, the oldest two periods are joined.
+pub(super) const PERIODS_MAX: usize = 16;
 
 /// Returns the time to store, or 0 if there is none. Clocks differ, but no version was written after its commit. Builds
 /// without imports store no such time.
@@ -40,4 +44,27 @@ pub(super) fn check_not_deleted(
         return refuse(Refusal::PreconditionFailed);
     }
     Ok(())
+}
+
+/// Returns the periods of a bucket's live imports after the setting of the import has changed from `old` to `new`.
+pub(super) fn periods(old: BucketSettingRow, new: &BucketSettingRow) -> Vec<ImportPeriod> {
+    let now_ms = new.changed_ms().unwrap_or_default();
+    // An import from before the upgrade has a setting, but no period.
+    let stored_ms = old.changed_ms().filter(|_| !old.document.is_empty());
+    let mut periods = old.imports;
+    let unfinished = periods.pop_if(|period| period.ended_ms.is_none());
+    periods.push(ImportPeriod {
+        began_ms: unfinished
+            .map(|period| period.began_ms)
+            .or(stored_ms)
+            .unwrap_or(now_ms),
+        ended_ms: new.document.is_empty().then_some(now_ms),
+    });
+    if periods.len() > PERIODS_MAX
+        && let [oldest, next, ..] = periods.as_mut_slice()
+    {
+        next.began_ms = oldest.began_ms;
+        periods.remove(0);
+    }
+    periods
 }

@@ -10,7 +10,8 @@ use cairn_wire::metadata::{
 };
 
 use super::{
-    Context, Stop, Transaction, buckets, changes, malformed, objects, refuse, sites, stamps,
+    Context, Stop, Transaction, buckets, changes, imports, malformed, objects, refuse, sites,
+    stamps,
 };
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey, BucketSettingRow};
 
@@ -51,19 +52,16 @@ pub(super) fn delete(
 ) -> Result<Reply, Stop> {
     let bucket = buckets::require(txn, command.bucket)?;
     let key = key(bucket.id, command.kind)?;
-    let Some(deleted) = txn.get(&key)?.filter(|row| !row.document.is_empty()) else {
+    if txn.get(&key)?.is_none_or(|row| row.document.is_empty()) {
         return Ok(Reply::default());
-    };
+    }
     let position = txn.next_version();
     if context.has_stamps() {
-        let ends_import = key == BucketSettingKey::of_import(bucket.id)
-            && context.cluster()?.has_level(LEVEL_OF_SAFE_IMPORTS);
-        let row = BucketSettingRow {
+        let deleted = BucketSetting {
+            kind: command.kind,
             document: Bytes::new(),
-            stamp: stamps::stored(Some(position)),
-            import_began_ms: deleted.changed_ms().filter(|_| ends_import).unwrap_or(0),
         };
-        txn.put(&key, &row);
+        store(txn, context, bucket.id, deleted, position)?;
     } else {
         txn.delete(&key);
     }
@@ -108,12 +106,18 @@ fn store(
     if setting.document.len() > limits::BUCKET_SETTING_LEN_MAX {
         return refuse(Refusal::TooLarge);
     }
-    let row = BucketSettingRow {
+    let key = key(bucket, setting.kind)?;
+    let mut row = BucketSettingRow {
         document: setting.document,
         stamp: stamps::stored(Some(position).filter(|_| context.has_stamps())),
-        import_began_ms: 0,
+        imports: Vec::new(),
     };
-    txn.put(&key(bucket, setting.kind)?, &row);
+    if key == BucketSettingKey::of_import(bucket)
+        && context.cluster()?.has_level(LEVEL_OF_SAFE_IMPORTS)
+    {
+        row.imports = imports::periods(txn.get(&key)?.unwrap_or_default(), &row);
+    }
+    txn.put(&key, &row);
     Ok(())
 }
 

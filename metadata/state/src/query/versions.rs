@@ -152,8 +152,16 @@ pub(super) fn earliest(rows: &Rows<'_>, bucket: &Bucket, time_ms: u64) -> Result
     };
     // During a live import, clients saw objects that had no rows yet.
     let import = rows.get(&BucketSettingKey::of_import(bucket.id))?;
-    let begun = import.filter(|row| (1..=time_ms).contains(&row.import_began_ms));
-    let earliest = earliest.max(begun.and_then(|row| row.changed_ms()).unwrap_or(0));
+    let earliest = import
+        .iter()
+        .flat_map(|row| &row.imports)
+        .filter(|period| period.began_ms <= time_ms)
+        .map(|period| {
+            period
+                .ended_ms
+                .unwrap_or(now_ms.max(time_ms).saturating_add(1))
+        })
+        .fold(earliest, u64::max);
     Ok(if time_ms >= earliest { 0 } else { earliest })
 }
 

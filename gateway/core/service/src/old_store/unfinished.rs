@@ -11,7 +11,7 @@ use cairn_wire::metadata::JobState;
 use crate::{Service, error};
 
 impl Service {
-    /// Returns the name of the job that is importing a bucket live. The setting of a cancelled import stays, so the job decides.
+    /// Returns the name of the job that is importing a bucket live. The setting of a cancelled import can stay, so the job decides.
     ///
     /// # Errors
     /// `ServiceUnavailable`.

@@ -118,6 +118,22 @@ pub(super) fn renamed(policy: &Bytes, from: &str, to: &str) -> Bytes {
     text.into()
 }
 
+/// Removes the link of a cancelled live import, so that the bucket knows its past from now on.
+pub(super) async fn unlink_cancelled(
+    service: &Service,
+    origin: &Origin,
+    name: &BucketName,
+) -> Result<(), S3Error> {
+    let request = BucketRequest::new(origin, name);
+    let access = service
+        .authorize(&request, BucketAction::PutBucketVersioning)
+        .await?;
+    if service.unfinished_import(access.bucket()).await?.is_none() {
+        service.delete_setting(&access, Kind::ImportSource).await?;
+    }
+    Ok(())
+}
+
 impl Bucket<'_> {
     /// Creates the bucket unless it exists. It keeps versions if the other one does or did. Returns the cursor of the
     /// first step.
@@ -172,6 +188,17 @@ impl Bucket<'_> {
             let source = ImportSource::new(self.job, has_versions);
             let source = Setting::ImportSource(source);
             self.service.put_setting(&access, &source).await?;
+        }
+        Ok(())
+    }
+
+    /// Links the bucket to the other store again, if the end of another import has removed the link.
+    pub(super) async fn keep_linked(&self, has_versions: bool) -> Result<(), S3Error> {
+        if self.is_live
+            && let Some(bucket) = self.service.bucket(self.to).await?
+            && self.service.unfinished_import(&bucket).await?.is_none()
+        {
+            self.link_old_store(has_versions).await?;
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ use cairn_service::access::{self, BucketRequest};
 use cairn_service::objects::PutObject;
 use cairn_service::old_store::{Fetched, lacks_space};
 use cairn_service::{BucketAccess, Service};
+use cairn_wire::metadata::Versioning;
 use http::Response;
 use http::header::HeaderMap;
 
@@ -381,10 +382,23 @@ impl Transfer<'_> {
         Ok(access)
     }
 
+    /// Refuses to write one of several versions while each write would replace the version before it.
+    async fn require_versioning(&self, missing: &Missing<'_>) -> Result<(), S3Error> {
+        let has_several = missing.imported.len() + missing.versions.len() > 1;
+        if has_several
+            && self.access(&missing.key).await?.bucket().versioning() == Versioning::Suspended
+        {
+            let message = "The key has several versions, but the versioning of the bucket was suspended. Import the bucket again.";
+            return Err(S3Error::because(Code::InvalidBucketState, message));
+        }
+        Ok(())
+    }
+
     async fn versions(&self, missing: &Missing<'_>, moved: &mut Moved) -> Result<(), S3Error> {
         let mut writing = missing.begin();
         let mut awaited: Option<S3Error> = None;
         for (at, version) in missing.versions.iter().enumerate() {
+            self.require_versioning(missing).await?;
             let written = match &awaited {
                 // The marker follows with the versions before it. Nothing is visible until then.
                 Some(_) if version.is_delete_marker => continue,

@@ -1,5 +1,7 @@
 //! What is here if some versions of an object cannot be copied.
 
+use cairn_world::Clock as _;
+
 use super::*;
 
 /// Returns the object `a` as a client reads it: its content, or the status without one.
@@ -188,5 +190,74 @@ async fn a_live_import_shows_what_has_changed_since_an_earlier_one() {
     };
     until(&site, is_live).await;
     until(&site, async || read(&site).await == "new").await;
+    working.abort();
+}
+
+#[tokio::test]
+async fn suspending_the_versioning_during_an_import_drops_no_version() {
+    const SUSPENDED: &str =
+        "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>";
+    for (live, status, failures) in [(true, 409, 0), (false, 200, 1)] {
+        let (site, old) = (site(), OldBucket::start(&[], true).await);
+        old.add("a", &[("a", 1_000), ("bb", 2_000), ("ccc", 3_000)]);
+        refuse(&old, 2, 503);
+        submit(&site, &old, live).await;
+        let working = work(&site);
+        until(&site, async || {
+            let listed = ask(&site, Method::GET, "/photos?versions", "").await;
+            listed.text().contains("<Key>")
+        })
+        .await;
+        let suspended = ask(&site, Method::PUT, "/photos?versioning", SUSPENDED).await;
+        assert_eq!(suspended.status, status);
+        old.recover();
+        assert_eq!(counts(&site).await[2], failures);
+        import(&site, &old, "again").await;
+        assert_eq!(history(&site).await, "321");
+        working.abort();
+    }
+}
+
+#[tokio::test]
+async fn the_period_of_a_cancelled_live_import_stays_unknown() {
+    let (site, old) = (site(), OldBucket::start(&["a"], true).await);
+    old.hang("GET /photos/a");
+    submit(&site, &old, true).await;
+    let working = work(&site);
+    let is_listed = async || {
+        ask(&site, Method::GET, "/photos", "")
+            .await
+            .text()
+            .contains("<Key>")
+    };
+    until(&site, is_listed).await;
+    let moment = || {
+        site.clock.advance(Duration::from_secs(1));
+        let time = Timestamp::from_millis(site.clock.wall()).to_iso8601();
+        site.clock.advance(Duration::from_secs(1));
+        time
+    };
+    let status_at = async |time: &str| {
+        let headers = [("x-cairn-as-of", time)];
+        site.call_as("root", Method::GET, "/photos/a", &headers, "")
+            .await
+            .status
+    };
+    let during = moment();
+    assert_eq!(status_at(&during).await, 400);
+    call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+    let between = moment();
+    old.recover();
+    call(
+        &site,
+        Method::POST,
+        "/v1/jobs",
+        &document(&old, "again", true, "skip"),
+    )
+    .await;
+    counts_of(&site, "again").await;
+    assert_eq!(status_at(&during).await, 400);
+    assert_eq!(status_at(&between).await, 404);
+    assert_eq!(status_at(&moment()).await, 200);
     working.abort();
 }

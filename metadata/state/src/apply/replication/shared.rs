@@ -89,7 +89,7 @@ pub(in crate::apply) fn disable(
     let row = BucketSettingRow {
         document: stricter(SHARED_REPLICATION, &[], &rules.document).into(),
         stamp: position.clone(),
-        import_began_ms: 0,
+        imports: Vec::new(),
     };
     txn.put(&settings::key(bucket.id, SHARED_REPLICATION)?, &row);
     bucket.settings = position.clone();

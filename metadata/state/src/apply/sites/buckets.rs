@@ -503,7 +503,7 @@ fn write_local(
             let row = BucketSettingRow {
                 document: setting.value.clone(),
                 stamp: stamp_bytes(setting.stamp),
-                import_began_ms: 0,
+                imports: Vec::new(),
             };
             txn.put(
                 &BucketSettingKey {

@@ -7,6 +7,7 @@ use cairn_wire::metadata::{
 };
 
 use super::*;
+use crate::apply::imports::PERIODS_MAX;
 use crate::keyspace::bucket::BucketSettingKey;
 use crate::keyspace::object::ObjectKey;
 
@@ -158,13 +159,11 @@ fn only_a_later_deletion_by_a_client_stops_an_import() {
     }
 }
 
-#[test]
-fn the_past_is_unknown_only_during_a_live_import() {
-    let mut state = State::with_versioning(Versioning::Enabled);
-    let (kind, before) = (BucketSettingKey::of_import(1).kind.into(), state.now_ms);
+/// Stores the setting of a live import a second later, and returns that time.
+fn begin_import(state: &mut State) -> u64 {
     state.now_ms += 1_000;
     let setting = Some(BucketSetting {
-        kind,
+        kind: BucketSettingKey::of_import(1).kind.into(),
         document: "{}".into(),
     });
     state.done(Command::PutBucketSetting(PutBucketSetting {
@@ -172,25 +171,57 @@ fn the_past_is_unknown_only_during_a_live_import() {
         setting,
         ..Default::default()
     }));
-    let during = state.now_ms;
+    state.now_ms
+}
+
+/// Deletes that setting a second later, and returns that time.
+fn end_import(state: &mut State) -> u64 {
     state.now_ms += 1_000;
     state.done(Command::DeleteBucketSetting(DeleteBucketSetting {
         bucket: 1,
-        kind,
+        kind: BucketSettingKey::of_import(1).kind.into(),
         origin: None,
     }));
-    let after = state.now_ms;
-    let earliest = |time| {
-        let query = ListObjects {
-            bucket: 1,
-            limit: 1,
-            as_of_ms: Some(time),
-            ..Default::default()
-        };
-        match state.answer(Asked::ListObjects(query)) {
-            Kind::List(page) => page.earliest_ms,
-            other => panic!("{other:?}"),
-        }
+    state.now_ms
+}
+
+fn earliest(state: &State, time_ms: u64) -> u64 {
+    let query = ListObjects {
+        bucket: 1,
+        limit: 1,
+        as_of_ms: Some(time_ms),
+        ..Default::default()
     };
-    assert_eq!([before, during, after].map(earliest), [0, after, 0]);
+    match state.answer(Asked::ListObjects(query)) {
+        Kind::List(page) => page.earliest_ms,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_past_is_unknown_only_during_live_imports() {
+    let state = &mut State::with_versioning(Versioning::Enabled);
+    let before = state.now_ms;
+    let first = begin_import(state);
+    let replaced = begin_import(state);
+    let between = end_import(state);
+    let second = begin_import(state);
+    assert!(earliest(state, second + 10) > second + 10);
+    let after = end_import(state);
+    assert_eq!(
+        [before, first, replaced, between, second, after].map(|time| earliest(state, time)),
+        [0, between, between, 0, after, 0]
+    );
+}
+
+#[test]
+fn the_oldest_of_many_live_imports_are_joined() {
+    let state = &mut State::with_versioning(Versioning::Enabled);
+    let periods: Vec<_> = (0..=PERIODS_MAX)
+        .map(|_| (begin_import(state), end_import(state)))
+        .collect();
+    for (index, (began, ended)) in periods.into_iter().enumerate() {
+        assert!(earliest(state, began) >= ended);
+        assert_eq!(earliest(state, ended) == 0, index > 0);
+    }
 }
