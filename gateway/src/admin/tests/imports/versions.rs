@@ -1,7 +1,5 @@
 //! What is here if some versions of an object cannot be copied.
 
-use cairn_world::Clock as _;
-
 use super::*;
 
 /// Returns the object `a` as a client reads it: its content, or the status without one.
@@ -231,11 +229,13 @@ async fn the_period_of_a_cancelled_live_import_stays_unknown() {
             .contains("<Key>")
     };
     until(&site, is_listed).await;
-    let moment = || {
-        site.clock.advance(Duration::from_secs(1));
-        let time = Timestamp::from_millis(site.clock.wall()).to_iso8601();
-        site.clock.advance(Duration::from_secs(1));
-        time
+    // The fake metadata has its own time, which a write reveals.
+    let moment = async || {
+        call(&site, Method::PUT, "/photos/moment", "").await;
+        site.metadata.advance(Duration::from_secs(2));
+        site.clock.advance(Duration::from_secs(2));
+        let written = ask(&site, Method::HEAD, "/photos/moment", "").await;
+        written.header("last-modified").to_owned()
     };
     let status_at = async |time: &str| {
         let headers = [("x-cairn-as-of", time)];
@@ -243,10 +243,10 @@ async fn the_period_of_a_cancelled_live_import_stays_unknown() {
             .await
             .status
     };
-    let during = moment();
+    let during = moment().await;
     assert_eq!(status_at(&during).await, 400);
     call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
-    let between = moment();
+    let between = moment().await;
     old.recover();
     call(
         &site,
@@ -258,6 +258,6 @@ async fn the_period_of_a_cancelled_live_import_stays_unknown() {
     counts_of(&site, "again").await;
     assert_eq!(status_at(&during).await, 400);
     assert_eq!(status_at(&between).await, 404);
-    assert_eq!(status_at(&moment()).await, 200);
+    assert_eq!(status_at(&moment().await).await, 200);
     working.abort();
 }
