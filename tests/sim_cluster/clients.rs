@@ -32,12 +32,22 @@ type Body = StreamBody<
     >,
 >;
 
+/// How fast a client sends a body.
+#[derive(Clone, Copy)]
+pub(crate) struct Pace {
+    /// The bytes that are sent before the first pause.
+    pub(crate) head_start: usize,
+    /// The bytes between two pauses.
+    pub(crate) piece: usize,
+    pub(crate) pause: Duration,
+}
+
 impl Clients {
     fn gateway(&self, index: usize) -> Option<GatewayProcess> {
         self.gateways.lock().unwrap().get(index)?.clone()
     }
 
-    fn request(&self, call: &Call, piece: usize, pause: Duration) -> Request<Body> {
+    fn request(&self, call: &Call, pace: Pace) -> Request<Body> {
         let credentials = Credentials {
             access_key: ACCESS_KEY.into(),
             secret_key: SECRET_KEY.into(),
@@ -53,19 +63,26 @@ impl Clients {
             builder = builder.header(name, value);
         }
         let body = Bytes::from(encoded.body);
-        let starts = (0..body.len()).step_by(piece.max(1));
-        let pieces: Vec<Bytes> = starts
-            .map(|at| body.slice(at..body.len().min(at + piece.max(1))))
+        let starts = (0..body.len()).step_by(pace.piece.max(1));
+        let pieces: Vec<(usize, Bytes)> = starts
+            .map(|at| (at, body.slice(at..body.len().min(at + pace.piece.max(1)))))
             .collect();
-        let frames = futures_util::stream::iter(pieces).then(move |piece| async move {
-            if !pause.is_zero() {
-                tokio::time::sleep(pause).await;
+        let frames = futures_util::stream::iter(pieces).then(move |(at, piece)| async move {
+            if at >= pace.head_start && !pace.pause.is_zero() {
+                tokio::time::sleep(pace.pause).await;
             }
             Ok(Frame::data(piece))
         });
         let frames: std::pin::Pin<Box<dyn futures_util::Stream<Item = _> + Send>> =
             Box::pin(frames);
         builder.body(StreamBody::new(frames)).unwrap()
+    }
+
+    pub(crate) async fn send_paced(&self, gateway: usize, call: Call, pace: Pace) -> Received {
+        let pieces = u32::try_from(call.body.len() / pace.piece.max(1) + 2).unwrap();
+        let patience = PATIENCE + pace.pause * pieces;
+        self.exchange(gateway, self.request(&call, pace), patience)
+            .await
     }
 
     async fn exchange(&self, index: usize, request: Request<Body>, patience: Duration) -> Received {
@@ -158,7 +175,14 @@ impl Transport for Clients {
     }
 
     async fn send(&self, gateway: usize, call: Call) -> Received {
-        let request = self.request(&call, 256 << 10, Duration::ZERO);
+        let request = self.request(
+            &call,
+            Pace {
+                head_start: 0,
+                piece: 256 << 10,
+                pause: Duration::ZERO,
+            },
+        );
         self.exchange(gateway, request, PATIENCE).await
     }
 
@@ -169,9 +193,15 @@ impl Transport for Clients {
         piece: usize,
         pause: Duration,
     ) -> Received {
-        let pieces = u32::try_from(call.body.len() / piece.max(1) + 2).unwrap();
-        let request = self.request(&call, piece, pause);
-        let patience = PATIENCE + pause * pieces;
-        self.exchange(gateway, request, patience).await
+        self.send_paced(
+            gateway,
+            call,
+            Pace {
+                head_start: 0,
+                piece,
+                pause,
+            },
+        )
+        .await
     }
 }

@@ -6,25 +6,30 @@
 //!        ── the moves end ── the uploads are committed
 //! ```
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_compat_suite::Call;
+use cairn_model::limits::CELL_LEN;
 use cairn_tests::simulated::transport::{Received, Transport};
 use cairn_world::buggify;
 use cairn_world::sim::SeededRng;
 use futures_util::future::join_all;
 
-use crate::clients::{must, new_bytes};
+use crate::clients::{Clients, Pace, must, new_bytes};
 use crate::cluster::Cluster;
 use crate::{look, observe, points};
 
 const BUCKET: &str = "simulated-late";
 /// Size of a body. It has more than one stripe, so that the gateway selects the disks before the body is
 /// complete.
-const LENGTH: usize = 300_000;
-const PIECE: usize = 4_096;
-/// Pause between two pieces. An upload takes four minutes, which is faster than the minimum rate.
-const PAUSE: Duration = Duration::from_millis(3_200);
+const LENGTH: usize = 360_000;
+/// The gateway selects the disks after the first cell. The rest takes four minutes, which is faster than the minimum rate.
+const PACE: Pace = Pace {
+    head_start: CELL_LEN as usize,
+    piece: 4_096,
+    pause: Duration::from_millis(3_200),
+};
 const UPLOADS: usize = 12;
 /// Time after which a gateway uses a new session.
 const SESSION_ENDS: Duration = Duration::from_secs(65);
@@ -55,9 +60,13 @@ pub(crate) async fn phase(
         points::begin(&["session-rotated"])?;
         transport.send(gateway, Call::new("GET", &key(0))).await;
     }
+    let clients = Clients {
+        gateways: Arc::clone(&cluster.gateways),
+        time: cluster.time,
+    };
     let uploads = (0..UPLOADS).map(|number| {
         let call = Call::new("PUT", &key(number)).body(new_bytes(random, LENGTH));
-        transport.send_slowly(number % 2, call, PIECE, PAUSE)
+        clients.send_paced(number % 2, call, PACE)
     });
     buggify::end();
     let begun = cluster.time.elapsed();
