@@ -5,7 +5,6 @@
 //! absolute path in `CAIRN_ARCHIVE`, the test packs it into this file.
 
 use cairn_compat_suite::{Call, Client};
-use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::sites::SitePair;
 use serde_json::{Value, json};
@@ -150,13 +149,7 @@ fn a_stored_restore_goes_on_and_releases_its_snapshot() {
         .to_owned();
     send(root, &Call::new("HEAD", "data/many/later"), 200);
     call(root, "POST", &format!("{JOB}/resume"), "", 200);
-    // On a busy machine, the pause after each page is as long as the usual limit.
-    eventually("the restore is done", 4 * HANG_LIMIT, || {
-        let job = call(root, "GET", JOB, "", 200);
-        (job["status"] == "done")
-            .then_some(())
-            .ok_or(job.to_string())
-    });
+    SitePair::wait_for(root, JOB, "/status", &json!("done"));
     send(root, &Call::new("HEAD", "data/many/later"), 404);
     assert_eq!(count_restored(root), COMMITS * OBJECTS_PER_COMMIT);
     set_schedule(root, "often", "1m");
