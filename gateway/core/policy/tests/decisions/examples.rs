@@ -214,6 +214,20 @@ fn the_root_user_can_always_repair_the_bucket_policy() {
 }
 
 #[test]
+fn a_policy_that_denies_its_repair_does_not_widen_a_session_of_the_root_user() {
+    let statement = |effect: &str| {
+        json!({
+            "Effect": effect, "Principal": "*", "Action": "s3:*", "Resource": "arn:aws:s3:::photos",
+        })
+    };
+    let world = World::new(Who::Root(HOME), "s3:PutBucketPolicy")
+        .key(None)
+        .bucket(policy(json!([statement("Allow"), statement("Deny")])));
+    assert!(world.is_allowed());
+    assert!(!world.session(own("Allow", "s3:GetObject")).is_allowed());
+}
+
+#[test]
 fn not_principal_must_name_the_whole_chain() {
     let deny = |exempt: &[&str]| {
         policy(json!({

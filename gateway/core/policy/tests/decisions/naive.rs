@@ -23,8 +23,13 @@ pub(crate) fn is_allowed(world: &World) -> bool {
             is_denied(world, statement)
         })
     };
-    if !repairs_policy && world.bucket.as_ref().is_some_and(denies) {
-        return false;
+    if world.bucket.as_ref().is_some_and(denies) {
+        // A policy that the root user overrides does not allow anything either.
+        let without_policy = World {
+            bucket: None,
+            ..world.clone()
+        };
+        return repairs_policy && is_allowed(&without_policy);
     }
 
     let is_root = matches!(world.who, Who::Root(_) | Who::Federated(_, None, _));

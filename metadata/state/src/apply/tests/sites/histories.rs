@@ -280,6 +280,17 @@ impl History {
                     .all(|site| listed(site) == listed(&remaining[0]))
             );
         }
+        // The last exchanges can spare a loser too. Operators must then find the loser among the conflicts.
+        for (id, (bucket, _, _, row, ..)) in &versions {
+            let is_listed = || {
+                losers::conflicts(&remaining[0], bucket)
+                    .iter()
+                    .any(|(older, _)| older == id)
+            };
+            if losers::keeps_id(row) && is_listed() {
+                self.locked.insert(id.clone());
+            }
+        }
         // A refused write has no version.
         self.written.remove(&Bytes::new());
         for version in self.written.difference(&self.doubtful) {
@@ -294,6 +305,29 @@ impl History {
             }
         }
     }
+}
+
+#[test]
+fn the_last_exchange_of_a_history_can_spare_a_loser() {
+    let mut history = History::new([false; 3]);
+    for site in &mut history.all {
+        set_defaults(site, true, false);
+    }
+    create(&mut history.all[0], "videos", false);
+    losers::decide_manually(&mut history.all[0], "videos");
+    converge(&mut history.all);
+    // The third site sees a conflict, whose loser the first site overwrites without knowing.
+    for (event, at, pick) in [
+        (Event::Put, 1, 1),
+        (Event::Put, 2, 545),
+        (Event::Put, 0, 221),
+        (Event::Tag, 0, 0),
+        (Event::Pull, 2, 254),
+        (Event::Put, 0, 133),
+    ] {
+        history.happen(event, at, pick);
+    }
+    history.check();
 }
 
 /// The number of histories in each test.
