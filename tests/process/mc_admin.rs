@@ -314,3 +314,29 @@ fn mc_watches_a_bucket() {
     drop(watch);
     server.stop();
 }
+
+#[test]
+fn the_status_of_a_user_without_keys_follows_its_service_accounts() {
+    let site = Site::new(1);
+    let server = site.start();
+    let Some(mc) = Mc::new(&site, &server) else {
+        return;
+    };
+    make_bucket(&server.client, "photos");
+    must_put(&server.client, "photos/a", b"a");
+    mc.run("admin user add new anna anna-secret");
+    mc.run("admin policy attach new readwrite --user anna");
+    mc.run("admin accesskey create new anna --access-key app --secret-key app-secret");
+    must_run(&mut server.admin(&["key", "remove", "anna", "--user=anna", "--account=root"]));
+    let expect = |status: &str, code: u16| {
+        let info = mc.run("admin user info new anna");
+        assert!(info.contains(status), "{info}");
+        assert_eq!(may(&server, "app"), [code, code]);
+    };
+    expect("enabled", 200);
+    mc.run("admin user disable new anna");
+    expect("disabled", 403);
+    mc.run("admin user enable new anna");
+    expect("enabled", 200);
+    server.stop();
+}

@@ -63,8 +63,18 @@ pub(super) fn all_of(all: &Directory) -> impl Iterator<Item = &Arc<UserDocument>
         .filter(|user| !user.is_service_account())
 }
 
-/// Returns whether a user can sign in.
-fn status(user: &UserDocument, now_ms: u64) -> &'static str {
+/// Returns whether a service account of a user has access. It outlasts the deletion of the user's active key.
+fn has_active_service_account(all: &Directory, user: &UserDocument) -> bool {
+    let accounts = all.service_accounts_of(&user.id);
+    let mut keys = accounts.iter().flat_map(|account| &account.keys);
+    !user.is_disabled() && keys.any(|key| !key.is_inactive)
+}
+
+/// Returns whether a user has access.
+fn status(all: &Directory, user: &UserDocument, now_ms: u64) -> &'static str {
+    if user.keys.is_empty() && has_active_service_account(all, user) {
+        return "enabled";
+    }
     let mut active = user.keys.iter().filter(|key| !key.is_inactive).peekable();
     if active.peek().is_none() {
         "disabled"
@@ -94,7 +104,7 @@ fn show(all: &Directory, user: &UserDocument, now_ms: u64) -> Value {
     let groups: Vec<&str> = groups.iter().map(|group| group.name.as_str()).collect();
     json!({
         "policyName": policy_names(all, &user.policies).join(","),
-        "status": status(user, now_ms),
+        "status": status(all, user, now_ms),
         "memberOf": groups,
     })
 }
@@ -241,7 +251,8 @@ pub(super) async fn change_status(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     let is_inactive = is_disabled(ask.need("status")?)?;
     let all = ask.directory().await?;
     let user = find(&all, ask.need("accessKey")?)?;
-    if user.keys.is_empty() {
+    let has_service_accounts = !all.service_accounts_of(&user.id).is_empty();
+    if user.keys.is_empty() && (!has_service_accounts || user.is_disabled() && !is_inactive) {
         let message = format!("The user {} has no access key.", user.name);
         return Err(AdminError::invalid(message));
     }
@@ -249,7 +260,7 @@ pub(super) async fn change_status(ask: &Ask<'_>) -> Result<Reply, AdminError> {
         |key: &KeyDocument| key.is_inactive && user.deactivated_keys.contains(&key.id);
     let change = if is_inactive {
         StatusChange::Disable
-    } else if user.keys.iter().all(may_have_leaked) {
+    } else if user.is_disabled() && user.keys.iter().all(may_have_leaked) {
         let message = format!(
             "The user {} stays disabled, because each of its access keys was deactivated by itself and may have leaked. \
              Give the user a new key, or run `cairn admin key activate`.",
