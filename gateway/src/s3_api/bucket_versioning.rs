@@ -3,7 +3,6 @@
 use cairn_s3::S3Error;
 use cairn_s3::api::Response;
 use cairn_s3::api::bucket_versioning::{self, Status};
-use cairn_s3::settings::ImportSource;
 use cairn_wire::metadata::Versioning;
 
 use crate::call::Call;
@@ -24,11 +23,8 @@ pub(super) async fn put(call: &Call, document: &[u8]) -> Result<Response, S3Erro
         Status::Suspended => Versioning::Suspended,
     };
     let (service, access) = (call.service(), call.permit()?);
-    let source = access.settings().import_source.as_ref();
-    if versioning == Versioning::Suspended && source.is_some_and(ImportSource::has_versions) {
-        service
-            .require_imported(access.bucket(), "suspended versioning")
-            .await?;
+    if versioning == Versioning::Suspended {
+        cairn_jobs::Import::check_suspension(service, access).await?;
     }
     service.put_versioning(access, versioning).await?;
     Ok(bucket_versioning::stored())

@@ -173,3 +173,30 @@ fn a_volume_is_left_for_later_releases() {
         must_run(tar.args(["--exclude=pool.bin", "data"]));
     }
 }
+
+#[test]
+fn a_removed_bucket_comes_back_with_its_default_retention() {
+    let site = site();
+    let Some(minio) = Minio::start_with(site.home(), &[]) else {
+        return;
+    };
+    minio.mc(&["mb", "--with-lock", "old/locked"]);
+    minio.mc(&[
+        "retention",
+        "set",
+        "--default",
+        "governance",
+        "7d",
+        "old/locked",
+    ]);
+    drop(minio);
+    let server = start(&site);
+    wait_for_job(&site, "locked", "done");
+    must(&server.client, &Call::new("DELETE", "locked"));
+    must_run(&mut admin(
+        &site,
+        "import --from minio-volume --bucket locked --live --wait",
+    ));
+    let lock = must(&server.client, &get("locked").query("object-lock", ""));
+    assert!(lock.text().contains("<Days>7</Days>"), "{}", lock.text());
+}

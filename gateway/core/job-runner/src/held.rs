@@ -49,6 +49,14 @@ pub(super) struct Held<'a> {
     pub(super) may_have_rivals: bool,
 }
 
+/// For how long a gateway takes a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tenure {
+    UntilEnd,
+    /// The gateway has no place for the job, whose start is urgent.
+    FirstStep,
+}
+
 /// An interim result, and the channel that confirms that it is stored.
 type Saving = (Interim, oneshot::Sender<()>);
 
@@ -75,7 +83,7 @@ fn is_final(error: &S3Error) -> bool {
 
 impl Held<'_> {
     /// Works on the job until it ends, rests, is paused or belongs to another gateway.
-    pub(super) async fn work(mut self) {
+    pub(super) async fn work(mut self, tenure: Tenure) {
         if self.progress.is_partial {
             // The error is that of an earlier holder. If its cause remains, the next step reports the error again.
             self.progress.problem = None;
@@ -85,7 +93,7 @@ impl Held<'_> {
             return self.clean_up().await;
         }
         loop {
-            let goes_on = match self.turn().await {
+            let goes_on = match self.turn(tenure).await {
                 Ok(goes_on) => {
                     self.troubles = 0;
                     goes_on
@@ -105,12 +113,19 @@ impl Held<'_> {
     async fn clean_up(&self) {
         let row = rows::one(self.service, &self.name).await;
         if matches!(row, Ok(Some(job)) if job.state() == JobState::Cancelled) {
-            clean_up(self.service, self.kind, &self.name, &self.order).await;
+            clean_up(self.service, self.kind, &self.name, &self.order, None).await;
         }
     }
 
     /// Does the next thing that the job needs. Returns whether the job goes on here.
-    async fn turn(&mut self) -> Result<bool, Stopped> {
+    async fn turn(&mut self, tenure: Tenure) -> Result<bool, Stopped> {
+        if tenure == Tenure::FirstStep && !self.progress.cursor.is_null() {
+            let release = wire::StepJob {
+                released: true,
+                ..wire::StepJob::default()
+            };
+            return Ok(self.store_progress(release).await);
+        }
         if self.progress.is_incomplete {
             let message =
                 "The gateway was lost before it had stored the whole job. Submit it again.";
@@ -136,8 +151,8 @@ impl Held<'_> {
         if self.may_have_rivals && !self.progress.cursor.is_null() {
             return Ok(self.wait_for_rivals().await?);
         }
-        let step = self.step().await?;
-        Ok(self.finish_step(step).await)
+        let (step, pause) = self.step().await?;
+        Ok(self.finish_step(step).await && (self.progress.is_complete || self.wait(pause).await))
     }
 
     /// Waits once if another job works on the same keys. Returns whether the job goes on here.
@@ -163,8 +178,8 @@ impl Held<'_> {
         Ok(holds)
     }
 
-    /// Does the next step. Nothing that it has sent takes effect later.
-    async fn step(&mut self) -> Result<Step, Stopped> {
+    /// Does the next step, and returns the pause that follows. Nothing that the step has sent takes effect later.
+    async fn step(&mut self) -> Result<(Step, Duration), Stopped> {
         if self.progress.has_rested {
             self.progress.begin_pass();
             *lock(&self.meter) =
@@ -181,7 +196,7 @@ impl Held<'_> {
         let finished = std::mem::take(&mut *lock(&shared.finished));
         if let Ok(Some(step)) = done {
             self.progress.reach(&finished);
-            return Ok(step);
+            return Ok((step, shared.pace.deferred()));
         }
         self.progress.interrupt(&finished);
         self.progress.lose_step();
@@ -190,7 +205,8 @@ impl Held<'_> {
             healed: finished.healed,
             ..Tally::default()
         };
-        Ok(Step::interrupted(&self.progress.cursor, tally)?)
+        let step = Step::interrupted(&self.progress.cursor, tally)?;
+        Ok((step, Duration::ZERO))
     }
 
     /// Checks that the job may work, and returns what its next step gets to know.
@@ -476,10 +492,23 @@ impl Held<'_> {
     async fn wait_after(&mut self, error: &S3Error) -> bool {
         tracing::warn!(target: LOG_TARGET, job = self.name, %error, "a step of a job has failed and will be repeated");
         self.progress.is_partial = true;
-        self.progress.problem = Some(error.to_string());
         let pause = tuning::JOB_PAUSE * 2_u32.saturating_pow(self.troubles.min(8));
+        let pause = pause.min(tuning::JOB_PAUSE_MAX);
+        // The cause may pass long before the next attempt notices.
+        self.progress.problem = Some(if pause > tuning::JOB_SILENCE {
+            format!(
+                "{error} (the next attempt follows within {} s)",
+                pause.as_secs()
+            )
+        } else {
+            error.to_string()
+        });
         self.troubles += 1;
-        let mut left = pause.min(tuning::JOB_PAUSE_MAX);
+        self.wait(pause).await
+    }
+
+    /// Waits between two steps. Returns whether the job goes on here.
+    async fn wait(&self, mut left: Duration) -> bool {
         // Each write is a heartbeat, and notices a pause or a cancellation.
         while !left.is_zero() {
             let part = left.min(tuning::JOB_LOOKS);

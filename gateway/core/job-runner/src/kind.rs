@@ -62,6 +62,11 @@ pub trait Kind: Debug + Send + Sync {
         !self.is_permanent()
     }
 
+    /// Returns whether the first step of a job is short, and must not wait for other jobs.
+    fn has_urgent_start(&self, _specification: &Value) -> bool {
+        false
+    }
+
     /// Returns the part of the time in which a job of this kind works, in percent, unless the submitter has chosen
     /// another one. It pauses for the rest, so that requests do not wait for it.
     fn share(&self) -> u32 {

@@ -424,7 +424,14 @@ impl Jobs {
             && let Some(known) = self.kind(&job.kind)
         {
             // A gateway that still works on the job does this too. Often there is none.
-            clean_up(&self.service, known.kind.as_ref(), name, &order).await;
+            clean_up(
+                &self.service,
+                known.kind.as_ref(),
+                name,
+                &order,
+                Some(origin),
+            )
+            .await;
         }
         let (job, order) = self.stored_job(name).await?;
         Ok(self.info(job, order).await?)
@@ -535,14 +542,30 @@ impl Jobs {
 }
 
 /// Removes what a cancelled job has left unfinished. The job stays cancelled if this is not possible now.
-pub(super) async fn clean_up(service: &Service, kind: &dyn Kind, name: &str, order: &Order) {
-    let cleaned = async {
-        let submitter = submitter::origin_of(service, order.submitter.as_ref()).await?;
-        let cause = Cause::of_job(name, Arc::clone(&submitter.user));
-        let cleaned = kind.clean_up(service, &submitter, &order.specification);
+///
+/// The submitter may have been deleted, or have lost its permissions. The user who cancels the job then tries with its own.
+pub(super) async fn clean_up(
+    service: &Service,
+    kind: &dyn Kind,
+    name: &str,
+    order: &Order,
+    canceller: Option<&Origin>,
+) {
+    let clean_as = |user: Origin| async move {
+        let cause = Cause::of_job(name, Arc::clone(&user.user));
+        let cleaned = kind.clean_up(service, &user, &order.specification);
         origin::follow(&cause, cleaned).await
     };
-    if let Err(error) = cleaned.await {
+    let mut cleaned = match submitter::origin_of(service, order.submitter.as_ref()).await {
+        Ok(submitter) => clean_as(submitter).await,
+        Err(error) => Err(error),
+    };
+    if cleaned.is_err()
+        && let Some(canceller) = canceller
+    {
+        cleaned = clean_as(canceller.clone()).await;
+    }
+    if let Err(error) = cleaned {
         tracing::warn!(target: LOG_TARGET, job = name, %error, "a cancelled job has left something unfinished");
     }
 }

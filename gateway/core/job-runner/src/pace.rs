@@ -8,6 +8,8 @@ use cairn_world::token_bucket::Rate;
 use cairn_world::{Clock, lock};
 use tokio::sync::watch;
 
+use super::tuning;
+
 /// The longest pause. The time in which a transfer hangs counts as work, and must not stop the job for days afterwards.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
@@ -20,6 +22,8 @@ pub(super) struct Pace {
     end: Duration,
     /// When the work since the last pause began.
     resumed: Mutex<Duration>,
+    /// A long pause waits until the step is stored, so that the counts of the job are current during the pause.
+    deferred: Mutex<Option<Duration>>,
     /// Becomes true when the job is paused or cancelled.
     is_stopped: watch::Sender<bool>,
 }
@@ -32,6 +36,7 @@ impl Pace {
             share: share.clamp(1, 100),
             end: now + length,
             resumed: Mutex::new(now),
+            deferred: Mutex::new(None),
             is_stopped: watch::Sender::new(false),
         }
     }
@@ -47,6 +52,7 @@ impl Pace {
         let now = clock.monotonic();
         let share = self.share.min(most.max(1));
         let pause = pause(share, now.saturating_sub(self.resumed()));
+        let pause = self.due_now(pause);
         if !pause.is_zero() {
             let mut is_stopped = self.is_stopped.subscribe();
             tokio::select! {
@@ -57,7 +63,29 @@ impl Pace {
         }
         let now = clock.monotonic();
         *lock(&self.resumed) = now;
-        now < self.end
+        self.has_time(now)
+    }
+
+    /// Defers a long pause. A step that cannot end takes the pause after its next piece of work.
+    fn due_now(&self, pause: Duration) -> Duration {
+        let mut deferred = lock(&self.deferred);
+        match deferred.take() {
+            Some(earlier) => earlier + pause,
+            None if pause > tuning::JOB_LOOKS => {
+                *deferred = Some(pause);
+                Duration::ZERO
+            }
+            None => pause,
+        }
+    }
+
+    /// Returns the pause that has to follow the step.
+    pub(super) fn deferred(&self) -> Duration {
+        lock(&self.deferred).unwrap_or_default()
+    }
+
+    fn has_time(&self, now: Duration) -> bool {
+        now < self.end && lock(&self.deferred).is_none()
     }
 
     /// Waits for something else than the share. This time does not count as work. Returns whether the step has time for
@@ -65,7 +93,10 @@ impl Pace {
     pub(super) async fn wait(&self, time: Duration, clock: &dyn Clock) -> bool {
         clock.sleep(time).await;
         *lock(&self.resumed) += time;
-        clock.monotonic() < self.end
+        if let Some(deferred) = lock(&self.deferred).as_mut() {
+            *deferred = deferred.saturating_sub(time);
+        }
+        self.has_time(clock.monotonic())
     }
 
     /// Returns which items a window starts, if the step may take `extra` longer. Tasks would keep running during a pause, so

@@ -20,7 +20,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::held::Held;
+use super::held::{Held, Tenure};
 use super::kind::{AfterRest, Kind};
 use super::metrics::Metrics;
 use super::progress::{self, Order, Progress};
@@ -52,6 +52,12 @@ pub struct Jobs {
     stop: watch::Sender<bool>,
     /// Held while the gateway works on jobs.
     running: tokio::sync::Mutex<()>,
+}
+
+fn awaits_urgent_start(kind: &dyn Kind, job: &wire::Job) -> bool {
+    progress::read::<Progress>(&job.progress).is_ok_and(|progress| progress.cursor.is_null())
+        && progress::read::<Order>(&job.specification)
+            .is_ok_and(|order| kind.has_urgent_start(&order.specification))
 }
 
 impl Jobs {
@@ -101,21 +107,26 @@ impl Jobs {
         lock(&self.active)
     }
 
-    /// Returns whether this gateway should take a job, and notes that it does. Permanent jobs do not wait for those of
+    /// Returns for how long this gateway should take a job, and notes that it does. Permanent jobs do not wait for those of
     /// users.
-    fn begin(&self, job: &wire::Job) -> bool {
-        let Some(known) = self.kind(&job.kind) else {
-            return false;
-        };
-        let is_counted = known.kind.waits_for_other_jobs();
+    fn begin(&self, job: &wire::Job) -> Option<Tenure> {
+        let kind = self.kind(&job.kind)?.kind.as_ref();
         let mut active = self.active();
+        if active.contains_key(&job.name) {
+            return None;
+        }
+        let is_counted = kind.waits_for_other_jobs();
         let counted = active.values().filter(|is_counted| **is_counted);
         let has_place = !is_counted || counted.count() < tuning::JOBS_AT_ONCE;
-        let is_free = !active.contains_key(&job.name);
-        if has_place && is_free {
-            active.insert(job.name.clone(), is_counted);
-        }
-        has_place && is_free
+        let tenure = if has_place {
+            Tenure::UntilEnd
+        } else if awaits_urgent_start(kind, job) {
+            Tenure::FirstStep
+        } else {
+            return None;
+        };
+        active.insert(job.name.clone(), is_counted && has_place);
+        Some(tenure)
     }
 
     /// Works on the jobs of the cluster until [`Jobs::stop`] is called.
@@ -139,7 +150,7 @@ impl Jobs {
     }
 
     /// Looks for jobs from time to time.
-    async fn find_jobs(&self, found: &mpsc::UnboundedSender<wire::Job>) {
+    async fn find_jobs(&self, found: &mpsc::UnboundedSender<(wire::Job, Tenure)>) {
         let mut has_permanent = false;
         let status = self.service.tasks.task("job-scheduler");
         loop {
@@ -164,7 +175,7 @@ impl Jobs {
     async fn look_for_jobs(
         &self,
         has_permanent: &mut bool,
-        found: &mpsc::UnboundedSender<wire::Job>,
+        found: &mpsc::UnboundedSender<(wire::Job, Tenure)>,
     ) -> Result<bool, S3Error> {
         if !self.service.path.views.has_level(LEVEL_OF_JOBS).await? {
             return Ok(false);
@@ -181,7 +192,9 @@ impl Jobs {
             if !self.is_due(&job).await || rivals::blocker(&self.service, &job).await.is_some() {
                 continue;
             }
-            if self.begin(&job) && found.send(job).is_err() {
+            if let Some(tenure) = self.begin(&job)
+                && found.send((job, tenure)).is_err()
+            {
                 break;
             }
         }
@@ -286,11 +299,11 @@ impl Jobs {
     }
 
     /// Works on all jobs that are found, at the same time.
-    async fn work_on(&self, mut found: mpsc::UnboundedReceiver<wire::Job>) {
+    async fn work_on(&self, mut found: mpsc::UnboundedReceiver<(wire::Job, Tenure)>) {
         let mut active = FuturesUnordered::new();
         loop {
             tokio::select! {
-                Some(job) = found.recv() => active.push(self.work_on_job(job)),
+                Some((job, tenure)) = found.recv() => active.push(self.work_on_job(job, tenure)),
                 Some(()) = active.next(), if !active.is_empty() => {
                     // There may be a place for another job now.
                     self.news.notify_one();
@@ -299,12 +312,12 @@ impl Jobs {
         }
     }
 
-    async fn work_on_job(&self, job: wire::Job) {
+    async fn work_on_job(&self, job: wire::Job, tenure: Tenure) {
         if let Some(known) = self.kind(&job.kind) {
             match self.take_job(&job.name, known).await {
                 Ok(Some(held)) => {
                     let _active = known.metrics.active.hold();
-                    held.work().await;
+                    held.work(tenure).await;
                 }
                 // Another gateway was faster.
                 Ok(None) => {}

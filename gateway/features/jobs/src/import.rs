@@ -407,7 +407,11 @@ impl Import {
                 let again = self.clock.wall().saturating_add(AGAIN_AFTER_MS);
                 return Step::rest(&cursor, Timestamp::from_millis(again), tally);
             }
-            Ok(true) => bucket.finish(prefix, cursor.kept_versions).await,
+            Ok(true) => {
+                bucket
+                    .finish(prefix, cursor.kept_versions, work.submitted)
+                    .await
+            }
             Err(error) => Err(error),
         };
         match ended {
@@ -577,6 +581,11 @@ impl Kind for Import {
 
     fn keeps_counts_when_dropped(&self) -> bool {
         true
+    }
+
+    /// The first step of a live import makes the bucket serve requests. A takeover has done that before its job.
+    fn has_urgent_start(&self, specification: &Value) -> bool {
+        Specification::stored(specification).is_ok_and(|stored| stored.live && !stored.takeover)
     }
 
     /// Two imports of one key could both write a version, because no condition tells equal versions apart.

@@ -12,7 +12,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::fakes::keyspace::cluster::CountersKey;
-use crate::fakes::{Got, Site};
+use crate::fakes::{Call, Got, Site};
 use crate::settings::Settings;
 
 const ENABLED: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
@@ -314,6 +314,44 @@ async fn a_job_can_do_what_its_submitter_can() {
         "kind": "delete", "specification": { "objects": { "bucket": "bucket" } },
     });
     assert_eq!(submit(&site, "bob", &prefix).await.status, 403);
+    working.abort();
+}
+
+#[tokio::test]
+async fn a_job_with_a_small_share_shows_its_counts_during_the_pause() {
+    let site = with_objects(&["a", "b"]).await;
+    let job = json!({
+        "kind": "delete", "name": "job", "share": 1,
+        "specification": { "objects": { "bucket": "bucket" } },
+    });
+    assert_eq!(submit(&site, "alice", &job).await.status, 201);
+    // The deletion takes 200 ms, so the pause lasts about 20 s.
+    let clock = std::sync::Arc::clone(&site.clock);
+    site.metadata.before(
+        |call| {
+            matches!(
+                call,
+                Call::Propose(Command::DeleteObjects(_) | Command::DeleteVersions(_))
+            )
+        },
+        move |_| clock.advance(std::time::Duration::from_millis(200)),
+    );
+    let working = work(&site);
+    let tick = async || {
+        tokio::task::yield_now().await;
+        site.clock.advance(std::time::Duration::from_millis(100));
+    };
+    for _ in 0..80 {
+        tick().await;
+    }
+    assert!(keys(&site, "bucket").await.is_empty());
+    let job = show(&site, "job").await;
+    assert_eq!(job["status"], "running");
+    assert_eq!(counts(&job), [2, 2, 0, 0]);
+    for _ in 0..200 {
+        tick().await;
+    }
+    assert_eq!(counts(&until(&site, "job", "done").await), [2, 2, 0, 0]);
     working.abort();
 }
 

@@ -10,7 +10,7 @@ use cairn_identity::Origin;
 use cairn_remote::s3::Store;
 use cairn_s3::api::{bucket_setting, object_lock};
 use cairn_s3::settings::{ImportSource, Kind, Notification, NotificationRule, Setting};
-use cairn_s3::{BucketName, Code, S3Error};
+use cairn_s3::{BucketName, Code, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::access::{BucketAction, BucketPermit, BucketRequest};
 use cairn_service::buckets::CreateBucket;
@@ -19,7 +19,7 @@ use cairn_wire::metadata::Versioning;
 use http::HeaderMap;
 use serde::{Deserialize, Serialize};
 
-use super::{Cursor, encryption, may_pass, plan, uploads};
+use super::{Cursor, Import, Specification, encryption, may_pass, plan, uploads};
 use crate::notifications::Notifications;
 
 /// What an import does to a bucket, besides enabling its versioning.
@@ -132,6 +132,36 @@ pub(super) async fn unlink_cancelled(
         service.delete_setting(&access, Kind::ImportSource).await?;
     }
     Ok(())
+}
+
+impl Import {
+    /// Refuses to suspend versioning during an import, because a version in transit would replace the null version.
+    ///
+    /// # Errors
+    /// `InvalidBucketState`, `ServiceUnavailable`.
+    pub async fn check_suspension(service: &Service, access: &BucketPermit) -> Result<(), S3Error> {
+        let bucket = access.bucket();
+        let source = access.settings().import_source.as_ref();
+        if source.is_some_and(ImportSource::has_versions) {
+            service
+                .require_imported(bucket, "suspended versioning")
+                .await?;
+        }
+        for (job, specification) in cairn_job_runner::open_of_kind(service, "import").await? {
+            let lacks_versions =
+                source.is_some_and(|source| source.job == job && !source.has_versions());
+            if bucket.versioning() == Versioning::Enabled
+                && !lacks_versions
+                && Specification::stored(&specification)?.to == bucket.name
+            {
+                let message = format!(
+                    "The bucket is being imported, so suspended versioning could lose versions. Wait for the job {job}, or cancel it."
+                );
+                return Err(S3Error::because(Code::InvalidBucketState, message));
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Bucket<'_> {
@@ -255,17 +285,24 @@ impl Bucket<'_> {
         })
     }
 
-    /// Returns the settings that the takeover of this bucket has applied. A later import from the volume must not bring them back either.
-    fn applied_early(&self) -> Option<Early> {
+    /// Returns the settings that the takeover of this bucket has applied. A later import from the volume must not bring them back
+    /// either, unless that import has created the bucket again.
+    async fn applied_early(&self, submitted: Timestamp) -> Result<Option<Early>, S3Error> {
         if self.is_takeover {
-            return Some(self.early);
+            return Ok(Some(self.early));
         }
-        let repeats_takeover = self.store.local().is_some() && self.from == self.to.as_str();
-        repeats_takeover.then_some(Early::WithLifecycle)
+        let repeats_takeover = self.store.local().is_some()
+            && self.from == self.to.as_str()
+            && self.access().await?.bucket().created_ms < submitted.millis();
+        Ok(repeats_takeover.then_some(Early::WithLifecycle))
     }
 
     /// Takes over the settings. Returns those that Cairn cannot take, with the reasons.
-    async fn settings(&self, kept_versions: bool) -> Result<Vec<Failure>, S3Error> {
+    async fn settings(
+        &self,
+        kept_versions: bool,
+        submitted: Timestamp,
+    ) -> Result<Vec<Failure>, S3Error> {
         let mut failures = Vec::new();
         let mut note = |parameter: &str, taken: Result<(), S3Error>| match taken {
             Err(error) if may_pass(&error) => Err(error),
@@ -280,7 +317,7 @@ impl Bucket<'_> {
             }
             Ok(()) => Ok(()),
         };
-        let applied = self.applied_early();
+        let applied = self.applied_early(submitted).await?;
         for kind in Kind::ALL.iter().filter(|kind| !LEFT.contains(kind)) {
             if !applied.is_some_and(|early| early.contains(*kind)) {
                 note(kind.parameter(), self.setting(*kind).await)?;
@@ -485,12 +522,13 @@ impl Bucket<'_> {
         &self,
         prefix: &str,
         kept_versions: bool,
+        submitted: Timestamp,
     ) -> Result<Vec<Failure>, S3Error> {
         let (service, origin) = (self.service, self.origin);
         uploads::abort(service, origin, self.to, prefix).await?;
         // With a prefix, only some objects are wanted.
         let failures = if prefix.is_empty() {
-            self.settings(kept_versions).await?
+            self.settings(kept_versions, submitted).await?
         } else {
             Vec::new()
         };

@@ -193,3 +193,33 @@ async fn a_stuck_import_says_so_before_its_transfer_times_out() {
     assert!(!has_problem().await);
     working.abort();
 }
+
+#[tokio::test]
+async fn a_live_import_serves_requests_while_it_waits_behind_other_jobs() {
+    let site = site();
+    let offline = OldBucket::start(&["a"], false).await;
+    for name in ["busy-1", "busy-2", "busy-3", "busy-4"] {
+        let mut job: Value =
+            serde_json::from_str(&document(&offline, name, false, "skip")).unwrap();
+        job["specification"]["to"] = name.into();
+        call(&site, Method::POST, "/v1/jobs", &job.to_string()).await;
+    }
+    offline.refuse("GET", 503, usize::MAX);
+    let old = OldBucket::start(&["a", "b"], false).await;
+    submit(&site, &old, true).await;
+    let working = work(&site);
+    until(&site, async || {
+        ask(&site, Method::GET, "/photos/a", "").await.status == 200
+    })
+    .await;
+    until(&site, async || {
+        call(&site, Method::GET, "/v1/jobs/job", "")
+            .await
+            .contains("\"waiting\"")
+    })
+    .await;
+    offline.recover();
+    let [objects, skipped, failures, _] = counts(&site).await;
+    assert_eq!((objects + skipped, failures), (2, 0));
+    working.abort();
+}

@@ -1,6 +1,9 @@
 //! What is here if some versions of an object cannot be copied.
 
+use cairn_wire::metadata as wire;
+
 use super::*;
+use crate::fakes::Signer;
 
 /// Returns the object `a` as a client reads it: its content, or the status without one.
 async fn read(site: &Site) -> String {
@@ -191,11 +194,35 @@ async fn a_live_import_shows_what_has_changed_since_an_earlier_one() {
     working.abort();
 }
 
+/// Suspends versioning as the change of another site does.
+async fn suspend_unchecked(site: &Site) {
+    let service = &site.gateway.inner.service;
+    let name = cairn_s3::BucketName::parse("photos").unwrap();
+    let command = wire::entry::Command::PutVersioning(wire::PutVersioning {
+        bucket: service.bucket(&name).await.unwrap().unwrap().id,
+        versioning: wire::Versioning::Suspended.into(),
+        ..Default::default()
+    });
+    service
+        .enter()
+        .await
+        .unwrap()
+        .propose(command)
+        .await
+        .unwrap();
+    until(site, async || {
+        call(site, Method::GET, "/photos?versioning", "")
+            .await
+            .contains("Suspended")
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn suspending_the_versioning_during_an_import_drops_no_version() {
     const SUSPENDED: &str =
         "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>";
-    for (live, status, failures) in [(true, 409, 0), (false, 200, 1)] {
+    for (live, is_suspended_elsewhere) in [(true, false), (false, false), (false, true)] {
         let (site, old) = (site(), OldBucket::start(&[], true).await);
         old.add("a", &[("a", 1_000), ("bb", 2_000), ("ccc", 3_000)]);
         refuse(&old, 2, 503);
@@ -207,13 +234,25 @@ async fn suspending_the_versioning_during_an_import_drops_no_version() {
         })
         .await;
         let suspended = ask(&site, Method::PUT, "/photos?versioning", SUSPENDED).await;
-        assert_eq!(suspended.status, status);
+        assert_eq!(suspended.status, 409);
+        if is_suspended_elsewhere {
+            suspend_unchecked(&site).await;
+        }
         old.recover();
-        assert_eq!(counts(&site).await[2], failures);
+        assert_eq!(counts(&site).await[2], u64::from(is_suspended_elsewhere));
         import(&site, &old, "again").await;
         assert_eq!(history(&site).await, "321");
         working.abort();
     }
+}
+
+/// Returns a time that has just passed. The fake metadata has its own time, which a write reveals.
+async fn moment(site: &Site) -> String {
+    call(site, Method::PUT, "/photos/moment", "").await;
+    site.metadata.advance(Duration::from_secs(2));
+    site.clock.advance(Duration::from_secs(2));
+    let written = ask(site, Method::HEAD, "/photos/moment", "").await;
+    written.header("last-modified").to_owned()
 }
 
 #[tokio::test]
@@ -229,24 +268,16 @@ async fn the_period_of_a_cancelled_live_import_stays_unknown() {
             .contains("<Key>")
     };
     until(&site, is_listed).await;
-    // The fake metadata has its own time, which a write reveals.
-    let moment = async || {
-        call(&site, Method::PUT, "/photos/moment", "").await;
-        site.metadata.advance(Duration::from_secs(2));
-        site.clock.advance(Duration::from_secs(2));
-        let written = ask(&site, Method::HEAD, "/photos/moment", "").await;
-        written.header("last-modified").to_owned()
-    };
     let status_at = async |time: &str| {
         let headers = [("x-cairn-as-of", time)];
         site.call_as("root", Method::GET, "/photos/a", &headers, "")
             .await
             .status
     };
-    let during = moment().await;
+    let during = moment(&site).await;
     assert_eq!(status_at(&during).await, 400);
     call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
-    let between = moment().await;
+    let between = moment(&site).await;
     old.recover();
     call(
         &site,
@@ -258,6 +289,59 @@ async fn the_period_of_a_cancelled_live_import_stays_unknown() {
     counts_of(&site, "again").await;
     assert_eq!(status_at(&during).await, 400);
     assert_eq!(status_at(&between).await, 404);
-    assert_eq!(status_at(&moment().await).await, 200);
+    assert_eq!(status_at(&moment(&site).await).await, 200);
+    working.abort();
+}
+
+#[tokio::test]
+async fn cancelling_ends_the_period_of_an_import_whose_submitter_has_lost_its_permissions() {
+    let (site, old) = (site(), OldBucket::start(&["a"], true).await);
+    old.hang("GET /photos/a");
+    let iam = async |operation: &str, parameters: Value| {
+        let target = format!("/v1/iam/{operation}");
+        call(&site, Method::POST, &target, &parameters.to_string()).await
+    };
+    let statement =
+        json!({ "Effect": "Allow", "Action": ["s3:*", "cairn.admin:*"], "Resource": "*" });
+    let policy = json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
+    iam("CreateUser", json!({ "UserName": "app" })).await;
+    iam(
+        "PutUserPolicy",
+        json!({ "UserName": "app", "PolicyName": "own", "PolicyDocument": policy }),
+    )
+    .await;
+    let key = iam("CreateAccessKey", json!({ "UserName": "app" })).await;
+    let key: Value = serde_json::from_str(&key).unwrap();
+    let text = |name: &str| key["AccessKey"][name].as_str().unwrap().to_owned();
+    let signer = Signer {
+        access_key: text("AccessKeyId"),
+        secret_key: text("SecretAccessKey"),
+        ..site.signer("root")
+    };
+    let job = bytes::Bytes::from(document(&old, "job", true, "skip"));
+    let submitted = site
+        .send(signer.sign(&Method::POST, "/v1/jobs", &[], &job), job)
+        .await;
+    assert_eq!(submitted.status, 201, "{}", submitted.text());
+    let working = work(&site);
+    until(&site, async || {
+        ask(&site, Method::GET, "/photos", "")
+            .await
+            .text()
+            .contains("<Key>")
+    })
+    .await;
+    iam(
+        "DeleteUserPolicy",
+        json!({ "UserName": "app", "PolicyName": "own" }),
+    )
+    .await;
+    call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+    let later = moment(&site).await;
+    let headers = [("x-cairn-as-of", later.as_str())];
+    let past = site
+        .call_as("root", Method::GET, "/photos/a", &headers, "")
+        .await;
+    assert_eq!(past.status, 404, "{}", past.text());
     working.abort();
 }
