@@ -64,8 +64,12 @@ fn admin(site: &Site, line: &str) -> Command {
 }
 
 fn wait_for_job(site: &Site, bucket: &str, status: &str) {
+    wait_for_status(site, &format!("minio-{bucket}"), status);
+}
+
+fn wait_for_status(site: &Site, job: &str, status: &str) {
     eventually(status, HANG_LIMIT, || {
-        let shown = must_run(&mut admin(site, &format!("job show minio-{bucket} --json")));
+        let shown = must_run(&mut admin(site, &format!("job show {job} --json")));
         let job: serde_json::Value = serde_json::from_str(&shown).expect("JSON");
         if job.get("status").is_some_and(|found| found == status) {
             Ok(())

@@ -3,12 +3,13 @@
 use std::process::Command;
 
 use cairn_compat_suite::Call;
+use cairn_compat_suite::checksums::content_md5;
 use cairn_tests::binary;
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 
-use super::{admin, flip, get, status, wait_for_job};
+use super::{admin, flip, get, status, wait_for_job, wait_for_status};
 use crate::import_minio::must;
 use crate::minio::Minio;
 
@@ -175,12 +176,13 @@ fn a_volume_is_left_for_later_releases() {
 }
 
 #[test]
-fn a_removed_bucket_comes_back_with_its_default_retention() {
+fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     let site = site();
     let Some(minio) = Minio::start_with(site.home(), &[]) else {
         return;
     };
     minio.mc(&["mb", "--with-lock", "old/locked"]);
+    must_put(&minio.client, "locked/free", &vec![7; 200_000]);
     minio.mc(&[
         "retention",
         "set",
@@ -191,12 +193,43 @@ fn a_removed_bucket_comes_back_with_its_default_retention() {
     ]);
     drop(minio);
     let server = start(&site);
+    let client = &server.client;
+    let delete_version = || {
+        let read = must(client, &get("locked/free"));
+        let version = read.header("x-amz-version-id").unwrap();
+        must(
+            client,
+            &Call::new("DELETE", "locked/free").query("versionId", version),
+        );
+    };
     wait_for_job(&site, "locked", "done");
-    must(&server.client, &Call::new("DELETE", "locked"));
+    delete_version();
+    must(client, &Call::new("DELETE", "locked"));
+
+    let object = site.home().join("data/locked/free");
+    flip(&object, "part.1");
     must_run(&mut admin(
         &site,
-        "import --from minio-volume --bucket locked --live --wait",
+        "import --from minio-volume --bucket locked --no-wait",
     ));
-    let lock = must(&server.client, &get("locked").query("object-lock", ""));
-    assert!(lock.text().contains("<Days>7</Days>"), "{}", lock.text());
+    let jobs = must_run(&mut admin(&site, "job list"));
+    let job = jobs
+        .split_whitespace()
+        .find(|word| word.starts_with("import-"))
+        .unwrap();
+    wait_for_status(&site, job, "resting");
+    let lock = |method| Call::new(method, "locked").query("object-lock", "");
+    assert!(must(client, &lock("GET")).text().contains("<Days>7</Days>"));
+    flip(&object, "part.1");
+    must_run(&mut admin(&site, &format!("job resume {job}")));
+    wait_for_status(&site, job, "done");
+    let compare = || admin(&site, "import --from minio-volume --all --compare");
+    must_run(&mut compare());
+
+    let bare = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>";
+    let md5 = content_md5(bare.as_bytes());
+    must(client, &lock("PUT").header("content-md5", &md5).body(bare));
+    assert!(must_fail(&mut compare()).contains("default retention is not the same"));
+    // The default retention has not locked the imported version.
+    delete_version();
 }

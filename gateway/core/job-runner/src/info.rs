@@ -228,6 +228,9 @@ impl JobInfo {
             (JobStatus::Waiting, Some(rival)) => Some(format!(
                 "it waits for the job {rival}, which writes the same keys"
             )),
+            (JobStatus::Cancelled, _) if job.session != 0 => {
+                Some("its last step has not stopped yet, and may change more objects".to_owned())
+            }
             _ if is_outdated => None,
             _ => progress.problem,
         };

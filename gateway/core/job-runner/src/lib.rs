@@ -49,5 +49,6 @@ pub use progress::{Accuracy, Destination};
 pub use report::ENCODED;
 pub use rows::{
     UnfinishedJob, describe_unchecked, names_of_kind, open_jobs, open_of_kind, unfinished,
+    unsettled_of_kind,
 };
 pub use runner::Jobs;

@@ -220,6 +220,7 @@ impl Jobs {
     async fn info(&self, job: wire::Job, order: Order) -> Result<JobInfo, S3Error> {
         let is_held_back = self.needs_release(&job.kind) && self.is_unreleased().await?;
         let blocker = rivals::blocker(&self.service, &job).await;
+        let submitter = order.submitter.clone();
         let mut info = JobInfo::new(job, order, blocker, self.service.clock.wall())?;
         match info.status {
             JobStatus::Waiting | JobStatus::Running | JobStatus::Resting if is_held_back => {
@@ -231,6 +232,14 @@ impl Jobs {
                 info.bytes_per_second = 0.0;
             }
             JobStatus::Pausing if is_held_back => info.status = JobStatus::Paused,
+            // No step notices that the submitter is gone, but the requests during a live import fail.
+            JobStatus::Waiting | JobStatus::Resting | JobStatus::Paused => {
+                if let Err(error) = submitter::origin_of(&self.service, submitter.as_ref()).await
+                    && error.status() < 500
+                {
+                    info.problem = Some(error.to_string());
+                }
+            }
             _ => {}
         }
         Ok(info)

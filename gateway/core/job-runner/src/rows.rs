@@ -73,9 +73,36 @@ pub async fn names_of_kind(service: &Service, kind: &str) -> Result<Vec<String>,
 /// `ServiceUnavailable`, and `InvalidArgument` if a newer release has written one of them.
 #[boxed]
 pub async fn open_of_kind(service: &Service, kind: &str) -> Result<Vec<(String, Value)>, S3Error> {
+    specifications(service, |job| job.kind == kind && is_open(job)).await
+}
+
+/// Like [`open_of_kind`], with the cancelled jobs whose last step may still write.
+///
+/// # Errors
+/// Those of [`open_of_kind`].
+#[boxed]
+pub async fn unsettled_of_kind(
+    service: &Service,
+    kind: &str,
+) -> Result<Vec<(String, Value)>, S3Error> {
+    let is_stopping = |job: &wire::Job| job.state() == JobState::Cancelled && job.session != 0;
+    specifications(service, |job| {
+        job.kind == kind && (is_open(job) || is_stopping(job))
+    })
+    .await
+}
+
+fn is_open(job: &wire::Job) -> bool {
+    matches!(job.state(), JobState::Active | JobState::Paused)
+}
+
+async fn specifications(
+    service: &Service,
+    is_wanted: impl Fn(&wire::Job) -> bool,
+) -> Result<Vec<(String, Value)>, S3Error> {
     let mut open = Vec::new();
     for job in all(service, false).await? {
-        if job.kind == kind && matches!(job.state(), JobState::Active | JobState::Paused) {
+        if is_wanted(&job) {
             let order: Order = progress::read(&job.specification)?;
             open.push((job.name, order.specification));
         }
@@ -89,14 +116,7 @@ pub async fn open_of_kind(service: &Service, kind: &str) -> Result<Vec<(String, 
 /// `ServiceUnavailable`, and `InvalidArgument` if a newer release has written one of them.
 #[boxed]
 pub async fn open_jobs(service: &Service) -> Result<Vec<(String, Value)>, S3Error> {
-    let mut open = Vec::new();
-    for job in all(service, false).await? {
-        if matches!(job.state(), JobState::Active | JobState::Paused) {
-            let order: Order = progress::read(&job.specification)?;
-            open.push((job.name, order.specification));
-        }
-    }
-    Ok(open)
+    specifications(service, is_open).await
 }
 
 /// Describes a job for the feature that owns it, without checking a permission.

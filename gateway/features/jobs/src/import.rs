@@ -144,6 +144,10 @@ struct Specification {
 }
 
 impl Specification {
+    fn recreates_bucket(&self) -> bool {
+        self.takeover && self.early == Early::InFirstStep
+    }
+
     /// Reads the specification of a job.
     fn stored(document: &Value) -> Result<Self, S3Error> {
         Self::deserialize(document).map_err(|error| {
@@ -388,6 +392,10 @@ impl Import {
         let mut cursor = match work.cursor::<Cursor>()? {
             Some(cursor) => cursor.sorted(),
             None if work.dry_run.is_some() => Cursor::new(bucket.has_versions().await?),
+            None if specification.recreates_bucket() => {
+                bucket.take_over().await?;
+                return Step::onward(&bucket.first_cursor().await?, Tally::default());
+            }
             None if specification.takeover => bucket.first_cursor().await?,
             // This is a step of its own. A repetition could not tell how the bucket was before, and a live import has to
             // serve requests while it waits for another import.
@@ -407,11 +415,7 @@ impl Import {
                 let again = self.clock.wall().saturating_add(AGAIN_AFTER_MS);
                 return Step::rest(&cursor, Timestamp::from_millis(again), tally);
             }
-            Ok(true) => {
-                bucket
-                    .finish(prefix, cursor.kept_versions, work.submitted)
-                    .await
-            }
+            Ok(true) => bucket.finish(prefix, cursor.kept_versions).await,
             Err(error) => Err(error),
         };
         match ended {
@@ -585,7 +589,8 @@ impl Kind for Import {
 
     /// The first step of a live import makes the bucket serve requests. A takeover has done that before its job.
     fn has_urgent_start(&self, specification: &Value) -> bool {
-        Specification::stored(specification).is_ok_and(|stored| stored.live && !stored.takeover)
+        Specification::stored(specification)
+            .is_ok_and(|stored| stored.live && (!stored.takeover || stored.recreates_bucket()))
     }
 
     /// Two imports of one key could both write a version, because no condition tells equal versions apart.
@@ -605,7 +610,7 @@ impl Kind for Import {
         if specification.to.is_empty() {
             specification.to.clone_from(&specification.bucket);
         }
-        BucketName::parse(&specification.to)?;
+        let to = BucketName::parse(&specification.to)?;
         if specification.live && !specification.prefix.is_empty() {
             let message = "A live import is about the whole bucket, not about a prefix.";
             return Err(S3Error::because(Code::InvalidArgument, message));
@@ -616,6 +621,14 @@ impl Kind for Import {
                 return Err(S3Error::because(Code::AccessDenied, message));
             }
             self.volume_store()?.check(&specification.bucket).await?;
+            let is_whole =
+                specification.to == specification.bucket && specification.prefix.is_empty();
+            if is_whole && service.bucket(&to).await?.is_none() {
+                // A removed bucket is taken over again, so that its settings apply from the first request.
+                specification.takeover = true;
+                specification.live = true;
+                specification.early = Early::InFirstStep;
+            }
             // A job without data is stored in one entry, so a crash cannot leave half of it.
             return Prepared::of(Bytes::new(), &specification);
         }
@@ -687,6 +700,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_the_stored_takeover_of_a_removed_bucket_creates_the_bucket() {
+        for (early, expected) in [("with-lifecycle", false), ("in-first-step", true)] {
+            let stored = json!({
+                "from": "minio-volume", "bucket": "a", "access_key": "", "takeover": true, "early": early,
+            });
+            assert_eq!(
+                Specification::stored(&stored).unwrap().recreates_bucket(),
+                expected
+            );
+        }
+    }
 
     #[test]
     fn a_cursor_of_an_earlier_release_begins_again_unless_it_is_in_versions() {

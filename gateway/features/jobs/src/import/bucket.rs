@@ -10,7 +10,7 @@ use cairn_identity::Origin;
 use cairn_remote::s3::Store;
 use cairn_s3::api::{bucket_setting, object_lock};
 use cairn_s3::settings::{ImportSource, Kind, Notification, NotificationRule, Setting};
-use cairn_s3::{BucketName, Code, S3Error, Timestamp};
+use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::Service;
 use cairn_service::access::{BucketAction, BucketPermit, BucketRequest};
 use cairn_service::buckets::CreateBucket;
@@ -49,6 +49,8 @@ pub(super) enum Early {
     Basic,
     /// Also the lifecycle rules, to which clients may add their own rules.
     WithLifecycle,
+    /// The same settings, which the first step of the job applies, because the bucket was removed after its takeover.
+    InFirstStep,
 }
 
 const EARLY: [Kind; 3] = [Kind::BucketEncryption, Kind::BucketPolicy, Kind::Tagging];
@@ -59,7 +61,7 @@ impl Early {
     }
 
     fn contains(self, kind: Kind) -> bool {
-        EARLY.contains(&kind) || (self == Self::WithLifecycle && kind == Kind::Lifecycle)
+        EARLY.contains(&kind) || (self != Self::Basic && kind == Kind::Lifecycle)
     }
 }
 
@@ -147,7 +149,7 @@ impl Import {
                 .require_imported(bucket, "suspended versioning")
                 .await?;
         }
-        for (job, specification) in cairn_job_runner::open_of_kind(service, "import").await? {
+        for (job, specification) in cairn_job_runner::unsettled_of_kind(service, "import").await? {
             let lacks_versions =
                 source.is_some_and(|source| source.job == job && !source.has_versions());
             if bucket.versioning() == Versioning::Enabled
@@ -155,7 +157,7 @@ impl Import {
                 && Specification::stored(&specification)?.to == bucket.name
             {
                 let message = format!(
-                    "The bucket is being imported, so suspended versioning could lose versions. Wait for the job {job}, or cancel it."
+                    "The bucket is being imported, so suspended versioning could lose versions. Wait until the job {job} has stopped."
                 );
                 return Err(S3Error::because(Code::InvalidBucketState, message));
             }
@@ -285,24 +287,17 @@ impl Bucket<'_> {
         })
     }
 
-    /// Returns the settings that the takeover of this bucket has applied. A later import from the volume must not bring them back
-    /// either, unless that import has created the bucket again.
-    async fn applied_early(&self, submitted: Timestamp) -> Result<Option<Early>, S3Error> {
+    /// Returns the settings that the takeover of this bucket has applied. A later import from the volume must not bring them back either.
+    fn applied_early(&self) -> Option<Early> {
         if self.is_takeover {
-            return Ok(Some(self.early));
+            return Some(self.early);
         }
-        let repeats_takeover = self.store.local().is_some()
-            && self.from == self.to.as_str()
-            && self.access().await?.bucket().created_ms < submitted.millis();
-        Ok(repeats_takeover.then_some(Early::WithLifecycle))
+        let repeats_takeover = self.store.local().is_some() && self.from == self.to.as_str();
+        repeats_takeover.then_some(Early::WithLifecycle)
     }
 
     /// Takes over the settings. Returns those that Cairn cannot take, with the reasons.
-    async fn settings(
-        &self,
-        kept_versions: bool,
-        submitted: Timestamp,
-    ) -> Result<Vec<Failure>, S3Error> {
+    async fn settings(&self, kept_versions: bool) -> Result<Vec<Failure>, S3Error> {
         let mut failures = Vec::new();
         let mut note = |parameter: &str, taken: Result<(), S3Error>| match taken {
             Err(error) if may_pass(&error) => Err(error),
@@ -317,7 +312,7 @@ impl Bucket<'_> {
             }
             Ok(()) => Ok(()),
         };
-        let applied = self.applied_early(submitted).await?;
+        let applied = self.applied_early();
         for kind in Kind::ALL.iter().filter(|kind| !LEFT.contains(kind)) {
             if !applied.is_some_and(|early| early.contains(*kind)) {
                 note(kind.parameter(), self.setting(*kind).await)?;
@@ -522,13 +517,12 @@ impl Bucket<'_> {
         &self,
         prefix: &str,
         kept_versions: bool,
-        submitted: Timestamp,
     ) -> Result<Vec<Failure>, S3Error> {
         let (service, origin) = (self.service, self.origin);
         uploads::abort(service, origin, self.to, prefix).await?;
         // With a prefix, only some objects are wanted.
         let failures = if prefix.is_empty() {
-            self.settings(kept_versions, submitted).await?
+            self.settings(kept_versions).await?
         } else {
             Vec::new()
         };

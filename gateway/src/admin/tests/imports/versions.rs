@@ -5,6 +5,9 @@ use cairn_wire::metadata as wire;
 use super::*;
 use crate::fakes::Signer;
 
+const SUSPENDED: &str =
+    "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>";
+
 /// Returns the object `a` as a client reads it: its content, or the status without one.
 async fn read(site: &Site) -> String {
     let got = ask(site, Method::GET, "/photos/a", "").await;
@@ -220,8 +223,6 @@ async fn suspend_unchecked(site: &Site) {
 
 #[tokio::test]
 async fn suspending_the_versioning_during_an_import_drops_no_version() {
-    const SUSPENDED: &str =
-        "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>";
     for (live, is_suspended_elsewhere) in [(true, false), (false, false), (false, true)] {
         let (site, old) = (site(), OldBucket::start(&[], true).await);
         old.add("a", &[("a", 1_000), ("bb", 2_000), ("ccc", 3_000)]);
@@ -343,5 +344,27 @@ async fn cancelling_ends_the_period_of_an_import_whose_submitter_has_lost_its_pe
         .call_as("root", Method::GET, "/photos/a", &headers, "")
         .await;
     assert_eq!(past.status, 404, "{}", past.text());
+    working.abort();
+}
+
+#[tokio::test]
+async fn versioning_stays_enabled_until_a_cancelled_import_has_stopped() {
+    let (site, old) = (site(), OldBucket::start(&["a", "b"], true).await);
+    old.hang("GET /photos/a");
+    submit(&site, &old, false).await;
+    let working = work(&site);
+    until(&site, async || {
+        ask(&site, Method::GET, "/photos/b", "").await.status == 200
+    })
+    .await;
+    let cancelled = call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+    assert!(cancelled.contains("has not stopped yet"), "{cancelled}");
+    let suspend = async || {
+        ask(&site, Method::PUT, "/photos?versioning", SUSPENDED)
+            .await
+            .status
+    };
+    assert_eq!(suspend().await, 409);
+    until(&site, async || suspend().await == 200).await;
     working.abort();
 }

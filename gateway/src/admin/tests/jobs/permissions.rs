@@ -372,3 +372,28 @@ async fn a_job_works_in_a_home_folder_and_tells_nothing_about_others() {
     }
     working.abort();
 }
+
+#[tokio::test]
+async fn an_idle_job_says_that_its_submitter_was_removed() {
+    let site = with_objects(&["a"]).await;
+    let key = app(&site, &everything()).await;
+    assert_eq!(
+        submit_as(&site, &key, &deletion("job", "")).await.status,
+        201
+    );
+    iam(
+        &site,
+        "DeleteAccessKey",
+        &json!({"UserName": "app", "AccessKeyId": key.access_key}),
+    )
+    .await;
+    iam(
+        &site,
+        "DeleteUserPolicy",
+        &json!({"UserName": "app", "PolicyName": "own"}),
+    )
+    .await;
+    iam(&site, "DeleteUser", &json!({"UserName": "app"})).await;
+    let problem = show(&site, "job").await["problem"].to_string();
+    assert!(problem.contains("does not exist any more"), "{problem}");
+}

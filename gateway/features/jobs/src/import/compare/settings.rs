@@ -3,9 +3,10 @@
 use crate::Failure;
 use bytes::Bytes;
 use cairn_remote::s3::Ask;
-use cairn_s3::api::bucket_setting;
+use cairn_s3::api::{bucket_setting, object_lock};
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
+use cairn_service::Service;
 use cairn_wire::metadata::Versioning;
 use http::HeaderMap;
 
@@ -67,6 +68,8 @@ impl Comparison<'_> {
             self.access.bucket().versioning(),
         );
         note("versioning", versioning(there, here));
+        let document = self.document("object-lock").await?.unwrap_or_default();
+        note("object-lock", self.lock(&document));
         let document = self.document(REPLICATION).await?;
         let replicates = document.is_some_and(|document| {
             let text = String::from_utf8_lossy(&document);
@@ -81,6 +84,17 @@ impl Comparison<'_> {
             note("objects", local.check_complete(self.from).await.err());
         }
         Ok(failures)
+    }
+
+    /// Returns the difference if the other bucket protects new objects in a way that this bucket does not.
+    fn lock(&self, document: &[u8]) -> Option<S3Error> {
+        let there = object_lock::parse_configuration(document).ok()?;
+        let message = match Service::lock_configuration(&self.access) {
+            Ok(here) if there.is_none() || here == there => return None,
+            Ok(_) => "The default retention is not the same here.",
+            Err(_) => "The bucket has no Object Lock here.",
+        };
+        Some(S3Error::because(Code::InvalidObjectState, message))
     }
 
     /// Returns how a setting of the other bucket differs from the one here.
