@@ -182,7 +182,10 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
         return;
     };
     minio.mc(&["mb", "--with-lock", "old/locked"]);
-    must_put(&minio.client, "locked/free", &vec![7; 200_000]);
+    let paths = ["locked/damaged", "locked/intact"];
+    for path in paths {
+        must_put(&minio.client, path, &vec![7; 200_000]);
+    }
     minio.mc(&[
         "retention",
         "set",
@@ -194,19 +197,21 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     drop(minio);
     let server = start(&site);
     let client = &server.client;
-    let delete_version = || {
-        let read = must(client, &get("locked/free"));
-        let version = read.header("x-amz-version-id").unwrap();
-        must(
-            client,
-            &Call::new("DELETE", "locked/free").query("versionId", version),
-        );
+    let delete_versions = || {
+        for path in paths {
+            let read = must(client, &get(path));
+            let version = read.header("x-amz-version-id").unwrap();
+            must(
+                client,
+                &Call::new("DELETE", path).query("versionId", version),
+            );
+        }
     };
     wait_for_job(&site, "locked", "done");
-    delete_version();
+    delete_versions();
     must(client, &Call::new("DELETE", "locked"));
 
-    let object = site.home().join("data/locked/free");
+    let object = site.home().join("data/locked/damaged");
     flip(&object, "part.1");
     must_run(&mut admin(
         &site,
@@ -221,8 +226,11 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     let lock = |method| Call::new(method, "locked").query("object-lock", "");
     assert!(must(client, &lock("GET")).text().contains("<Days>7</Days>"));
     flip(&object, "part.1");
-    must_run(&mut admin(&site, &format!("job resume {job}")));
-    wait_for_status(&site, job, "done");
+    must_run(&mut admin(&site, &format!("job cancel {job}")));
+    must_run(&mut admin(
+        &site,
+        "import --from minio-volume --bucket locked --live --wait",
+    ));
     let compare = || admin(&site, "import --from minio-volume --all --compare");
     must_run(&mut compare());
 
@@ -230,6 +238,6 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     let md5 = content_md5(bare.as_bytes());
     must(client, &lock("PUT").header("content-md5", &md5).body(bare));
     assert!(must_fail(&mut compare()).contains("default retention is not the same"));
-    // The default retention has not locked the imported version.
-    delete_version();
+    // The default retention has not locked the imported versions.
+    delete_versions();
 }

@@ -148,7 +148,8 @@ impl OldStore for Import {
 
     async fn is_takeover(&self, service: &Service, source: &ImportSource) -> Result<bool, S3Error> {
         let live = self.find_live(service, &source.job).await?;
-        Ok(live.is_some_and(|live| live.is_takeover))
+        // A repeated import also meets the default retention that the takeover has applied.
+        Ok(live.is_some_and(|live| live.store.local().is_some() && live.from == live.to.as_str()))
     }
 
     async fn takes_over(
