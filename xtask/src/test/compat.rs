@@ -68,11 +68,18 @@ fn output_folder(bench: &Bench<'_>, job: &str) -> PathBuf {
 
 /// Compares the results of the jobs with the stored ones, and the generated pages with the stored results.
 pub(super) fn compare(bench: &Bench<'_>, results: &[JobResult]) -> Tally {
-    let finished = evaluate(bench, results, &[]);
-    finished
-        .as_ref()
-        .map(tally::of_last_line)
-        .unwrap_or_default()
+    let Some(finished) = evaluate(bench, results, &[]) else {
+        return Tally::default();
+    };
+    // The cases of another server do not count, but a run without a passed test fails.
+    let peers = results
+        .iter()
+        .filter(|job| has_results(job) && PEERS.contains(&job.id.name.as_str()));
+    tally::of_last_line(&finished) + peers.map(|_| Tally::of_test(finished.success)).sum()
+}
+
+fn has_results(job: &JobResult) -> bool {
+    job.id.program == SUITE && job.tally == Tally::default()
 }
 
 /// Stores the results of the jobs in the repository, and writes the pages. Returns whether that succeeded.
@@ -82,8 +89,7 @@ pub(super) fn accept(bench: &Bench<'_>, results: &[JobResult]) -> bool {
 
 /// Returns `None` if no job of this suite has results.
 fn evaluate(bench: &Bench<'_>, results: &[JobResult], options: &[&str]) -> Option<Finished> {
-    let has_results = |job: &&JobResult| job.id.program == SUITE && job.tally == Tally::default();
-    let mut jobs = results.iter().filter(has_results).peekable();
+    let mut jobs = results.iter().filter(|job| has_results(job)).peekable();
     jobs.peek()?;
     let root = bench.repository.root();
     let mut command = Command::new(bench.binaries().join("cairn-compat-suite"));
