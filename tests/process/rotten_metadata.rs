@@ -32,15 +32,19 @@ fn rot(disk: &Path, etag: &str) {
     let files = |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().flatten();
     let trees = files(&disk.join("metadata/gen-1"));
     let tables = trees.flat_map(|tree| files(&tree.path().join("tables")));
-    let mut found = tables.filter_map(|table| {
+    let found = tables.filter_map(|table| {
         let bytes = std::fs::read(table.path()).expect("the table is readable");
         let mut windows = bytes.windows(etag.len());
         let at = windows.position(|window| window == etag)?;
         Some((table.path(), bytes, at))
     });
-    let (path, mut bytes, at) = found.next().expect("a table contains the row");
-    *bytes.get_mut(at).expect("the offset is in the file") ^= 1;
-    std::fs::write(path, bytes).expect("the file is writable");
+    // After a merge, the row can also be in a table that the next start discards.
+    let found: Vec<_> = found.collect();
+    assert!(!found.is_empty(), "no table contains the row");
+    for (path, mut bytes, at) in found {
+        *bytes.get_mut(at).expect("the offset is in the file") ^= 1;
+        std::fs::write(path, bytes).expect("the file is writable");
+    }
 }
 
 /// A stopped server with a damaged row.
