@@ -41,7 +41,7 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
     // A caller may be allowed to submit jobs, but not to list them.
     let listed: Result<JobList, Fatal> = client.fetch("/v1/jobs");
     let mut earlier = listed.map(|list| list.jobs).unwrap_or_default();
-    earlier.retain(|job| job.ended.is_none());
+    earlier.retain(|job| job.ended.is_none() && !is_stranded(job));
     let importer = Importer {
         client,
         args,
@@ -69,6 +69,16 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         .map(|name| jobs::follow(client, name))
         .collect();
     ends.into_iter().collect()
+}
+
+/// Returns whether a live import cannot continue by itself, for example because its submitter was removed. A new import has to
+/// replace that job before it is cancelled, or clients would miss the uncopied objects in between.
+fn is_stranded(job: &Job) -> bool {
+    is_live(job) && job.problem.is_some() && matches!(job.status.as_str(), "paused" | "resting")
+}
+
+fn is_live(job: &Job) -> bool {
+    job.specification.get("live").and_then(Value::as_bool) == Some(true)
 }
 
 impl Importer<'_> {
@@ -135,9 +145,8 @@ impl Importer<'_> {
         let wanted = self.specification(bucket, missing_keys);
         let is_same = |job: &&Job| {
             let agrees = |name: &&str| job.specification.get(*name) == wanted.get(*name);
-            let is_live = job.specification.get("live").and_then(Value::as_bool) == Some(true);
             let is_of_use = match kind {
-                "import" => is_live || !self.args.live,
+                "import" => is_live(job) || !self.args.live,
                 // The import may have removed the differences that an earlier comparison has found.
                 _ => job.failures == 0,
             };

@@ -9,7 +9,7 @@ use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 
-use super::{admin, flip, get, status, wait_for_job, wait_for_status};
+use super::{admin, flip, get, put_in_parts, status, wait_for_job, wait_for_status};
 use crate::import_minio::must;
 use crate::minio::Minio;
 
@@ -183,9 +183,8 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     };
     minio.mc(&["mb", "--with-lock", "old/locked"]);
     let paths = ["locked/damaged", "locked/intact"];
-    for path in paths {
-        must_put(&minio.client, path, &vec![7; 200_000]);
-    }
+    must_put(&minio.client, paths[0], &vec![7; 200_000]);
+    put_in_parts(&minio.client, paths[1], &[5 << 20, 1]);
     minio.mc(&[
         "retention",
         "set",
@@ -209,19 +208,16 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     };
     wait_for_job(&site, "locked", "done");
     delete_versions();
+    let import = "import --from minio-volume --bucket locked";
+    must_run(&mut admin(&site, &format!("{import} --prefix i")));
+    must_run(&mut admin(&site, import));
+    delete_versions();
     must(client, &Call::new("DELETE", "locked"));
 
     let object = site.home().join("data/locked/damaged");
     flip(&object, "part.1");
-    must_run(&mut admin(
-        &site,
-        "import --from minio-volume --bucket locked --no-wait",
-    ));
-    let jobs = must_run(&mut admin(&site, "job list"));
-    let job = jobs
-        .split_whitespace()
-        .find(|word| word.starts_with("import-"))
-        .unwrap();
+    let submitted = must_run(&mut admin(&site, &format!("{import} --no-wait")));
+    let (job, _bucket) = submitted.split_once('\t').unwrap();
     wait_for_status(&site, job, "resting");
     let lock = |method| Call::new(method, "locked").query("object-lock", "");
     assert!(must(client, &lock("GET")).text().contains("<Days>7</Days>"));
@@ -240,4 +236,37 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     assert!(must_fail(&mut compare()).contains("default retention is not the same"));
     // The default retention has not locked the imported versions.
     delete_versions();
+}
+
+#[test]
+fn every_takeover_lists_rejected_lifecycle_rules() {
+    let site = site();
+    let Some(minio) = Minio::start_with(site.home(), &[]) else {
+        return;
+    };
+    minio.mc(&["mb", "--with-versioning", "old/rules"]);
+    minio.mc(&[
+        "ilm",
+        "rule",
+        "add",
+        "old/rules",
+        "--expire-days=9",
+        "--expire-all-object-versions",
+    ]);
+    drop(minio);
+    let server = start(&site);
+    wait_for_job(&site, "rules", "done");
+    let first = must_run(&mut admin(&site, "job show minio-rules --failures"));
+    assert!(first.contains("lifecycle"), "{first}");
+    must(&server.client, &Call::new("DELETE", "rules"));
+    let submitted = must_run(&mut admin(
+        &site,
+        "import --from minio-volume --bucket rules --no-wait",
+    ));
+    let (job, _bucket) = submitted.split_once('\t').unwrap();
+    wait_for_status(&site, job, "done");
+    assert_eq!(
+        must_run(&mut admin(&site, &format!("job show {job} --failures"))),
+        first
+    );
 }

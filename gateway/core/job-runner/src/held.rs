@@ -180,6 +180,8 @@ impl Held<'_> {
 
     /// Does the next step, and returns the pause that follows. Nothing that the step has sent takes effect later.
     async fn step(&mut self) -> Result<(Step, Duration), Stopped> {
+        // A job that may not begin another pass keeps the counts and the failures of its last pass.
+        let origin = self.authorize().await?;
         if self.progress.has_rested {
             self.progress.begin_pass();
             *lock(&self.meter) =
@@ -188,7 +190,7 @@ impl Held<'_> {
         }
         self.progress.was_interrupted |= self.progress.is_partial;
         let (interims, received) = mpsc::channel(1);
-        let shared = self.prepare_step(interims).await?;
+        let shared = self.prepare_step(origin, interims);
         let mut progress = self.progress.clone();
         let done = self.run_step(&shared, received, &mut progress).await;
         self.lease.settled().await;
@@ -209,21 +211,23 @@ impl Held<'_> {
         Ok((step, Duration::ZERO))
     }
 
-    /// Checks that the job may work, and returns what its next step gets to know.
-    async fn prepare_step(
-        &mut self,
-        interims: mpsc::Sender<Saving>,
-    ) -> Result<Arc<SharedWork>, Stopped> {
-        let service = self.service;
+    /// Checks that the job may work, and returns for whom it acts.
+    async fn authorize(&mut self) -> Result<Origin, Stopped> {
         let (origin, keys) = self.standing().await?;
         if std::mem::replace(&mut self.progress.keys, keys) == KeyRule::Lacking {
             self.progress.problem = None;
         }
         if let Some(action) = self.kind.operator_action() {
-            service.identities.check_operator(&origin, action)?;
+            self.service.identities.check_operator(&origin, action)?;
         }
+        Ok(origin)
+    }
+
+    /// Returns what the next step gets to know.
+    fn prepare_step(&self, origin: Origin, interims: mpsc::Sender<Saving>) -> Arc<SharedWork> {
+        let service = self.service;
         let share = self.order.share.unwrap_or_else(|| self.kind.share());
-        Ok(Arc::new(SharedWork {
+        Arc::new(SharedWork {
             service: Arc::clone(service),
             name: self.name.clone(),
             origin,
@@ -240,7 +244,7 @@ impl Held<'_> {
             pace: Pace::new(share, tuning::JOB_STEP, service.clock.as_ref()),
             finished: Mutex::default(),
             interims,
-        }))
+        })
     }
 
     /// Runs a step. If it takes long, its counts and interim results are stored, and the job moves to newer sessions. The

@@ -232,9 +232,17 @@ impl Jobs {
                 info.bytes_per_second = 0.0;
             }
             JobStatus::Pausing if is_held_back => info.status = JobStatus::Paused,
-            // No step notices that the submitter is gone, but the requests during a live import fail.
+            // No step notices that the submitter is gone or demoted, but the requests during a live import fail.
             JobStatus::Waiting | JobStatus::Resting | JobStatus::Paused => {
-                if let Err(error) = submitter::origin_of(&self.service, submitter.as_ref()).await
+                let action = self
+                    .kind(&info.kind)
+                    .and_then(|known| known.kind.operator_action());
+                let origin = submitter::origin_of(&self.service, submitter.as_ref()).await;
+                let allowed = origin.and_then(|origin| match action {
+                    Some(action) => self.service.identities.check_operator(&origin, action),
+                    None => Ok(()),
+                });
+                if let Err(error) = allowed
                     && error.status() < 500
                 {
                     info.problem = Some(error.to_string());

@@ -5,7 +5,7 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::Origin;
 use cairn_model::limits;
-use cairn_objects::{S3Error, Timestamp};
+use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::JobState;
@@ -18,8 +18,8 @@ use super::{pages, progress, rivals, submitter};
 /// A job on which requests depend.
 #[derive(Clone, Debug)]
 pub struct UnfinishedJob {
-    /// For whom it acts.
-    pub origin: Origin,
+    /// For whom it acts, or `None` if the submitter was removed.
+    pub origin: Option<Origin>,
     /// What it is to do.
     pub specification: Value,
     /// The data that belongs to the specification.
@@ -136,7 +136,7 @@ pub async fn describe_unchecked(service: &Service, name: &str) -> Result<Option<
 /// Returns a job that is neither complete nor cancelled. One that has failed can be resumed.
 ///
 /// # Errors
-/// `AccessDenied` if its submitter does not exist any more, and `ServiceUnavailable`.
+/// `ServiceUnavailable`.
 #[boxed]
 pub async fn unfinished(service: &Service, name: &str) -> Result<Option<UnfinishedJob>, S3Error> {
     let is_over = |job: &wire::Job| matches!(job.state(), JobState::Done | JobState::Cancelled);
@@ -144,8 +144,12 @@ pub async fn unfinished(service: &Service, name: &str) -> Result<Option<Unfinish
         return Ok(None);
     };
     let order: Order = progress::read(&job.specification)?;
+    let origin = match submitter::origin_of(service, order.submitter.as_ref()).await {
+        Err(gone) if gone.code() == Code::AccessDenied => None,
+        origin => Some(origin?),
+    };
     Ok(Some(UnfinishedJob {
-        origin: submitter::origin_of(service, order.submitter.as_ref()).await?,
+        origin,
         specification: order.specification,
         data: pages::read(service, name, pages::DATA, 0).await?,
         submitted: Timestamp::from_millis(job.submitted_ms),

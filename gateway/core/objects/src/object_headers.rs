@@ -46,6 +46,8 @@ pub struct Imported {
     pub written: Timestamp,
     /// Whether newer versions of the object follow.
     pub awaits_newer: bool,
+    /// Whether the default retention does not apply, because it comes from the same store and is meant for new objects.
+    pub skips_default_retention: bool,
 }
 
 impl ObjectHeaders {

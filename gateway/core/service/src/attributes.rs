@@ -32,6 +32,21 @@ fn pair((name, value): (String, String)) -> wire::Header {
     wire::Header { name, value }
 }
 
+/// Returns the lock that the command for a new version asks for.
+pub(crate) fn requested_lock(headers: &ObjectHeaders) -> Option<wire::ObjectLock> {
+    let mut row = lock_row(headers.lock);
+    if headers
+        .imported
+        .is_some_and(|one| one.skips_default_retention)
+    {
+        // A retention without a mode takes the place of the default.
+        row.get_or_insert_default()
+            .retention
+            .get_or_insert_default();
+    }
+    row
+}
+
 /// Creates the attributes of a row from the headers, whose storage class has the form of rows. The other attributes
 /// are empty.
 pub(crate) fn from_headers(mut headers: ObjectHeaders) -> wire::Attributes {
@@ -42,9 +57,9 @@ pub(crate) fn from_headers(mut headers: ObjectHeaders) -> wire::Attributes {
     let imported = headers.imported;
     wire::Attributes {
         headers: stored,
+        lock: requested_lock(&headers),
         user_metadata: headers.metadata.into_iter().map(pair).collect(),
         tags: tag_rows(&headers.tags),
-        lock: lock_row(headers.lock),
         storage_class: headers.storage_class.unwrap_or_default(),
         original_ms: imported.map_or(0, |one| one.written.millis()),
         awaits_newer: imported.is_some_and(|one| one.awaits_newer),

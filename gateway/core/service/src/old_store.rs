@@ -53,7 +53,7 @@ pub trait OldStore: Debug + Send + Sync {
     /// (`passes_on`), long objects stay where they are.
     ///
     /// # Errors
-    /// Those of the other store and of the writes.
+    /// Those for the client: `ServiceUnavailable`, or a lack of space.
     async fn fetch(
         &self,
         service: &Service,
@@ -66,7 +66,7 @@ pub trait OldStore: Debug + Send + Sync {
     /// Lists the objects of the bucket in the other store.
     ///
     /// # Errors
-    /// Those of the other store.
+    /// Those for the client: `ServiceUnavailable`, `NotImplemented`.
     async fn list(
         &self,
         service: &Service,
@@ -232,13 +232,7 @@ impl Service {
         }
         let imported = newest.map(|row| Timestamp::from_millis(row.modified_ms));
         let fetched = self.old_store.fetch(self, source, key, imported, passes_on);
-        fetched.await.map_err(|error| {
-            if lacks_space(&error) {
-                error
-            } else {
-                away(error)
-            }
-        })
+        fetched.await
     }
 
     /// Adds the objects that are not imported yet to a page of a listing.
@@ -252,11 +246,7 @@ impl Service {
         list: ListObjects<'_>,
         here: wire::ListAnswer,
     ) -> Result<wire::ListAnswer, S3Error> {
-        let there = self.old_store.list(self, source, list).await;
-        let mut there = there.map_err(|error| match error.code() {
-            Code::NotImplemented => error,
-            _ => away(error),
-        })?;
+        let mut there = self.old_store.list(self, source, list).await?;
         let invalid = || S3Error::new(Code::InternalError);
         let end = there.end().map(str::to_owned);
         let keys = here.listed().ok_or_else(invalid)?;

@@ -178,6 +178,9 @@ struct Cursor {
     /// Whether the versioning of the bucket was enabled before the import began.
     #[serde(default)]
     kept_versions: bool,
+    /// The settings that the first step has applied, if that step has taken over the bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    early: Option<Early>,
 }
 
 impl Cursor {
@@ -189,6 +192,7 @@ impl Cursor {
             has_failures: false,
             is_sorted: true,
             kept_versions: false,
+            early: None,
         }
     }
 
@@ -196,6 +200,7 @@ impl Cursor {
     fn again(&self) -> Self {
         Self {
             kept_versions: self.kept_versions,
+            early: self.early,
             ..Self::new(self.has_versions)
         }
     }
@@ -375,6 +380,8 @@ impl Import {
 impl Import {
     async fn work_on(&self, work: &Work<'_>, step: &Arc<ImportStep>) -> Result<Step, S3Error> {
         let specification = &step.specification;
+        let cursor = work.cursor::<Cursor>()?;
+        let early = cursor.as_ref().and_then(|cursor| cursor.early);
         let bucket = Bucket {
             service: work.service,
             origin: work.origin,
@@ -386,15 +393,18 @@ impl Import {
             notifications: &self.notifications,
             is_live: specification.live,
             is_takeover: specification.takeover,
-            early: specification.early,
+            early: early.unwrap_or(specification.early),
         };
         let prefix = &specification.prefix;
-        let mut cursor = match work.cursor::<Cursor>()? {
+        let mut cursor = match cursor {
             Some(cursor) => cursor.sorted(),
             None if work.dry_run.is_some() => Cursor::new(bucket.has_versions().await?),
             None if specification.recreates_bucket() => {
-                bucket.take_over().await?;
-                return Step::onward(&bucket.first_cursor().await?, Tally::default());
+                let cursor = Cursor {
+                    early: Some(bucket.take_over().await?),
+                    ..bucket.first_cursor().await?
+                };
+                return Step::onward(&cursor, Tally::default());
             }
             None if specification.takeover => bucket.first_cursor().await?,
             // This is a step of its own. A repetition could not tell how the bucket was before, and a live import has to

@@ -264,7 +264,7 @@ impl Service {
         let checked = self.drop_inherited_md5(access, key, &mut attributes);
         checked.await.map_err(WriteError::Body)?;
         let mut conditions = conditions;
-        let prepared = self.prepare_imported_commit(access, key, &mut attributes, &mut conditions);
+        let prepared = self.prepare_imported_commit(access, key, &attributes, &mut conditions);
         prepared.await.map_err(WriteError::Body)?;
         let expires = !access.settings().rules.actions.is_empty();
         let judged = expires.then(|| attributes.clone());

@@ -10,7 +10,7 @@ use cairn_objects::settings::ImportSource;
 use cairn_objects::{ObjectKey, S3Error};
 use futures_util::future::try_join_all;
 
-use super::{OldPage, away, is_settled};
+use super::{OldPage, is_settled};
 use crate::Service;
 use crate::access::{ListParameters, StoreAccess};
 use crate::listings::{ListObjects, VersionPage};
@@ -183,8 +183,7 @@ impl Service {
                 limit: LIST_KEYS_MAX,
                 ..all
             };
-            let page = self.old_store.list(self, source, list).await;
-            let page = page.map_err(away)?;
+            let page = self.old_store.list(self, source, list).await?;
             let keys = page.objects.iter().map(|object| object.key.as_str());
             let keys: Vec<&str> = keys.collect();
             let traces = self.read_traces(access, list, &keys).await?;

@@ -21,21 +21,11 @@ impl Service {
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
-        new: &mut wire::Attributes,
+        new: &wire::Attributes,
         conditions: &mut Option<wire::Conditions>,
     ) -> Result<(), S3Error> {
-        let source = match &access.settings().import_source {
-            Some(source) if new.original_ms != 0 => source,
-            Some(_) | None => return Ok(()),
-        };
-        if access.bucket().default_retention.is_some()
-            && self.old_store.is_takeover(self, source).await?
-        {
-            // The default retention is for new objects. A retention without a mode keeps it from this version.
-            new.lock
-                .get_or_insert_default()
-                .retention
-                .get_or_insert_default();
+        if new.original_ms == 0 {
+            return Ok(());
         }
         self.require_not_deleted(access, key, new.original_ms, conditions)
             .await

@@ -36,6 +36,7 @@ fn is_same(upload: &Upload, create: &CreateUpload<'_>) -> bool {
     };
     row.original_ms == imported.written.millis()
         && row.awaits_newer == imported.awaits_newer
+        && row.lock == attributes::requested_lock(&create.headers)
         && upload.checksum() == create.checksum
         && stored == create.headers
 }

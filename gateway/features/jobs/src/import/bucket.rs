@@ -19,6 +19,7 @@ use cairn_wire::metadata::Versioning;
 use http::HeaderMap;
 use serde::{Deserialize, Serialize};
 
+use super::takeover::is_taken_over;
 use super::{Cursor, Import, Specification, encryption, may_pass, plan, uploads};
 use crate::notifications::Notifications;
 
@@ -292,8 +293,7 @@ impl Bucket<'_> {
         if self.is_takeover {
             return Some(self.early);
         }
-        let repeats_takeover = self.store.local().is_some() && self.from == self.to.as_str();
-        repeats_takeover.then_some(Early::WithLifecycle)
+        is_taken_over(self.store, self.from, self.to).then_some(Early::WithLifecycle)
     }
 
     /// Takes over the settings. Returns those that Cairn cannot take, with the reasons.

@@ -35,6 +35,8 @@ pub(super) struct StandIn {
     pub(super) id: VersionId,
     /// The position of the version among those of the other store.
     pub(super) at: usize,
+    /// Whether the marker directly follows an object, which would appear in reads of the past without the marker.
+    pub(super) hides_object: bool,
 }
 
 /// What the versions of a key have in common in both stores.
@@ -59,8 +61,10 @@ impl History {
             ..Self::default()
         };
         let mut is_own = false;
+        let mut previous = None;
         for (place, version) in here.iter().enumerate() {
-            is_own = !history.add(there, place, version);
+            is_own = !history.add(there, place, version, previous);
+            previous = Some(version);
         }
         let newest_there = there.last().map(|version| version.modified);
         let newest_here = here.last().map(|version| version.modified);
@@ -73,7 +77,13 @@ impl History {
     }
 
     /// Adds the next version that is here, with its place. Returns whether the other store knows it.
-    fn add(&mut self, there: &[StoredVersion], place: usize, version: &Held) -> bool {
+    fn add(
+        &mut self,
+        there: &[StoredVersion],
+        place: usize,
+        version: &Held,
+        previous: Option<&Held>,
+    ) -> bool {
         let rest = there.get(self.done..).unwrap_or_default();
         if let Some(at) = rest.iter().position(|one| is_same(one, version)) {
             let at = self.done + at;
@@ -89,8 +99,11 @@ impl History {
         let mut missing = there.iter().enumerate().filter(|(at, _)| is_free(*at));
         let found = missing.find(|(_, one)| stands_for(version, one));
         let found = found.map(|(at, _)| at);
-        let id = version.id;
-        self.stand_ins.extend(found.map(|at| StandIn { id, at }));
+        self.stand_ins.extend(found.map(|at| StandIn {
+            id: version.id,
+            at,
+            hides_object: previous.is_some_and(|held| !held.is_delete_marker),
+        }));
         found.is_some()
     }
 
@@ -126,10 +139,10 @@ impl History {
         all.filter(|stand_in| stand_in.at >= self.done).collect()
     }
 
-    /// Returns the delete markers for versions that have arrived since.
+    /// Returns the delete markers for versions that have arrived since, if reads of the past do not need them.
     pub(super) fn outdated(&self) -> Vec<StandIn> {
         let all = self.stand_ins.iter().copied();
-        all.filter(|stand_in| self.is_present(stand_in.at))
+        all.filter(|stand_in| self.is_present(stand_in.at) && !stand_in.hides_object)
             .collect()
     }
 }
@@ -269,12 +282,14 @@ mod tests {
             ),
             (vec![marker(1), here(2, OLD)], 2, vec![0], vec![], vec![]),
             // The removal of the marker was interrupted.
+            (vec![marker(1), here(1, OLD)], 1, vec![], vec![], vec![0]),
+            // This marker has hidden the first version.
             (
                 vec![here(1, OLD), marker(2), here(2, OLD)],
                 2,
                 vec![],
                 vec![],
-                vec![1],
+                vec![],
             ),
             // An application has written here since.
             (vec![marker(1), here(9, OLD)], 3, vec![0], vec![], vec![]),

@@ -9,15 +9,16 @@ use bytes::Bytes;
 use cairn_identity::Origin;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::settings::ImportSource;
-use cairn_s3::{BucketName, ObjectKey, S3Error, Timestamp};
+use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::listings::ListObjects;
-use cairn_service::old_store::{Fetched, OldObject, OldPage, OldStore};
+use cairn_service::old_store::{Fetched, OldObject, OldPage, OldStore, away, lacks_space};
 use cairn_world::lock;
 use serde_json::Value;
 
 use super::encryption::MissingKeys;
-use super::object::Transfer;
+use super::object::{Transfer, is_denied_here};
+use super::takeover::is_taken_over;
 use super::{Import, Specification, versions_of};
 
 /// How long a gateway knows a live import before it reads the job again.
@@ -39,8 +40,8 @@ pub(super) struct Live {
     /// The bucket in the other store.
     pub(super) from: String,
     to: BucketName,
-    /// The submitter of the import, for whom the objects are written.
-    origin: Origin,
+    /// The submitter of the import, for whom the objects are written. `None` if that user was removed.
+    origin: Option<Origin>,
     creates_keys: bool,
     is_takeover: bool,
     /// When the import was submitted. Applications no longer write to the other store since.
@@ -113,6 +114,14 @@ pub(super) async fn require_released(service: &Service) -> Result<(), S3Error> {
     service.path.views.require_released(refused).await
 }
 
+/// Returns the error for a request that needs an import which may not work any more. Passing the request on would let the
+/// submitter, who may control the other store, decide what clients read.
+fn unauthorized() -> S3Error {
+    let message = "The bucket is being imported, but the user who submitted the import was removed or lacks a permission. An \
+                   administrator has to import the bucket again.";
+    S3Error::because(Code::ServiceUnavailable, message)
+}
+
 #[async_trait]
 impl OldStore for Import {
     async fn fetch(
@@ -123,16 +132,16 @@ impl OldStore for Import {
         imported: Option<Timestamp>,
         passes_on: bool,
     ) -> Result<Fetched, S3Error> {
-        let Some(live) = self.find_live(service, &source.job).await? else {
+        let Some(live) = self.find_live(service, &source.job).await.map_err(away)? else {
             return Ok(Fetched::Here);
         };
         if imported.is_some_and(|time| time > live.begun) {
             return Ok(Fetched::Here);
         }
-        require_released(service).await?;
+        require_released(service).await.map_err(away)?;
         let transfer = Transfer {
             service,
-            origin: &live.origin,
+            origin: live.origin.as_ref().ok_or_else(unauthorized)?,
             store: &live.store,
             from: &live.from,
             to: &live.to,
@@ -142,14 +151,19 @@ impl OldStore for Import {
             creates_keys: live.creates_keys,
             is_dry_run: false,
         };
-        let versions = versions_of(&transfer, key.as_str(), source.has_versions()).await?;
-        transfer.at_once(&versions, passes_on).await
+        let versions = versions_of(&transfer, key.as_str(), source.has_versions())
+            .await
+            .map_err(away)?;
+        match transfer.at_once(&versions, passes_on).await {
+            Err(error) if is_denied_here(&error) => Err(unauthorized().noting(error.to_string())),
+            Err(error) if !lacks_space(&error) => Err(away(error)),
+            fetched => fetched,
+        }
     }
 
     async fn is_takeover(&self, service: &Service, source: &ImportSource) -> Result<bool, S3Error> {
         let live = self.find_live(service, &source.job).await?;
-        // A repeated import also meets the default retention that the takeover has applied.
-        Ok(live.is_some_and(|live| live.store.local().is_some() && live.from == live.to.as_str()))
+        Ok(live.is_some_and(|live| is_taken_over(&live.store, &live.from, &live.to)))
     }
 
     async fn takes_over(
@@ -173,10 +187,13 @@ impl OldStore for Import {
         source: &ImportSource,
         list: ListObjects<'_>,
     ) -> Result<OldPage, S3Error> {
-        let Some(live) = self.find_live(service, &source.job).await? else {
+        let Some(live) = self.find_live(service, &source.job).await.map_err(away)? else {
             return Ok(OldPage::default());
         };
-        require_released(service).await?;
+        if live.origin.is_none() {
+            return Err(unauthorized());
+        }
+        require_released(service).await.map_err(away)?;
         let list = Listing {
             prefix: list.prefix,
             delimiter: list.delimiter,
@@ -184,7 +201,10 @@ impl OldStore for Import {
             limit: list.limit,
         };
         let page = live.store.list(&live.from, list, source.has_versions());
-        let page = page.await?;
+        let page = page.await.map_err(|error| match error.code() {
+            Code::NotImplemented => error,
+            _ => away(error),
+        })?;
         let objects = page.versions.into_iter().map(|version| OldObject {
             key: version.key,
             modified: version.modified,

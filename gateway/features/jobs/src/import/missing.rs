@@ -78,8 +78,14 @@ impl Writing {
         })
     }
 
-    /// Notes that a version does not need its delete marker any more, if it has one.
+    /// Notes that a version or a newer delete marker has taken the place of a waiting marker.
     pub(super) fn settle(&mut self, missing: &Missing<'_>, at: usize) {
+        self.outdated
+            .extend(missing.waiting(at).filter(|marker| !marker.hides_object));
+    }
+
+    /// Notes that the other store has permanently deleted a version, so that its delete marker goes too.
+    pub(super) fn withdraw(&mut self, missing: &Missing<'_>, at: usize) {
         self.outdated.extend(missing.waiting(at));
     }
 }
@@ -258,7 +264,11 @@ impl Transfer<'_> {
         writing: &mut Writing,
         at: usize,
     ) -> Result<(), S3Error> {
-        if missing.waiting(at).is_some() && !writing.has_written {
+        // An interrupted try can have put an older version on top of the waiting marker.
+        if missing.waiting(at).is_some()
+            && !writing.has_written
+            && writing.newest == Newest::Nothing
+        {
             return Ok(());
         }
         let Missing { access, key, .. } = missing;

@@ -27,6 +27,7 @@ use http::header::HeaderMap;
 use super::conditions::{Newest, unchanged};
 use super::later::Job;
 use super::missing::{Missing, Writing};
+use super::takeover::is_taken_over;
 use super::{encryption, may_pass, plan, versions_of};
 use crate::{Effect, ObjectChange, Repetition, Tally};
 
@@ -153,12 +154,15 @@ fn busy() -> S3Error {
     S3Error::because(Code::ServiceUnavailable, message)
 }
 
+pub(super) fn is_denied_here(error: &S3Error) -> bool {
+    error.code() == Code::AccessDenied && !is_fault(error)
+}
+
 /// Returns whether a transfer has failed because the key was changed here since, so that the versions have to be
 /// compared again, or because the bucket is gone. A policy of this store that denies the write counts too, so that what
 /// the policy protects is not replaced by a delete marker.
 fn is_about_key(error: &S3Error) -> bool {
-    let is_denied_here = error.code() == Code::AccessDenied && !is_fault(error);
-    is_denied_here
+    is_denied_here(error)
         || matches!(
             error.code(),
             Code::PreconditionFailed | Code::NoSuchKey | Code::NoSuchUpload | Code::NoSuchBucket
@@ -406,7 +410,7 @@ impl Transfer<'_> {
                 None => self.version(missing, &writing, at, version).await,
             };
             match written {
-                Ok(None) => writing.settle(missing, at),
+                Ok(None) => writing.withdraw(missing, at),
                 Ok(Some(written)) => {
                     self.count_version(moved, written.length);
                     writing.has_written = true;
@@ -539,6 +543,8 @@ impl Transfer<'_> {
         headers.imported = Some(Imported {
             written: plan::written(next.version, answer),
             awaits_newer: next.awaits_newer,
+            skips_default_retention: next.access.bucket().object_lock
+                && is_taken_over(self.store, self.from, self.to),
         });
         let now = self.now();
         // A retention that has ended protects nothing, and no new object can have it.

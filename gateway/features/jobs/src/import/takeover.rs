@@ -30,6 +30,11 @@ fn job_name(bucket: &str) -> String {
     format!("{:.47}-{digest:.16}", name.replace('.', "-"))
 }
 
+/// Returns whether an import writes to the bucket that has replaced its source. That bucket has had MinIO's settings from the start.
+pub(super) fn is_taken_over(store: &Store, from: &str, to: &BucketName) -> bool {
+    store.local().is_some() && from == to.as_str()
+}
+
 impl Import {
     /// Makes a volume the source [`MINIO_VOLUME`]. A second call has no effect.
     pub fn connect_volume(&self, volume: Arc<dyn LocalStore>) {

@@ -43,7 +43,7 @@ async fn an_older_version_never_passes_for_the_object() {
     for (failed, object, versions, repeated, versions_then) in [
         (1, "ccc", "32x", [0, 2, 1, 0], "32x"),
         (2, "ccc", "3x1", [0, 2, 1, 0], "3x1"),
-        (3, "404", "x21", [1, 2, 0, 3], "321"),
+        (3, "404", "x21", [1, 2, 0, 3], "3x21"),
     ] {
         for status in [400, 503] {
             let (site, old) = (site(), OldBucket::start(&[], true).await);
@@ -175,7 +175,7 @@ async fn a_live_import_waits_for_the_newest_version() {
     assert_eq!(read(&site).await, "503");
     old.recover();
     assert_eq!(read(&site).await, "bb");
-    assert_eq!(history(&site).await, "21");
+    assert_eq!(history(&site).await, "2x1");
     working.abort();
 }
 
@@ -294,24 +294,24 @@ async fn the_period_of_a_cancelled_live_import_stays_unknown() {
     working.abort();
 }
 
-#[tokio::test]
-async fn cancelling_ends_the_period_of_an_import_whose_submitter_has_lost_its_permissions() {
-    let (site, old) = (site(), OldBucket::start(&["a"], true).await);
-    old.hang("GET /photos/a");
-    let iam = async |operation: &str, parameters: Value| {
-        let target = format!("/v1/iam/{operation}");
-        call(&site, Method::POST, &target, &parameters.to_string()).await
-    };
+async fn iam(site: &Site, operation: &str, parameters: Value) -> String {
+    let target = format!("/v1/iam/{operation}");
+    call(site, Method::POST, &target, &parameters.to_string()).await
+}
+
+/// Submits the live import `job` as the new administrator `app`. Returns the access key of that user.
+async fn submit_as_app(site: &Site, old: &OldBucket) -> String {
     let statement =
         json!({ "Effect": "Allow", "Action": ["s3:*", "cairn.admin:*"], "Resource": "*" });
     let policy = json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
-    iam("CreateUser", json!({ "UserName": "app" })).await;
+    iam(site, "CreateUser", json!({ "UserName": "app" })).await;
     iam(
+        site,
         "PutUserPolicy",
         json!({ "UserName": "app", "PolicyName": "own", "PolicyDocument": policy }),
     )
     .await;
-    let key = iam("CreateAccessKey", json!({ "UserName": "app" })).await;
+    let key = iam(site, "CreateAccessKey", json!({ "UserName": "app" })).await;
     let key: Value = serde_json::from_str(&key).unwrap();
     let text = |name: &str| key["AccessKey"][name].as_str().unwrap().to_owned();
     let signer = Signer {
@@ -319,11 +319,107 @@ async fn cancelling_ends_the_period_of_an_import_whose_submitter_has_lost_its_pe
         secret_key: text("SecretAccessKey"),
         ..site.signer("root")
     };
-    let job = bytes::Bytes::from(document(&old, "job", true, "skip"));
+    let job = bytes::Bytes::from(document(old, "job", true, "skip"));
     let submitted = site
         .send(signer.sign(&Method::POST, "/v1/jobs", &[], &job), job)
         .await;
     assert_eq!(submitted.status, 201, "{}", submitted.text());
+    signer.access_key
+}
+
+#[tokio::test]
+async fn an_import_whose_submitter_may_not_work_names_the_cause_and_can_be_replaced() {
+    for is_removed in [true, false] {
+        let (site, old) = (site(), OldBucket::start(&["a", "b"], true).await);
+        old.refuse("GET /photos/a", 400, usize::MAX);
+        let key = submit_as_app(&site, &old).await;
+        let working = work(&site);
+        let job = async || {
+            let job = call(&site, Method::GET, "/v1/jobs/job", "").await;
+            serde_json::from_str::<Value>(&job).unwrap()
+        };
+        until(&site, async || job().await["status"] == "resting").await;
+        old.recover();
+        iam(
+            &site,
+            "DeleteUserPolicy",
+            json!({ "UserName": "app", "PolicyName": "own" }),
+        )
+        .await;
+        if is_removed {
+            iam(
+                &site,
+                "DeleteAccessKey",
+                json!({ "UserName": "app", "AccessKeyId": key }),
+            )
+            .await;
+            iam(&site, "DeleteUser", json!({ "UserName": "app" })).await;
+        }
+        until(&site, async || job().await["problem"].is_string()).await;
+        assert_eq!(call(&site, Method::GET, "/photos/b", "").await, "b");
+        let uncopied = ask(&site, Method::GET, "/photos/a", "").await;
+        assert_eq!(uncopied.status, 503);
+        assert!(
+            uncopied.text().contains("who submitted"),
+            "{}",
+            uncopied.text()
+        );
+
+        call(&site, Method::POST, "/v1/jobs/job/resume", "").await;
+        until(&site, async || job().await["status"] == "failed").await;
+        let failed = job().await;
+        assert!(
+            failed["objects"] == 1 && failed["failures"] == 1,
+            "{failed}"
+        );
+        call(
+            &site,
+            Method::POST,
+            "/v1/jobs",
+            &document(&old, "again", true, "skip"),
+        )
+        .await;
+        assert_eq!(counts_of(&site, "again").await, [1, 1, 0, 1]);
+        assert_eq!(read(&site).await, "a");
+        working.abort();
+    }
+}
+
+#[tokio::test]
+async fn filling_a_gap_shows_no_older_version_in_the_present_or_the_past() {
+    // A transient error ends the first try after the version before the gap has arrived.
+    for status in [400, 503] {
+        let (site, old) = (site(), OldBucket::start(&[], true).await);
+        old.add("a", &[("a", 1_000), ("bb", 2_000), ("ccc", 3_000)]);
+        let working = work(&site);
+        let mut gaps = Vec::new();
+        for first_refused in [1, 2, 3] {
+            (first_refused..=3).for_each(|version| refuse(&old, version, status));
+            import(&site, &old, &format!("from-{first_refused}")).await;
+            assert_eq!(read(&site).await, "404", "{status} {first_refused}");
+            gaps.push(moment(&site).await);
+            old.recover();
+        }
+        assert_eq!(import(&site, &old, "all").await, [1, 2, 0, 3]);
+        assert_eq!(import(&site, &old, "again").await, [0, 3, 0, 0]);
+        assert_eq!(read(&site).await, "ccc");
+        for time in &gaps {
+            let headers = [("x-cairn-as-of", time.as_str())];
+            let past = site
+                .call_as("root", Method::GET, "/photos/a", &headers, "")
+                .await;
+            assert_eq!(past.status, 404, "{status} {time}: {}", past.text());
+        }
+        assert_eq!(history(&site).await, "3x2x1");
+        working.abort();
+    }
+}
+
+#[tokio::test]
+async fn cancelling_ends_the_period_of_an_import_whose_submitter_has_lost_its_permissions() {
+    let (site, old) = (site(), OldBucket::start(&["a"], true).await);
+    old.hang("GET /photos/a");
+    submit_as_app(&site, &old).await;
     let working = work(&site);
     until(&site, async || {
         ask(&site, Method::GET, "/photos", "")
@@ -333,6 +429,7 @@ async fn cancelling_ends_the_period_of_an_import_whose_submitter_has_lost_its_pe
     })
     .await;
     iam(
+        &site,
         "DeleteUserPolicy",
         json!({ "UserName": "app", "PolicyName": "own" }),
     )
