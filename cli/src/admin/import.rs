@@ -1,5 +1,6 @@
 //! `cairn admin import`.
 
+use cairn_api::caller::Caller;
 use cairn_api::imports::{OtherBuckets, OtherStore};
 use cairn_api::jobs::{Job, JobList, NewJob};
 use cairn_gateway::MINIO_VOLUME;
@@ -41,7 +42,7 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
     // A caller may be allowed to submit jobs, but not to list them.
     let listed: Result<JobList, Fatal> = client.fetch("/v1/jobs");
     let mut earlier = listed.map(|list| list.jobs).unwrap_or_default();
-    earlier.retain(|job| job.ended.is_none() && !is_stranded(job));
+    earlier.retain(|job| job.ended.is_none() && !is_stranded(client, job));
     let importer = Importer {
         client,
         args,
@@ -71,10 +72,16 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
     ends.into_iter().collect()
 }
 
-/// Returns whether a live import cannot continue by itself, for example because its submitter was removed. A new import has to
-/// replace that job before it is cancelled, or clients would miss the uncopied objects in between.
-fn is_stranded(job: &Job) -> bool {
-    is_live(job) && job.problem.is_some() && matches!(job.status.as_str(), "paused" | "resting")
+/// Returns whether an idle live import may be unable to continue, for example because its submitter has lost a permission. A new
+/// import has to replace that job before it is cancelled, or clients would miss the uncopied objects in between.
+fn is_stranded(client: &Client, job: &Job) -> bool {
+    let is_foreign = || {
+        let caller: Result<Caller, Fatal> = client.fetch("/v1/caller");
+        caller.is_ok_and(|caller| job.submitter != Some(caller.arn))
+    };
+    is_live(job)
+        && matches!(job.status.as_str(), "paused" | "resting")
+        && (job.problem.is_some() || is_foreign())
 }
 
 fn is_live(job: &Job) -> bool {

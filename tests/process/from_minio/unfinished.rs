@@ -209,17 +209,23 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     wait_for_job(&site, "locked", "done");
     delete_versions();
     let import = "import --from minio-volume --bucket locked";
-    must_run(&mut admin(&site, &format!("{import} --prefix i")));
-    must_run(&mut admin(&site, import));
-    delete_versions();
-    must(client, &Call::new("DELETE", "locked"));
+    let lock = |method| Call::new(method, "locked").query("object-lock", "");
+    for bucket in ["emptied", "removed"] {
+        must_run(&mut admin(&site, &format!("{import} --prefix i")));
+        must_run(&mut admin(&site, import));
+        assert!(
+            must(client, &lock("GET")).text().contains("<Days>7</Days>"),
+            "{bucket}"
+        );
+        delete_versions();
+        must(client, &Call::new("DELETE", "locked"));
+    }
 
     let object = site.home().join("data/locked/damaged");
     flip(&object, "part.1");
     let submitted = must_run(&mut admin(&site, &format!("{import} --no-wait")));
     let (job, _bucket) = submitted.split_once('\t').unwrap();
     wait_for_status(&site, job, "resting");
-    let lock = |method| Call::new(method, "locked").query("object-lock", "");
     assert!(must(client, &lock("GET")).text().contains("<Days>7</Days>"));
     flip(&object, "part.1");
     must_run(&mut admin(&site, &format!("job cancel {job}")));

@@ -147,14 +147,24 @@ pub trait Kind: Debug + Send + Sync {
     ///
     /// # Errors
     /// Those of the service. They change nothing about the job.
-    async fn clean_up(
-        &self,
-        _service: &Service,
-        _origin: &Origin,
-        _specification: &Value,
-    ) -> Result<(), S3Error> {
+    async fn clean_up(&self, _service: &Service, _job: &CancelledJob<'_>) -> Result<(), S3Error> {
         Ok(())
     }
+}
+
+/// What [`Kind::clean_up`] gets to know.
+#[derive(Debug)]
+pub struct CancelledJob<'a> {
+    /// The submitter, or else the user who has cancelled the job.
+    pub origin: &'a Origin,
+    /// What the job was to do.
+    pub specification: &'a Value,
+    /// Where the next step would have begun.
+    pub cursor: &'a Value,
+    /// When the job was submitted, in state-machine time.
+    pub submitted: Timestamp,
+    /// Whether the job has stopped, and no other job is completing or has completed its [`Kind::exclusive_keys`].
+    pub is_last_writer: bool,
 }
 
 /// What a job does when its rest has ended.

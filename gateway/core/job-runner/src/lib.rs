@@ -41,8 +41,8 @@ pub use dry_run::{DryRun, DryRunStep};
 pub use finished::Repetition;
 pub use info::{JobInfo, JobStatus};
 pub use kind::{
-    AfterRest, Effect, Failure, HealedVersion, Interim, Kind, Next, ObjectChange, Prepared,
-    SharedWork, Step, Submission, Tally, Work,
+    AfterRest, CancelledJob, Effect, Failure, HealedVersion, Interim, Kind, Next, ObjectChange,
+    Prepared, SharedWork, Step, Submission, Tally, Work,
 };
 pub use manage::{JobError, NewJob, Steer};
 pub use progress::{Accuracy, Destination};

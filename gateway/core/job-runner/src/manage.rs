@@ -14,7 +14,7 @@ use cairn_data::session::Entered;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_model::format_version::LEVEL_OF_JOBS;
 use cairn_model::limits;
-use cairn_objects::S3Error;
+use cairn_objects::{S3Error, Timestamp};
 use cairn_policy::Resource;
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
@@ -23,7 +23,7 @@ use cairn_wire::metadata::{JobState, Refusal};
 use serde_json::Value;
 
 use super::info::{JobInfo, JobStatus};
-use super::kind::{Kind, Prepared, Submission};
+use super::kind::{CancelledJob, Kind, Prepared, Submission};
 use super::progress::{self, Accuracy, Destination, Order, Progress};
 use super::submitter::{KeyRule, Standing, Submitter};
 use super::{Jobs, pages, report, rivals, rows, submitter, system};
@@ -216,11 +216,36 @@ impl Jobs {
         })
     }
 
+    /// Returns why the submitter could not do the next step of a job.
+    async fn submitter_problem(
+        &self,
+        submitter: &Submitter,
+        job: &JobInfo,
+        keys: KeyRule,
+    ) -> Option<String> {
+        let error = match submitter.standing(&self.service, &job.name, keys).await {
+            Ok(Standing::Acting(origin, _)) => {
+                let action = self.kind(&job.kind)?.kind.operator_action()?;
+                self.service
+                    .identities
+                    .check_operator(&origin, action)
+                    .err()?
+            }
+            // A job that has paused itself has stored the original reason.
+            Ok(Standing::Locked(reason)) => return (keys != KeyRule::Lacking).then_some(reason),
+            Err(error) => error,
+        };
+        (error.status() < 500).then(|| error.to_string())
+    }
+
     /// Describes a job. In a restored store, its row may still name the session that held it during the backup.
     async fn info(&self, job: wire::Job, order: Order) -> Result<JobInfo, S3Error> {
         let is_held_back = self.needs_release(&job.kind) && self.is_unreleased().await?;
         let blocker = rivals::blocker(&self.service, &job).await;
         let submitter = order.submitter.clone();
+        let keys = progress::read::<Progress>(&job.progress)
+            .unwrap_or_default()
+            .keys;
         let mut info = JobInfo::new(job, order, blocker, self.service.clock.wall())?;
         match info.status {
             JobStatus::Waiting | JobStatus::Running | JobStatus::Resting if is_held_back => {
@@ -232,20 +257,12 @@ impl Jobs {
                 info.bytes_per_second = 0.0;
             }
             JobStatus::Pausing if is_held_back => info.status = JobStatus::Paused,
-            // No step notices that the submitter is gone or demoted, but the requests during a live import fail.
+            // No step notices that the submitter may no longer work, but the requests during a live import can fail.
             JobStatus::Waiting | JobStatus::Resting | JobStatus::Paused => {
-                let action = self
-                    .kind(&info.kind)
-                    .and_then(|known| known.kind.operator_action());
-                let origin = submitter::origin_of(&self.service, submitter.as_ref()).await;
-                let allowed = origin.and_then(|origin| match action {
-                    Some(action) => self.service.identities.check_operator(&origin, action),
-                    None => Ok(()),
-                });
-                if let Err(error) = allowed
-                    && error.status() < 500
+                if let Some(submitter) = &submitter
+                    && let Some(problem) = self.submitter_problem(submitter, &info, keys).await
                 {
-                    info.problem = Some(error.to_string());
+                    info.problem = Some(problem);
                 }
             }
             _ => {}
@@ -570,8 +587,20 @@ pub(super) async fn clean_up(
 ) {
     let clean_as = |user: Origin| async move {
         let cause = Cause::of_job(name, Arc::clone(&user.user));
-        let cleaned = kind.clean_up(service, &user, &order.specification);
-        origin::follow(&cause, cleaned).await
+        let Some(row) = rows::one(service, name).await? else {
+            return Ok(());
+        };
+        let job = CancelledJob {
+            origin: &user,
+            specification: &order.specification,
+            cursor: &progress::read::<Progress>(&row.progress)?.cursor,
+            submitted: Timestamp::from_millis(row.submitted_ms),
+            is_last_writer: match kind.exclusive_keys(&order.specification) {
+                Some(keys) => rivals::is_last_writer(service, kind, &row, &keys).await?,
+                None => row.session == 0,
+            },
+        };
+        origin::follow(&cause, kind.clean_up(service, &job)).await
     };
     let mut cleaned = match submitter::origin_of(service, order.submitter.as_ref()).await {
         Ok(submitter) => clean_as(submitter).await,

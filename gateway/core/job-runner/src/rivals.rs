@@ -20,15 +20,8 @@ pub(super) async fn oldest(
     name: &str,
     keys: &Destination,
 ) -> Result<Option<wire::Job>, S3Error> {
-    let is_rival = |job: &wire::Job| {
-        if job.session == 0 || job.kind != kind.name() || job.name == name {
-            return false;
-        }
-        progress::read::<Order>(&job.specification)
-            .ok()
-            .and_then(|order| kind.exclusive_keys(&order.specification))
-            .is_some_and(|other| overlap(keys, &other))
-    };
+    let is_rival =
+        |job: &wire::Job| job.session != 0 && job.name != name && writes(job, kind, keys);
     let jobs = rows::all(service, false).await?.into_iter();
     // The rows are sorted by name, which decides between jobs of the same age.
     Ok(jobs.filter(is_rival).min_by_key(|job| job.submitted_ms))
@@ -39,6 +32,32 @@ pub(super) async fn blocker(service: &Service, job: &wire::Job) -> Option<String
     let name = progress::read::<Progress>(&job.progress).ok()?.waits_for?;
     let rival = rows::one(service, &name).await.ok()??;
     (rival.session != 0).then_some(name)
+}
+
+/// Returns whether no job is writing the `keys` of a cancelled job, or has finished them since that job was submitted.
+pub(super) async fn is_last_writer(
+    service: &Service,
+    kind: &dyn Kind,
+    cancelled: &wire::Job,
+    keys: &Destination,
+) -> Result<bool, S3Error> {
+    let follows = |job: &wire::Job| {
+        job.session != 0
+            || job.state() == wire::JobState::Active
+            || (job.state() == wire::JobState::Done && job.ended_ms > cancelled.submitted_ms)
+    };
+    let jobs = rows::all(service, false).await?;
+    Ok(!jobs
+        .iter()
+        .any(|job| follows(job) && writes(job, kind, keys)))
+}
+
+fn writes(job: &wire::Job, kind: &dyn Kind, keys: &Destination) -> bool {
+    job.kind == kind.name()
+        && progress::read::<Order>(&job.specification)
+            .ok()
+            .and_then(|order| kind.exclusive_keys(&order.specification))
+            .is_some_and(|other| overlap(keys, &other))
 }
 
 fn overlap(one: &Destination, other: &Destination) -> bool {

@@ -27,6 +27,7 @@ mod later;
 mod live;
 mod missing;
 mod object;
+mod partial;
 mod parts;
 mod pass_on;
 mod plan;
@@ -42,7 +43,8 @@ use crate::{Destination, Failure, Kind, Prepared, Step, Submission, Tally, Work}
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_api::imports::usual_region;
-use cairn_identity::{OperatorAction, Origin};
+use cairn_identity::OperatorAction;
+use cairn_job_runner::CancelledJob;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Address, Keys, Listing, LocalStore, Store, thumbprint};
 use cairn_s3::client::StoredVersion;
@@ -631,12 +633,10 @@ impl Kind for Import {
                 return Err(S3Error::because(Code::AccessDenied, message));
             }
             self.volume_store()?.check(&specification.bucket).await?;
-            let is_whole =
-                specification.to == specification.bucket && specification.prefix.is_empty();
-            if is_whole && service.bucket(&to).await?.is_none() {
+            if specification.to == specification.bucket && service.bucket(&to).await?.is_none() {
                 // A removed bucket is taken over again, so that its settings apply from the first request.
                 specification.takeover = true;
-                specification.live = true;
+                specification.live = specification.prefix.is_empty();
                 specification.early = Early::InFirstStep;
             }
             // A job without data is stored in one entry, so a crash cannot leave half of it.
@@ -685,17 +685,15 @@ impl Kind for Import {
         step
     }
 
-    async fn clean_up(
-        &self,
-        service: &Service,
-        origin: &Origin,
-        specification: &Value,
-    ) -> Result<(), S3Error> {
-        let specification = Specification::stored(specification)?;
+    async fn clean_up(&self, service: &Service, job: &CancelledJob<'_>) -> Result<(), S3Error> {
+        let specification = Specification::stored(job.specification)?;
         let to = BucketName::parse(&specification.to)?;
-        let mut cleaned = uploads::abort(service, origin, &to, &specification.prefix).await;
+        let mut cleaned = uploads::abort(service, job.origin, &to, &specification.prefix).await;
+        if job.is_last_writer {
+            cleaned = cleaned.and(partial::hide(service, job, &to, &specification.prefix).await);
+        }
         if specification.live {
-            cleaned = cleaned.and(bucket::unlink_cancelled(service, origin, &to).await);
+            cleaned = cleaned.and(bucket::unlink_cancelled(service, job.origin, &to).await);
         }
         match cleaned {
             // The import had not begun.

@@ -465,3 +465,61 @@ async fn versioning_stays_enabled_until_a_cancelled_import_has_stopped() {
     until(&site, async || suspend().await == 200).await;
     working.abort();
 }
+
+#[tokio::test]
+async fn a_cancelled_import_hides_a_key_whose_newest_version_has_not_arrived() {
+    for (live, stop) in [
+        (true, "cancel"),
+        (false, "cancel"),
+        (true, "pause"),
+        (false, "pause"),
+    ] {
+        let (site, old) = (site(), OldBucket::start(&["b"], true).await);
+        old.add("a", &[("a", 1_000), ("bb", 2_000)]);
+        old.hang("GET /photos/a?versionId=2");
+        submit(&site, &old, live).await;
+        let working = work(&site);
+        let text = async |target| ask(&site, Method::GET, target, "").await.text();
+        until(&site, async || {
+            text("/photos?versions").await.matches("<Key>").count() == 2
+        })
+        .await;
+        call(&site, Method::POST, &format!("/v1/jobs/job/{stop}"), "").await;
+        if stop == "pause" {
+            until(&site, async || {
+                text("/v1/jobs/job").await.contains("\"paused\"")
+            })
+            .await;
+            call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+        }
+        until(&site, async || history(&site).await == "x1").await;
+        assert_eq!(text("/photos/b").await, "b");
+        old.recover();
+        assert_eq!(import(&site, &old, "again").await, [1, 2, 0, 2]);
+        assert_eq!(read(&site).await, "bb");
+        working.abort();
+    }
+}
+
+#[tokio::test]
+async fn a_resting_import_shows_that_its_access_key_no_longer_works() {
+    let (site, old) = (site(), OldBucket::start(&["a"], true).await);
+    old.refuse("GET /photos/a", 400, usize::MAX);
+    let key = submit_as_app(&site, &old).await;
+    let working = work(&site);
+    let shows = async |text| {
+        call(&site, Method::GET, "/v1/jobs/job", "")
+            .await
+            .contains(text)
+    };
+    until(&site, async || shows("\"resting\"").await).await;
+    iam(
+        &site,
+        "DeleteAccessKey",
+        json!({ "UserName": "app", "AccessKeyId": key }),
+    )
+    .await;
+    until(&site, async || shows("no longer works").await).await;
+    assert!(shows("\"resting\"").await);
+    working.abort();
+}

@@ -71,7 +71,7 @@ impl Comparison<'_> {
         let described = self.store.object(self.from, there, &Piece::Whole, true);
         match described.await {
             Err(error) if error.code() == Code::InvalidRequest => {
-                let message = "It is not here. The other store does not describe it without a key that only clients have (SSE-C).";
+                let message = "It is not here. The other store refuses to describe it, possibly for lack of a key that only clients have (SSE-C).";
                 Ok(S3Error::because(Code::NoSuchVersion, message))
             }
             Err(error) if error.status() >= 500 => Err(error),
