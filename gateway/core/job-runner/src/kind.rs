@@ -21,6 +21,7 @@ use super::dry_run::DryRun;
 use super::finished::{Finished, Repetition};
 use super::pace::Pace;
 use super::progress::Destination;
+use super::rivals::Remains;
 use super::{pages, tuning};
 
 const LOG_TARGET: &str = "cairn_jobs::kind";
@@ -155,16 +156,14 @@ pub trait Kind: Debug + Send + Sync {
 /// What [`Kind::clean_up`] gets to know.
 #[derive(Debug)]
 pub struct CancelledJob<'a> {
-    /// The submitter, or else the user who has cancelled the job.
+    /// For whom the clean-up acts.
     pub origin: &'a Origin,
     /// What the job was to do.
     pub specification: &'a Value,
     /// Where the next step would have begun.
     pub cursor: &'a Value,
-    /// When the job was submitted, in state-machine time.
-    pub submitted: Timestamp,
-    /// Whether the job has stopped, and no other job is completing or has completed its [`Kind::exclusive_keys`].
-    pub is_last_writer: bool,
+    /// Which writes the job has to clean up.
+    pub remains: Remains,
 }
 
 /// What a job does when its rest has ended.

@@ -47,6 +47,7 @@ pub use kind::{
 pub use manage::{JobError, NewJob, Steer};
 pub use progress::{Accuracy, Destination};
 pub use report::ENCODED;
+pub use rivals::Remains;
 pub use rows::{
     UnfinishedJob, describe_unchecked, names_of_kind, open_jobs, open_of_kind, unfinished,
     unsettled_of_kind,

@@ -14,7 +14,7 @@ use cairn_data::session::Entered;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_model::format_version::LEVEL_OF_JOBS;
 use cairn_model::limits;
-use cairn_objects::{S3Error, Timestamp};
+use cairn_objects::S3Error;
 use cairn_policy::Resource;
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
@@ -578,6 +578,7 @@ impl Jobs {
 /// Removes what a cancelled job has left unfinished. The job stays cancelled if this is not possible now.
 ///
 /// The submitter may have been deleted, or have lost its permissions. The user who cancels the job then tries with its own.
+/// That user is unknown when the last step ends later, so the cluster steps in, but only for a job that was allowed a step.
 pub(super) async fn clean_up(
     service: &Service,
     kind: &dyn Kind,
@@ -585,32 +586,34 @@ pub(super) async fn clean_up(
     order: &Order,
     canceller: Option<&Origin>,
 ) {
-    let clean_as = |user: Origin| async move {
-        let cause = Cause::of_job(name, Arc::clone(&user.user));
-        let Some(row) = rows::one(service, name).await? else {
+    let cleaned = async {
+        let jobs = rows::all(service, false).await?;
+        let Some(row) = jobs.iter().find(|job| job.name == name) else {
             return Ok(());
         };
-        let job = CancelledJob {
-            origin: &user,
-            specification: &order.specification,
-            cursor: &progress::read::<Progress>(&row.progress)?.cursor,
-            submitted: Timestamp::from_millis(row.submitted_ms),
-            is_last_writer: match kind.exclusive_keys(&order.specification) {
-                Some(keys) => rivals::is_last_writer(service, kind, &row, &keys).await?,
-                None => row.session == 0,
-            },
-        };
-        origin::follow(&cause, kind.clean_up(service, &job)).await
-    };
-    let mut cleaned = match submitter::origin_of(service, order.submitter.as_ref()).await {
-        Ok(submitter) => clean_as(submitter).await,
-        Err(error) => Err(error),
-    };
-    if cleaned.is_err()
-        && let Some(canceller) = canceller
-    {
-        cleaned = clean_as(canceller.clone()).await;
+        let cursor = progress::read::<Progress>(&row.progress)?.cursor;
+        let mut users = vec![submitter::origin_of(service, order.submitter.as_ref()).await];
+        users.extend(canceller.cloned().map(Ok));
+        if !cursor.is_null() {
+            users.push(submitter::origin_of(service, None).await);
+        }
+        let mut cleaned = Ok(());
+        for user in users.iter().flatten() {
+            let job = CancelledJob {
+                origin: user,
+                specification: &order.specification,
+                cursor: &cursor,
+                remains: rivals::Remains::new(kind, row, &jobs),
+            };
+            let cause = Cause::of_job(name, Arc::clone(&user.user));
+            cleaned = origin::follow(&cause, kind.clean_up(service, &job)).await;
+            if cleaned.is_ok() {
+                break;
+            }
+        }
+        cleaned
     }
+    .await;
     if let Err(error) = cleaned {
         tracing::warn!(target: LOG_TARGET, job = name, %error, "a cancelled job has left something unfinished");
     }

@@ -5,9 +5,10 @@
 //! gateway leaves it. Otherwise the job waits. Only the oldest job stays held while it waits, so two jobs never wait for
 //! each other forever.
 
-use cairn_objects::S3Error;
+use cairn_objects::{S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
+use cairn_wire::metadata::JobState;
 
 use super::kind::Kind;
 use super::progress::{self, Destination, Order, Progress};
@@ -20,8 +21,11 @@ pub(super) async fn oldest(
     name: &str,
     keys: &Destination,
 ) -> Result<Option<wire::Job>, S3Error> {
-    let is_rival =
-        |job: &wire::Job| job.session != 0 && job.name != name && writes(job, kind, keys);
+    let is_rival = |job: &wire::Job| {
+        job.session != 0
+            && job.name != name
+            && keys_of(job, kind).is_some_and(|other| overlap(keys, &other))
+    };
     let jobs = rows::all(service, false).await?.into_iter();
     // The rows are sorted by name, which decides between jobs of the same age.
     Ok(jobs.filter(is_rival).min_by_key(|job| job.submitted_ms))
@@ -34,30 +38,54 @@ pub(super) async fn blocker(service: &Service, job: &wire::Job) -> Option<String
     (rival.session != 0).then_some(name)
 }
 
-/// Returns whether no job is writing the `keys` of a cancelled job, or has finished them since that job was submitted.
-pub(super) async fn is_last_writer(
-    service: &Service,
-    kind: &dyn Kind,
-    cancelled: &wire::Job,
-    keys: &Destination,
-) -> Result<bool, S3Error> {
-    let follows = |job: &wire::Job| {
-        job.session != 0
-            || job.state() == wire::JobState::Active
-            || (job.state() == wire::JobState::Done && job.ended_ms > cancelled.submitted_ms)
-    };
-    let jobs = rows::all(service, false).await?;
-    Ok(!jobs
-        .iter()
-        .any(|job| follows(job) && writes(job, kind, keys)))
+/// The writes to its [`Kind::exclusive_keys`] for which a cancelled job is responsible.
+#[derive(Debug)]
+pub struct Remains {
+    /// The submission of the job, or of an earlier job that has left its keys to this job.
+    pub since: Timestamp,
+    /// The prefixes that a job is still writing, or has finished since.
+    continued: Vec<String>,
 }
 
-fn writes(job: &wire::Job, kind: &dyn Kind, keys: &Destination) -> bool {
-    job.kind == kind.name()
-        && progress::read::<Order>(&job.specification)
-            .ok()
-            .and_then(|order| kind.exclusive_keys(&order.specification))
-            .is_some_and(|other| overlap(keys, &other))
+impl Remains {
+    pub(super) fn new(kind: &dyn Kind, cancelled: &wire::Job, jobs: &[wire::Job]) -> Self {
+        let (mut since_ms, mut continued) = (cancelled.submitted_ms, Vec::new());
+        let own = keys_of(cancelled, kind);
+        for job in jobs {
+            let is_shared = |keys: &Destination| own.as_ref().is_some_and(|own| overlap(own, keys));
+            let Some(keys) = keys_of(job, kind).filter(is_shared) else {
+                continue;
+            };
+            let has_ended_since = job.ended_ms >= cancelled.submitted_ms;
+            let is_writing = job.session != 0 || job.state() == JobState::Active;
+            if is_writing || (has_ended_since && job.state() == JobState::Done) {
+                continued.push(keys.prefix);
+            } else if has_ended_since {
+                since_ms = since_ms.min(job.submitted_ms);
+            }
+        }
+        Self {
+            since: Timestamp::from_millis(since_ms),
+            continued,
+        }
+    }
+
+    /// Returns whether a key, or a whole prefix, is left to a job that is still writing it or has finished it.
+    #[must_use]
+    pub fn is_continued(&self, key: &str) -> bool {
+        self.continued.iter().any(|prefix| key.starts_with(prefix))
+    }
+}
+
+fn keys_of(job: &wire::Job, kind: &dyn Kind) -> Option<Destination> {
+    if job.kind != kind.name() {
+        return None;
+    }
+    kind.exclusive_keys(
+        &progress::read::<Order>(&job.specification)
+            .ok()?
+            .specification,
+    )
 }
 
 fn overlap(one: &Destination, other: &Destination) -> bool {

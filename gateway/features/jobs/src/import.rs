@@ -689,7 +689,7 @@ impl Kind for Import {
         let specification = Specification::stored(job.specification)?;
         let to = BucketName::parse(&specification.to)?;
         let mut cleaned = uploads::abort(service, job.origin, &to, &specification.prefix).await;
-        if job.is_last_writer {
+        if !job.remains.is_continued(&specification.prefix) {
             cleaned = cleaned.and(partial::hide(service, job, &to, &specification.prefix).await);
         }
         if specification.live {

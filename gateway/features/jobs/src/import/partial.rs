@@ -48,9 +48,13 @@ pub(super) async fn hide(
             .list_object_versions(&access.for_store(), list, None)
             .await?;
         for version in page.versions.decode()? {
-            if version.is_latest && version.is_imported && !version.is_delete_marker {
+            if version.is_latest
+                && version.is_imported
+                && !version.is_delete_marker
+                && !job.remains.is_continued(version.object.key)
+            {
                 let key = ObjectKey::parse(version.object.key.to_owned())?;
-                hide_key(service, &access, &key, job.submitted).await?;
+                hide_key(service, &access, &key, job.remains.since).await?;
             }
         }
         match page.next {
@@ -65,7 +69,7 @@ async fn hide_key(
     service: &Service,
     access: &BucketAccess,
     key: &ObjectKey,
-    submitted: Timestamp,
+    since: Timestamp,
 ) -> Result<(), S3Error> {
     let found = service
         .find_unchecked(&access.for_store(), key, Version::Newest)
@@ -74,7 +78,7 @@ async fn hide_key(
     let row = found
         .as_ref()
         .and_then(Found::row)
-        .filter(|row| row.modified_ms >= submitted.millis());
+        .filter(|row| row.modified_ms >= since.millis());
     let Some(partial) = row
         .and_then(|row| row.attributes.as_ref())
         .filter(|row| row.awaits_newer)

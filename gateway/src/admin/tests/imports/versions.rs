@@ -466,36 +466,74 @@ async fn versioning_stays_enabled_until_a_cancelled_import_has_stopped() {
     working.abort();
 }
 
+/// The circumstances in which an import is cancelled.
+#[derive(Clone, Copy, Debug)]
+enum Cancelled {
+    Running,
+    Paused,
+    WithoutPermissions,
+    AfterOtherPrefix,
+    WithItsSuccessor,
+}
+
 #[tokio::test]
 async fn a_cancelled_import_hides_a_key_whose_newest_version_has_not_arrived() {
-    for (live, stop) in [
-        (true, "cancel"),
-        (false, "cancel"),
-        (true, "pause"),
-        (false, "pause"),
+    use Cancelled::{AfterOtherPrefix, Paused, Running, WithItsSuccessor, WithoutPermissions};
+    for case in [
+        Running,
+        Paused,
+        WithoutPermissions,
+        AfterOtherPrefix,
+        WithItsSuccessor,
     ] {
-        let (site, old) = (site(), OldBucket::start(&["b"], true).await);
+        let (site, old) = (site(), OldBucket::start(&["0"], true).await);
         old.add("a", &[("a", 1_000), ("bb", 2_000)]);
         old.hang("GET /photos/a?versionId=2");
-        submit(&site, &old, live).await;
+        submit_as_app(&site, &old).await;
         let working = work(&site);
         let text = async |target| ask(&site, Method::GET, target, "").await.text();
+        let post = async |target: &str, body: &str| call(&site, Method::POST, target, body).await;
         until(&site, async || {
             text("/photos?versions").await.matches("<Key>").count() == 2
         })
         .await;
-        call(&site, Method::POST, &format!("/v1/jobs/job/{stop}"), "").await;
-        if stop == "pause" {
+        site.metadata.advance(Duration::from_secs(1));
+        if !matches!(case, Running | WithoutPermissions) {
+            post("/v1/jobs/job/pause", "").await;
             until(&site, async || {
                 text("/v1/jobs/job").await.contains("\"paused\"")
             })
             .await;
-            call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+        }
+        let other = document(&old, "other", false, "skip");
+        match case {
+            Running | Paused => {}
+            WithoutPermissions => {
+                iam(
+                    &site,
+                    "DeleteUserPolicy",
+                    json!({ "UserName": "app", "PolicyName": "own" }),
+                )
+                .await;
+            }
+            AfterOtherPrefix => {
+                post(
+                    "/v1/jobs",
+                    &other.replace("\"live\"", "\"prefix\":\"z\",\"live\""),
+                )
+                .await;
+                counts_of(&site, "other").await;
+            }
+            WithItsSuccessor => drop(post("/v1/jobs", &other).await),
+        }
+        post("/v1/jobs/job/cancel", "").await;
+        if matches!(case, WithItsSuccessor) {
+            post("/v1/jobs/other/cancel", "").await;
         }
         until(&site, async || history(&site).await == "x1").await;
-        assert_eq!(text("/photos/b").await, "b");
+        assert_eq!(text("/photos/0").await, "0", "{case:?}");
         old.recover();
-        assert_eq!(import(&site, &old, "again").await, [1, 2, 0, 2]);
+        assert_eq!(import(&site, &old, "again").await, [1, 2, 0, 2], "{case:?}");
         assert_eq!(read(&site).await, "bb");
         working.abort();
     }
