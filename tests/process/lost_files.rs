@@ -250,12 +250,9 @@ fn advice_about_a_copy_never_concerns_the_original() {
     let server = filled(&site);
     must_run(&mut server.admin(&["backup", text(&backup)]));
     std::fs::create_dir(&copies).unwrap();
-    must_run(
-        Command::new("cp")
-            .arg("-a")
-            .args(&site.directories)
-            .arg(&copies),
-    );
+    let mut cp = Command::new("cp");
+    cp.arg("-a").args(&site.directories).arg(&copies);
+    server.while_frozen(|| must_run(&mut cp));
     let copy = |dir: &PathBuf| copies.join(dir.file_name().unwrap());
     let copies: Vec<PathBuf> = site.directories.iter().map(copy).collect();
     let examined = doctor(&copies).output().unwrap().stdout;

@@ -331,6 +331,24 @@ impl Server<'_> {
         self.signal(Signal::TERM);
     }
 
+    /// Stops all threads during `work`, which sees the files of one moment, as in a snapshot of the file system.
+    pub fn while_frozen<T>(&self, work: impl FnOnce() -> T) -> T {
+        let pid = self.pid();
+        self.signal(Signal::STOP);
+        eventually("all threads have stopped", HANG_LIMIT, || {
+            let threads = std::fs::read_dir(format!("/proc/{pid}/task"));
+            let threads = threads.map_err(|error| error.to_string())?.flatten();
+            let mut states =
+                threads.flat_map(|one| std::fs::read_to_string(one.path().join("stat")));
+            states
+                .find(|state| !state.contains(") T "))
+                .map_or(Ok(()), Err)
+        });
+        let result = work();
+        self.signal(Signal::CONT);
+        result
+    }
+
     /// Sends SIGHUP.
     pub fn hang_up(&self) {
         self.signal(Signal::HUP);

@@ -1,7 +1,6 @@
 //! Writes the store that the cases damage, and records every acknowledged change.
 
 use std::fmt;
-use std::process::Command;
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Response, Signing};
@@ -150,7 +149,7 @@ impl Ledger {
         }
         let mut older = match (variant.age, variant.ending) {
             (Age::Young, Ending::Stopped) | (Age::Aged, Ending::Killed) => {
-                Some(snapshot_of(site, &server))
+                Some(server.while_frozen(|| copy_of(site)))
             }
             (Age::Young, Ending::Killed) | (Age::Aged, Ending::Stopped) => None,
         };
@@ -266,30 +265,6 @@ fn copy_of(site: &Site) -> OlderCopy {
         time_ms: RealClock::new().wall(),
         image: Image::read(&site.directories).expect("the store is readable"),
     }
-}
-
-/// Copies a running server in one moment, as a snapshot of its file system would.
-fn snapshot_of(site: &Site, server: &Server<'_>) -> OlderCopy {
-    let pid = server.pid();
-    let signal = |name| {
-        must_run(
-            Command::new("sh")
-                .arg("-c")
-                .arg(format!("kill -{name} {pid}")),
-        )
-    };
-    signal("STOP");
-    eventually("all threads have stopped", HANG_LIMIT, || {
-        let threads = std::fs::read_dir(format!("/proc/{pid}/task"));
-        let threads = threads.map_err(|error| error.to_string())?.flatten();
-        let mut states = threads.flat_map(|one| std::fs::read_to_string(one.path().join("stat")));
-        states
-            .find(|state| !state.contains(") T "))
-            .map_or(Ok(()), Err)
-    });
-    let copy = copy_of(site);
-    signal("CONT");
-    copy
 }
 
 /// An incremental backup makes a checkpoint.
