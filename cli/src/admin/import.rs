@@ -42,7 +42,11 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
     // A caller may be allowed to submit jobs, but not to list them.
     let listed: Result<JobList, Fatal> = client.fetch("/v1/jobs");
     let mut earlier = listed.map(|list| list.jobs).unwrap_or_default();
-    earlier.retain(|job| job.ended.is_none() && !is_stranded(client, job));
+    let caller = client
+        .fetch("/v1/caller")
+        .ok()
+        .map(|caller: Caller| caller.arn);
+    earlier.retain(|job| job.ended.is_none() && !is_stranded(job, caller.as_deref()));
     let importer = Importer {
         client,
         args,
@@ -74,14 +78,11 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
 
 /// Returns whether an idle live import may be unable to continue, for example because its submitter has lost a permission. A new
 /// import has to replace that job before it is cancelled, or clients would miss the uncopied objects in between.
-fn is_stranded(client: &Client, job: &Job) -> bool {
-    let is_foreign = || {
-        let caller: Result<Caller, Fatal> = client.fetch("/v1/caller");
-        caller.is_ok_and(|caller| job.submitter != Some(caller.arn))
-    };
+fn is_stranded(job: &Job, caller: Option<&str>) -> bool {
+    let is_foreign = caller.is_some() && job.submitter.as_deref() != caller;
     is_live(job)
         && matches!(job.status.as_str(), "paused" | "resting")
-        && (job.problem.is_some() || is_foreign())
+        && (job.problem.is_some() || is_foreign)
 }
 
 fn is_live(job: &Job) -> bool {
@@ -219,4 +220,30 @@ impl Importer<'_> {
 pub(super) fn key(variable: &str) -> Result<String, Fatal> {
     let value = text::setting(variable)?;
     value.ok_or_else(|| Fatal::new(variable, "it is not set: it is a key for the other store"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_idle_live_import_with_a_problem_or_another_submitter_is_replaced() {
+        for (live, status, problem, caller, expected) in [
+            (true, "resting", None, Some("app"), false),
+            (true, "resting", None, None, false),
+            (true, "resting", None, Some("root"), true),
+            (true, "paused", Some("denied"), Some("app"), true),
+            (true, "running", Some("slow"), Some("root"), false),
+            (false, "paused", Some("denied"), Some("root"), false),
+        ] {
+            let job = Job {
+                status: status.to_owned(),
+                submitter: Some("app".to_owned()),
+                specification: json!({ "live": live }),
+                problem: problem.map(str::to_owned),
+                ..Job::default()
+            };
+            assert_eq!(is_stranded(&job, caller), expected, "{caller:?} {job:?}");
+        }
+    }
 }

@@ -121,6 +121,11 @@ pub trait Kind: Debug + Send + Sync {
         None
     }
 
+    /// Returns the problem that a cancelled job shows, if its unfinished work can mislead clients.
+    fn cancellation_problem(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns whether the job only protects stored data. No other job runs in a restored store before its release.
     fn is_maintenance(&self) -> bool {
         false

@@ -14,7 +14,7 @@ use cairn_data::session::Entered;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_model::format_version::LEVEL_OF_JOBS;
 use cairn_model::limits;
-use cairn_objects::S3Error;
+use cairn_objects::{Code, S3Error};
 use cairn_policy::Resource;
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
@@ -225,17 +225,36 @@ impl Jobs {
     ) -> Option<String> {
         let error = match submitter.standing(&self.service, &job.name, keys).await {
             Ok(Standing::Acting(origin, _)) => {
-                let action = self.kind(&job.kind)?.kind.operator_action()?;
-                self.service
+                let kind = &self.kind(&job.kind)?.kind;
+                match self
+                    .service
                     .identities
-                    .check_operator(&origin, action)
-                    .err()?
+                    .check_operator(&origin, kind.operator_action()?)
+                {
+                    Ok(()) => {
+                        return self
+                            .write_problem(&origin, &kind.exclusive_keys(&job.specification)?)
+                            .await;
+                    }
+                    Err(denied) => denied,
+                }
             }
             // A job that has paused itself has stored the original reason.
             Ok(Standing::Locked(reason)) => return (keys != KeyRule::Lacking).then_some(reason),
             Err(error) => error,
         };
         (error.status() < 500).then(|| error.to_string())
+    }
+
+    /// Returns why the submitter may not write some of the keys of its job. One key stands for all, so a policy that denies
+    /// single keys shows only in the list of failures.
+    async fn write_problem(&self, origin: &Origin, keys: &Destination) -> Option<String> {
+        let error = report::authorize(&self.service, origin, keys, "example")
+            .await
+            .err()?;
+        let Destination { bucket, prefix } = keys;
+        (error.code() == Code::AccessDenied)
+            .then(|| format!("its submitter may not write every key of s3://{bucket}/{prefix}"))
     }
 
     /// Describes a job. In a restored store, its row may still name the session that held it during the backup.
@@ -246,6 +265,7 @@ impl Jobs {
         let keys = progress::read::<Progress>(&job.progress)
             .unwrap_or_default()
             .keys;
+        let has_stopped = job.session == 0;
         let mut info = JobInfo::new(job, order, blocker, self.service.clock.wall())?;
         match info.status {
             JobStatus::Waiting | JobStatus::Running | JobStatus::Resting if is_held_back => {
@@ -257,6 +277,12 @@ impl Jobs {
                 info.bytes_per_second = 0.0;
             }
             JobStatus::Pausing if is_held_back => info.status = JobStatus::Paused,
+            JobStatus::Cancelled if has_stopped => {
+                let problem = self
+                    .kind(&info.kind)
+                    .and_then(|known| known.kind.cancellation_problem());
+                info.problem = problem.map(str::to_owned).or(info.problem);
+            }
             // No step notices that the submitter may no longer work, but the requests during a live import can fail.
             JobStatus::Waiting | JobStatus::Resting | JobStatus::Paused => {
                 if let Some(submitter) = &submitter
@@ -592,22 +618,29 @@ pub(super) async fn clean_up(
             return Ok(());
         };
         let cursor = progress::read::<Progress>(&row.progress)?.cursor;
-        let mut users = vec![submitter::origin_of(service, order.submitter.as_ref()).await];
-        users.extend(canceller.cloned().map(Ok));
-        if !cursor.is_null() {
-            users.push(submitter::origin_of(service, None).await);
-        }
+        let is_denial = |error: &S3Error| error.code() == Code::AccessDenied;
+        let submitter = match submitter::origin_of(service, order.submitter.as_ref()).await {
+            Err(gone) if is_denial(&gone) => None,
+            found => Some(found?),
+        };
+        let cluster = submitter::origin_of(service, None).await?;
+        let users = [
+            submitter.as_ref(),
+            canceller,
+            (!cursor.is_null()).then_some(&cluster),
+        ];
+        let remains = rivals::Remains::new(kind, row, &jobs);
         let mut cleaned = Ok(());
-        for user in users.iter().flatten() {
+        for user in users.into_iter().flatten() {
             let job = CancelledJob {
                 origin: user,
                 specification: &order.specification,
                 cursor: &cursor,
-                remains: rivals::Remains::new(kind, row, &jobs),
+                remains: remains.clone(),
             };
             let cause = Cause::of_job(name, Arc::clone(&user.user));
             cleaned = origin::follow(&cause, kind.clean_up(service, &job)).await;
-            if cleaned.is_ok() {
+            if !cleaned.as_ref().is_err_and(is_denial) {
                 break;
             }
         }

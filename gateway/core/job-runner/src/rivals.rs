@@ -39,7 +39,7 @@ pub(super) async fn blocker(service: &Service, job: &wire::Job) -> Option<String
 }
 
 /// The writes to its [`Kind::exclusive_keys`] for which a cancelled job is responsible.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Remains {
     /// The submission of the job, or of an earlier job that has left its keys to this job.
     pub since: Timestamp,

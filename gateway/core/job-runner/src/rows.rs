@@ -13,12 +13,13 @@ use serde_json::Value;
 
 use super::info::JobInfo;
 use super::progress::Order;
+use super::submitter::{KeyRule, Standing};
 use super::{pages, progress, rivals, submitter};
 
 /// A job on which requests depend.
 #[derive(Clone, Debug)]
 pub struct UnfinishedJob {
-    /// For whom it acts, or `None` if the submitter was removed.
+    /// For whom it acts, or `None` if the submitter was removed or has no access key that works.
     pub origin: Option<Origin>,
     /// What it is to do.
     pub specification: Value,
@@ -144,9 +145,15 @@ pub async fn unfinished(service: &Service, name: &str) -> Result<Option<Unfinish
         return Ok(None);
     };
     let order: Order = progress::read(&job.specification)?;
-    let origin = match submitter::origin_of(service, order.submitter.as_ref()).await {
-        Err(gone) if gone.code() == Code::AccessDenied => None,
-        origin => Some(origin?),
+    let origin = match &order.submitter {
+        // Any key of the user will do, so that a key rotation fails no request.
+        Some(submitter) => match submitter.standing(service, name, KeyRule::Lacking).await {
+            Ok(Standing::Acting(origin, _)) => Some(origin),
+            Ok(Standing::Locked(_)) => None,
+            Err(gone) if gone.code() == Code::AccessDenied => None,
+            Err(error) => return Err(error),
+        },
+        None => Some(submitter::origin_of(service, None).await?),
     };
     Ok(Some(UnfinishedJob {
         origin,

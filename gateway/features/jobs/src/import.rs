@@ -611,6 +611,11 @@ impl Kind for Import {
         Some(Destination { bucket: to, prefix })
     }
 
+    /// The clean-up cannot rule this out: its search has a limit, a crash can interrupt it, and the bucket can be older than the job.
+    fn cancellation_problem(&self) -> Option<&'static str> {
+        Some("objects can be missing or outdated, unless another import has finished since")
+    }
+
     async fn prepare(
         &self,
         service: &Service,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_identity::Origin;
+use cairn_identity::{OperatorAction, Origin};
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::settings::ImportSource;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
@@ -40,12 +40,19 @@ pub(super) struct Live {
     /// The bucket in the other store.
     pub(super) from: String,
     to: BucketName,
-    /// The submitter of the import, for whom the objects are written. `None` if that user was removed.
+    /// The submitter of the import, for whom the objects are written. `None` if that user may no longer import.
     origin: Option<Origin>,
     creates_keys: bool,
     is_takeover: bool,
     /// When the import was submitted. Applications no longer write to the other store since.
     begun: Timestamp,
+}
+
+impl Live {
+    /// Returns the user for whom requests read the other store.
+    pub(super) fn submitter(&self) -> Result<&Origin, S3Error> {
+        self.origin.as_ref().ok_or_else(unauthorized)
+    }
 }
 
 impl Import {
@@ -103,7 +110,11 @@ impl Import {
             creates_keys: specification.missing_keys == MissingKeys::Create,
             is_takeover: specification.takeover,
             begun: job.submitted,
-            origin: job.origin,
+            origin: job.origin.filter(|origin| {
+                service
+                    .identities
+                    .may_operate(origin, OperatorAction::ControlImports)
+            }),
         }))
     }
 }
@@ -117,8 +128,8 @@ pub(super) async fn require_released(service: &Service) -> Result<(), S3Error> {
 /// Returns the error for a request that needs an import which may not work any more. Passing the request on would let the
 /// submitter, who may control the other store, decide what clients read.
 fn unauthorized() -> S3Error {
-    let message = "The bucket is being imported, but the user who submitted the import was removed or lacks a permission. An \
-                   administrator has to import the bucket again.";
+    let message = "The bucket is being imported, but the user who submitted the import was removed, has no active access key or \
+                   lacks a permission. An administrator has to restore that access, or import the bucket again.";
     S3Error::because(Code::ServiceUnavailable, message)
 }
 
@@ -141,7 +152,7 @@ impl OldStore for Import {
         require_released(service).await.map_err(away)?;
         let transfer = Transfer {
             service,
-            origin: live.origin.as_ref().ok_or_else(unauthorized)?,
+            origin: live.submitter()?,
             store: &live.store,
             from: &live.from,
             to: &live.to,
@@ -190,9 +201,7 @@ impl OldStore for Import {
         let Some(live) = self.find_live(service, &source.job).await.map_err(away)? else {
             return Ok(OldPage::default());
         };
-        if live.origin.is_none() {
-            return Err(unauthorized());
-        }
+        live.submitter()?;
         require_released(service).await.map_err(away)?;
         let list = Listing {
             prefix: list.prefix,

@@ -46,6 +46,7 @@ impl Import {
         super::live::require_released(service).await?;
         let live = self.find_live(service, &source.job).await?;
         let live = live.ok_or_else(|| S3Error::new(Code::NoSuchKey))?;
+        live.submitter()?;
         let mut headers = Vec::new();
         for name in PASSED {
             headers.extend(head.header(name)?.map(|value| (name, value)));

@@ -299,18 +299,21 @@ async fn iam(site: &Site, operation: &str, parameters: Value) -> String {
     call(site, Method::POST, &target, &parameters.to_string()).await
 }
 
-/// Submits the live import `job` as the new administrator `app`. Returns the access key of that user.
-async fn submit_as_app(site: &Site, old: &OldBucket) -> String {
-    let statement =
-        json!({ "Effect": "Allow", "Action": ["s3:*", "cairn.admin:*"], "Resource": "*" });
+async fn allow_app(site: &Site, actions: &[&str]) {
+    let statement = json!({ "Effect": "Allow", "Action": actions, "Resource": "*" });
     let policy = json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
-    iam(site, "CreateUser", json!({ "UserName": "app" })).await;
     iam(
         site,
         "PutUserPolicy",
         json!({ "UserName": "app", "PolicyName": "own", "PolicyDocument": policy }),
     )
     .await;
+}
+
+/// Submits the live import `job` as the new administrator `app`. Returns the access key of that user.
+async fn submit_as_app(site: &Site, old: &OldBucket) -> String {
+    iam(site, "CreateUser", json!({ "UserName": "app" })).await;
+    allow_app(site, &["s3:*", "cairn.admin:*"]).await;
     let key = iam(site, "CreateAccessKey", json!({ "UserName": "app" })).await;
     let key: Value = serde_json::from_str(&key).unwrap();
     let text = |name: &str| key["AccessKey"][name].as_str().unwrap().to_owned();
@@ -532,6 +535,8 @@ async fn a_cancelled_import_hides_a_key_whose_newest_version_has_not_arrived() {
         }
         until(&site, async || history(&site).await == "x1").await;
         assert_eq!(text("/photos/0").await, "0", "{case:?}");
+        let job = text("/v1/jobs/job").await;
+        assert!(job.contains("missing or outdated"), "{case:?} {job}");
         old.recover();
         assert_eq!(import(&site, &old, "again").await, [1, 2, 0, 2], "{case:?}");
         assert_eq!(read(&site).await, "bb");
@@ -560,4 +565,71 @@ async fn a_resting_import_shows_that_its_access_key_no_longer_works() {
     until(&site, async || shows("no longer works").await).await;
     assert!(shows("\"resting\"").await);
     working.abort();
+}
+
+/// What the submitter of a live import loses.
+#[derive(Clone, Copy, Debug)]
+enum Loss {
+    OnlyKey,
+    RotatedKey,
+    OperatorActions,
+    WritePermission,
+}
+
+#[tokio::test]
+async fn requests_use_the_source_only_while_the_submitter_may_import() {
+    let mut wrong = Vec::new();
+    // A listing writes nothing, so it needs no permission to write.
+    for (loss, reason, expected) in [
+        (Loss::OnlyKey, "no longer works", [503, 503]),
+        (Loss::RotatedKey, "no longer works", [200, 200]),
+        (Loss::OperatorActions, "cairn.admin:", [503, 503]),
+        (Loss::WritePermission, "may not write", [200, 503]),
+    ] {
+        let (site, old) = (site(), OldBucket::start(&["a", "b"], true).await);
+        old.refuse("GET /photos/a", 400, usize::MAX);
+        let key = submit_as_app(&site, &old).await;
+        let working = work(&site);
+        let job = async || call(&site, Method::GET, "/v1/jobs/job", "").await;
+        let status = async |target| ask(&site, Method::GET, target, "").await.status.as_u16();
+        let add_key = async || iam(&site, "CreateAccessKey", json!({ "UserName": "app" })).await;
+        until(&site, async || job().await.contains("\"resting\"")).await;
+        old.recover();
+        assert_eq!(status("/photos").await, 200);
+        assert!(!job().await.contains(reason));
+
+        let inactive = json!({ "UserName": "app", "AccessKeyId": key, "Status": "Inactive" });
+        match loss {
+            Loss::OnlyKey => drop(iam(&site, "UpdateAccessKey", inactive).await),
+            Loss::RotatedKey => {
+                add_key().await;
+                iam(&site, "UpdateAccessKey", inactive).await;
+            }
+            Loss::OperatorActions => allow_app(&site, &["s3:*"]).await,
+            Loss::WritePermission => {
+                allow_app(&site, &["s3:Get*", "s3:List*", "cairn.admin:*"]).await
+            }
+        }
+        // A gateway reads the job again after five seconds.
+        site.clock.advance(Duration::from_secs(5));
+        let (found, shown) = (
+            [status("/photos").await, status("/photos/a").await],
+            job().await,
+        );
+        if found != expected || !shown.contains(reason) {
+            wrong.push(format!("{loss:?}: {found:?} {shown}"));
+        }
+        assert_eq!(status("/photos/b").await, 200, "{loss:?}");
+
+        match loss {
+            Loss::OnlyKey => drop(add_key().await),
+            Loss::RotatedKey => {}
+            Loss::OperatorActions | Loss::WritePermission => {
+                allow_app(&site, &["s3:*", "cairn.admin:*"]).await
+            }
+        }
+        until(&site, async || status("/photos/a").await == 200).await;
+        working.abort();
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
