@@ -466,18 +466,11 @@ impl Jobs {
             let reason = "a permanent job cannot be cancelled: pause it instead";
             return Err(JobError::NotNow(reason));
         }
-        if steer == Steer::Resume
-            && let Some(submitter) = &order.submitter
-            && let Ok(Standing::Locked(_)) =
-                submitter.standing(&self.service, name, KeyRule::Any).await
-        {
-            let reason =
-                "the job would pause again, because its submitter has no access key that works";
-            return Err(JobError::NotNow(reason));
-        }
-        self.put_job_state(&job.name, steer).await?;
-        if steer == Steer::Resume && order.submitter.is_some() && job.rests_until_ms != 0 {
-            self.wake(name).await?;
+        match (steer, &order.submitter) {
+            (Steer::Resume, Some(submitter)) => self.resume(&job, submitter).await?,
+            (Steer::Resume, None) | (Steer::Pause | Steer::Cancel, _) => {
+                self.put_job_state(name, steer).await?
+            }
         }
         self.news.notify_one();
         if steer == Steer::Cancel
@@ -497,10 +490,44 @@ impl Jobs {
         Ok(self.info(job, order).await?)
     }
 
-    /// Ends the rest of a job, by taking the job and releasing it in one entry.
-    async fn wake(&self, name: &str) -> Result<(), S3Error> {
+    /// Lets a submitted job continue now, with any access key of its submitter if its own key no longer works.
+    async fn resume(&self, job: &wire::Job, submitter: &Submitter) -> Result<(), JobError> {
+        let name = &job.name;
+        let standing = submitter
+            .standing(&self.service, name, KeyRule::Lacking)
+            .await;
+        let progress = match standing {
+            Ok(Standing::Locked(_)) => {
+                let reason =
+                    "the job would pause again, because its submitter has no access key that works";
+                return Err(JobError::NotNow(reason));
+            }
+            // An idle job has not noticed the loss of its key, and would pause. No step can advance this progress meanwhile.
+            Ok(Standing::Acting(_, KeyRule::Any)) if job.session == 0 => {
+                let stored: Progress = progress::read(&job.progress)?;
+                match stored.keys {
+                    KeyRule::Own => progress::write(&Progress {
+                        keys: KeyRule::Lacking,
+                        ..stored
+                    })?,
+                    KeyRule::Lacking | KeyRule::Any => Bytes::new(),
+                }
+            }
+            // The next step reports an error.
+            Ok(Standing::Acting(..)) | Err(_) => Bytes::new(),
+        };
+        self.put_job_state(name, Steer::Resume).await?;
+        if job.rests_until_ms != 0 || !progress.is_empty() {
+            self.wake(name, progress).await?;
+        }
+        Ok(())
+    }
+
+    /// Ends the rest of a job, by taking the job and releasing it in one entry. An empty `progress` keeps the stored progress.
+    async fn wake(&self, name: &str, progress: Bytes) -> Result<(), S3Error> {
         let command = Command::StepJob(wire::StepJob {
             name: name.to_owned(),
+            progress,
             released: true,
             ..wire::StepJob::default()
         });

@@ -93,6 +93,22 @@ pub async fn unsettled_of_kind(
     .await
 }
 
+/// Returns the names and specifications of the jobs of a kind that were submitted after `time` and are done.
+///
+/// # Errors
+/// Those of [`open_of_kind`].
+#[boxed]
+pub async fn done_of_kind_since(
+    service: &Service,
+    kind: &str,
+    time: Timestamp,
+) -> Result<Vec<(String, Value)>, S3Error> {
+    specifications(service, |job| {
+        job.kind == kind && job.state() == JobState::Done && job.submitted_ms > time.millis()
+    })
+    .await
+}
+
 fn is_open(job: &wire::Job) -> bool {
     matches!(job.state(), JobState::Active | JobState::Paused)
 }

@@ -416,7 +416,10 @@ impl Import {
         if work.dry_run.is_some() {
             return step.transfer().dry_run(work, prefix, cursor).await;
         }
-        bucket.keep_linked(cursor.has_versions).await?;
+        if bucket.is_unlinked().await? {
+            refuse_if_replaced(work, specification).await?;
+            bucket.link_old_store(cursor.has_versions).await?;
+        }
         let (mut tally, begun) = (Tally::default(), cursor.place());
         let moved = self.objects(step, &mut cursor, &mut tally).await;
         let ended = match moved {
@@ -442,6 +445,22 @@ impl Import {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Fails a live import whose work a later live import has finished. Another pass would bring back the keys that clients have
+/// permanently deleted since.
+async fn refuse_if_replaced(work: &Work<'_>, own: &Specification) -> Result<(), S3Error> {
+    for (job, later) in
+        cairn_job_runner::done_of_kind_since(work.service, "import", work.submitted).await?
+    {
+        let later = Specification::stored(&later)?;
+        if later.live && later.from == own.from && later.bucket == own.bucket && later.to == own.to
+        {
+            let message = format!("The job {job} has replaced this job and finished the import.");
+            return Err(S3Error::because(Code::InvalidBucketState, message));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the next keys after the cursor. There is at least one unless these are the last.

@@ -215,7 +215,7 @@ impl Bucket<'_> {
     }
 
     /// Makes the requests during a live import ask the other store.
-    async fn link_old_store(&self, has_versions: bool) -> Result<(), S3Error> {
+    pub(super) async fn link_old_store(&self, has_versions: bool) -> Result<(), S3Error> {
         if self.is_live {
             let access = self.access().await?;
             let source = ImportSource::new(self.job, has_versions);
@@ -225,15 +225,14 @@ impl Bucket<'_> {
         Ok(())
     }
 
-    /// Links the bucket to the other store again, if the end of another import has removed the link.
-    pub(super) async fn keep_linked(&self, has_versions: bool) -> Result<(), S3Error> {
+    /// Returns whether the end of another import has removed the link of this live import.
+    pub(super) async fn is_unlinked(&self) -> Result<bool, S3Error> {
         if self.is_live
             && let Some(bucket) = self.service.bucket(self.to).await?
-            && self.service.unfinished_import(&bucket).await?.is_none()
         {
-            self.link_old_store(has_versions).await?;
+            return Ok(self.service.unfinished_import(&bucket).await?.is_none());
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Creates the bucket with all settings that decide on access or protect new objects.

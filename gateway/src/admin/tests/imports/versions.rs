@@ -633,3 +633,82 @@ async fn requests_use_the_source_only_while_the_submitter_may_import() {
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
+
+/// Waits until `job` has one of these statuses, and returns its description.
+async fn job_in(site: &Site, statuses: &[&str]) -> Value {
+    let job = async || {
+        serde_json::from_str::<Value>(&call(site, Method::GET, "/v1/jobs/job", "").await).unwrap()
+    };
+    until(site, async || {
+        statuses.contains(&job().await["status"].as_str().unwrap())
+    })
+    .await;
+    job().await
+}
+
+#[tokio::test]
+async fn one_resume_continues_an_idle_job_after_a_key_rotation() {
+    for status in ["resting", "paused"] {
+        let (site, old) = (site(), OldBucket::start(&["a"], true).await);
+        old.refuse("GET /photos/a", 400, usize::MAX);
+        let key = submit_as_app(&site, &old).await;
+        let working = work(&site);
+        job_in(&site, &["resting"]).await;
+        if status == "paused" {
+            call(&site, Method::POST, "/v1/jobs/job/pause", "").await;
+        }
+        old.recover();
+        iam(&site, "CreateAccessKey", json!({ "UserName": "app" })).await;
+        iam(
+            &site,
+            "DeleteAccessKey",
+            json!({ "UserName": "app", "AccessKeyId": key }),
+        )
+        .await;
+        call(&site, Method::POST, "/v1/jobs/job/resume", "").await;
+        let job = job_in(&site, &["paused", "done"]).await;
+        assert_eq!(job["status"], "done", "{status}: {job}");
+        working.abort();
+    }
+}
+
+#[tokio::test]
+async fn a_replaced_live_import_copies_nothing_more() {
+    let (site, old) = (site(), OldBucket::start(&["a"], true).await);
+    old.refuse("GET /photos/a", 400, usize::MAX);
+    submit(&site, &old, true).await;
+    let working = work(&site);
+    job_in(&site, &["resting"]).await;
+    old.recover();
+    site.metadata.advance(Duration::from_secs(1));
+    call(
+        &site,
+        Method::POST,
+        "/v1/jobs",
+        &document(&old, "again", true, "skip"),
+    )
+    .await;
+    counts_of(&site, "again").await;
+    let versions = call(&site, Method::GET, "/photos?versions", "").await;
+    for rest in versions.split("<VersionId>").skip(1) {
+        let (id, _) = rest.split_once('<').unwrap();
+        call(
+            &site,
+            Method::DELETE,
+            &format!("/photos/a?versionId={id}"),
+            "",
+        )
+        .await;
+    }
+    call(&site, Method::POST, "/v1/jobs/job/resume", "").await;
+    let job = job_in(&site, &["failed", "done"]).await;
+    assert_eq!(read(&site).await, "404");
+    assert!(
+        job["problem"]
+            .as_str()
+            .unwrap()
+            .contains("again has replaced"),
+        "{job}"
+    );
+    working.abort();
+}
