@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
 use axum::body::Body;
+use cairn_boxed::boxed;
 use cairn_grpc::Host;
 use cairn_model::planted::{Bug, planted};
 use cairn_requests::Client;
@@ -34,7 +34,7 @@ pub(crate) fn answer(gateway: &Gateway, request: Request<Body>) -> BoxFuture<'_,
     Box::pin(async { answered.await.map(Body::new) })
 }
 
-#[async_trait]
+#[boxed]
 impl Host for Reached {
     async fn respond(&self, mut request: Request<cairn_grpc::Body>) -> Response<cairn_grpc::Body> {
         // Policies see the address and the TLS of the client. The host that it has called could name a bucket.

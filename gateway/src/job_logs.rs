@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_service::accesses::{Accesses, JobLogs};
 
 use crate::state::AppState;
@@ -17,7 +17,7 @@ pub(crate) fn connect(gateway: &Arc<AppState>) {
     gateway.service.logs.connect(logs);
 }
 
-#[async_trait]
+#[boxed]
 impl JobLogs for OfGateway {
     fn add(&self, job: &str, accesses: &Accesses) {
         let Some(gateway) = self.0.upgrade() else {

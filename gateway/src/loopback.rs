@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use axum::body::Body;
+use cairn_boxed::boxed;
 use cairn_data::origin::{self, Cause};
 use cairn_identity::User;
 use cairn_remote::s3::{Answer, Call};
@@ -30,7 +30,7 @@ pub(crate) fn of(gateway: &Arc<AppState>) -> Arc<dyn Loopback> {
     Arc::new(OwnApi(Arc::clone(gateway)))
 }
 
-#[async_trait]
+#[boxed]
 impl Loopback for OwnApi {
     async fn call(&self, user: &Arc<User>, call: Call) -> Result<Answer, String> {
         let request = call.into_request(HOST, "")?;

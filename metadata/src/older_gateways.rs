@@ -1,7 +1,7 @@
 //! What a replica does about gateways of older builds: the feature level waits for them, and after it has risen, they
 //! get no answers.
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_maintenance::replica::Replica as _;
 use cairn_model::NodeId;
 use cairn_model::format_version::outdated_gateway;
@@ -11,7 +11,7 @@ use cairn_state::query;
 
 use crate::service::Metadata;
 
-#[async_trait]
+#[boxed]
 impl OlderGateways for Metadata {
     fn note_gateway(&self, gateway: NodeId, level: u32) {
         self.host().note_gateway(gateway.0, level);

@@ -3,7 +3,6 @@
 
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_digest::Salts;
@@ -463,7 +462,7 @@ fn reads_stale(asked: Option<&Asked>) -> bool {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for Metadata {
     async fn propose(
         &self,

@@ -14,8 +14,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_erasure::{CellTable, crc32c};
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, NodeId, SessionId, Sha256};
 use cairn_rpc::quic::{
@@ -50,7 +50,7 @@ struct Nothing(Bytes);
 #[derive(Debug)]
 struct Swallow(ShardHeader);
 
-#[async_trait]
+#[boxed]
 impl ShardUpload for Swallow {
     async fn write(&mut self, _: &[Bytes]) -> Result<(), ShardError> {
         Ok(())
@@ -65,7 +65,7 @@ impl ShardUpload for Swallow {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for Nothing {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         Ok(Box::new(Swallow(header)))
@@ -89,7 +89,7 @@ impl ShardService for Nothing {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardInventory for Nothing {
     async fn inventory(
         &self,

@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation, NodeId, limits};
 use cairn_rpc::trace::{self, Kind};
@@ -541,7 +541,7 @@ fn lost() -> ShardError {
     ShardError::Unavailable("the disk is closing or hangs".to_owned())
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for StorageNode {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         let (stamp, epoch) = (header.incarnation, header.epoch);

@@ -24,7 +24,7 @@ mod sources;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_rpc::{
     ChunkInspection, Rebuild, Rebuilt, ShardError, ShardRebuild, ShardRoutes, ShardUpload,
@@ -162,7 +162,7 @@ fn check(order: &Rebuild) -> Result<(), ShardError> {
     Ok(())
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRebuild for Rebuilder {
     async fn rebuild(&self, order: Rebuild) -> Result<Rebuilt, ShardError> {
         check(&order)?;

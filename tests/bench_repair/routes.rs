@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::DiskId;
 use cairn_rpc::{DiskRoute, Rebuild, Rebuilt, ShardError, ShardRebuild, ShardRoutes, ShardService};
 use cairn_storage_node::{Rebuilder, StorageNode};
@@ -97,7 +97,7 @@ struct CountedRebuilder {
     tally: Arc<Mutex<RepairTally>>,
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRebuild for CountedRebuilder {
     async fn rebuild(&self, order: Rebuild) -> Result<Rebuilt, ShardError> {
         let bytes = order.coding.shard_len(order.chunk_len);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_compat_suite::call::Call;
 use cairn_metadata::Planner;
 use cairn_rpc::DiskRoute;
@@ -64,7 +64,7 @@ impl OneNode {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Transport for OneNode {
     fn gateways(&self) -> usize {
         2
@@ -112,7 +112,7 @@ struct Liar {
     remembered: std::sync::Mutex<BTreeMap<String, Received>>,
 }
 
-#[async_trait]
+#[boxed]
 impl Transport for Liar {
     fn gateways(&self) -> usize {
         2

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_compat_suite::Call;
 use cairn_compat_suite::sigv4::Credentials;
 use cairn_tests::simulated::transport::{Answer, Received, Transport};
@@ -164,7 +164,7 @@ impl Drop for Connection {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Transport for Clients {
     fn gateways(&self) -> usize {
         self.gateways.lock().unwrap().len()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::NodeId;
 use cairn_node::member::{Members, PeerNetwork, Peers, REFRESH_EVERY, timeouts};
 use cairn_rpc::liveness::{LastAnswer, PING_EVERY, PING_TIMEOUT};
@@ -84,7 +84,7 @@ impl SimulatedNetwork {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl PeerNetwork for SimulatedNetwork {
     fn set_members(&self, members: &[(NodeId, String)]) {
         let now = self.clock.monotonic();

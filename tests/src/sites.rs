@@ -6,7 +6,7 @@ pub mod iam;
 mod line;
 mod pair;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_compat_suite::Call;
 use serde_json::json;
 
@@ -20,7 +20,7 @@ use crate::simulated::transport::Answer;
 const BUCKET: &str = "disputes";
 
 /// The root user of a site.
-#[async_trait]
+#[boxed]
 pub trait SiteClient: Sync {
     /// Sends a request, and repeats it while the site is unavailable.
     async fn answer(&self, call: Call) -> Result<Answer, String>;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_identity::ldap::{
     ClientTransport, Dn, EntryKind, LdapConnection, LdapFailure, LdapServer, UserEntry,
 };
@@ -90,7 +90,7 @@ impl FakeLdap {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl LdapServer for FakeLdap {
     fn covers(&self, _: EntryKind, _: &Dn) -> bool {
         self.edit(|entries| entries.condition != Condition::OtherBases)
@@ -107,7 +107,7 @@ impl LdapServer for FakeLdap {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl LdapConnection for FakeLdap {
     async fn users_named(&mut self, name: &str) -> Result<Vec<UserEntry>, LdapFailure> {
         let mut users = self.users();

@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{ChunkId, DiskId, limits};
 use cairn_rpc::{MetadataError, MetadataService, ShardRoutes};
 use cairn_state::keyspace::chunk_index::ChunkTotal;
@@ -56,7 +56,7 @@ const CONCURRENT_ENTRIES: usize = 32;
 const DEADLINE_EVERY: Duration = Duration::from_secs(1);
 
 /// What the task needs from its replica.
-#[async_trait]
+#[boxed]
 pub trait RepairReplica: MetadataService {
     /// The totals of the partitions, as far as this replica has applied them.
     async fn totals(&self) -> Result<Vec<ChunkTotal>, MetadataError>;

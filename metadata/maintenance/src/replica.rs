@@ -5,8 +5,8 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{ChunkId, DiskId, Incarnation, limits};
 use cairn_rpc::MetadataError;
 use cairn_state::apply::ApplyError;
@@ -57,7 +57,7 @@ pub struct LeaderClock {
 }
 
 /// A replica of the metadata, as its background tasks see it.
-#[async_trait]
+#[boxed]
 pub trait Replica: RepairReplica {
     /// The clocks of this replica.
     fn clock(&self) -> &Arc<dyn Clock>;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_maintenance::leader_task::{LeaderTask as _, Runner};
 use cairn_maintenance::recheck_disks::RecheckDisks;
 use cairn_maintenance::replica::Replica as _;
@@ -50,7 +50,7 @@ fn away<T>() -> Result<T, ShardError> {
     Err(ShardError::Unavailable("away".to_owned()))
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for Disks {
     async fn prepare(&self, _header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         away()
@@ -74,7 +74,7 @@ impl ShardService for Disks {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardInventory for Disks {
     async fn inventory(
         &self,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_maintenance::DISK_TIMEOUT;
 use cairn_maintenance::backup_holds::HOLDS;
 use cairn_maintenance::find_orphans::EVERY;
@@ -94,7 +94,7 @@ impl Node {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for Node {
     async fn prepare(&self, _: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         Err(ShardError::Refused("no upload expected"))
@@ -123,7 +123,7 @@ impl ShardService for Node {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardInventory for Node {
     async fn inventory(
         &self,

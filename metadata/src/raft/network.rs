@@ -1,7 +1,7 @@
 //! Implements openraft's network with a [`RaftTransport`].
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
@@ -29,7 +29,7 @@ pub type RaftSnapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotHandle>;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoPeers;
 
-#[async_trait]
+#[boxed]
 impl RaftTransport for NoPeers {
     async fn call(&self, target: &Member, _call: Bytes) -> Result<Bytes, TransportError> {
         let id = target.id;

@@ -1,7 +1,7 @@
 //! Calls other members.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_world::{Clock, lock};
 use prost::Message;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,7 +24,7 @@ pub struct TransportError(pub String);
 ///
 /// The transport may lose, delay, repeat and reorder calls, but must not change them. It must verify the identity of
 /// the other member. A call and an answer have at most the size of one wire payload.
-#[async_trait]
+#[boxed]
 pub trait RaftTransport: Send + Sync + 'static {
     /// Calls `target`.
     ///

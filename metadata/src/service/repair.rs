@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::{DiskId, limits};
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::chunk_index::ChunkTotal;
@@ -184,7 +184,7 @@ impl Metadata {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl RepairReplica for Metadata {
     async fn totals(&self) -> Result<Vec<ChunkTotal>, MetadataError> {
         let view = self.host.stale_view();

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_maintenance::check_ledger::CheckPositions;
 use cairn_maintenance::replica::{LeaderClock, Replica, ReportedRoom, read_rows};
 use cairn_model::DiskId;
@@ -19,7 +19,7 @@ use cairn_world::{Clock, Entropy, TaskBoard, lock};
 
 use super::Metadata;
 
-#[async_trait]
+#[boxed]
 impl Replica for Metadata {
     fn clock(&self) -> &Arc<dyn Clock> {
         &self.clock

@@ -1,7 +1,7 @@
 //! A simulated network between the hosts of one process. It loses, delays and repeats calls, and can be split.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_metadata::raft::{Member, RaftHost, RaftTransport, TransportError};
 use cairn_world::Entropy;
 use cairn_world::sim::SimEntropy;
@@ -175,7 +175,7 @@ pub(crate) struct Caller {
     from: u64,
 }
 
-#[async_trait]
+#[boxed]
 impl RaftTransport for Caller {
     async fn call(&self, target: &Member, call: Bytes) -> Result<Bytes, TransportError> {
         let (from, to) = (self.from, target.id);

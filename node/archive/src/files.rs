@@ -8,8 +8,8 @@ pub(crate) mod memory;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 
 pub(crate) use self::bucket::Bucket;
 pub(crate) use self::directory::Directory;
@@ -33,7 +33,7 @@ pub(crate) struct Page {
     pub(crate) next: Option<String>,
 }
 
-#[async_trait]
+#[boxed]
 pub(crate) trait Files: std::fmt::Debug + Send + Sync {
     /// Up to 1,000 names of files and folders at the top.
     async fn top(&self) -> Result<Vec<String>, ArchiveError>;

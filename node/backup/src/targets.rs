@@ -4,7 +4,6 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_api::backups::Pruned;
 use cairn_archive::{
@@ -14,6 +13,7 @@ use cairn_backup_jobs::{
     Archiver, BackupError, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder, Run,
     TargetAccess,
 };
+use cairn_boxed::boxed;
 use cairn_model::ChunkId;
 use cairn_objects::SecretKey;
 use cairn_service::Service;
@@ -116,7 +116,7 @@ impl StoreArchiver {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Archiver for StoreArchiver {
     fn parse(&self, mut description: Value) -> Result<TargetAccess, BackupError> {
         let bucket = description.get_mut("bucket").and_then(Value::as_object_mut);
@@ -179,7 +179,7 @@ impl Archiver for StoreArchiver {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl OpenTarget for OpenArchive {
     fn id(&self) -> String {
         self.archive.id().to_string()

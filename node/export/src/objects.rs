@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::ReadError;
 use cairn_data::hashing::Hashing;
 use cairn_data::memory::RequestMemory;
@@ -90,7 +90,7 @@ fn virtual_cluster() -> wire::ClusterAnswer {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for StoppedStore {
     /// A session protects chunks from deletion. Nothing is deleted here, so one session lasts forever.
     async fn propose(
@@ -138,7 +138,7 @@ impl MetadataService for StoppedStore {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for StoppedStore {
     async fn prepare(&self, _: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         Err(ShardError::Refused(READ_ONLY))
@@ -158,7 +158,7 @@ impl ShardService for StoppedStore {
 }
 
 /// An export contacts no store from which a bucket is being imported.
-#[async_trait]
+#[boxed]
 impl OldStore for StoppedStore {
     async fn fetch(
         &self,

@@ -1,6 +1,6 @@
 use std::sync::Mutex;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_rpc::quic::{ClusterCa, ClusterId, Dispatcher, MetadataHandler, NodeKey};
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::frame::FrameType;
@@ -21,7 +21,7 @@ struct Replica {
     told: Mutex<Vec<Command>>,
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for Replica {
     async fn propose(&self, _: u64, _: u64, command: Command) -> Result<Reply, MetadataError> {
         self.told.lock().unwrap().push(command);

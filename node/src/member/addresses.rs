@@ -20,7 +20,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::{NodeId, limits};
 use cairn_rpc::quic::{AddressSink, Endpoint, Identified};
 use cairn_wire::control::Announced;
@@ -345,7 +345,7 @@ impl Network {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl AddressSink for Locator {
     async fn announced(&self, node: NodeId, address: &str) -> Announced {
         let Some(network) = self.network.get() else {

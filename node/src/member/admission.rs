@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_digest::Sha256;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
@@ -87,7 +87,7 @@ impl VoterAdmission {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Admission for VoterAdmission {
     fn responder(&self) -> Option<&dyn PeerResponder> {
         self.inviter.as_ref().map(|inviter| inviter as _)

@@ -17,8 +17,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_digest::Sha256;
 use cairn_rpc::quic::NodeKey;
 use cairn_rpc::quic::join::{
@@ -230,7 +230,7 @@ impl Seeker {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl PeerResponder for Seeker {
     fn local(&self) -> &LocalPeer {
         &self.peers.local

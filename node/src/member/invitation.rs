@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_rpc::MetadataService;
 use cairn_rpc::quic::join::{JoinToken, LocalPeer, PeerResponder};
 use cairn_rpc::quic::{Role, Roles};
@@ -28,7 +28,7 @@ pub(crate) struct Inviter {
     pub(crate) peers: Arc<OnceLock<Peers>>,
 }
 
-#[async_trait]
+#[boxed]
 impl PeerResponder for Inviter {
     fn local(&self) -> &LocalPeer {
         &self.list.local

@@ -5,7 +5,6 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use cairn_boxed::boxed;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
@@ -27,7 +26,7 @@ pub const REFRESH_EVERY: Duration = Duration::from_secs(1);
 /// The calls from one process to the other members.
 ///
 /// Cairn makes them over QUIC. The simulated cluster has a network of its own.
-#[async_trait]
+#[boxed]
 pub trait PeerNetwork: Debug + Send + Sync {
     /// Sets the members that can be called, each with its address.
     fn set_members(&self, members: &[(NodeId, String)]);

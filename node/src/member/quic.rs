@@ -3,8 +3,8 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_metadata::raft::{Member, RaftHost, RaftTransport, TransportError};
 use cairn_model::NodeId;
 use cairn_rpc::quic::{Abort, Handler, MetadataClient, Peer, Pool, ServerCall, ShardClient};
@@ -44,7 +44,7 @@ impl QuicNetwork {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl PeerNetwork for QuicNetwork {
     fn set_members(&self, members: &[(NodeId, String)]) {
         self.pool.learn(members);
@@ -115,7 +115,7 @@ impl PeerNetwork for QuicNetwork {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RaftClient(pub(crate) Arc<OnceLock<Arc<Pool>>>);
 
-#[async_trait]
+#[boxed]
 impl RaftTransport for RaftClient {
     async fn call(&self, target: &Member, call: Bytes) -> Result<Bytes, TransportError> {
         let connections = self
@@ -139,7 +139,7 @@ impl RaftTransport for RaftClient {
 #[derive(Debug)]
 pub(crate) struct ConsensusHandler(pub(crate) RaftHost);
 
-#[async_trait]
+#[boxed]
 impl Handler for ConsensusHandler {
     async fn handle(&self, peer: &Peer, call: &mut ServerCall) -> Result<(), Abort> {
         let Some(request) = call.next().await? else {

@@ -5,79 +5,113 @@
 //! function that returns a boxed future is compiled only in its own crate, for the price of one allocation per call.
 //!
 //! So a public async function has this attribute if other crates await it, unless it is generic or only forwards a call.
+//!
+//! On a trait and its implementations, the attribute makes the async methods callable through `dyn`. The crate `async-trait`
+//! does the same, but gives each argument a lifetime with an outlives clause. Under such clauses, rustc cannot reuse its proofs
+//! that the awaited futures are `Send`, which doubles the compile time of some crates.
 
-use proc_macro2::{Span, TokenStream};
+use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 use syn::visit_mut::{self, VisitMut};
-use syn::{FnArg, ItemFn, Lifetime, Pat, ReceiverKind, ReturnType, parse_quote};
+use syn::{
+    Attribute, Block, FnArg, ImplItem, Item, Lifetime, Pat, ReceiverKind, ReturnType, Signature,
+    TraitItem, WherePredicate, parse_quote,
+};
 
 /// Makes an `async fn` return `Pin<Box<dyn Future + Send>>`. Callers and the body stay as they are.
+///
+/// On a trait or an `impl` block, it applies to every async method. A trait with default methods must require `Sync`.
 #[proc_macro_attribute]
 pub fn boxed(
     options: proc_macro::TokenStream,
-    function: proc_macro::TokenStream,
+    item: proc_macro::TokenStream,
 ) -> proc_macro::TokenStream {
     syn::parse_macro_input!(options as syn::parse::Nothing);
-    syn::parse(function)
+    syn::parse(item)
         .and_then(expand)
         .unwrap_or_else(syn::Error::into_compile_error)
         .into()
 }
 
-fn expand(mut function: ItemFn) -> syn::Result<TokenStream> {
-    let signature = &mut function.sig;
-    if signature.asyncness.take().is_none() {
-        let message = "only an async function can be boxed";
-        return Err(syn::Error::new_spanned(&signature.ident, message));
+fn expand(mut item: Item) -> syn::Result<TokenStream> {
+    let must_use: Attribute = parse_quote! {
+        #[must_use = "a future does nothing unless it is awaited"]
+    };
+    match &mut item {
+        Item::Fn(function) if function.sig.asyncness.is_some() => {
+            box_function(&mut function.sig, Some(&mut function.block))?;
+            function.attrs.push(must_use);
+        }
+        Item::Trait(definition) => {
+            for member in &mut definition.items {
+                if let TraitItem::Fn(method) = member
+                    && method.sig.asyncness.is_some()
+                {
+                    box_function(&mut method.sig, method.default.as_mut())?;
+                    method.attrs.push(must_use.clone());
+                }
+            }
+        }
+        Item::Impl(implementation) => {
+            for member in &mut implementation.items {
+                if let ImplItem::Fn(method) = member
+                    && method.sig.asyncness.is_some()
+                {
+                    box_function(&mut method.sig, Some(&mut method.block))?;
+                }
+            }
+        }
+        other => {
+            let message = "only an async function, a trait or an impl block can be boxed";
+            return Err(syn::Error::new_spanned(other, message));
+        }
     }
+    Ok(quote!(#item))
+}
+
+fn box_function(signature: &mut Signature, body: Option<&mut Block>) -> syn::Result<()> {
     if let Some(parameter) = signature.generics.type_params().next() {
         let message = "a generic function is compiled by its callers, even if it is boxed";
         return Err(syn::Error::new_spanned(parameter, message));
     }
 
-    let mut lifetimes = ArgumentLifetimes::default();
-    let mut captures = Vec::new();
-    for (position, input) in signature.inputs.iter_mut().enumerate() {
-        captures.push(capture(input, position));
-        lifetimes.visit_fn_arg_mut(input);
+    let mut lifetime = FutureLifetime::default();
+    for input in &mut signature.inputs {
+        lifetime.visit_fn_arg_mut(input);
     }
     let generics = &mut signature.generics;
-    for lifetime in &lifetimes.elided {
-        generics.params.push(parse_quote!(#lifetime));
-    }
-    // The future borrows from all arguments, and a trait object has only one lifetime.
     generics.params.push(parse_quote!('future));
-    let has_receiver = signature.receiver().is_some();
-    let bounds = &mut signature.generics.make_where_clause().predicates;
-    for lifetime in lifetimes.all {
-        bounds.push(parse_quote!(#lifetime: 'future));
-    }
-    if has_receiver {
-        bounds.push(parse_quote!(Self: 'future));
-    }
+    generics
+        .make_where_clause()
+        .predicates
+        .extend(lifetime.bounds);
 
     let output = match &signature.output {
         ReturnType::Default => quote!(()),
         ReturnType::Type(_, output) => quote!(#output),
     };
+    signature.asyncness = None;
     signature.output = parse_quote! {
         -> ::std::pin::Pin<Box<dyn Future<Output = #output> + Send + 'future>>
     };
-    let statements = std::mem::take(&mut function.block.stmts);
-    function.block.stmts = parse_quote! {
-        Box::pin(async move {
-            // Tells the compiler the type of the result before the body converts errors into it.
-            if let Some(output) = None::<#output> {
-                return output;
-            }
-            #(#captures)*
-            #(#statements)*
-        })
-    };
-    function.attrs.push(parse_quote! {
-        #[must_use = "a future does nothing unless it is awaited"]
-    });
-    Ok(quote!(#function))
+
+    if let Some(body) = body {
+        let inputs = signature.inputs.iter_mut().enumerate();
+        let captures = inputs.map(|(position, input)| capture(input, position));
+        let statements = &body.stmts;
+        let future = quote! {
+            Box::pin(async move {
+                // Tells the compiler the type of the result before the body converts errors into it.
+                if let Some(output) = None::<#output> {
+                    return output;
+                }
+                #(#captures)*
+                #(#statements)*
+            })
+        };
+        body.stmts = vec![syn::Stmt::Expr(syn::Expr::Verbatim(future), None)];
+    }
+    Ok(())
 }
 
 /// Returns the statement that moves an argument into the future. Like an async function, the future then owns the whole
@@ -100,43 +134,33 @@ fn capture(input: &mut FnArg, position: usize) -> TokenStream {
     }
 }
 
-/// Collects the lifetimes of the arguments, and gives a name to each elided lifetime.
+/// Makes all arguments outlive the future, whose lifetime is `'future`. Elided lifetimes become that lifetime.
 #[derive(Default)]
-struct ArgumentLifetimes {
-    all: Vec<Lifetime>,
-    elided: Vec<Lifetime>,
+struct FutureLifetime {
+    /// The clauses for named lifetimes, and for a `self` that is passed by value.
+    bounds: Vec<WherePredicate>,
 }
 
-impl ArgumentLifetimes {
-    fn next_name(&mut self) -> Lifetime {
-        let name = format!("'argument{}", self.elided.len());
-        let name = Lifetime::new(&name, Span::call_site());
-        self.elided.push(name.clone());
-        name
-    }
-}
-
-impl VisitMut for ArgumentLifetimes {
+impl VisitMut for FutureLifetime {
     fn visit_receiver_mut(&mut self, receiver: &mut syn::Receiver) {
-        if let ReceiverKind::Reference(_, lifetime @ None, _) = &mut receiver.kind {
-            *lifetime = Some(self.next_name());
+        if let ReceiverKind::Reference(_, lifetime, _) = &mut receiver.kind {
+            self.visit_lifetime_mut(lifetime.get_or_insert_with(|| parse_quote!('_)));
+        } else {
+            self.bounds.push(parse_quote!(Self: 'future));
+            visit_mut::visit_receiver_mut(self, receiver);
         }
-        visit_mut::visit_receiver_mut(self, receiver);
     }
 
+    // The type behind a reference is left alone. It outlives the reference anyway, and may be invariant.
     fn visit_type_reference_mut(&mut self, reference: &mut syn::TypeReference) {
-        if reference.lifetime.is_none() {
-            reference.lifetime = Some(self.next_name());
-        }
-        visit_mut::visit_type_reference_mut(self, reference);
+        self.visit_lifetime_mut(reference.lifetime.get_or_insert_with(|| parse_quote!('_)));
     }
 
     fn visit_lifetime_mut(&mut self, lifetime: &mut Lifetime) {
         if lifetime.ident == "_" {
-            *lifetime = self.next_name();
-        }
-        if lifetime.ident != "static" && !self.all.contains(lifetime) {
-            self.all.push(lifetime.clone());
+            *lifetime = parse_quote!('future);
+        } else if lifetime.ident != "static" {
+            self.bounds.push(parse_quote!(#lifetime: 'future));
         }
     }
 

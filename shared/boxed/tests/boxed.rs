@@ -56,3 +56,28 @@ fn an_unused_argument_lives_as_long_as_the_future() {
     drop(future);
     assert_eq!(Arc::strong_count(&guard), 1);
 }
+
+#[boxed]
+trait Source: Sync {
+    async fn word(&self, index: usize) -> &'static str;
+
+    async fn append(&self, words: &mut Words<'_>, index: Option<&usize>) {
+        words.0.push(self.word(*index.unwrap_or(&0)).await);
+    }
+}
+
+#[boxed]
+impl Source for [&'static str; 2] {
+    async fn word(&self, index: usize) -> &'static str {
+        self.get(index).unwrap_or(&"")
+    }
+}
+
+#[test]
+fn a_trait_object_borrows_an_invariant_argument_only_for_the_call() {
+    let source: &dyn Source = &["a", "b"];
+    let mut words = Words(vec![]);
+    assert!(poll_once(source.append(&mut words, Some(&1))).is_ready());
+    assert!(poll_once(source.append(&mut words, None)).is_ready());
+    assert_eq!(words.0, ["b", "a"]);
+}

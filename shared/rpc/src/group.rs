@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 use std::future::Future;
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Answer, Query, Reply};
 use cairn_world::{Clock, lock};
@@ -213,7 +213,7 @@ impl MetadataGroup {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for MetadataGroup {
     async fn propose(
         &self,

@@ -1,6 +1,6 @@
 //! The interface of the metadata service: commands and queries.
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Answer, Query, Reply};
 
@@ -33,7 +33,7 @@ pub enum MetadataError {
 }
 
 /// A metadata group or one replica of it.
-#[async_trait]
+#[boxed]
 pub trait MetadataService: Send + Sync + std::fmt::Debug {
     /// Commits a command. Within a session, the pair (session, operation) makes the command
     /// idempotent: a repeated command returns the first reply.

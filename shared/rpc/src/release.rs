@@ -1,7 +1,7 @@
 //! The interface for stray shards: those that are on another disk than their slot, because it has moved.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{DiskId, Incarnation, limits};
 
 use crate::{ShardError, ShardFound};
@@ -71,7 +71,7 @@ pub struct ReleasedShard {
 }
 
 /// Frees the room of moved slots on the disks of one node. Only the metadata leader uses this.
-#[async_trait]
+#[boxed]
 pub trait ShardRelease: Send + Sync + std::fmt::Debug {
     /// Lists the shards after `after` that are not in `slots`, ordered by (incarnation, shard).
     ///

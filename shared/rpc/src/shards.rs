@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{ChunkId, Coding, DiskId, Incarnation};
 use futures_util::future::join_all;
 
@@ -167,7 +167,7 @@ impl ShardError {
 }
 
 /// The shard store of one node.
-#[async_trait]
+#[boxed]
 pub trait ShardService: Send + Sync + std::fmt::Debug {
     /// Reserves space for a shard. Nothing is stored before [`ShardUpload::finish`].
     ///
@@ -211,7 +211,7 @@ pub trait ShardService: Send + Sync + std::fmt::Debug {
 }
 
 /// The upload of one shard to a disk. If it is dropped before `finish`, its space is freed.
-#[async_trait]
+#[boxed]
 pub trait ShardUpload: Send + std::fmt::Debug {
     /// Adds bytes of the shard: its cells in order, each padded to `coding.cell_len`, split at any
     /// position. The implementation may buffer them. It waits if the disk is slow.
@@ -249,7 +249,7 @@ pub struct ShardFound {
 
 /// Lists the shards on the disks of one node. The metadata leader uses this to find orphans and
 /// missing shards.
-#[async_trait]
+#[boxed]
 pub trait ShardInventory: Send + Sync + std::fmt::Debug {
     /// Lists up to `limit` live shards of a disk that follow `after`, ordered by (incarnation,
     /// shard).
@@ -329,7 +329,7 @@ pub struct StoredForm {
 }
 
 /// Rebuilds shards on the disks of one node, with data from other nodes.
-#[async_trait]
+#[boxed]
 pub trait ShardRebuild: Send + Sync + std::fmt::Debug {
     /// Returns once the disk has an intact copy of the shard. If the rebuild fails or is cancelled,
     /// the disk keeps what it had.

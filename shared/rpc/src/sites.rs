@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_wire::frame::FrameType;
 use futures_util::Sink;
 use futures_util::stream::BoxStream;
@@ -57,7 +57,7 @@ pub struct SiteResponse {
 pub struct Unreachable(pub String);
 
 /// Answers other sites.
-#[async_trait]
+#[boxed]
 pub trait SiteServer: Send + Sync {
     /// Answers a caller that has proven to have a key. It need not be a member.
     async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse;
@@ -73,7 +73,7 @@ pub struct SiteCaller {
 }
 
 /// One end of a connection between two gateways.
-#[async_trait]
+#[boxed]
 pub trait SiteConnection: Debug + Send + Sync {
     /// Sends a request to the other end, and returns the type and the payload of the response.
     async fn call(&self, request: Bytes) -> Result<(FrameType, Bytes), Unreachable>;
@@ -91,14 +91,14 @@ pub struct SiteTunnel {
 }
 
 /// Opens tunnels to the S3 ports of other sites.
-#[async_trait]
+#[boxed]
 pub trait TunnelOpener: Debug + Send + Sync {
     /// Opens a tunnel to a gateway behind this URL.
     async fn open(&self, url: &str) -> Result<SiteTunnel, Unreachable>;
 }
 
 /// Connects a gateway with other sites. `own` is the key of its site, and the same in all calls.
-#[async_trait]
+#[boxed]
 pub trait SiteNetwork: Debug + Send + Sync {
     /// Sends a request, and returns the type and the payload of the response.
     async fn call(

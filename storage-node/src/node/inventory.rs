@@ -1,12 +1,12 @@
 //! Lists the shards on a disk for the metadata leader's planner.
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{ShardError, ShardFound, ShardInventory};
 
 use super::StorageNode;
 
-#[async_trait]
+#[boxed]
 impl ShardInventory for StorageNode {
     async fn inventory(
         &self,

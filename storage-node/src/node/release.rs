@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation, limits};
 use cairn_rpc::{DiskSlots, ReleasedShard, ShardError, ShardFound, ShardRelease, StrayPage};
@@ -61,7 +61,7 @@ fn find(volume: &Volume, wanted: Vec<ShardFound>) -> Result<Vec<ShardFound>, Sha
     Ok(found)
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRelease for StorageNode {
     async fn strays(
         &self,

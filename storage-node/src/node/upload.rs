@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_rpc::{ShardError, ShardReceipt, ShardTrailer, ShardUpload};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
@@ -213,7 +213,7 @@ fn is_one_cell(shape: &Shape) -> bool {
     shape.cells() <= 1
 }
 
-#[async_trait]
+#[boxed]
 impl ShardUpload for Upload {
     async fn write(&mut self, pieces: &[Bytes]) -> Result<(), ShardError> {
         self.take(pieces, &[]).await

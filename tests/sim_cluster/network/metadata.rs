@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_node::member::timeouts;
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::metadata::entry::Command;
@@ -41,7 +41,7 @@ fn unavailable(why: &str) -> MetadataError {
     MetadataError::Unavailable(why.to_owned())
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for RemoteMetadata {
     async fn propose(
         &self,
@@ -130,7 +130,7 @@ impl OwnReplica {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for OwnReplica {
     async fn propose(
         &self,

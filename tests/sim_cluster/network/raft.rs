@@ -1,7 +1,7 @@
 //! Raft messages over the simulated network.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_metadata::raft::{Member, RaftTransport, TransportError};
 use cairn_node::member::timeouts;
 
@@ -19,7 +19,7 @@ async fn serve(services: Services, from: u64, call: Bytes) -> Option<Bytes> {
     Some(metadata.host().handle(from, call).await)
 }
 
-#[async_trait]
+#[boxed]
 impl RaftTransport for RaftLines {
     async fn call(&self, target: &Member, call: Bytes) -> Result<Bytes, TransportError> {
         let from = self.process.id;

@@ -4,8 +4,8 @@ use std::future::Future;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{DiskId, Incarnation};
 use cairn_node::member::timeouts;
 use cairn_rpc::{
@@ -61,7 +61,7 @@ impl RemoteShards {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for RemoteShards {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         let open = async move |storage: Arc<StorageNode>| {
@@ -112,7 +112,7 @@ impl ShardService for RemoteShards {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardInventory for RemoteShards {
     async fn inventory(
         &self,
@@ -125,7 +125,7 @@ impl ShardInventory for RemoteShards {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRelease for RemoteShards {
     async fn strays(
         &self,
@@ -173,7 +173,7 @@ impl ShardRelease for RemoteShards {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRebuild for RemoteShards {
     async fn rebuild(&self, order: Rebuild) -> Result<Rebuilt, ShardError> {
         let serve = async move |services: Services| match services.rebuild {
@@ -224,7 +224,7 @@ impl RemoteUpload {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardUpload for RemoteUpload {
     async fn write(&mut self, cells: &[Bytes]) -> Result<(), ShardError> {
         self.check()?;

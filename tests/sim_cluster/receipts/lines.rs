@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_compat_suite::Call;
 use cairn_receipts::WitnessNetwork;
 
@@ -37,7 +37,7 @@ impl Lines {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl WitnessNetwork for Lines {
     async fn call(&self, url: &str, body: Option<String>) -> Result<(u16, String), String> {
         let (name, path) = url.trim_start_matches("http://").split_once('/').unwrap();

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use cairn_api::sites::{Report, State};
+use cairn_boxed::boxed;
 use cairn_compat_suite::Call;
 use cairn_tests::simulated::transport::{Answer, Received, Transport};
 use cairn_tests::sites::SiteClient;
@@ -113,7 +113,7 @@ impl Door {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SiteClient for Door {
     async fn answer(&self, call: Call) -> Result<Answer, String> {
         self.ask(call).await

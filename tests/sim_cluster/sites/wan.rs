@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_rpc::quic::{NodeKey, PublicKey};
 use cairn_rpc::sites::{
     SiteAddress, SiteCaller, SiteConnection, SiteNetwork, SiteServer, Unreachable,
@@ -284,7 +284,7 @@ impl Connection {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SiteConnection for Connection {
     async fn call(&self, request: Bytes) -> Result<(FrameType, Bytes), Unreachable> {
         self.near.process.running().await;
@@ -303,7 +303,7 @@ impl SiteConnection for Connection {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SiteNetwork for Port {
     async fn call(
         &self,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cairn_compat_suite::Call;
 
 /// Sends requests to gateways. The simulation implements it.
-#[async_trait::async_trait]
+#[cairn_boxed::boxed]
 pub trait Transport: Send + Sync {
     /// Number of gateways.
     fn gateways(&self) -> usize;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_compat_suite::{Call, Client, xml};
 use serde_json::{Value, json};
 
@@ -13,7 +13,7 @@ use crate::simulated::transport::Answer;
 /// Both sites read the clock of this machine.
 const CLOCKS_APART: Duration = Duration::from_millis(50);
 
-#[async_trait]
+#[boxed]
 impl SiteClient for Client {
     async fn answer(&self, call: Call) -> Result<Answer, String> {
         let response = eventually("the site is available", HANG_LIMIT, || {

@@ -25,7 +25,6 @@ mod tests;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_service::Service;
@@ -53,7 +52,7 @@ pub const ERROR_CODE: &str = "x-cairn-error-code";
 pub const CHUNK_SHARDS: &str = "x-chunk-shards";
 
 /// The gateway in which the services run.
-#[async_trait]
+#[boxed]
 pub trait Host: Send + Sync {
     /// Handles an HTTP request as if it came from the client of the call.
     async fn respond(&self, request: Request<Body>) -> Response<Body>;

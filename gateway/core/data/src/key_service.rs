@@ -2,14 +2,14 @@
 
 use std::fmt::Debug;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_keys::DataKey;
 use cairn_objects::S3Error;
 use cairn_objects::encryption::EncryptionContext;
 
 /// A service that keeps KMS keys and uses them, but never gives them away. The cluster itself is one: its keys are in
 /// the metadata.
-#[async_trait]
+#[boxed]
 pub trait KeyService: Debug + Send + Sync {
     /// Creates a data key. Returns it, and the same key encrypted with the KMS key `key`. Decrypting it needs the same
     /// context.

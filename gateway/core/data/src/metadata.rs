@@ -343,7 +343,6 @@ mod tests {
     use std::pin::Pin;
     use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-    use async_trait::async_trait;
     use cairn_world::WallMillis;
 
     use super::*;
@@ -379,7 +378,7 @@ mod tests {
         asked: AtomicU32,
     }
 
-    #[async_trait]
+    #[boxed]
     impl MetadataService for Minority {
         async fn propose(
             &self,

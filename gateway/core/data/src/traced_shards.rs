@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::DiskId;
 use cairn_rpc::trace::{self, Kind, LongSpan, Span};
 use cairn_rpc::{
@@ -37,7 +37,7 @@ fn name(span: &mut Span, disk: DiskId, shard: u8) {
     span.add("cairn.shard", u64::from(shard));
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for TracedShards {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         let Some(span) = trace::begin(Kind::Client, "write shard".into()) else {
@@ -70,7 +70,7 @@ impl ShardService for TracedShards {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardUpload for TracedUpload {
     async fn write(&mut self, pieces: &[Bytes]) -> Result<(), ShardError> {
         self.span.within(self.upload.write(pieces)).await

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{
     DiskRoute, Distance, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead, ShardReceipt,
@@ -268,7 +268,7 @@ fn crc_of(cell: &Bytes) -> u32 {
     u32::try_from(checksum(Crc32Iscsi, cell)).unwrap()
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for FakeDisks {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         let fault = self.strike(header.disk);
@@ -376,7 +376,7 @@ impl Drop for FakeUpload {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardUpload for FakeUpload {
     async fn write(&mut self, cells: &[Bytes]) -> Result<(), ShardError> {
         self.disks.writes.acquire().await.unwrap().forget();

@@ -16,8 +16,8 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_keys::{MasterKey, seal_user};
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{Coding, limits};
@@ -352,7 +352,7 @@ impl FakeMetadata {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for FakeMetadata {
     async fn propose(
         &self,

@@ -4,7 +4,6 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::window::{Admission, Window};
@@ -37,7 +36,7 @@ const LOG_TARGET: &str = "cairn_jobs::kind";
 ///
 /// A kind without a submitter, such as the lifecycle of objects, is permanent: the gateways create its only job. It
 /// never returns [`Next::Done`], but [`Next::Rest`] with the time at which it goes on.
-#[async_trait]
+#[boxed]
 pub trait Kind: Debug + Send + Sync {
     /// Returns the name of the kind: lower-case letters and hyphens. It is stored with each job, so it never changes.
     fn name(&self) -> &'static str;

@@ -19,7 +19,6 @@ use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use async_trait::async_trait;
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause, CommandId, Observer};
@@ -114,7 +113,7 @@ pub(crate) struct Decision<'a> {
 }
 
 /// The logs of a gateway, as jobs write to them.
-#[async_trait]
+#[boxed]
 pub trait JobLogs: Debug + Send + Sync {
     /// Adds the lines of a job.
     fn add(&self, job: &str, accesses: &Accesses);

@@ -22,7 +22,6 @@ mod unfinished;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Debug, Display};
 
-use async_trait::async_trait;
 use cairn_boxed::boxed;
 use cairn_objects::settings::ImportSource;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
@@ -46,7 +45,7 @@ pub enum Fetched {
 }
 
 /// The other stores, which only a protocol can reach.
-#[async_trait]
+#[boxed]
 pub trait OldStore: Debug + Send + Sync {
     /// Transfers the versions of a key, unless it was written or deleted here. `imported` is when the newest version here was
     /// imported, if it was: one from an earlier import can be outdated. If the request is a read that can be passed on

@@ -3,14 +3,14 @@
 
 use std::fmt::Debug;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::lost_chunks::LostChunk;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 
 /// A feature that keeps copies of versions.
-#[async_trait]
+#[boxed]
 pub trait CopyKeeper: Debug + Send + Sync {
     /// Returns the places that may have a copy of a version. It contacts none of them.
     ///
@@ -24,7 +24,7 @@ pub trait CopyKeeper: Debug + Send + Sync {
 }
 
 /// A place that may have a copy of a version.
-#[async_trait]
+#[boxed]
 pub trait SpareCopy: Send + Sync {
     /// Returns the words by which a report names the place for anybody.
     fn kind(&self) -> &'static str;

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::hashing::Hashing;
 use cairn_data::memory::RequestMemory;
 use cairn_fakes::{FakeDisks, FakeMetadata, HandClock};
@@ -40,7 +40,7 @@ const TICK: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 struct NoOldStore;
 
-#[async_trait]
+#[boxed]
 impl OldStore for NoOldStore {
     async fn fetch(
         &self,

@@ -3,9 +3,9 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_api::backups::{Pruned, WrittenBackup};
+use cairn_boxed::boxed;
 use cairn_model::ChunkId;
 use cairn_objects::{S3Error, SecretKey};
 use cairn_service::Service;
@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::{BackupError, Run};
 
 /// Opens the targets of backups.
-#[async_trait]
+#[boxed]
 pub trait Archiver: Debug + Send + Sync {
     /// Reads the description of a target in a request. It does no I/O.
     ///
@@ -37,7 +37,7 @@ pub trait Archiver: Debug + Send + Sync {
 }
 
 /// A target that exists. Its futures may be dropped at any time.
-#[async_trait]
+#[boxed]
 pub trait OpenTarget: Send + Sync {
     /// Returns the random ID that the target got when it was created.
     fn id(&self) -> String;

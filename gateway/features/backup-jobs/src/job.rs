@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_identity::OperatorAction;
 use cairn_job_runner::{
     AfterRest, Kind, NewJob, Prepared, Step, Submission, Tally, Work, open_of_kind,
@@ -163,7 +163,7 @@ impl BackupJob {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Kind for BackupJob {
     fn name(&self) -> &'static str {
         self.task.kind()

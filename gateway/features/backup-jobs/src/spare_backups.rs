@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::lost_chunks::LostChunk;
 use cairn_objects::S3Error;
 use cairn_service::spare_copies::{CopyKeeper, CopyMiss, SpareCopy};
@@ -41,7 +41,7 @@ struct SpareBackup<'k> {
     known: Target,
 }
 
-#[async_trait]
+#[boxed]
 impl CopyKeeper for Backups {
     async fn copies_of<'k>(
         &'k self,
@@ -104,7 +104,7 @@ impl SpareBackup<'_> {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SpareCopy for SpareBackup<'_> {
     fn kind(&self) -> &'static str {
         "a complete backup"

@@ -1,6 +1,6 @@
 //! The permanent job that carries out the schedules of snapshots.
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_job_runner::{AfterRest, Failure, Kind, Step, Tally, Work};
 use cairn_objects::{S3Error, Timestamp};
 use cairn_service::Service;
@@ -15,7 +15,7 @@ const MINUTE_MS: u64 = 60_000;
 #[derive(Debug)]
 pub struct BucketSnapshotsJob;
 
-#[async_trait]
+#[boxed]
 impl Kind for BucketSnapshotsJob {
     fn name(&self) -> &'static str {
         JOB_NAME

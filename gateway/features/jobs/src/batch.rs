@@ -26,7 +26,7 @@ use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_data::window::{Load, Task};
 use cairn_identity::Origin;
 use cairn_job_runner::{Effect, HealedVersion, ObjectChange};
@@ -67,7 +67,7 @@ pub(super) fn kinds(keepers: &[Arc<dyn CopyKeeper>]) -> Vec<Arc<dyn Kind>> {
 struct BatchKind<S>(PhantomData<fn() -> S>);
 
 /// The specification of a batch job.
-#[async_trait]
+#[boxed]
 trait Specified: Debug + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The name of the kind.
     const NAME: &'static str;
@@ -98,7 +98,7 @@ trait Specified: Debug + Serialize + DeserializeOwned + Send + Sync + 'static {
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error>;
 }
 
-#[async_trait]
+#[boxed]
 impl<S: Specified> Kind for BatchKind<S> {
     fn name(&self) -> &'static str {
         S::NAME
@@ -199,7 +199,7 @@ impl From<Result<Self, S3Error>> for Outcome {
 }
 
 /// An operation on some items.
-#[async_trait]
+#[boxed]
 trait Operation: Sync {
     /// Returns how many items [`Operation::apply`] gets together.
     fn at_once(&self, _batch: &Batch<'_>) -> usize {
@@ -230,7 +230,7 @@ struct Batch<'a> {
 }
 
 /// An operation whose items take long, and so run as tasks in the window of the job.
-#[async_trait]
+#[boxed]
 trait ItemOperation: Send + Sync + 'static {
     /// Carries out the operation on one item.
     async fn apply_to(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error>;

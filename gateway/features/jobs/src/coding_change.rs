@@ -12,8 +12,8 @@
 
 mod search;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::error;
 use cairn_data::view::View;
@@ -61,7 +61,7 @@ fn has_chunks(state: &wire::RecodingState) -> bool {
     !state.outdated.is_empty() || state.due_chunks > 0
 }
 
-#[async_trait]
+#[boxed]
 impl Kind for CodingChange {
     fn name(&self) -> &'static str {
         CODING_CHANGE

@@ -14,7 +14,7 @@ mod versions;
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -82,7 +82,7 @@ impl Cursor {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Kind for Compression {
     fn name(&self) -> &'static str {
         NAME

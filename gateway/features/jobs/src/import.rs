@@ -40,9 +40,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use crate::{Destination, Failure, Kind, Prepared, Step, Submission, Tally, Work};
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_api::imports::usual_region;
+use cairn_boxed::boxed;
 use cairn_identity::OperatorAction;
 use cairn_job_runner::CancelledJob;
 use cairn_model::limits::LIST_KEYS_MAX;
@@ -596,7 +596,7 @@ fn add(
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Kind for Import {
     fn name(&self) -> &'static str {
         "import"

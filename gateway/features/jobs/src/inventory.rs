@@ -13,7 +13,7 @@ mod parquet;
 mod report;
 mod thrift;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::lifecycle::Day;
 use cairn_objects::settings::{Inventory, Kind as SettingKind, Schedule};
@@ -74,7 +74,7 @@ impl Cursor {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Kind for Inventories {
     fn name(&self) -> &'static str {
         "inventory"

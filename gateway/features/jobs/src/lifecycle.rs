@@ -19,7 +19,7 @@ mod pass;
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::lifecycle::Day;
 use cairn_objects::{S3Error, Timestamp};
@@ -42,7 +42,7 @@ const SITES_EVERY_MS: u64 = 60_000;
 #[derive(Debug)]
 pub(super) struct Lifecycle;
 
-#[async_trait]
+#[boxed]
 impl Kind for Lifecycle {
     fn name(&self) -> &'static str {
         "lifecycle"

@@ -4,8 +4,8 @@
 //!   copy, transition ──> a version that waits ──> its chunks with another coding ──> written again ──> RecodeChunk
 //! ```
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::recoding::Chunks;
 use cairn_data::view::View;
@@ -40,7 +40,7 @@ struct Cursor {
     offset: u64,
 }
 
-#[async_trait]
+#[boxed]
 impl Kind for Recoding {
     fn name(&self) -> &'static str {
         "recoding"

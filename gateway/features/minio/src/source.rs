@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Keys, Listing, LocalStore, Payload, fault};
 use cairn_s3::client::{Page, StoredVersion};
@@ -142,7 +142,7 @@ impl VolumeSource {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl LocalStore for VolumeSource {
     async fn buckets(&self) -> Result<Vec<String>, S3Error> {
         let buckets = read(&self.volume, Volume::buckets).await?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_job_runner::{AfterRest, Kind, Step, Tally, Work};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
@@ -21,7 +21,7 @@ fn unavailable(error: &ReceiptError) -> S3Error {
 #[derive(Debug)]
 pub struct ReceiptsJob(pub Arc<Receipts>);
 
-#[async_trait]
+#[boxed]
 impl Kind for ReceiptsJob {
     fn name(&self) -> &'static str {
         JOB_NAME

@@ -14,7 +14,7 @@ mod settings;
 
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 pub use cairn_identity::ldap::{ClientTransport, Dn};
 use cairn_identity::ldap::{EntryKind, LdapConnection, LdapFailure, LdapServer, UserEntry};
 use cairn_world::Clock;
@@ -121,7 +121,7 @@ fn unreachable(url: &LdapUrl, why: &str) -> LdapFailure {
     LdapFailure::unreachable(format!("{} port {}: {why}", url.host, url.port))
 }
 
-#[async_trait]
+#[boxed]
 impl LdapServer for LdapClient {
     fn covers(&self, kind: EntryKind, dn: &Dn) -> bool {
         let search = match kind {
@@ -277,7 +277,7 @@ impl Connection {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl LdapConnection for Connection {
     async fn users_named(&mut self, name: &str) -> Result<Vec<UserEntry>, LdapFailure> {
         let settings = Arc::clone(&self.settings);

@@ -4,7 +4,6 @@
 
 use std::future::ready;
 
-use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_boxed::boxed;
@@ -33,7 +32,7 @@ const BUFFER_LEN: usize = 64 << 10;
 #[derive(Debug)]
 pub struct WebSocketOpener;
 
-#[async_trait]
+#[boxed]
 impl TunnelOpener for WebSocketOpener {
     async fn open(&self, url: &str) -> Result<SiteTunnel, Unreachable> {
         let socket = upgrade(url).await.map_err(Unreachable)?;

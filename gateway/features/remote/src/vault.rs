@@ -24,7 +24,6 @@ mod settings;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -248,7 +247,7 @@ fn refused(key: &str, answer: &Answer) -> S3Error {
     S3Error::because(code, message).with("KeyId", key)
 }
 
-#[async_trait]
+#[boxed]
 impl KeyService for Vault {
     async fn generate_data_key(
         &self,

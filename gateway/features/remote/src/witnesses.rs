@@ -2,8 +2,8 @@
 
 use std::fmt::Debug;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits::PROOF_LEN_MAX;
 use http::header::USER_AGENT;
 use http::{Method, Request, Uri};
@@ -13,7 +13,7 @@ use crate::outbound::{self, HttpClient, HttpServer};
 use crate::trust::TrustedCertificates;
 
 /// The way to witnesses. The simulation has one without sockets.
-#[async_trait]
+#[boxed]
 pub trait WitnessNetwork: Debug + Send + Sync {
     /// Sends a `POST` with a body, or a `GET` without one. Returns the status and the body of the response.
     ///
@@ -63,7 +63,7 @@ pub fn check_url(url: &str) -> Result<(), String> {
     address(url).map(drop)
 }
 
-#[async_trait]
+#[boxed]
 impl WitnessNetwork for OverHttp {
     async fn call(&self, url: &str, body: Option<String>) -> Result<(u16, String), String> {
         let Address {

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_identity::User;
 use cairn_remote::s3::{Answer, Call, Payload, Store};
 use cairn_world::token_bucket::{TokenBucket, TokenRate};
@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use crate::tuning;
 
 /// The S3 API of this gateway, for destinations in the same cluster.
-#[async_trait]
+#[boxed]
 pub trait Loopback: Debug + Send + Sync {
     /// Answers a request of a user, which needs no signature.
     ///

@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::lost_chunks::LostChunk;
 use cairn_objects::S3Error;
@@ -28,7 +28,7 @@ struct SpareReplica<'k> {
     id: String,
 }
 
-#[async_trait]
+#[boxed]
 impl CopyKeeper for Replicator {
     async fn copies_of<'k>(
         &'k self,
@@ -93,7 +93,7 @@ impl SpareReplica<'_> {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SpareCopy for SpareReplica<'_> {
     fn kind(&self) -> &'static str {
         "a replica"

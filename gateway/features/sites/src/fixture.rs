@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_api::sites::{Joining, NewSite, OptionsChange, PeerReport, Report};
+use cairn_boxed::boxed;
 use cairn_fakes::FakeMetadata;
 use cairn_fakes::keyspace::cluster::ClusterKey;
 use cairn_objects::VersionId;
@@ -72,7 +72,7 @@ impl std::fmt::Debug for FakeNetwork {
 #[derive(Debug)]
 struct OneWay;
 
-#[async_trait]
+#[boxed]
 impl SiteConnection for OneWay {
     async fn call(&self, _: Bytes) -> Result<(FrameType, Bytes), Unreachable> {
         Err(Unreachable("the connection is closed".to_owned()))
@@ -83,7 +83,7 @@ impl SiteConnection for OneWay {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SiteNetwork for FakeNetwork {
     async fn call(
         &self,

@@ -3,8 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use cairn_api::sites::State;
+use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::WriteGate;
 use cairn_wire::metadata::Refusal;
@@ -21,7 +21,7 @@ impl Exchange {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl WriteGate for Exchange {
     fn may_refuse(&self) -> bool {
         self.may_be_closed.load(Ordering::Relaxed)

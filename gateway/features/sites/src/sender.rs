@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_rpc::sites::{Priority, SiteCaller, SiteResponse, SiteServer};
 use cairn_wire::Codec as _;
@@ -86,7 +86,7 @@ fn admitted(row: Option<&SharedMember>) -> Result<u32, &'static str> {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SiteServer for PeerServer {
     async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse {
         let exchange = &self.exchange;

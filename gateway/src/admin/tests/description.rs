@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_admin::json_api::{ApiRoute, ROUTES, openapi};
+use cairn_boxed::boxed;
 use cairn_rpc::quic::{NodeKey, PublicKey};
 use cairn_rpc::sites::{SiteAddress, SiteConnection, SiteNetwork, SiteServer, Unreachable};
 use cairn_wire::frame::FrameType;
@@ -298,7 +298,7 @@ async fn check_route(site: &Site, route: &ApiRoute, document: &Value, status: u1
 #[derive(Debug)]
 struct Silent;
 
-#[async_trait]
+#[boxed]
 impl SiteNetwork for Silent {
     async fn call(
         &self,

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::Incarnation;
 use cairn_rpc::{
     DiskRoute, Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,
@@ -193,7 +193,7 @@ fn chunk_id(name: u8) -> ChunkId {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for Fake {
     async fn propose(
         &self,
@@ -220,7 +220,7 @@ impl MetadataService for Fake {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl RepairReplica for Fake {
     async fn totals(&self) -> Result<Vec<ChunkTotal>, MetadataError> {
         Ok(self.with(|state| query::chunk_totals(state).unwrap()))
@@ -264,7 +264,7 @@ impl ShardRoutes for Nodes {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRebuild for Nodes {
     async fn rebuild(&self, order: Rebuild) -> Result<Rebuilt, ShardError> {
         let fake = &self.0;
@@ -312,7 +312,7 @@ impl ShardRebuild for Nodes {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for Nodes {
     async fn prepare(&self, _: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         Err(ShardError::Refused("repair does not upload itself"))
@@ -331,7 +331,7 @@ impl ShardService for Nodes {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardInventory for Nodes {
     async fn inventory(
         &self,

@@ -5,8 +5,8 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_maintenance::inventory::{ChunkIncarnation, FIRST};
 use cairn_maintenance::replica::Replica as _;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, NodeId, Sha256, limits};
@@ -115,7 +115,7 @@ impl ListedDisks {
 
 const UNEXPECTED: ShardError = ShardError::Refused("no such call is expected");
 
-#[async_trait]
+#[boxed]
 impl ShardService for ListedDisks {
     async fn prepare(&self, _: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         Err(UNEXPECTED)
@@ -134,7 +134,7 @@ impl ShardService for ListedDisks {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRebuild for ListedDisks {
     async fn rebuild(&self, _: Rebuild) -> Result<Rebuilt, ShardError> {
         Err(UNEXPECTED)
@@ -153,7 +153,7 @@ impl ShardRebuild for ListedDisks {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardInventory for ListedDisks {
     async fn inventory(
         &self,

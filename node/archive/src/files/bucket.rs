@@ -4,10 +4,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 use cairn_digest::Md5;
 use cairn_remote::Secret;
 use cairn_remote::body::Incoming;
@@ -250,7 +250,7 @@ fn in_slices(bytes: &Bytes, has_moved: &Arc<AtomicBool>) -> Payload {
     )
 }
 
-#[async_trait]
+#[boxed]
 impl Files for Bucket {
     fn set_patience(&self, patience: Duration) {
         *lock(&self.patience) = patience;

@@ -10,8 +10,8 @@ use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 use cairn_store::access::is_damage;
 use cairn_world::real::RealDisk;
 use cairn_world::{Access, Disk, Entropy, OpenMode, lock};
@@ -191,7 +191,7 @@ impl Directory {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Files for Directory {
     async fn top(&self) -> Result<Vec<String>, ArchiveError> {
         Self::call(self.root.clone(), |root| {

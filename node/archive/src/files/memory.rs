@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 use cairn_world::lock;
 
 use super::{Files, Listed, Page};
@@ -57,7 +57,7 @@ impl Memory {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Files for Memory {
     async fn top(&self) -> Result<Vec<String>, ArchiveError> {
         let state = self.state();

@@ -20,7 +20,7 @@ struct FakeNetwork {
     members: Mutex<Vec<NodeId>>,
 }
 
-#[async_trait]
+#[boxed]
 impl PeerNetwork for FakeNetwork {
     fn set_members(&self, members: &[(NodeId, String)]) {
         *self.members.lock().unwrap() = members.iter().map(|(node, _)| *node).collect();
@@ -65,7 +65,7 @@ impl MemberStore for CountingStore {
 #[derive(Debug)]
 struct FakeMetadata(Option<MembersAnswer>);
 
-#[async_trait]
+#[boxed]
 impl MetadataService for FakeMetadata {
     async fn propose(&self, _: u64, _: u64, _: Command) -> Result<Reply, MetadataError> {
         Ok(Reply::default())

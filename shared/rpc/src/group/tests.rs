@@ -21,7 +21,7 @@ impl Script {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for Script {
     async fn propose(&self, _: u64, _: u64, _: Command) -> Result<Reply, MetadataError> {
         self.take().map(|()| Reply::default())

@@ -6,7 +6,6 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::{NodeId, limits};
@@ -25,7 +24,7 @@ use super::{hello, tuning};
 use crate::sockets;
 
 /// Receives the addresses that members announce.
-#[async_trait]
+#[boxed]
 pub trait AddressSink: Send + Sync + fmt::Debug {
     /// Called when `node` says that it listens at `address`. A gateway has an empty address.
     async fn announced(&self, node: NodeId, address: &str) -> Announced;

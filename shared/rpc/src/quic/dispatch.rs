@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_wire::frame::FrameType;
@@ -48,7 +47,7 @@ impl From<StreamError> for Abort {
 }
 
 /// Serves one frame type.
-#[async_trait]
+#[boxed]
 pub trait Handler: Send + Sync + fmt::Debug {
     /// Answers one call. The peer's role allows it to send this frame type. The handler must check
     /// whether it allows this particular call.

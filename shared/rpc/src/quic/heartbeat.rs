@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::{NodeId, limits};
 use cairn_wire::control::{Control, Heartbeat, control::Body};
 use cairn_wire::metadata::{BuildName, DiskStatus, Health, VoterTime};
@@ -66,7 +66,7 @@ impl HeartbeatHandler {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Handler for HeartbeatHandler {
     async fn handle(&self, peer: &Peer, call: &mut ServerCall) -> Result<(), Abort> {
         let malformed = || Abort::Refuse(Refusal::Malformed);

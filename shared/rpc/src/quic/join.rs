@@ -27,7 +27,6 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::format_version;
@@ -66,7 +65,7 @@ pub enum Applicant {
 }
 
 /// Decides whether a process may join the cluster.
-#[async_trait]
+#[boxed]
 pub trait Admission: Send + Sync + fmt::Debug {
     /// Admits the node.
     ///

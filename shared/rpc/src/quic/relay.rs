@@ -13,8 +13,8 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{NodeId, limits};
 use cairn_wire::control::{Channel, PathCall, Relay, Tunnel, path_call::Call};
 use cairn_wire::frame::FrameType;
@@ -187,7 +187,7 @@ impl PathHandler {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Handler for PathHandler {
     async fn handle(&self, _: &Peer, call: &mut ServerCall) -> Result<(), Abort> {
         let malformed = || Abort::Refuse(Refusal::Malformed);

@@ -15,8 +15,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_wire::frame::FrameType;
 use cairn_world::{Clock, lock};
@@ -274,7 +274,7 @@ impl SitePort {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SiteNetwork for SitePort {
     async fn call(
         &self,

@@ -5,8 +5,8 @@ use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 use cairn_erasure::{CellTable, StripeEncoder};
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, NodeId, SessionId, Sha256};
 use cairn_rpc::{
@@ -252,7 +252,7 @@ fn slice(cells: &[Bytes], read: &ShardRead) -> Vec<Bytes> {
     rest[..(read.cells as usize).min(rest.len())].to_vec()
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for FaultySource {
     async fn prepare(&self, _: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         panic!("a source is only read");

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_compat_suite::Call;
 
 use super::*;
@@ -35,7 +35,7 @@ fn every_workload_has_clients_names_and_calls_within_its_options() {
 /// A connection on which every request has the same result, or none.
 struct Dead(Option<Received>);
 
-#[async_trait]
+#[boxed]
 impl Transport for Dead {
     fn gateways(&self) -> usize {
         2

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_identity::Scopes;
 use cairn_service::testing::{ROOT_KEY, TestGateway};
 use http::{Request, Response, Version};
@@ -25,7 +25,7 @@ pub(super) struct ScriptedHost {
     pub(super) is_stopping: AtomicBool,
 }
 
-#[async_trait]
+#[boxed]
 impl Host for ScriptedHost {
     async fn respond(&self, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();

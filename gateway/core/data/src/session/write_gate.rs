@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_wire::commands::{self, Scope};
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::entry::Command;
@@ -14,7 +14,7 @@ use super::Sessions;
 use crate::metadata::CommitError;
 
 /// Decides whether the store accepts changes of buckets, objects, accounts and keys.
-#[async_trait]
+#[boxed]
 pub trait WriteGate: Send + Sync {
     /// Returns whether [`WriteGate::admit`] has to be asked. This is called for every command.
     fn may_refuse(&self) -> bool;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 
 use super::dn::Dn;
 
@@ -57,7 +57,7 @@ pub struct UserEntry {
 }
 
 /// A directory with its search settings.
-#[async_trait]
+#[boxed]
 pub trait LdapServer: fmt::Debug + Send + Sync {
     /// Returns whether an entry is below one of the search bases of its kind.
     fn covers(&self, kind: EntryKind, dn: &Dn) -> bool;
@@ -67,7 +67,7 @@ pub trait LdapServer: fmt::Debug + Send + Sync {
 }
 
 /// A connection of the lookup account. The caller limits the time of each call.
-#[async_trait]
+#[boxed]
 pub trait LdapConnection: Send {
     /// Returns the users with a login name: all of them, or at least two.
     async fn users_named(&mut self, name: &str) -> Result<Vec<UserEntry>, LdapFailure>;

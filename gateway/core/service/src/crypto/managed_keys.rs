@@ -4,7 +4,7 @@
 //!   encrypted data key    number of the version u32, big-endian | form of DataKey::seal with this version
 //! ```
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::key_service::KeyService;
 use cairn_data::metadata::CommitError;
@@ -19,7 +19,7 @@ use cairn_wire::metadata::{KeyState, Refusal};
 
 use crate::Service;
 
-#[async_trait]
+#[boxed]
 impl KeyService for Service {
     async fn generate_data_key(
         &self,

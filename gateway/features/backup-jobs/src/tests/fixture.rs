@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use cairn_api::backups::{BackupTargetStatus, Pruned, TargetChoice};
+use cairn_boxed::boxed;
 use cairn_job_runner::{JobInfo, Jobs, describe_unchecked};
 use cairn_objects::SecretKey;
 use cairn_service::Service;
@@ -71,7 +71,7 @@ impl FakeTarget {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Archiver for FakeTarget {
     fn parse(&self, description: Value) -> Result<TargetAccess, BackupError> {
         Ok(TargetAccess {
@@ -103,7 +103,7 @@ impl Archiver for FakeTarget {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl OpenTarget for FakeTarget {
     fn id(&self) -> String {
         lock(&self.0).id.clone().unwrap_or_default()

@@ -5,7 +5,7 @@ mod overlap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::layout::crc64nvme;
 use cairn_data::readability::Readability;
@@ -455,14 +455,14 @@ fn group_by_key(items: &[Item]) -> Vec<&[Item]> {
         .collect()
 }
 
-#[async_trait]
+#[boxed]
 impl ItemOperation for Copying {
     async fn apply_to(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error> {
         self.job.copy(batch, item, &self.listed).await
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Operation for Copying {
     fn at_once(&self, batch: &Batch<'_>) -> usize {
         if self.job.is_fork(batch) {
@@ -498,7 +498,7 @@ impl Operation for Copying {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Specified for Specification {
     const NAME: &'static str = "copy";
     const HAS_DRY_RUN: bool = true;

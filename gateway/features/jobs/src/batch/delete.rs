@@ -3,7 +3,7 @@
 //! Removing the newest version of a key makes the next one visible. So a job for all versions removes the older versions in
 //! a first pass, and the newest ones in a second pass, which knows what had to stay.
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_job_runner::Effect;
 use cairn_model::limits;
 use cairn_objects::conditions::{DeleteConditions, EtagMatch, WriteConditions};
@@ -33,7 +33,7 @@ pub(super) struct Specification {
     bypass_governance: bool,
 }
 
-#[async_trait]
+#[boxed]
 impl Specified for Specification {
     const NAME: &'static str = "delete";
     const HAS_DRY_RUN: bool = true;
@@ -296,7 +296,7 @@ fn unchanged(row: &wire::Object) -> DeleteConditions {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Operation for Deletion<'_> {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let service = batch.work.service;

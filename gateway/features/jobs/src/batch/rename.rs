@@ -1,6 +1,6 @@
 //! Moves the objects with a prefix to another prefix of their bucket, many in each commit.
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_identity::Origin;
 use cairn_job_runner::{DryRun, Effect, ObjectChange};
 use cairn_model::format_version::LEVEL_OF_ATOMIC_CHANGES;
@@ -210,7 +210,7 @@ fn outcome_of(refusal: S3Error) -> Outcome {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Operation for Specification {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let plans: Vec<_> = items.iter().map(|item| self.plan(item)).collect();
@@ -255,7 +255,7 @@ impl Operation for Specification {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Specified for Specification {
     const NAME: &'static str = "move";
     const HAS_DRY_RUN: bool = true;

@@ -1,6 +1,6 @@
 //! Restores objects as they were at a point in time or in a snapshot, as [`Service::restore_bucket`] does.
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_identity::Origin;
 use cairn_job_runner::Effect;
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -215,7 +215,7 @@ struct Phase<'a> {
     cursor: Mutex<RestoreCursor>,
 }
 
-#[async_trait]
+#[boxed]
 impl Operation for Phase<'_> {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let keys: Vec<_> = items.iter().map(|item| item.key.clone()).collect();
@@ -229,7 +229,7 @@ impl Operation for Phase<'_> {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Specified for Specification {
     const NAME: &'static str = "restore";
     const HAS_DRY_RUN: bool = true;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_identity::Origin;
 use cairn_objects::settings::Tag as TagPair;
 use cairn_objects::{ObjectTags, S3Error};
@@ -88,7 +88,7 @@ impl Specification {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Operation for Specification {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let tagged = items.iter().map(|item| self.tag(batch, item));
@@ -100,7 +100,7 @@ impl Operation for Specification {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Specified for Specification {
     const NAME: &'static str = "tag";
 

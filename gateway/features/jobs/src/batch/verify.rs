@@ -9,7 +9,7 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
 use cairn_data::{error, layout};
@@ -127,14 +127,14 @@ async fn read(
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ItemOperation for Verification {
     async fn apply_to(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error> {
         verify(batch, item, self).await
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Operation for Verification {
     fn at_once(&self, _batch: &Batch<'_>) -> usize {
         WINDOW_ITEMS
@@ -150,7 +150,7 @@ impl Operation for Verification {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Kind for VerifyKind {
     fn name(&self) -> &'static str {
         Specification::NAME
@@ -187,7 +187,7 @@ impl Kind for VerifyKind {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Specified for Specification {
     const NAME: &'static str = "verify";
     const WRITES: bool = false;

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::{Failure, Kind, Prepared, Repetition, SharedWork, Step, Submission, Tally, Work};
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_data::window::Task;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_model::limits::LIST_KEYS_MAX;
@@ -350,7 +350,7 @@ impl CompareStep {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Kind for Compare {
     fn name(&self) -> &'static str {
         "compare"

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::settings::ImportSource;
@@ -133,7 +133,7 @@ fn unauthorized() -> S3Error {
     S3Error::because(Code::ServiceUnavailable, message)
 }
 
-#[async_trait]
+#[boxed]
 impl OldStore for Import {
     async fn fetch(
         &self,

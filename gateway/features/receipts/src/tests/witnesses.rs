@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_service::Service;
 use cairn_service::testing::new_metadata;
 
@@ -19,7 +19,7 @@ struct DirectLine {
     calls: AtomicU32,
 }
 
-#[async_trait]
+#[boxed]
 impl WitnessNetwork for DirectLine {
     async fn call(&self, url: &str, body: Option<String>) -> Result<(u16, String), String> {
         self.calls.fetch_add(1, Ordering::Relaxed);

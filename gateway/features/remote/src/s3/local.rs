@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_s3::client::{Page, StoredVersion};
 use cairn_s3::sigv4::SecretKey;
 use cairn_s3::{Head, S3Error, Timestamp};
@@ -22,7 +22,7 @@ const PIPE_LEN: usize = 256 << 10;
 const ADDED_HEADERS: usize = 8;
 
 /// The reads that imports need. Every method fails with `ServiceUnavailable` if a file cannot be read.
-#[async_trait]
+#[boxed]
 pub trait LocalStore: Debug + Send + Sync {
     /// Returns the names of the buckets.
     async fn buckets(&self) -> Result<Vec<String>, S3Error>;

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_digest::Md5;
 use cairn_identity::User;
 use cairn_objects::Timestamp;
@@ -46,7 +46,7 @@ pub(super) struct FakeStore {
     pub(super) bucket: Mutex<FakeBucket>,
 }
 
-#[async_trait]
+#[boxed]
 impl Loopback for FakeStore {
     async fn call(&self, _: &Arc<User>, call: Call) -> Result<Answer, String> {
         let mut bucket = lock(&self.bucket);

@@ -8,7 +8,7 @@ use super::growth::{raise_level, stored, stored_at};
 use super::*;
 use crate::release_slots::ReleaseSlots;
 
-#[async_trait]
+#[boxed]
 impl ShardRelease for Nodes {
     async fn strays(
         &self,

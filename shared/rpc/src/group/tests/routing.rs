@@ -24,7 +24,7 @@ struct FakeReplica {
     queries: AtomicU64,
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for FakeReplica {
     async fn propose(&self, _: u64, _: u64, _: Command) -> Result<Reply, MetadataError> {
         Ok(Reply::default())

@@ -7,7 +7,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_digest::{Sha256, hmac_sha256};
@@ -92,7 +91,7 @@ pub struct LocalPeer {
 }
 
 /// Answers the questions of peers.
-#[async_trait]
+#[boxed]
 pub trait PeerResponder: Send + Sync + fmt::Debug {
     /// This machine.
     fn local(&self) -> &LocalPeer;
@@ -251,7 +250,7 @@ mod tests {
     #[derive(Debug)]
     struct Member(LocalPeer);
 
-    #[async_trait]
+    #[boxed]
     impl PeerResponder for Member {
         fn local(&self) -> &LocalPeer {
             &self.0

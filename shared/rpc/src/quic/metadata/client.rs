@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_wire::Codec as _;
 use cairn_wire::frame::FrameType;
@@ -95,7 +95,7 @@ fn other_repeatable(outcome: Option<Outcome>) -> MetadataError {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for MetadataClient {
     async fn propose(
         &self,

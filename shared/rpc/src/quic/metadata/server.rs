@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{NodeId, limits};
 use cairn_wire::Codec as _;
@@ -22,7 +22,7 @@ use crate::quic::roles::Call;
 use crate::{MetadataError, MetadataService, trace};
 
 /// Decides about gateways whose build knows a lower feature level than this one.
-#[async_trait]
+#[boxed]
 pub trait OlderGateways: Send + Sync + fmt::Debug {
     /// Notes that such a gateway is in service.
     fn note_gateway(&self, gateway: NodeId, level: u32);
@@ -172,7 +172,7 @@ fn is_about(command: &Command, node: NodeId) -> bool {
     })
 }
 
-#[async_trait]
+#[boxed]
 impl Handler for MetadataHandler {
     async fn handle(&self, peer: &Peer, call: &mut ServerCall) -> Result<(), Abort> {
         let malformed = || Abort::Refuse(Refusal::Malformed);

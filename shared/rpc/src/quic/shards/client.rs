@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{DiskId, Incarnation, limits};
 use cairn_wire::frame::FrameType;
 use cairn_wire::storage::reply::Outcome;
@@ -168,7 +168,7 @@ fn cutter_of(read: &ShardRead, head: &Cells) -> Option<CellCutter> {
     fair.then_some(cutter)
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for ShardClient {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         let active = self.peer.count_upload();
@@ -231,7 +231,7 @@ impl ShardService for ShardClient {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardInventory for ShardClient {
     async fn inventory(
         &self,

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::{ChunkId, DiskId, limits};
 use cairn_wire::storage as wire;
 use cairn_wire::storage::reply::Outcome;
@@ -187,7 +187,7 @@ impl ShardClient {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRebuild for ShardClient {
     async fn rebuild(&self, order: Rebuild) -> Result<Rebuilt, ShardError> {
         if order.sources.len() > limits::REBUILD_SOURCES_MAX {

@@ -1,6 +1,6 @@
 //! The calls about stray shards, on both sides.
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::{DiskId, Incarnation, limits};
 use cairn_wire::storage as wire;
 use cairn_wire::storage::reply::Outcome;
@@ -53,7 +53,7 @@ fn within_limit<T>(items: Option<Vec<T>>) -> Option<Vec<T>> {
     items.filter(|items| items.len() <= limits::RPC_STRAYS_MAX)
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRelease for ShardClient {
     async fn strays(
         &self,

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_wire::storage::reply::Outcome;
 use cairn_wire::storage::request::Call as RequestCall;
@@ -272,7 +272,7 @@ fn name_of(requested: &RequestCall) -> &'static str {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Handler for ShardHandler {
     async fn handle(&self, peer: &Peer, call: &mut ServerCall) -> Result<(), Abort> {
         let request = call.next().await?.ok_or_else(malformed)?;

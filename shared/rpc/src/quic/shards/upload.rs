@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_wire::storage::reply::Outcome;
 use prost::Message as _;
@@ -153,7 +153,7 @@ impl Upload {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardUpload for Upload {
     async fn write(&mut self, pieces: &[Bytes]) -> Result<(), ShardError> {
         let given = self.sent + length(self.waiting.len()) + length_of(pieces);

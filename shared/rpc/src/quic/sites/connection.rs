@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_wire::frame::FrameType;
 use cairn_world::Clock;
@@ -70,7 +70,7 @@ impl QuicConnection {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SiteConnection for QuicConnection {
     async fn call(&self, request: Bytes) -> Result<(FrameType, Bytes), Unreachable> {
         // An accepted connection has the small window of a stranger until this end decides to call back.
@@ -114,7 +114,7 @@ impl Drop for DialledConnection {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SiteConnection for DialledConnection {
     async fn call(&self, request: Bytes) -> Result<(FrameType, Bytes), Unreachable> {
         self.0.call(request).await

@@ -8,7 +8,7 @@ use crate::sites::{Priority, SiteCaller, SiteResponse, SiteTunnel};
 /// Answers with the key of the caller, repeated as often as the request says in its first byte, times 1,024.
 struct Mirror;
 
-#[async_trait]
+#[boxed]
 impl SiteServer for Mirror {
     async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse {
         let payload = caller.key.0.repeat(usize::from(request[0]) << 10).into();
@@ -113,7 +113,7 @@ async fn a_request_that_is_too_long_is_refused() {
 /// Passes each request back to its caller, and answers with what that says.
 struct CallsBack;
 
-#[async_trait]
+#[boxed]
 impl SiteServer for CallsBack {
     async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse {
         let (kind, payload) = caller.connection.call(request).await.unwrap();
@@ -147,7 +147,7 @@ impl RecordingProxy {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl TunnelOpener for RecordingProxy {
     async fn open(&self, _: &str) -> Result<SiteTunnel, Unreachable> {
         let (to_far, from_near) = mpsc::channel(1);

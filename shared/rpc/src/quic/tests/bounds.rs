@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_wire::frame::FrameType;
 use cairn_world::real::RealClock;
 use tokio::sync::{Notify, Semaphore};
@@ -20,7 +20,7 @@ struct Holder {
     gate: Semaphore,
 }
 
-#[async_trait]
+#[boxed]
 impl Handler for Holder {
     async fn handle(&self, _: &Peer, call: &mut ServerCall) -> Result<(), Abort> {
         let frame = call.next_frame().await?;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_wire::frame::FrameType;
 use cairn_world::sim::SimClock;
@@ -30,7 +30,7 @@ impl Drop for OnDrop {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl Handler for Echo {
     async fn handle(&self, _: &Peer, call: &mut ServerCall) -> Result<(), Abort> {
         let request = call

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::format_version::{WIRE, WIRE_OLDEST};
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, SessionId, Sha256, limits};
 use cairn_wire::frame::{FrameHeader, FrameType, HEADER_LEN};
@@ -119,7 +119,7 @@ struct FaultyHandler {
     frames: Mutex<Vec<Bytes>>,
 }
 
-#[async_trait]
+#[boxed]
 impl Handler for FaultyHandler {
     async fn handle(&self, _: &Peer, call: &mut ServerCall) -> Result<(), Abort> {
         call.next().await?;

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_wire::control::{CheckJoin, Join, JoinChecked, Joined, NotAdmitted};
 use cairn_wire::metadata::Node;
 use cairn_world::Clock;
@@ -24,7 +24,7 @@ struct FakeAdmission {
     not_now: bool,
 }
 
-#[async_trait]
+#[boxed]
 impl Admission for FakeAdmission {
     async fn admit(&self, join: Join) -> Result<Joined, NotAdmitted> {
         let node = join.node.unwrap_or_default();

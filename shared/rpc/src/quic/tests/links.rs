@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::NodeId;
 use cairn_wire::frame::FrameType;
 use cairn_world::real::RealClock;
@@ -61,7 +61,7 @@ impl Wire {
 #[derive(Debug)]
 struct Mirror;
 
-#[async_trait]
+#[boxed]
 impl Handler for Mirror {
     async fn handle(&self, peer: &Peer, call: &mut ServerCall) -> Result<(), Abort> {
         assert_eq!(peer.node, CALLER);

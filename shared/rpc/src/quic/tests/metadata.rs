@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_wire::frame::FrameType;
 use cairn_wire::listing::{Listed, ObjectList};
@@ -48,7 +48,7 @@ impl Replica {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for Replica {
     async fn propose(
         &self,

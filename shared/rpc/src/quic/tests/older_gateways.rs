@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::NodeId;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_wire::frame::FrameType;
@@ -20,7 +20,7 @@ const GROUP: u32 = 3;
 #[derive(Debug)]
 struct Replica;
 
-#[async_trait]
+#[boxed]
 impl MetadataService for Replica {
     async fn propose(&self, _: u64, _: u64, _: Command) -> Result<Reply, MetadataError> {
         Ok(Reply::default())
@@ -39,7 +39,7 @@ impl MetadataService for Replica {
 #[derive(Debug, Default)]
 struct Strict(Mutex<Vec<(NodeId, u32)>>);
 
-#[async_trait]
+#[boxed]
 impl OlderGateways for Strict {
     fn note_gateway(&self, gateway: NodeId, level: u32) {
         self.0.lock().unwrap().push((gateway, level));

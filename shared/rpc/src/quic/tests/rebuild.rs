@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, SessionId, Sha256, limits};
 use cairn_wire::frame::FrameType;
 use cairn_wire::storage as wire;
@@ -40,7 +40,7 @@ impl Drop for NotifyOnDrop {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardRebuild for FakeRebuild {
     async fn rebuild(&self, order: Rebuild) -> Result<Rebuilt, ShardError> {
         let mut notify = NotifyOnDrop(Some(Arc::clone(&self.given_up)));

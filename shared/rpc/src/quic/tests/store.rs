@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 use cairn_model::{DiskId, Incarnation};
 use tokio::sync::{Notify, Semaphore};
 
@@ -102,7 +102,7 @@ impl Drop for Taking {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardUpload for Taking {
     async fn write(&mut self, pieces: &[Bytes]) -> Result<(), ShardError> {
         self.begun.extend(pieces.iter().flatten());
@@ -163,7 +163,7 @@ impl Drop for NotifyOnDrop<'_> {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for Store {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         self.check()?;
@@ -225,7 +225,7 @@ impl ShardService for Store {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl ShardInventory for Store {
     async fn inventory(
         &self,

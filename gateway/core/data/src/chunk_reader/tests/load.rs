@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_rpc::{
     DiskRoute, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead, ShardRoutes,
     ShardService, ShardUpload,
@@ -51,7 +51,7 @@ struct HardDisks {
     reads: Arc<AtomicUsize>,
 }
 
-#[async_trait]
+#[boxed]
 impl ShardService for HardDisks {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
         self.content.prepare(header).await

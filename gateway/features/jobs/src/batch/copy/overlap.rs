@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_objects::{ObjectKey, S3Error, VersionId};
 use cairn_service::objects::{Version, to_bytes};
 use cairn_wire::metadata as wire;
@@ -55,7 +55,7 @@ struct Search<'a> {
     listed: Mutex<ListedTargets>,
 }
 
-#[async_trait]
+#[boxed]
 impl Operation for Search<'_> {
     fn at_once(&self, _batch: &Batch<'_>) -> usize {
         SEARCHED_AT_ONCE

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_rpc::quic::{NodeKey, PublicKey};
 use cairn_rpc::sites::{
     SiteAddress, SiteCaller, SiteConnection, SiteNetwork, SiteServer, Unreachable,
@@ -55,7 +55,7 @@ impl Port {
 #[derive(Debug)]
 struct Closed;
 
-#[async_trait]
+#[boxed]
 impl SiteConnection for Closed {
     async fn call(&self, _: Bytes) -> Result<(FrameType, Bytes), Unreachable> {
         Err(Unreachable("the connection is closed".to_owned()))
@@ -66,7 +66,7 @@ impl SiteConnection for Closed {
     }
 }
 
-#[async_trait]
+#[boxed]
 impl SiteNetwork for Port {
     async fn call(
         &self,

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_fakes::FakeMetadata;
 use cairn_fakes::keyspace::cluster::ClusterKey;
 use cairn_fakes::keyspace::site::ProgressKey;
@@ -36,7 +36,7 @@ pub(super) struct ObservedMetadata {
     pub(super) free: Mutex<Space>,
 }
 
-#[async_trait]
+#[boxed]
 impl MetadataService for ObservedMetadata {
     async fn propose(
         &self,
