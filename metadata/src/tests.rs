@@ -6,7 +6,7 @@ mod places;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::cluster::{ClusterKey, ClusterRow};
-use cairn_state::testing::State;
+use cairn_state_testing::State;
 
 use crate::Machine;
 use crate::raft::StateMachine as _;

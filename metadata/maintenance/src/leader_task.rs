@@ -120,7 +120,7 @@ impl<T: LeaderTask> Runner<T> {
     }
 
     /// Does the next step if it is due. Returns the pause before the next call.
-    async fn tick(&mut self) -> Duration {
+    pub async fn tick(&mut self) -> Duration {
         let now = self.metadata.clock().monotonic();
         let term = self.metadata.leadership();
         let is_pause = term.is_none() && T::SURVIVES_PAUSE;
@@ -151,18 +151,5 @@ impl<T: LeaderTask> Runner<T> {
             self.due = now + next;
         }
         next.min(T::POLL)
-    }
-}
-
-#[cfg(feature = "testing")]
-impl<T: LeaderTask> Runner<T> {
-    /// Does the next step if it is due. Returns whether another one should follow soon.
-    pub async fn is_busy(&mut self) -> bool {
-        self.tick().await < T::POLL
-    }
-
-    /// Makes the task believe that it works for the leadership of another term.
-    pub fn set_term(&mut self, term: u64) {
-        self.term = Some(term);
     }
 }

@@ -298,10 +298,7 @@ impl UnfreezeDeletion {
              used before, restore again with one above every other"
         )))
     }
-}
 
-#[cfg(feature = "testing")]
-impl UnfreezeDeletion {
     /// Whether the walk has ended, and the search for successors has begun.
     #[must_use]
     pub fn searches_successors(&self) -> bool {

@@ -1,7 +1,7 @@
 //! A backup of a cluster with one voter, and a new voter that is made of it.
 
 use cairn_rpc::MetadataService as _;
-use cairn_state::testing::create_bucket;
+use cairn_state_testing::create_bucket;
 use cairn_store::OrderedStore as _;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;

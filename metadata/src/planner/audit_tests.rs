@@ -6,13 +6,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_maintenance::leader_task::Runner;
+use cairn_maintenance::leader_task::{LeaderTask, Runner};
 use cairn_maintenance::metadata_audit::{EVERY, FIRST, MetadataAudit, PAUSE, STEP_ROWS};
 use cairn_rpc::MetadataService as _;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::bucket::{BucketNameKey, BucketNameRow};
 use cairn_state::keyspace::session::{SessionKey, SessionRow};
-use cairn_state::testing::{begin, create_bucket, init, user};
+use cairn_state_testing::{begin, create_bucket, init, user};
 use cairn_store::{Batch, MemoryStore, OrderedStore, StoreError};
 use cairn_wire::metadata::MarkStatus;
 use cairn_wire::metadata::answer::Answer as Kind;
@@ -167,6 +167,11 @@ impl World {
     }
 }
 
+/// Does the next step of a task if it is due. Returns whether another step should follow soon.
+pub(super) async fn is_busy<T: LeaderTask>(runner: &mut Runner<T>) -> bool {
+    runner.tick().await < T::POLL
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_voter_audits_an_hour_after_its_start_and_reports_it() {
     let world = world(true).await;
@@ -201,17 +206,17 @@ async fn a_discrepancy_is_reported_and_nothing_is_changed() {
 async fn the_next_audit_follows_a_day_later() {
     let world = world(true).await;
     let mut audit = world.audit();
-    audit.is_busy().await;
+    audit.tick().await;
     tokio::time::advance(FIRST).await;
-    audit.is_busy().await;
+    audit.tick().await;
     let first = world.metadata.audit_status().unwrap();
     assert_eq!(first.discrepancies, 0);
     world.damage();
     tokio::time::advance(EVERY - MINUTE).await;
-    audit.is_busy().await;
+    audit.tick().await;
     assert_eq!(world.metadata.audit_status(), Some(first), "not yet");
     tokio::time::advance(MINUTE).await;
-    audit.is_busy().await;
+    audit.tick().await;
     let second = world.metadata.audit_status().unwrap();
     assert_eq!((second.rows, second.discrepancies), (first.rows + 1, 1));
 }
@@ -230,12 +235,14 @@ async fn a_long_audit_reads_one_point_in_time_step_by_step_across_elections() {
     world.store.commit(&batch).unwrap();
     let rows = cairn_state::audit::audit(world.store.view().as_ref()).unwrap();
     let mut audit = world.audit();
-    assert!(!audit.is_busy().await, "an hour first");
+    assert!(!is_busy(&mut audit).await, "an hour first");
     tokio::time::advance(FIRST).await;
     let begun = world.clock.monotonic();
-    assert!(audit.is_busy().await, "begun");
+    assert!(is_busy(&mut audit).await, "begun");
     world.damage();
     world.metadata.propose(0, 0, begin()).await.unwrap();
+    world.metadata.host().shutdown().await.unwrap();
+    assert!(!world.metadata.host().is_leader());
     let mut steps = 1;
     loop {
         world.clock.sleep(PAUSE).await;
@@ -243,9 +250,8 @@ async fn a_long_audit_reads_one_point_in_time_step_by_step_across_elections() {
             world.metadata.check_progress().await[0].done,
             steps * STEP_ROWS as u64
         );
-        audit.set_term(u64::MAX - steps);
         steps += 1;
-        if !audit.is_busy().await {
+        if !is_busy(&mut audit).await {
             break;
         }
     }
@@ -258,7 +264,7 @@ async fn a_long_audit_reads_one_point_in_time_step_by_step_across_elections() {
     );
     let took = world.clock.monotonic() - begun;
     assert_eq!(u128::from(reported.took_ms), took.as_millis());
-    assert!(!audit.is_busy().await, "done for a day");
+    assert!(!is_busy(&mut audit).await, "done for a day");
 }
 
 /// With blocking threads the result is the same.
@@ -267,9 +273,9 @@ async fn an_audit_can_run_on_blocking_threads() {
     let world = world(false).await;
     world.damage();
     let mut audit = world.audit();
-    audit.is_busy().await;
+    audit.tick().await;
     tokio::time::advance(FIRST).await;
-    assert!(!audit.is_busy().await, "one step is enough");
+    assert!(!is_busy(&mut audit).await, "one step is enough");
     assert_eq!(world.metadata.audit_status().unwrap().discrepancies, 1);
 }
 
@@ -277,10 +283,10 @@ async fn an_audit_can_run_on_blocking_threads() {
 async fn a_voter_that_does_not_lead_audits_too() {
     let world = world(true).await;
     let mut audit = world.audit();
-    audit.is_busy().await;
+    audit.tick().await;
     world.metadata.host().shutdown().await.unwrap();
     assert!(!world.metadata.host().is_leader());
     tokio::time::advance(FIRST).await;
-    audit.is_busy().await;
+    audit.tick().await;
     assert!(world.metadata.audit_status().is_some());
 }

@@ -18,7 +18,7 @@ use cairn_rpc::MetadataService as _;
 use cairn_state::keyspace::check::CheckKey;
 use cairn_state::keyspace::condemned::CondemnedKey;
 use cairn_state::keyspace::missing::RepairKey;
-use cairn_state::testing::{State, begin, end};
+use cairn_state_testing::{State, begin, end};
 use cairn_wire::doubt::Doubt;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;

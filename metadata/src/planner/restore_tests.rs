@@ -16,7 +16,7 @@ use cairn_rpc::{
     DiskRoute, MetadataService as _, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,
     ShardInventory, ShardRead, ShardRoutes, ShardService, ShardUpload,
 };
-use cairn_state::testing::{State, begin};
+use cairn_state_testing::{State, begin};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
     AddDisks, BumpGeneration, Chunk, Disk, DiskStatus, RaiseLevel, Refusal, Reply,

@@ -47,7 +47,7 @@ async fn the_leader_reports_each_step_and_keeps_the_last_error() {
         (false, true, "a disk hangs"),
         (false, false, "a disk hangs"),
     ] {
-        runner.is_busy().await;
+        runner.tick().await;
         let answer = world.metadata.ask(Asked::GetRepair(GetRepair {})).await;
         let Ok(Kind::Repair(repair)) = answer else {
             panic!("{answer:?}");

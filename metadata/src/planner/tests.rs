@@ -17,7 +17,7 @@ use cairn_rpc::{
     DiskRoute, MetadataService as _, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,
     ShardInventory, ShardRead, ShardService, ShardUpload,
 };
-use cairn_state::testing::{begin, end};
+use cairn_state_testing::{begin, end};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;

@@ -8,10 +8,10 @@ use cairn_model::{ChunkId, DiskId, Incarnation, limits};
 use cairn_rpc::{Rebuild, ShardFound};
 use cairn_state::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use cairn_state::query;
-use cairn_state::testing::moves::{
+use cairn_state_testing::moves::{
     abandon, begin_move, disk, leave, partition_of, row, upload, view, wide,
 };
-use cairn_state::testing::{State, audit, delete, end, put_content, raise};
+use cairn_state_testing::{State, audit, delete, end, put_content, raise};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::entry::Command;

@@ -13,7 +13,11 @@
 pub mod apply;
 pub mod audit;
 pub mod query;
-#[cfg(any(test, feature = "testing"))]
+// The unit tests include the source of their helpers. As a dependency, the helpers would use a second copy of this crate.
+#[cfg(test)]
+extern crate self as cairn_state;
+#[cfg(test)]
+#[path = "../../state-testing/src/lib.rs"]
 pub mod testing;
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,7 @@ use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_GATEWAYS};
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::quic::OlderGateways;
 use cairn_rpc::{DiskRoute, MetadataError, MetadataService};
-use cairn_state::testing::{end, user};
+use cairn_state_testing::{end, user};
 use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;

@@ -6,7 +6,7 @@ use cairn_metadata::keys::{HeldKey, KeyStore, Keys};
 use cairn_metadata::{KeyError, Machine, Metadata, Planner};
 use cairn_model::DiskId;
 use cairn_rpc::{DiskRoute, MetadataError, MetadataService};
-use cairn_state::testing::{init, user};
+use cairn_state_testing::{init, user};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;

@@ -72,7 +72,11 @@ pub mod storage_classes;
 mod store_time;
 mod tags;
 mod tags_and_lock;
-#[cfg(any(test, feature = "testing"))]
+// The unit tests include the source of their helpers. As a dependency, the helpers would use a second copy of this crate.
+#[cfg(test)]
+extern crate self as cairn_service;
+#[cfg(test)]
+#[path = "../../service-testing/src/lib.rs"]
 pub mod testing;
 mod traffic;
 pub mod tuning;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_job_runner::{JobError, JobStatus, Steer};
 use cairn_objects::Code;
-use cairn_service::testing::origin_of;
+use cairn_service_testing::origin_of;
 use cairn_telemetry::prometheus;
 use cairn_wire::metadata::entry::Command;
 use tokio::time::sleep;

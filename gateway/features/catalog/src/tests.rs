@@ -10,7 +10,7 @@ use cairn_s3::{Query, uri};
 use cairn_service::access::ListParameters;
 use cairn_service::listings::{ListObjects, ListedObject};
 use cairn_service::objects::plain;
-use cairn_service::testing::{TestGateway, key, new_metadata};
+use cairn_service_testing::{TestGateway, key, new_metadata};
 use cairn_world::sim::SeededRng;
 use serde_json::{Value, json};
 

@@ -15,7 +15,7 @@ use cairn_rpc::sites::{
     SiteAddress, SiteCaller, SiteConnection, SiteNetwork, SiteServer, Unreachable,
 };
 use cairn_service::BucketAccess;
-use cairn_service::testing::{TestGateway, new_metadata};
+use cairn_service_testing::{TestGateway, new_metadata};
 use cairn_telemetry::Registry;
 use cairn_wire::frame::FrameType;
 use cairn_wire::sites::request::Call;

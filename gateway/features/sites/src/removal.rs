@@ -43,7 +43,7 @@ impl WriteGate for Exchange {
 mod tests {
     use cairn_objects::Code;
     use cairn_service::Service;
-    use cairn_service::testing::plain_bucket;
+    use cairn_service_testing::plain_bucket;
 
     use crate::fixture::{TwoSites, pass};
     use cairn_api::sites::LeaveRequest;

@@ -12,10 +12,10 @@ use cairn_rpc::{
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::cluster::{ClusterKey, ClusterRow};
 use cairn_state::query;
-use cairn_state::testing::moves::{
+use cairn_state_testing::moves::{
     chunk, commit, disk, leave, partition_of, row, upload, view, wide,
 };
-use cairn_state::testing::{State, audit, delete, end};
+use cairn_state_testing::{State, audit, delete, end};
 use cairn_wire::metadata::{Answer, ExtentWrite, MarkSuspect, RepairAnswer, Reply};
 use cairn_world::sim::SimClock;
 

@@ -16,7 +16,7 @@ use cairn_rpc::{
     ShardService, ShardUpload, StoredForm,
 };
 use cairn_state::keyspace::KeyKind;
-use cairn_state::testing::{State, end, put_content};
+use cairn_state_testing::{State, end, put_content};
 use cairn_store::{Batch, MemoryStore, OrderedStore, Scan, StoreError, View};
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::entry::Command;

@@ -1,6 +1,6 @@
 use cairn_fakes::DiskFault;
 use cairn_model::{DomainId, Sha256};
-use cairn_service::testing::TestGateway;
+use cairn_service_testing::TestGateway;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

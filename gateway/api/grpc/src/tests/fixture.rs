@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_identity::Scopes;
-use cairn_service::testing::{ROOT_KEY, TestGateway};
+use cairn_service_testing::{ROOT_KEY, TestGateway};
 use http::{Request, Response, Version};
 use http_body_util::{BodyExt as _, Full};
 use prost::Message;

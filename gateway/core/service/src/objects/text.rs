@@ -13,7 +13,7 @@ use crate::{BucketAccess, Service};
 
 /// A body in memory.
 #[derive(Debug)]
-pub(crate) struct MemoryBody {
+struct MemoryBody {
     length: u64,
     rest: Bytes,
     digests: Digests,
@@ -77,7 +77,7 @@ impl Service {
     }
 
     /// Returns bytes as the body of an upload.
-    pub(crate) fn memory_body(&self, bytes: Bytes) -> MemoryBody {
+    pub fn memory_body(&self, bytes: Bytes) -> impl Source<Proof = Verified> + use<> {
         MemoryBody {
             length: u64::try_from(bytes.len()).unwrap_or(u64::MAX),
             rest: bytes,

@@ -9,7 +9,7 @@ use cairn_boxed::boxed;
 use cairn_job_runner::{JobInfo, Jobs, describe_unchecked};
 use cairn_objects::SecretKey;
 use cairn_service::Service;
-use cairn_service::testing::TestGateway;
+use cairn_service_testing::TestGateway;
 use cairn_telemetry::Registry;
 use cairn_world::lock;
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_service::testing::TestGateway;
+use cairn_service_testing::TestGateway;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{JobState, SteerJob, SubmitJob, Versioning};
 use serde_json::{Value, json};

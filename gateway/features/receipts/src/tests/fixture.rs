@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_service::testing::TestGateway;
+use cairn_service_testing::TestGateway;
 use cairn_telemetry::Registry;
 use cairn_tlog::tile::{self, Tile, WIDTH};
 use cairn_tlog::{Files as _, Receipt};

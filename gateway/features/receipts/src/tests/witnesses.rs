@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_boxed::boxed;
 use cairn_service::Service;
-use cairn_service::testing::new_metadata;
+use cairn_service_testing::new_metadata;
 
 use super::fixture::{TestStore, refused};
 use crate::{NewWitness, ResumeLog, TrustLog, Witness, WitnessNetwork, Witnesses};

@@ -10,7 +10,7 @@ use cairn_objects::{ObjectKey, S3Error};
 use cairn_policy::Unknown;
 use cairn_service::Service;
 use cairn_service::access::BucketPermit;
-use cairn_service::testing::TestGateway;
+use cairn_service_testing::TestGateway;
 use cairn_telemetry::Registry;
 use cairn_wire::metadata::TrimChanges;
 use cairn_wire::metadata::entry::Command;

@@ -314,12 +314,12 @@ async fn a_new_user_follows_the_deletions_in_the_buckets_of_its_account() {
     } = TwoSites::joined().await;
     east.metadata.add_user("bob", "bob", "bobsecret", false);
     let service = &east.gateway.service;
-    let bob = cairn_service::testing::origin_of(service, "bob").await;
+    let bob = cairn_service_testing::origin_of(service, "bob").await;
     let name = cairn_objects::BucketName::parse("bobs").unwrap();
-    let bucket = cairn_service::testing::plain_bucket(&name);
+    let bucket = cairn_service_testing::plain_bucket(&name);
     service.create_bucket(&bob, bucket).await.unwrap();
     let access = east.gateway.access_as(&bob, "bobs").await;
-    let key = cairn_service::testing::key("report");
+    let key = cairn_service_testing::key("report");
     let put = |text| service.put_text(&access, &key, "text/plain", text);
     put("confidential".into()).await.unwrap();
     pass(5).await;

@@ -132,7 +132,7 @@ async fn slots_of_the_most_endangered_partitions_are_rebuilt_first() {
     join(&fake, 5);
     join(&fake, 6);
     fake.with(|state| state.done(leave(1, false)));
-    fake.with(|state| state.done(cairn_state::testing::moves::begin_move(state, 3, 0, 5)));
+    fake.with(|state| state.done(cairn_state_testing::moves::begin_move(state, 3, 0, 5)));
     slow_down(&fake);
     run_until(&mut repair, &fake, &clock, 2).await;
     fake.lose(2);

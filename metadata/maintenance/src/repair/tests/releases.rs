@@ -194,8 +194,7 @@ async fn a_slot_returns_to_a_disk_only_after_its_release_has_ended() {
     let fake = stored(8);
     drain(&fake, &clock).await;
     edit_members(&fake, |cluster| cluster.leaving.clear());
-    let back =
-        fake.with(|state| state.run(cairn_state::testing::moves::begin_move(state, 0, 1, 2)));
+    let back = fake.with(|state| state.run(cairn_state_testing::moves::begin_move(state, 0, 1, 2)));
     assert_eq!(back.refusal(), Refusal::InUse);
     fake.lose(6);
     settle(&mut fake.repair(&clock), &clock).await;

@@ -8,7 +8,7 @@ use cairn_state::keyspace::lease::LeaseKey;
 use cairn_state::keyspace::node::NodeKey;
 use cairn_state::keyspace::object::ObjectKey;
 use cairn_state::keyspace::session::SessionKey;
-use cairn_state::testing::{self, State, garbage, moves};
+use cairn_state_testing::{self as testing, State, garbage, moves};
 use cairn_wire::metadata::{ChangeEvent, ExpireLeases, Node, PutLeases, ReleaseRestore, SubmitJob};
 use cairn_world::sim::SimEntropy;
 

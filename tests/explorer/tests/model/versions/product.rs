@@ -9,7 +9,7 @@ use cairn_explorer::versions::{Act, Bucket, Content, Key, Number, Version, Which
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_state::apply::parts_digest;
 use cairn_state::audit::audit;
-use cairn_state::testing::State;
+use cairn_state_testing::State;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::entry::Command;

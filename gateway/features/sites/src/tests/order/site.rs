@@ -8,7 +8,7 @@ use cairn_fakes::FakeMetadata;
 use cairn_fakes::keyspace::cluster::ClusterKey;
 use cairn_fakes::keyspace::site::ProgressKey;
 use cairn_rpc::{MetadataError, MetadataService};
-use cairn_service::testing::{TestGateway, new_metadata};
+use cairn_service_testing::{TestGateway, new_metadata};
 use cairn_telemetry::Registry;
 use cairn_wire::commands::{Space, space};
 use cairn_wire::metadata::entry::Command;

@@ -7,7 +7,7 @@ use cairn_objects::settings::Tag;
 use cairn_objects::{AnnotationName, ObjectTags, VersionId};
 use cairn_service::acls::ObjectRequest;
 use cairn_service::commits::{CommitAction, CommitOperation, CommitSource};
-use cairn_service::testing::key;
+use cairn_service_testing::key;
 use cairn_world::Clock as _;
 use cairn_world::sim::{SeededRng, seeded_bytes};
 

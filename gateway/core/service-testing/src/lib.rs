@@ -1,4 +1,4 @@
-//! A service over the fakes, for the tests of this crate and of the features above it.
+//! A service over the fakes, for the tests of the service and of the features above it.
 
 #![allow(clippy::unwrap_used, reason = "an unexpected error must end the test")]
 
@@ -23,13 +23,13 @@ use cairn_world::sim::SimEntropy;
 use futures_util::TryStreamExt as _;
 use tokio::task::JoinSet;
 
-use crate::access::{BucketAction, BucketRequest};
-use crate::acls::ObjectRequest;
-use crate::buckets::CreateBucket;
-use crate::listings::ListObjects;
-use crate::objects::{DeleteObject, FoundFor, PutOutput, ReadObject, Version};
-use crate::old_store::{Fetched, OldPage, OldStore};
-use crate::{BucketPermit, Parts, Service};
+use cairn_service::access::{BucketAction, BucketRequest};
+use cairn_service::acls::ObjectRequest;
+use cairn_service::buckets::CreateBucket;
+use cairn_service::listings::ListObjects;
+use cairn_service::objects::{DeleteObject, FoundFor, PutOutput, ReadObject, Version};
+use cairn_service::old_store::{Fetched, OldPage, OldStore};
+use cairn_service::{BucketPermit, Parts, Service};
 
 /// The access key of the operator.
 pub const ROOT_KEY: &str = "rootkey";

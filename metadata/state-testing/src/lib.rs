@@ -6,7 +6,7 @@
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
-    reason = "a test that uses this module wrongly fails"
+    reason = "a test that uses this crate wrongly fails"
 )]
 
 pub mod audit;
@@ -32,10 +32,10 @@ use cairn_wire::metadata::{
 };
 use prost::Message as _;
 
-use crate::apply::{Applied, apply};
-use crate::keyspace::KeyKind;
-use crate::keyspace::cluster::CountersKey;
-use crate::query;
+use cairn_state::apply::{Applied, apply};
+use cairn_state::keyspace::KeyKind;
+use cairn_state::keyspace::cluster::CountersKey;
+use cairn_state::query;
 
 /// The rows of a metadata store, in a plain map.
 #[derive(Clone, Debug, Default)]

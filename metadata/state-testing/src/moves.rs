@@ -12,8 +12,8 @@ use cairn_wire::metadata::{
 };
 
 use super::{State, audit, create_bucket, init, put_content, user};
-use crate::keyspace::chunk::{ChunkKey, ChunkRow};
-use crate::keyspace::partition::{PartitionKey, PartitionRow};
+use cairn_state::keyspace::chunk::{ChunkKey, ChunkRow};
+use cairn_state::keyspace::partition::{PartitionKey, PartitionRow};
 
 /// A cluster with six disks, coded 2+2, and a user `alice` with a bucket. The four slots of every
 /// partition are on disks 1 to 4.

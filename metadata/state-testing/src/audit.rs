@@ -6,13 +6,13 @@ use cairn_wire::metadata::Content;
 use cairn_wire::metadata::content::Place;
 
 use super::State;
-use crate::audit::audit;
-use crate::keyspace::annotation::AnnotationKey;
-use crate::keyspace::manifest::{ManifestKey, PageKey, ReleaseKey};
-use crate::keyspace::object::ObjectKey;
-use crate::keyspace::session::StagedKey;
-use crate::keyspace::upload::PartKey;
-use crate::keyspace::version::VersionKey;
+use cairn_state::audit::audit;
+use cairn_state::keyspace::annotation::AnnotationKey;
+use cairn_state::keyspace::manifest::{ManifestKey, PageKey, ReleaseKey};
+use cairn_state::keyspace::object::ObjectKey;
+use cairn_state::keyspace::session::StagedKey;
+use cairn_state::keyspace::upload::PartKey;
+use cairn_state::keyspace::version::VersionKey;
 
 /// Audits all rows. Also checks that every manifest that several rows share has a reference count,
 /// because the audit does not always notice if it is missing.
@@ -76,8 +76,8 @@ fn sharing_is_said(state: &State) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::keyspace::KeyKind as _;
-    use crate::keyspace::chunk::ChunkKey;
+    use cairn_state::keyspace::KeyKind as _;
+    use cairn_state::keyspace::chunk::ChunkKey;
 
     #[test]
     #[should_panic(expected = "MissingNotIndexed")]
