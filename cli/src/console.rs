@@ -27,6 +27,7 @@ struct Queues {
 }
 
 /// Makes the process independent of the readers of its outputs: it loses lines instead of waiting for them.
+/// From now on, a panic in any thread ends the process.
 ///
 /// # Errors
 /// A thread cannot be started.
@@ -45,6 +46,9 @@ pub(crate) fn detach() -> std::io::Result<()> {
         if backtrace.status() == BacktraceStatus::Captured {
             notice(backtrace);
         }
+        // A debug build would unwind, and go on serving with half-changed state. Its profile cannot abort, because the
+        // tests share its libraries.
+        std::process::abort();
     }));
     Ok(())
 }
@@ -261,7 +265,33 @@ pub(crate) fn error(error: &Fatal) {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+    use std::process::Command;
+
+    use rustix::process::{DumpableBehavior, Signal, set_dumpable_behavior};
+
     use super::*;
+
+    #[test]
+    fn a_panic_in_any_thread_ends_a_server() {
+        const IN_CHILD: &str = "PANIC_IN_THREAD";
+        if std::env::var_os(IN_CHILD).is_some() {
+            set_dumpable_behavior(DumpableBehavior::NotDumpable).unwrap();
+            detach().unwrap();
+            let _ = std::thread::spawn(|| panic!("a broken invariant")).join();
+            return;
+        }
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let child = Command::new(std::env::current_exe().unwrap())
+            .arg("a_panic_in_any_thread_ends_a_server")
+            .env(IN_CHILD, "1")
+            .stderr(log.reopen().unwrap())
+            .output()
+            .unwrap();
+        assert_eq!(child.status.signal(), Some(Signal::ABORT.as_raw()));
+        let log = std::fs::read_to_string(log).unwrap();
+        assert!(log.contains("a broken invariant"), "{log}");
+    }
 
     #[test]
     fn no_text_controls_the_terminal() {

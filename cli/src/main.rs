@@ -129,6 +129,11 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
     if !matches!(command, Command::Export(_)) || std::env::var_os(log_filter::VARIABLE).is_some() {
         console::init_logs(matches!(command, Command::Server(server) if server.json))?;
     }
+    if cfg!(debug_assertions) && matches!(command, Command::Server(_)) {
+        tracing::warn!(
+            "this debug build is slow; for real use, build target/release/cairn with `cargo build --release`"
+        );
+    }
     if let Command::Backup(_) | Command::Export(_) = command {
         cairn_node::budget::avoid_huge_pages();
     }
