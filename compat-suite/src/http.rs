@@ -340,7 +340,7 @@ mod tests {
 
     #[test]
     fn nobody_there_is_certainly_unseen() {
-        let free = format!("127.0.0.1:{}", crate::ports::reserve().unwrap());
+        let free = format!("127.0.0.1:{}", cairn_harness::ports::reserve().unwrap());
         let refused = Connection::open(&free, Duration::from_secs(1));
         assert!(matches!(refused, Err(HttpError::Connect(_))));
     }

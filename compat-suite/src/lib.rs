@@ -1,7 +1,7 @@
 //! Tests any S3 server over HTTP.
 //!
-//! The suite is independent of Cairn: it implements S3 as AWS documents it and depends on no other crate of
-//! this workspace. Its HTTP client is small and blocking, so that a case controls which bytes are sent at
+//! The suite is independent of Cairn: it implements S3 as AWS documents it and depends on no crate of
+//! the product. Its HTTP client is small and blocking, so that a case controls which bytes are sent at
 //! which time.
 //!
 //! ```text
@@ -20,7 +20,6 @@ pub mod client;
 pub mod clients;
 pub mod expectation;
 pub mod http;
-pub mod ports;
 pub mod report;
 pub mod runner;
 pub mod sigv4;

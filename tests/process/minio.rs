@@ -2,9 +2,10 @@
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use cairn_compat_suite::{Call, Client};
+use cairn_harness::ServerProcess;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::free_port;
 use cairn_tests::skip;
@@ -16,7 +17,7 @@ pub(crate) const KMS: &str = "photos:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
 
 /// A running server. It is killed when the value is dropped.
 pub(crate) struct Minio {
-    process: Child,
+    _process: ServerProcess,
     pub(crate) endpoint: String,
     pub(crate) client: Client,
     mc: PathBuf,
@@ -57,15 +58,13 @@ impl Minio {
             .env("HOME", home);
         command.args(["server", "--quiet", "--address", &listen]);
         command.arg(home.join("data"));
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        let process = command.spawn().expect("MinIO starts");
+        std::fs::create_dir_all(home).expect("the folder is created");
+        let log = home.join("minio.log");
+        let process = ServerProcess::start(&mut command, &log).expect("MinIO starts");
         let endpoint = format!("http://{listen}");
         let client = Client::new(&endpoint, KEYS.0, KEYS.1).expect("the endpoint is valid");
         let minio = Self {
-            process,
+            _process: process,
             endpoint,
             client,
             mc,
@@ -99,12 +98,5 @@ impl Minio {
     pub(crate) fn give_keys(command: &mut Command) -> &mut Command {
         command.env("CAIRN_SOURCE_ACCESS_KEY", KEYS.0);
         command.env("CAIRN_SOURCE_SECRET_KEY", KEYS.1)
-    }
-}
-
-impl Drop for Minio {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }

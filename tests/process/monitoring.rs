@@ -1,9 +1,10 @@
 //! Prometheus reads a server, evaluates the alert rules, and has data for every panel of the dashboard.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use cairn_compat_suite::{Call, Client, Signing};
+use cairn_harness::ServerProcess;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Site, free_port};
@@ -44,15 +45,8 @@ fn the_alert_rules_fire_when_they_should() {
 
 /// A running Prometheus. It is killed when the value is dropped.
 struct Prometheus {
-    process: Child,
+    _process: ServerProcess,
     client: Client,
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 impl Prometheus {
@@ -72,9 +66,9 @@ impl Prometheus {
             .arg("--storage.tsdb.path")
             .arg(home.join("prometheus"));
         command.args(["--web.listen-address", &listen, "--log.level", "error"]);
-        command.stdin(Stdio::null()).stdout(Stdio::null());
+        let log = home.join("prometheus.log");
         Self {
-            process: command.spawn().expect("Prometheus starts"),
+            _process: ServerProcess::start(&mut command, &log).expect("Prometheus starts"),
             client: Client::new(&format!("http://{listen}"), "", "").expect("the URL is valid"),
         }
     }

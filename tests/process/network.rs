@@ -3,10 +3,11 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::mpsc;
 
 use cairn_compat_suite::{Call, Client};
+use cairn_harness::ServerProcess;
 use cairn_tests::network::on_island;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
@@ -38,26 +39,9 @@ fn cairn(home: &Path, line: &str) -> Command {
     command
 }
 
-/// A process that is killed when the value is dropped.
-struct Running(Child);
-
-impl Running {
-    fn start(command: &mut Command) -> Self {
-        command.stdin(Stdio::null()).stdout(Stdio::null());
-        Self(
-            command
-                .env("CAIRN_LOG", "error")
-                .spawn()
-                .expect("the process starts"),
-        )
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+fn start(home: &Path, line: &str) -> ServerProcess {
+    ServerProcess::start(&mut cairn(home, line), &home.join("servers.log"))
+        .expect("the process starts")
 }
 
 fn succeeds_soon(command: &mut Command) {
@@ -75,7 +59,7 @@ fn the_advised_options_serve_https_at_the_name_and_all_addresses_of_the_machine(
     };
     on_machine(|home| {
         let line = "server data --listen :9000 --tls-self-signed --console 0.0.0.0:9001";
-        let _server = Running::start(&mut cairn(home, line));
+        let _server = start(home, line);
         succeeds_soon(&mut cairn(home, "health --dir data"));
         let name = must_run(Command::new("uname").arg("-n"));
         let by_name = format!("{}:9000", name.trim());
@@ -107,7 +91,7 @@ fn members_call_each_other_over_both_families() {
             "storage-node b --listen :9101 --advertise 10.7.0.1:9101 --token-file b.token",
             "gateway g --listen :9000 --token-file g.token --outbound-proxy http://127.0.0.1:1",
         ];
-        let _members = lines.map(|line| Running::start(&mut cairn(home, line)));
+        let _members = lines.map(|line| start(home, line));
         succeeds_soon(&mut cairn(home, "health --dir g --writes"));
         let client = Client::new("http://127.0.0.1:9000", ACCESS_KEY, SECRET_KEY);
         let client = client.expect("the endpoint is valid");
@@ -184,7 +168,7 @@ fn only_the_option_sends_requests_to_a_proxy_and_never_those_for_loopback() {
 #[test]
 fn commands_call_the_server_of_a_directory_directly_and_name_a_proxy_that_fails() {
     on_machine(|home| {
-        let _server = Running::start(&mut cairn(home, "server data --listen 10.7.0.1:9000"));
+        let _server = start(home, "server data --listen 10.7.0.1:9000");
         succeeds_soon(&mut cairn(home, "health --dir data"));
         let list = |place: &str| {
             let mut list = cairn(home, &format!("admin {place} user list"));

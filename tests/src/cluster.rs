@@ -19,13 +19,12 @@ mod planned_ports;
 mod versions;
 mod whole;
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
-use cairn_compat_suite::ports::Claim;
 use cairn_compat_suite::{Call, Client, Signing};
+use cairn_harness::ports::Claim;
+use cairn_harness::{ServerProcess, log_tail};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -33,7 +32,7 @@ pub use description::{CredentialsEntry, Description, GatewayEntry, NodeEntry};
 pub use member::Member;
 
 use crate::binary;
-use crate::patience::{HANG_LIMIT, Stopwatch, eventually};
+use crate::patience::{HANG_LIMIT, eventually};
 use crate::server::{ACCESS_KEY, SECRET_KEY, give_credentials, without_settings};
 
 /// Number of storage nodes.
@@ -42,7 +41,6 @@ pub const NODES: usize = 6;
 pub const GATEWAYS: usize = 2;
 /// Default number of metadata voters.
 pub const VOTERS: usize = 3;
-const TICK: Duration = Duration::from_millis(20);
 
 /// A storage node.
 #[derive(Debug)]
@@ -71,7 +69,7 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// The gateways in the order of their start.
     pub gateways: Vec<Gateway>,
-    parent: Option<Child>,
+    parent: Option<ServerProcess>,
     directory: PathBuf,
     log: PathBuf,
     port_claims: Vec<Claim>,
@@ -162,11 +160,8 @@ impl Cluster {
 
     fn launch(home: TempDir, directory: PathBuf, mut command: Command) -> Self {
         let log = home.path().join("dev-cluster.log");
-        let output = File::create(&log).expect("the log file is writable");
-        let errors = output.try_clone().expect("the log file is writable");
         give_credentials(&mut command);
-        command.stdin(Stdio::null()).stdout(output).stderr(errors);
-        let parent = command.spawn().expect("the cluster starts");
+        let parent = ServerProcess::start(&mut command, &log).expect("the cluster starts");
         Self {
             nodes: Vec::new(),
             gateways: Vec::new(),
@@ -193,20 +188,12 @@ impl Cluster {
     }
 
     fn wait_described(&mut self) -> Description {
-        let watch = Stopwatch::start();
-        while watch.elapsed() < HANG_LIMIT {
-            match Description::read(&self.directory) {
-                Ok(Some(description)) => return description,
-                Ok(None) => {}
-                Err(why) => panic!("{why}"),
-            }
-            let parent = self.parent.as_mut().expect("the cluster runs");
-            if let Some(status) = parent.try_wait().expect("the process can be waited for") {
-                panic!("the cluster ended with {status}");
-            }
-            std::thread::sleep(TICK);
-        }
-        panic!("the cluster did not come up within {HANG_LIMIT:?}");
+        let parent = self.parent.as_mut().expect("the cluster runs");
+        let described = parent.wait_for(|| match Description::read(&self.directory) {
+            Ok(description) => description.ok_or_else(|| "it has no description".to_owned()),
+            Err(why) => panic!("{why}"),
+        });
+        described.unwrap_or_else(|why| panic!("{why}"))
     }
 
     fn add_processes(&mut self) {
@@ -330,7 +317,7 @@ impl Cluster {
     /// The last output of `cairn dev cluster`.
     #[must_use]
     pub fn printed(&self) -> String {
-        member::tail(&self.log)
+        log_tail(&self.log)
     }
 
     /// Tells `cairn dev cluster` to stop all processes. Returns their former process ids and the last output
@@ -344,11 +331,8 @@ impl Cluster {
             .filter_map(|process| process.pid())
             .collect();
         let mut parent = self.parent.take().expect("the cluster runs");
-        member::send(parent.id(), Signal::TERM).expect("the process can be signalled");
-        let status = eventually("the cluster stops", HANG_LIMIT, || {
-            let status = parent.try_wait().map_err(|why| why.to_string())?;
-            status.ok_or_else(|| "it is still running".to_owned())
-        });
+        parent.signal(Signal::TERM);
+        let status = parent.wait_exit();
         assert!(status.success(), "ended with {status}: {}", self.printed());
         let gateways = self.gateways.iter();
         (pids, gateways.map(|one| one.process.printed()).collect())
@@ -358,10 +342,7 @@ impl Cluster {
         for process in self.processes() {
             process.kill_if_running();
         }
-        if let Some(mut parent) = self.parent.take() {
-            let _ = parent.kill();
-            let _ = parent.wait();
-        }
+        self.parent = None;
     }
 
     fn show(&self) {
@@ -373,7 +354,7 @@ impl Cluster {
             let logs = std::fs::read_dir(self.directory.join("logs"));
             for log in logs.into_iter().flatten().flatten() {
                 let path = log.path();
-                let _ = writeln!(err, "--- {}:\n{}", path.display(), member::tail(&path));
+                let _ = writeln!(err, "--- {}:\n{}", path.display(), log_tail(&path));
             }
         }
         let nodes = self.nodes.iter().map(|node| &node.process);

@@ -63,7 +63,6 @@ pub mod machines;
 pub mod network;
 pub mod objects;
 pub mod oracle;
-pub mod patience;
 pub mod random;
 pub mod rerun;
 pub mod s3;
@@ -78,3 +77,5 @@ pub mod steady_load;
 pub mod tools;
 pub mod webdriver;
 pub mod workload;
+
+pub use cairn_harness::patience;

@@ -17,7 +17,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use cairn_compat_suite::ports::Claim;
+use cairn_harness::ports::Claim;
 
 pub use island::on_island;
 
@@ -34,11 +34,7 @@ pub struct Network {
     subnet: u8,
     _subnet_claim: Claim,
     hosts: u8,
-    mtu: u16,
 }
-
-/// The MTU of Ethernet.
-const MTU: u16 = 1_500;
 
 impl Network {
     /// Creates a network with `hosts` namespaces.
@@ -46,14 +42,6 @@ impl Network {
     /// # Errors
     /// Explains why this machine does not support it.
     pub fn new(hosts: u8) -> Result<Self, String> {
-        Self::with_mtu(hosts, MTU)
-    }
-
-    /// Creates a network whose packets have at most `mtu` bytes.
-    ///
-    /// # Errors
-    /// Explains why this machine does not support it.
-    pub fn with_mtu(hosts: u8, mtu: u16) -> Result<Self, String> {
         if !rustix::process::geteuid().is_root() {
             return Err("network namespaces need root".to_owned());
         }
@@ -65,14 +53,13 @@ impl Network {
             subnet,
             _subnet_claim,
             hosts,
-            mtu,
         };
         network.build()?;
         Ok(network)
     }
 
     fn build(&self) -> Result<(), String> {
-        let (switch, outside, mtu) = (self.switch(), self.outside(), self.mtu);
+        let (switch, outside) = (self.switch(), self.outside());
         ip(&format!("netns add {switch}"))?;
         ip(&format!("-n {switch} link add bridge0 type bridge"))?;
         ip(&format!("-n {switch} link set bridge0 up"))?;
@@ -81,16 +68,14 @@ impl Network {
             let address = self.address(host);
             ip(&format!("netns add {name}"))?;
             ip(&format!("-n {name} link set lo up"))?;
-            let peer = format!("peer name eth0 mtu {mtu} netns {name}");
-            ip(&format!(
-                "link add p{host} mtu {mtu} netns {switch} type veth {peer}"
-            ))?;
+            let peer = format!("peer name eth0 netns {name}");
+            ip(&format!("link add p{host} netns {switch} type veth {peer}"))?;
             ip(&format!("-n {switch} link set p{host} master bridge0 up"))?;
             ip(&format!("-n {name} addr add {address}/24 dev eth0"))?;
             ip(&format!("-n {name} link set eth0 up"))?;
         }
-        let peer = format!("peer name outside mtu {mtu} netns {switch}");
-        ip(&format!("link add {outside} mtu {mtu} type veth {peer}"))?;
+        let peer = format!("peer name outside netns {switch}");
+        ip(&format!("link add {outside} type veth {peer}"))?;
         ip(&format!("-n {switch} link set outside master bridge0 up"))?;
         let own = self.numbered(TEST_HOST);
         ip(&format!("addr add {own}/24 dev {outside}"))?;

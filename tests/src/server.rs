@@ -3,11 +3,12 @@
 use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Signing};
-use rustix::process::{Pid, Signal, kill_process};
+use cairn_harness::{ServerProcess, log_tail, read_log};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::binary;
@@ -28,7 +29,7 @@ const TICK: Duration = Duration::from_millis(20);
 /// There is no such port.
 #[must_use]
 pub fn free_port() -> u16 {
-    cairn_compat_suite::ports::reserve().expect("a port is free")
+    cairn_harness::ports::reserve().expect("a port is free")
 }
 
 /// Directories and settings of a server. Several processes can use them one after the other.
@@ -114,8 +115,7 @@ impl Site {
     /// The output of all servers of this site.
     #[must_use]
     pub fn printed(&self) -> String {
-        let printed = std::fs::read(&self.log).unwrap_or_default();
-        String::from_utf8_lossy(&printed).into_owned()
+        read_log(&self.log)
     }
 
     /// Discards the output of earlier servers.
@@ -171,12 +171,6 @@ impl Site {
             .listen
             .clone()
             .unwrap_or_else(|| format!("127.0.0.1:{}", free_port()));
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(&self.log)
-            .expect("the log file is writable");
-        let errors = log.try_clone().expect("the log file is writable");
         let mut line: Vec<std::ffi::OsString> =
             self.wrapper.iter().map(std::ffi::OsString::from).collect();
         let server = self.program.as_ref().unwrap_or_else(|| binary::cairn());
@@ -189,8 +183,7 @@ impl Site {
         if self.credentials_given {
             give_credentials(&mut command);
         }
-        command.stdin(Stdio::null()).stdout(log).stderr(errors);
-        let process = command.spawn().expect("the server starts");
+        let process = ServerProcess::start(&mut command, &self.log).expect("the server starts");
         let (endpoint, client) = self.reach(&listen);
         Server {
             site: self,
@@ -242,7 +235,7 @@ impl Site {
 #[derive(Debug)]
 pub struct Server<'s> {
     site: &'s Site,
-    process: Option<Child>,
+    process: Option<ServerProcess>,
     /// `http://127.0.0.1:port`, or `https`.
     pub endpoint: String,
     /// A client that signs with the root credentials.
@@ -287,22 +280,18 @@ impl Server<'_> {
     /// # Panics
     /// The process ends or does not become ready.
     pub fn wait_ready(&mut self) {
-        eventually("the server is ready", HANG_LIMIT, || {
-            if let Some(status) = self.exited() {
-                panic!("the server ended with {status}:\n{}", self.site.printed());
-            }
-            match self.health("ready") {
-                Some(200) => Ok(()),
-                other => Err(format!("{other:?}")),
-            }
+        let process = self.process.as_mut().expect("the server runs");
+        let ready = process.wait_for(|| match health(&self.client, "ready") {
+            Some(200) => Ok(()),
+            other => Err(format!("{other:?}")),
         });
+        ready.unwrap_or_else(|why| panic!("{why}"));
     }
 
     /// The status of `/health/{what}`, or `None` without a response.
     #[must_use]
     pub fn health(&self, what: &str) -> Option<u16> {
-        let call = Call::new("GET", &format!("health/{what}")).signing(Signing::None);
-        self.client.send(&call).ok().map(|response| response.status)
+        health(&self.client, what)
     }
 
     /// Process id of the server, or of the command that started it.
@@ -311,7 +300,7 @@ impl Server<'_> {
     /// The server was stopped before.
     #[must_use]
     pub fn pid(&self) -> u32 {
-        self.process.as_ref().expect("the server runs").id()
+        self.process.as_ref().expect("the server runs").pid()
     }
 
     /// The exit status, if the process has ended by itself.
@@ -319,8 +308,7 @@ impl Server<'_> {
     /// # Panics
     /// The server was stopped before.
     pub fn exited(&mut self) -> Option<ExitStatus> {
-        let process = self.process.as_mut().expect("the server runs");
-        process.try_wait().expect("the process can be waited for")
+        self.process.as_mut().expect("the server runs").exited()
     }
 
     /// Sends SIGTERM.
@@ -359,12 +347,7 @@ impl Server<'_> {
     /// # Panics
     /// It does not end.
     pub fn wait_exit(mut self) -> ExitStatus {
-        let status = eventually("the server ends", HANG_LIMIT, || {
-            self.exited()
-                .ok_or_else(|| "it is still running".to_owned())
-        });
-        self.process = None;
-        status
+        self.process.as_mut().expect("the server runs").wait_exit()
     }
 
     /// Sends SIGTERM and waits for the end of the server.
@@ -391,9 +374,7 @@ impl Server<'_> {
     /// # Panics
     /// The process does not exist.
     pub fn kill_nine_now(&mut self) {
-        let mut process = self.process.take().expect("the server runs");
-        process.kill().expect("the process can be killed");
-        process.wait().expect("the process can be waited for");
+        drop(self.process.take().expect("the server runs"));
     }
 
     /// Prints the state of the disks, as the server and the operating system see it.
@@ -414,28 +395,28 @@ impl Server<'_> {
     }
 
     fn signal(&self, signal: Signal) {
-        let id = i32::try_from(self.pid()).ok().and_then(Pid::from_raw);
-        kill_process(id.expect("the process id is valid"), signal)
-            .expect("the process can be signalled");
+        self.process
+            .as_ref()
+            .expect("the server runs")
+            .signal(signal);
     }
 }
 
 impl Drop for Server<'_> {
     fn drop(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            if std::thread::panicking() && matches!(process.try_wait(), Ok(None)) {
+        if std::thread::panicking() {
+            if self.process.is_some() && self.exited().is_none() {
                 self.show_disks();
             }
-            let _ = process.kill();
-            let _ = process.wait();
-        }
-        if std::thread::panicking() {
-            let printed = self.site.printed();
-            let from = printed.len().saturating_sub(8_000);
-            let tail = printed.get(from..).unwrap_or(&printed);
+            let tail = log_tail(&self.site.log);
             let _ = writeln!(std::io::stderr(), "--- output of the server:\n{tail}");
         }
     }
+}
+
+fn health(client: &Client, what: &str) -> Option<u16> {
+    let call = Call::new("GET", &format!("health/{what}")).signing(Signing::None);
+    client.send(&call).ok().map(|response| response.status)
 }
 
 /// Prints the output of a command. The server or a disk may hang, so the command has a time limit.
@@ -456,17 +437,11 @@ fn show_output(mut command: Command) {
 /// Removes the environment variables that would configure a server. The server may use the whole disk except for
 /// two segments, so that a test does not depend on the free space of the machine.
 pub fn without_settings(command: &mut Command) {
-    for name in [
-        "CAIRN_ROOT_ACCESS_KEY",
-        "CAIRN_ROOT_SECRET_KEY",
-        "CAIRN_LISTEN",
-        "CAIRN_LOG",
-        "MINIO_ROOT_USER",
-        "MINIO_ROOT_PASSWORD",
-        "MINIO_ACCESS_KEY",
-        "MINIO_SECRET_KEY",
-    ] {
-        command.env_remove(name);
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CAIRN_") || text.starts_with("MINIO_") {
+            command.env_remove(&name);
+        }
     }
     command.env("CAIRN_KEEP_FREE", "0");
     // A server with a synchronised clock accepts a pause of up to a week by itself. Stored data would then expire in a

@@ -2,7 +2,9 @@
 
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+
+use cairn_harness::ServerProcess;
 
 use crate::patience::{HANG_LIMIT, eventually};
 use crate::server::free_port;
@@ -35,7 +37,7 @@ pub struct Slapd {
     /// The port for `ldaps://`, if the server has a certificate.
     pub tls_port: Option<u16>,
     home: PathBuf,
-    process: Option<Child>,
+    process: Option<ServerProcess>,
 }
 
 fn installed() -> PathBuf {
@@ -122,7 +124,8 @@ impl Slapd {
             self.tls_port
                 .map(|port| format!("ldaps://127.0.0.1:{port}")),
         );
-        let process = self.command(&["-d", "0", "-h", &urls.join(" ")]).spawn();
+        let mut command = self.command(&["-d", "0", "-h", &urls.join(" ")]);
+        let process = ServerProcess::start(&mut command, &self.home.join("slapd.log"));
         self.process = Some(process.expect("slapd starts"));
         eventually("slapd accepts connections", HANG_LIMIT, || {
             TcpStream::connect(("127.0.0.1", self.port)).map_err(|why| why.to_string())
@@ -131,10 +134,7 @@ impl Slapd {
 
     /// Stops the server.
     pub fn stop(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.kill().ok();
-            process.wait().ok();
-        }
+        self.process = None;
     }
 
     /// Deletes a user.
@@ -146,11 +146,5 @@ impl Slapd {
         let file = format!("entries/dc=example,dc=org/ou=people/uid={name}.ldif");
         std::fs::remove_file(self.home.join(file)).expect("each entry is a file");
         self.resume();
-    }
-}
-
-impl Drop for Slapd {
-    fn drop(&mut self) {
-        self.stop();
     }
 }

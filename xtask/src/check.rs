@@ -26,10 +26,11 @@ mod violation;
 
 use std::process::Command;
 
+use cairn_harness::patience::Stopwatch;
+
 use crate::cargo_metadata;
 use crate::console;
 use crate::repository::{Repository, SourceFile};
-use crate::stopwatch::Stopwatch;
 use crate::subprocess::{self, cargo};
 use crate::test;
 use violation::Violation;

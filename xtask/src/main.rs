@@ -39,7 +39,6 @@ mod measured;
 mod package;
 mod repository;
 mod sim;
-mod stopwatch;
 mod subprocess;
 mod test;
 

@@ -42,9 +42,10 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
 
+use cairn_harness::patience::Stopwatch;
+
 use crate::check::metadata::{self, Package};
 use crate::repository::Repository;
-use crate::stopwatch::Stopwatch;
 use crate::subprocess::{linting_cargo, on_path, run_filtered};
 use crate::{cargo_metadata, check, console, sim};
 use parts::{Need, Part};

@@ -2,23 +2,19 @@
 
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
-mod folder;
+use cairn_harness::ServerProcess;
+use cairn_harness::scratch::ScratchFolder;
+
 mod garage;
 mod minio;
 mod seaweedfs;
-
-use folder::Folder;
 
 /// Names of the servers that run the same cases as Cairn.
 pub const NAMES: [&str; 2] = ["moto", "garage"];
 /// Names of all supported servers. The others are compared in speed only.
 pub const ALL: [&str; 5] = ["moto", "garage", "seaweedfs", "minio", "juicefs"];
-
-const START_TRIES: u32 = 6_000;
-const TICK: Duration = Duration::from_millis(50);
 
 /// Access key and secret key of the server. They need not be secret, because the server listens on the loopback
 /// interface only and is stopped after the run.
@@ -27,11 +23,11 @@ pub const KEYS: (&str, &str) = ("cairntestaccess", "cairn-test-secret-0123456789
 /// A running server. It is killed when the value is dropped.
 #[derive(Debug)]
 pub struct Peer {
-    process: Child,
+    process: ServerProcess,
     /// `http://127.0.0.1:port`.
     pub endpoint: String,
     /// The data folder. It is deleted after the process has ended.
-    _folder: Option<Folder>,
+    _folder: ScratchFolder,
     /// Further files to delete.
     sockets: Vec<PathBuf>,
 }
@@ -42,17 +38,17 @@ struct Launch {
     command: Command,
     /// The loopback port of the S3 API.
     port: u16,
-    folder: Option<Folder>,
+    folder: ScratchFolder,
     /// Files that the server leaves outside of its folder.
     sockets: Vec<PathBuf>,
 }
 
 impl Launch {
-    fn new(command: Command, port: u16) -> Self {
+    fn new(command: Command, port: u16, folder: ScratchFolder) -> Self {
         Self {
             command,
             port,
-            folder: None,
+            folder,
             sockets: Vec::new(),
         }
     }
@@ -81,7 +77,7 @@ impl Peer {
     /// Process id of the server.
     #[must_use]
     pub fn pid(&self) -> u32 {
-        self.process.id()
+        self.process.pid()
     }
 
     fn started(launch: Launch) -> Result<Self, String> {
@@ -91,35 +87,21 @@ impl Peer {
             folder,
             sockets,
         } = launch;
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        let program = command.get_program().to_string_lossy().into_owned();
-        let process = command.spawn().map_err(|why| format!("{program}: {why}"))?;
+        let process = ServerProcess::start(&mut command, &folder.path().join("server.log"))?;
         let mut peer = Self {
             process,
             endpoint: format!("http://127.0.0.1:{port}"),
             _folder: folder,
             sockets,
         };
-        for _ in 0..START_TRIES {
-            if let Ok(Some(status)) = peer.process.try_wait() {
-                return Err(format!("{program} ended with {status}"));
-            }
-            if TcpStream::connect(("127.0.0.1", port)).is_ok() {
-                return Ok(peer);
-            }
-            std::thread::sleep(TICK);
-        }
-        Err(format!("{program} does not accept connections"))
+        let connect = || TcpStream::connect(("127.0.0.1", port)).map_err(|why| why.to_string());
+        peer.process.wait_for(connect)?;
+        Ok(peer)
     }
 }
 
 impl Drop for Peer {
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
         for socket in &self.sockets {
             let _ = std::fs::remove_file(socket);
         }
@@ -130,14 +112,14 @@ fn moto(tools: &Path) -> Result<Launch, String> {
     let [port] = free_ports()?;
     let mut command = Command::new(tools.join("moto/bin/moto_server"));
     command.args(["-H", "127.0.0.1", "-p", &port.to_string()]);
-    Ok(Launch::new(command, port))
+    Ok(Launch::new(command, port, ScratchFolder::new()?))
 }
 
 /// Reserves different loopback ports.
 fn free_ports<const N: usize>() -> Result<[u16; N], String> {
     let mut ports = [0; N];
     for port in &mut ports {
-        *port = crate::ports::reserve()?;
+        *port = cairn_harness::ports::reserve()?;
     }
     Ok(ports)
 }
@@ -160,7 +142,8 @@ mod tests {
             assert!(missing.contains(said), "{missing}");
         }
         let [port] = free_ports().unwrap();
-        let ended = Peer::started(Launch::new(Command::new("false"), port));
+        let folder = ScratchFolder::new().unwrap();
+        let ended = Peer::started(Launch::new(Command::new("false"), port, folder));
         assert!(ended.unwrap_err().contains("ended with"));
     }
 
@@ -173,7 +156,8 @@ mod tests {
                     time.sleep(60)";
         let mut command = Command::new("python3");
         command.args(["-c", code, &port.to_string()]);
-        let peer = Peer::started(Launch::new(command, port)).unwrap();
+        let folder = ScratchFolder::new().unwrap();
+        let peer = Peer::started(Launch::new(command, port, folder)).unwrap();
         assert_eq!(peer.endpoint, format!("http://127.0.0.1:{port}"));
         drop(peer);
         assert!(TcpStream::connect(("127.0.0.1", port)).is_err());
@@ -200,7 +184,7 @@ time.sleep(60)
         std::fs::write(&program, STAND_IN).unwrap();
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
         let peer = Peer::named("garage", &tools).unwrap();
-        let folder = peer._folder.as_ref().unwrap().path().to_owned();
+        let folder = peer._folder.path().to_owned();
         assert!(folder.join("data").is_dir());
         drop(peer);
         assert!(!folder.exists());

@@ -1,9 +1,9 @@
 //! Starts real brokers, each with files and ports of its own. They listen on 127.0.0.1 only.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
+use cairn_harness::ServerProcess;
 use cairn_tests::server::free_port;
 use cairn_tests::skip;
 
@@ -46,10 +46,7 @@ impl Certificate {
 }
 
 /// A running broker. It is killed when the value is dropped.
-pub(super) struct Program {
-    child: Child,
-    log: PathBuf,
-}
+pub(super) struct Program(ServerProcess);
 
 impl Drop for Program {
     #[allow(
@@ -57,24 +54,15 @@ impl Drop for Program {
         reason = "a failed test shows why the broker did not answer"
     )]
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
         if std::thread::panicking() {
-            let output = std::fs::read_to_string(&self.log).unwrap_or_default();
-            eprintln!("--- {}:\n{output}", self.log.display());
+            eprintln!("--- output of the broker:\n{}", self.0.log_tail());
         }
     }
 }
 
 /// Starts a program whose output goes to a file.
 fn start(command: &mut Command, path: &Path) -> Program {
-    let log = File::create(path).expect("the log file is created");
-    let errors = log.try_clone().expect("the log file is open");
-    command.stdin(Stdio::null()).stdout(log).stderr(errors);
-    Program {
-        child: command.spawn().expect("the broker starts"),
-        log: path.to_owned(),
-    }
+    Program(ServerProcess::start(command, path).expect("the broker starts"))
 }
 
 /// Starts a NATS server with the login `cairn:secret`.

@@ -9,11 +9,12 @@
 //! | `PUT /bucket 200 BODY` | the port of S3 answers the request with this status |
 
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use cairn_compat_suite::{Call, Client, Response, Signing};
+use cairn_harness::ServerProcess;
 use cairn_tests::binary;
-use cairn_tests::patience::{HANG_LIMIT, eventually};
+use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Server, Site, free_port};
 use cairn_tests::tools::{command, must_run};
 use serde_json::Value;
@@ -207,7 +208,7 @@ fn client_of(address: &str) -> Client {
 
 /// A running `cairn witness`. It is killed when the value is dropped.
 struct WitnessProcess {
-    process: Child,
+    _process: ServerProcess,
     client: Client,
 }
 
@@ -225,24 +226,18 @@ impl WitnessProcess {
             .arg(directory)
             .current_dir(site.home());
         command.args(["--name", "example", "--logs", "logs", "--listen", &address]);
-        let witness = Self {
-            process: command
-                .stdout(Stdio::null())
-                .spawn()
-                .expect("the witness starts"),
-            client: client_of(&address),
+        let log = site.home().join("witness.log");
+        let mut process = ServerProcess::start(&mut command, &log).expect("the witness starts");
+        let client = client_of(&address);
+        let probe = || {
+            client
+                .send(&Call::new("GET", "/"))
+                .map_err(|why| why.to_string())
         };
-        eventually("the witness listens", HANG_LIMIT, || {
-            let answer = witness.client.send(&Call::new("GET", "/"));
-            answer.map_err(|why| why.to_string())
-        });
-        witness
-    }
-}
-
-impl Drop for WitnessProcess {
-    fn drop(&mut self) {
-        self.process.kill().ok();
-        self.process.wait().ok();
+        process.wait_for(probe).expect("the witness listens");
+        Self {
+            _process: process,
+            client,
+        }
     }
 }

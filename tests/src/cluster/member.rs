@@ -1,10 +1,10 @@
 //! Controls one process of a cluster: it can be killed, stopped, frozen and started again.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
+use cairn_harness::{ServerProcess, log_tail, read_log};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::patience::{HANG_LIMIT, eventually};
@@ -27,7 +27,7 @@ enum Process {
     /// A child of `cairn dev cluster`.
     Foreign(u32),
     /// A child of the test.
-    Own(Child),
+    Own(ServerProcess),
     /// The process does not run.
     Gone,
 }
@@ -62,7 +62,7 @@ impl Member {
     pub fn pid(&self) -> Option<u32> {
         match &self.process {
             Process::Foreign(pid) => Some(*pid),
-            Process::Own(child) => Some(child.id()),
+            Process::Own(child) => Some(child.pid()),
             Process::Gone => None,
         }
     }
@@ -71,7 +71,7 @@ impl Member {
     pub fn is_running(&mut self) -> bool {
         match &mut self.process {
             Process::Foreign(pid) => runs(*pid, &self.argv) || is_ending(*pid),
-            Process::Own(child) => matches!(child.try_wait(), Ok(None)),
+            Process::Own(child) => child.exited().is_none(),
             Process::Gone => false,
         }
     }
@@ -116,15 +116,11 @@ impl Member {
     /// The process runs already or cannot be started.
     pub fn start(&mut self) {
         assert!(!self.is_running(), "{} is already running", self.name);
-        let log = File::options().create(true).append(true).open(&self.log);
-        let log = log.expect("the log file is writable");
-        let errors = log.try_clone().expect("the log file is writable");
         let mut words = self.wrapper.iter().chain(&self.argv);
         let mut command = Command::new(words.next().expect("the command line has a program"));
         command.args(words);
         without_settings(&mut command);
-        command.stdin(Stdio::null()).stdout(log).stderr(errors);
-        let child = command.spawn();
+        let child = ServerProcess::start(&mut command, &self.log);
         self.process = Process::Own(child.unwrap_or_else(|why| panic!("{}: {why}", self.name)));
     }
 
@@ -134,10 +130,7 @@ impl Member {
             Process::Foreign(pid) if runs(pid, &self.argv) => {
                 let _ = send(pid, Signal::KILL);
             }
-            Process::Own(mut child) => {
-                let _ = child.kill();
-                let _ = child.wait();
-            }
+            Process::Own(child) => drop(child),
             Process::Foreign(_) | Process::Gone => {}
         }
     }
@@ -145,8 +138,7 @@ impl Member {
     /// The whole log file.
     #[must_use]
     pub fn log(&self) -> String {
-        let printed = std::fs::read(&self.log).unwrap_or_default();
-        String::from_utf8_lossy(&printed).into_owned()
+        read_log(&self.log)
     }
 
     /// Waits until the log file contains `text`. A running process writes its log in the background.
@@ -163,7 +155,7 @@ impl Member {
     /// The end of the log file.
     #[must_use]
     pub fn printed(&self) -> String {
-        tail(&self.log)
+        log_tail(&self.log)
     }
 
     /// Shortens the command line to its first words for all further starts.
@@ -250,18 +242,10 @@ fn is_ending(pid: u32) -> bool {
     line.is_empty() && (threads > 1 || (threads == 1 && !state.starts_with(['Z', 'X'])))
 }
 
-pub(super) fn send(pid: u32, signal: Signal) -> Result<(), String> {
+fn send(pid: u32, signal: Signal) -> Result<(), String> {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
     let pid = pid.ok_or("no process id")?;
     kill_process(pid, signal).map_err(|why| why.to_string())
-}
-
-/// Returns the end of a log.
-pub(super) fn tail(log: &Path) -> String {
-    const SHOWN: usize = 3_000;
-    let bytes = std::fs::read(log).unwrap_or_default();
-    let from = bytes.len().saturating_sub(SHOWN);
-    String::from_utf8_lossy(bytes.get(from..).unwrap_or_default()).into_owned()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use cairn_compat_suite::ports::Claim;
+use cairn_harness::ports::Claim;
 
 use super::Description;
 

@@ -109,7 +109,6 @@ fn a_device_name_is_short_enough() {
         subnet,
         _subnet_claim,
         hosts: 0,
-        mtu: MTU,
     };
     assert!(network.outside().len() <= 15);
     std::mem::forget(network);

@@ -14,11 +14,12 @@ use super::violation::Violation;
 
 const RULE: &str = "groups";
 
-/// The fakes run the real state machine of the metadata, for the tests of the gateway. Product code may depend on them only
-/// behind a feature.
+/// The fakes run the real state machine of the metadata, for the tests of the gateway.
 const FAKES: &str = "cairn-fakes";
 /// The tests send requests with the HTTP client of this tool.
 const CLIENT_OF_TESTS: &str = "cairn-compat-suite";
+/// The tools start their servers with the harness of the tests.
+const HARNESS: &str = "cairn-harness";
 
 /// The group of a crate. The storage consists of the metadata and the storage node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,19 +113,28 @@ pub(crate) fn violations(packages: &[Package]) -> Vec<Violation> {
     found
 }
 
+/// Whether a crate in a folder of the product exists only for tests.
+fn is_test_helper(name: &str) -> bool {
+    name == FAKES || name.ends_with("-testing")
+}
+
 fn judge(
     package: &Package,
     group: Group,
     dependency: &Dependency,
     other: Group,
 ) -> Result<(), &'static str> {
-    let is_shipped =
-        group.is_product() && dependency.kind == Kind::Normal && !dependency.is_optional;
-    if dependency.name == FAKES && is_shipped {
-        return Err("make the fakes a dev-dependency, or an optional dependency");
+    let is_shipped = group.is_product()
+        && dependency.kind != Kind::Development
+        && !is_test_helper(&package.name);
+    if is_shipped && is_test_helper(&dependency.name) {
+        return Err("make the helpers of tests a dev-dependency");
     }
     let is_exception = (package.name == FAKES && other == Group::Metadata)
-        || (group == Group::Tests && dependency.name == CLIENT_OF_TESTS);
+        || (group == Group::Tests && dependency.name == CLIENT_OF_TESTS)
+        || (group == Group::Tools && dependency.name == HARNESS)
+        // Cargo builds the program only for the end-to-end tests in its own package.
+        || (package.name == "cairn" && !is_shipped);
     if is_exception || group.may_use(other) {
         return Ok(());
     }
@@ -189,6 +199,16 @@ mod tests {
             "data fakes wire"
         );
         assert_eq!(usable("shared/rpc", Kind::Development), "wire");
+    }
+
+    #[test]
+    fn no_helper_of_tests_gets_into_the_program() {
+        for folder in ["metadata/state-testing", "gateway/core/fakes", "tests"] {
+            let helper = sample(folder, &[]);
+            let found =
+                |kind| violations(&[sample("node", &[(&helper.name, kind)]), helper.clone()]);
+            assert_eq!(found(Kind::Normal).len(), 1, "{folder}");
+        }
     }
 
     #[test]

@@ -20,8 +20,6 @@ pub(crate) enum Kind {
 pub(crate) struct Dependency {
     pub(crate) name: String,
     pub(crate) kind: Kind,
-    /// Whether only a feature selects it.
-    pub(crate) is_optional: bool,
 }
 
 /// One package of the workspace.
@@ -78,12 +76,7 @@ fn read_dependency(dependency: &Value) -> Result<Dependency, String> {
         Some("build") => Kind::Build,
         Some(other) => return Err(format!("{name}: unknown dependency kind {other}")),
     };
-    let is_optional = dependency.get("optional") == Some(&Value::Bool(true));
-    Ok(Dependency {
-        name,
-        kind,
-        is_optional,
-    })
+    Ok(Dependency { name, kind })
 }
 
 fn text(value: &Value, field: &str) -> Result<String, String> {
@@ -104,7 +97,6 @@ pub(crate) fn sample(folder: &str, dependencies: &[(&str, Kind)]) -> Package {
             .map(|(name, kind)| Dependency {
                 name: (*name).to_owned(),
                 kind: *kind,
-                is_optional: false,
             })
             .collect(),
     }
@@ -116,7 +108,7 @@ mod tests {
 
     const TWO: &str = r#"{"packages":[
         {"name":"cairn-wire","manifest_path":"/r/shared/wire/Cargo.toml",
-         "dependencies":[{"name":"prost","kind":null,"optional":true},{"name":"proptest","kind":"dev"},
+         "dependencies":[{"name":"prost","kind":null},{"name":"proptest","kind":"dev"},
                          {"name":"protox","kind":"build"}]},
         {"name":"bare","manifest_path":"/r/bare/Cargo.toml","dependencies":[]}]}"#;
 
@@ -126,8 +118,6 @@ mod tests {
         assert_eq!(packages[0].manifest, "shared/wire/Cargo.toml");
         let kinds: Vec<Kind> = packages[0].dependencies.iter().map(|d| d.kind).collect();
         assert_eq!(kinds, [Kind::Normal, Kind::Development, Kind::Build]);
-        let optional = packages[0].dependencies.iter().map(|d| d.is_optional);
-        assert_eq!(Vec::from_iter(optional), [true, false, false]);
     }
 
     #[test]

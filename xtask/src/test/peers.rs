@@ -26,7 +26,6 @@ mod loads;
 mod options;
 mod processes;
 mod running;
-mod scratch;
 mod servers;
 mod soak;
 mod table;
@@ -228,7 +227,7 @@ fn install(bench: &Bench<'_>, options: &Options) -> Result<PathBuf, String> {
             clients::install_aws(bench)?;
         }
         let servers = options.all_servers().into_iter();
-        launchers.extend(servers.filter_map(|server| server.launcher(bench, layout)));
+        launchers.extend(servers.filter_map(|server| server.launcher(bench)));
     }
     let built = |what: &[&str]| {
         let mut build = cargo();

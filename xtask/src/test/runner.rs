@@ -17,6 +17,7 @@ use std::process::Command;
 use std::sync::mpsc::{self, Sender};
 use std::time::Duration;
 
+use cairn_harness::patience::Stopwatch;
 use rustix::process::Pid;
 
 use super::Length;
@@ -24,7 +25,6 @@ use super::tally::Tally;
 use super::times::Times;
 use crate::console;
 use crate::cpu_time::{self, MachineTimes};
-use crate::stopwatch::Stopwatch;
 use crate::subprocess::Finished;
 use process_group::{ProcessGroup, Watchdog};
 use schedule::{Class, SAMPLE_PERIOD, Schedule};

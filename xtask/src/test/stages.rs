@@ -1,11 +1,12 @@
 //! Records the wall time, the CPU time and the counts of each stage of a run.
 
+use cairn_harness::patience::Stopwatch;
+
 use super::runner::Cost;
 use super::tally::Tally;
 use super::{Bench, times};
 use crate::console;
 use crate::cpu_time;
-use crate::stopwatch::Stopwatch;
 
 /// The stages that have ended.
 #[derive(Default)]

@@ -2,27 +2,27 @@
 //! access key at its start, so it is ready as soon as it answers.
 
 use std::path::Path;
+use std::process::Command;
 
-use super::{Folder, KEYS, Launch, free_ports};
+use cairn_harness::scratch::ScratchFolder;
+
+use super::{KEYS, Launch, free_ports};
 
 /// Secret of the communication between nodes. There is only one node.
 const RPC_SECRET: &str = "ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1c";
 
 pub(super) fn launch(tools: &Path) -> Result<Launch, String> {
     let [api, rpc] = free_ports()?;
-    let folder = Folder::make("garage", api)?;
+    let folder = ScratchFolder::new()?;
     let settings = folder.write("garage.toml", &settings(folder.path(), api, rpc))?;
-    let mut command = folder.command(&tools.join("garage/bin/garage"));
+    let mut command = folder.isolate(Command::new(tools.join("garage/bin/garage")));
     command
         .env("GARAGE_DEFAULT_ACCESS_KEY", KEYS.0)
         .env("GARAGE_DEFAULT_SECRET_KEY", KEYS.1);
     command.arg("-c").arg(settings);
     // Creates a layout with this node only, and a key that may create buckets.
     command.args(["server", "--single-node", "--default-access-key"]);
-    Ok(Launch {
-        folder: Some(folder),
-        ..Launch::new(command, api)
-    })
+    Ok(Launch::new(command, api, folder))
 }
 
 fn settings(folder: &Path, api: u16, rpc: u16) -> String {

@@ -4,35 +4,34 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::{Folder, KEYS, Launch, free_ports};
+use cairn_harness::scratch::ScratchFolder;
+
+use super::{KEYS, Launch, free_ports};
 
 pub(super) fn launch(tools: &Path) -> Result<Launch, String> {
     let [api] = free_ports()?;
-    let folder = Folder::make("minio", api)?;
-    let mut command = folder.command(&tools.join("minio/bin/minio"));
+    let folder = ScratchFolder::new()?;
+    let mut command = folder.isolate(Command::new(tools.join("minio/bin/minio")));
     settings(&mut command);
     command.args(["server", "--quiet", "--address"]);
     command.arg(format!("127.0.0.1:{api}"));
     command.arg(folder.path().join("data"));
-    Ok(Launch {
-        folder: Some(folder),
-        ..Launch::new(command, api)
-    })
+    Ok(Launch::new(command, api, folder))
 }
 
 /// JuiceFS keeps its metadata in SQLite and its blocks in files.
 pub(super) fn launch_juicefs(tools: &Path) -> Result<Launch, String> {
     let [api] = free_ports()?;
-    let folder = Folder::make("juicefs", api)?;
+    let folder = ScratchFolder::new()?;
     let program = tools.join("juicefs/bin/juicefs");
     let within = |name: &str| folder.path().join(name).display().to_string();
     let database = format!("sqlite3://{}", within("metadata.db"));
-    let mut format = folder.command(&program);
+    let mut format = folder.isolate(Command::new(&program));
     format.args(["format", "--storage", "file", "--trash-days", "0"]);
     // The bucket is a prefix of file names, so it ends in a slash.
     format.args(["--bucket", &within("data/"), &database, "bench"]);
     formatted(&mut format)?;
-    let mut command = folder.command(&program);
+    let mut command = folder.isolate(Command::new(&program));
     settings(&mut command);
     // The agent would listen on a fixed port.
     command.args(["--no-agent", "gateway", "--no-usage-report", "--no-banner"]);
@@ -44,10 +43,7 @@ pub(super) fn launch_juicefs(tools: &Path) -> Result<Launch, String> {
         &within("cache"),
     ]);
     command.args([database, format!("127.0.0.1:{api}")]);
-    Ok(Launch {
-        folder: Some(folder),
-        ..Launch::new(command, api)
-    })
+    Ok(Launch::new(command, api, folder))
 }
 
 /// Sets the credentials, and switches off the search for updates and the console.

@@ -1,10 +1,12 @@
 //! Runs SeaweedFS in one process: master, volume server, filer and S3 gateway.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
+use cairn_harness::scratch::ScratchFolder;
 use serde_json::json;
 
-use super::{Folder, KEYS, Launch, free_ports};
+use super::{KEYS, Launch, free_ports};
 
 /// Options for the ports, the one of the S3 gateway first.
 const PORTS: [&str; 8] = [
@@ -30,14 +32,14 @@ const SOCKETS: [&str; 6] = [
 pub(super) fn launch(tools: &Path) -> Result<Launch, String> {
     let ports: [u16; PORTS.len()] = free_ports()?;
     let [api, ..] = ports;
-    let folder = Folder::make("seaweedfs", api)?;
+    let folder = ScratchFolder::new()?;
     let identities = json!({ "identities": [{
         "name": "root",
         "credentials": [{ "accessKey": KEYS.0, "secretKey": KEYS.1 }],
         "actions": ["Admin", "Read", "Write", "List", "Tagging"],
     }] });
     let identities = folder.write("s3.json", &identities.to_string())?;
-    let mut command = folder.command(&tools.join("seaweedfs/bin/weed"));
+    let mut command = folder.isolate(Command::new(tools.join("seaweedfs/bin/weed")));
     command.args(["-logtostderr=true", "server", "-s3"]);
     command.args(["-ip=127.0.0.1", "-ip.bind=127.0.0.1"]);
     command.args(
@@ -54,9 +56,8 @@ pub(super) fn launch(tools: &Path) -> Result<Launch, String> {
     command.arg(format!("-dir={}", folder.path().display()));
     command.arg(format!("-s3.config={}", identities.display()));
     Ok(Launch {
-        folder: Some(folder),
         sockets: sockets(&ports),
-        ..Launch::new(command, api)
+        ..Launch::new(command, api, folder)
     })
 }
 

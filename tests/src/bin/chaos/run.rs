@@ -16,6 +16,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_harness::ServerProcess;
 use cairn_tests::random::Random;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
@@ -72,6 +73,7 @@ struct Run<'a> {
     suspects: Vec<usize>,
     outcome: Outcome,
     log: File,
+    _balancer: ServerProcess,
 }
 
 /// Runs steps until one of them breaks a rule, and writes the outcome.
@@ -79,6 +81,8 @@ pub(crate) fn work(assignment: &Assignment) -> Result<ExitCode, String> {
     let outcome = match Run::new(assignment) {
         Ok(mut run) => {
             run.run_steps();
+            // A server on a frozen disk cannot be waited for. The sandbox ends the servers after it has thawed the disks.
+            std::mem::forget(run.rig);
             run.outcome
         }
         Err(why) => Outcome {
@@ -111,9 +115,11 @@ impl<'a> Run<'a> {
         if has(Kind::JoinWrongKey) {
             rig.options = vec!["--master-key-file".to_owned(), rig::master_key('1')?];
         }
+        let (balancer, client) = services::start_balancer(&rig)?;
         Ok(Self {
             assignment,
-            load: Load::new(services::start_balancer(&rig)?, assignment.seed),
+            load: Load::new(client, assignment.seed),
+            _balancer: balancer,
             monitor: Monitor::new(assignment.alerts.as_deref())?,
             rig,
             place: String::new(),

@@ -5,12 +5,13 @@ use std::io::Read as _;
 use std::path::Path;
 use std::process::Command;
 
+use cairn_harness::patience::Stopwatch;
+use cairn_harness::scratch::{ScratchFolder, output_of};
+
 use super::loads::Load;
 use super::processes::processor_time;
 use super::running::Running;
-use super::scratch::{ScratchFolder, output_of};
 use crate::measured::Measured;
-use crate::stopwatch::Stopwatch;
 
 const BUCKET: &str = "s3://aws-copy";
 const OBJECT: &str = "s3://aws-copy/file";

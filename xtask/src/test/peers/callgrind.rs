@@ -17,11 +17,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
+use cairn_harness::scratch::{ScratchFolder, output_of};
+
 use super::built::Built;
 use super::deployment::{Deployment, cairn};
 use super::layout::Layout;
 use super::running::{Running, measure};
-use super::scratch::{ScratchFolder, output_of};
 use crate::subprocess::on_path;
 
 const LAYOUT: Layout = Layout::SixDirectories;

@@ -7,15 +7,14 @@ pub(super) mod garage;
 pub(super) mod minio;
 pub(super) mod network;
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
-use std::time::Duration;
+use std::process::Command;
+
+use cairn_harness::scratch::{ScratchFolder, output_of};
+use cairn_harness::{ServerProcess, ports};
 
 use super::hard_disks::HardDisks;
 use super::layout::Layout;
-use super::scratch::{ScratchFolder, output_of};
-use crate::stopwatch::Stopwatch;
 use network::{PRIVATE_HOST, PrivateNetwork};
 
 /// The keys of all stores, in the form that Garage demands. They need not be secret, because no other machine reaches
@@ -26,13 +25,6 @@ pub(super) const SECRET_KEY: &str =
 
 /// The folder with `public.crt` and `private.key`, for the option `--certs-dir` of Cairn and of MinIO.
 const CERTIFICATES: &str = "certs";
-/// The file with the output of all processes.
-const LOG: &str = "log";
-/// The number of its last lines that explain a failed start.
-const LOG_LINES: usize = 20;
-/// Time limit of each step of a start. A server under valgrind needs minutes on a crowded machine.
-const PATIENCE: Duration = Duration::from_secs(300);
-const PAUSE: Duration = Duration::from_millis(200);
 
 /// The addresses and directories of one process.
 #[derive(Clone, Debug)]
@@ -51,7 +43,7 @@ pub(super) struct StoreMachine {
 pub(super) struct Deployment {
     pub(super) machines: Vec<StoreMachine>,
     tls: bool,
-    processes: Vec<Child>,
+    processes: Vec<ServerProcess>,
     network: Option<PrivateNetwork>,
     /// They are dropped before the folder, which has their images.
     pub(super) hard_disks: Option<HardDisks>,
@@ -72,8 +64,8 @@ impl Deployment {
         let scheme = if tls { "https" } else { "http" };
         let root = folder.path().display();
         let machines = (1..=layout.machines()).map(|number| {
-            let s3_port = network::free_port()?;
-            let node_port = network::free_port()?;
+            let s3_port = ports::reserve()?;
+            let node_port = ports::reserve()?;
             let name = format!("machine{number}");
             let disks = 1..=layout.directories_per_machine();
             Ok(StoreMachine {
@@ -134,7 +126,7 @@ impl Deployment {
         let pids: Vec<String> = self
             .processes
             .iter()
-            .map(|process| process.id().to_string())
+            .map(|process| process.pid().to_string())
             .collect();
         pids.join(",")
     }
@@ -150,43 +142,17 @@ impl Deployment {
 
     /// Starts the process of a machine.
     fn spawn(&mut self, command: &mut Command) -> Result<(), String> {
-        let path = self.folder.path().join(LOG);
-        let log = || {
-            let file = File::options().create(true).append(true).open(&path);
-            file.map_err(|why| format!("{}: {why}", path.display()))
-        };
-        let process = command.stdout(log()?).stderr(log()?).spawn();
-        let told = |why| format!("{}: {why}", command.get_program().display());
-        self.processes.push(process.map_err(told)?);
+        let log = self
+            .folder
+            .path()
+            .join(format!("process{}.log", self.processes.len()));
+        self.processes.push(ServerProcess::start(command, &log)?);
         Ok(())
     }
 
     /// Repeats an attempt until it succeeds, a process of the store ends, or the time is over.
-    fn wait_for<T>(&mut self, mut attempt: impl FnMut() -> Result<T, String>) -> Result<T, String> {
-        let stopwatch = Stopwatch::start();
-        loop {
-            let why = match attempt() {
-                Ok(value) => return Ok(value),
-                Err(why) => why,
-            };
-            let ended = self
-                .processes
-                .iter_mut()
-                .find_map(|process| process.try_wait().ok().flatten());
-            if let Some(status) = ended {
-                return Err(format!(
-                    "a process ended with {status}\n{}",
-                    self.end_of_log()
-                ));
-            }
-            if stopwatch.elapsed() > PATIENCE {
-                return Err(format!(
-                    "it did not get ready: {why}\n{}",
-                    self.end_of_log()
-                ));
-            }
-            std::thread::sleep(PAUSE);
-        }
+    fn wait_for<T>(&mut self, attempt: impl FnMut() -> Result<T, String>) -> Result<T, String> {
+        ServerProcess::wait_for_all(&mut self.processes, attempt)
     }
 
     /// Waits until every machine answers a GET of `path` with success.
@@ -201,21 +167,6 @@ impl Deployment {
                 .map(|machine| format!("{}{path}", machine.url)),
         );
         self.wait_for(|| output_of(&mut curl)).map(drop)
-    }
-
-    fn end_of_log(&self) -> String {
-        let log = std::fs::read_to_string(self.folder.path().join(LOG)).unwrap_or_default();
-        let skipped = log.lines().count().saturating_sub(LOG_LINES);
-        log.split_inclusive('\n').skip(skipped).collect()
-    }
-}
-
-impl Drop for Deployment {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
     }
 }
 

@@ -21,12 +21,12 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use cairn_harness::patience::Stopwatch;
+use cairn_harness::scratch::{for_each_file, output_of};
 use rustix::fs::{Advice, fadvise, syncfs};
 
 use super::processes::processor_time;
 use super::running::HeldProcess;
-use super::scratch::{for_each_file, output_of};
-use crate::stopwatch::Stopwatch;
 use crate::subprocess::on_path;
 
 /// Returns why this machine cannot model hard disks.

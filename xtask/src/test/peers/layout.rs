@@ -5,14 +5,6 @@ use std::fmt;
 use super::deployment::network;
 use super::hard_disks;
 
-/// The layouts of `with-cluster`.
-pub(super) const VIRTUAL: [Layout; 4] = [
-    Layout::Virtual("one-host"),
-    Layout::Virtual("mtu-1500"),
-    Layout::Virtual("mtu-9000"),
-    Layout::Virtual("one-process"),
-];
-
 /// How each store is deployed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {
@@ -23,21 +15,17 @@ pub(super) enum Layout {
     HardDisks,
     /// Three processes with four directories each.
     ThreeMachines,
-    /// Six directories in a virtual network, which `with-cluster` sets up.
-    Virtual(&'static str),
 }
 
 impl Layout {
     pub(super) fn named(name: &str) -> Option<Self> {
-        let own = [
+        let all = [
             Self::OneDirectory,
             Self::SixDirectories,
             Self::HardDisks,
             Self::ThreeMachines,
         ];
-        own.into_iter()
-            .chain(VIRTUAL)
-            .find(|layout| layout.name() == name)
+        all.into_iter().find(|layout| layout.name() == name)
     }
 
     pub(super) fn name(self) -> &'static str {
@@ -46,7 +34,6 @@ impl Layout {
             Self::SixDirectories => "six-directories",
             Self::HardDisks => "hard-disks",
             Self::ThreeMachines => "three-machines",
-            Self::Virtual(name) => name,
         }
     }
 
@@ -55,12 +42,8 @@ impl Layout {
         match self {
             Self::HardDisks => hard_disks::obstacle(),
             Self::ThreeMachines => network::obstacle(),
-            Self::OneDirectory | Self::SixDirectories | Self::Virtual(_) => None,
+            Self::OneDirectory | Self::SixDirectories => None,
         }
-    }
-
-    pub(super) fn is_virtual(self) -> bool {
-        matches!(self, Self::Virtual(_))
     }
 
     pub(super) fn machines(self) -> u8 {
@@ -70,7 +53,7 @@ impl Layout {
     pub(super) fn directories_per_machine(self) -> u8 {
         match self {
             Self::OneDirectory => 1,
-            Self::SixDirectories | Self::HardDisks | Self::Virtual(_) => 6,
+            Self::SixDirectories | Self::HardDisks => 6,
             Self::ThreeMachines => 4,
         }
     }
@@ -79,9 +62,7 @@ impl Layout {
     pub(super) fn coding(self) -> Option<ErasureCoding> {
         match self {
             Self::OneDirectory => None,
-            Self::SixDirectories | Self::HardDisks | Self::Virtual(_) => {
-                Some(ErasureCoding { data: 4, parity: 2 })
-            }
+            Self::SixDirectories | Self::HardDisks => Some(ErasureCoding { data: 4, parity: 2 }),
             Self::ThreeMachines => Some(ErasureCoding { data: 8, parity: 4 }),
         }
     }

@@ -2,14 +2,13 @@
 
 use std::path::PathBuf;
 
-use super::layout::{ErasureCoding, Layout, VIRTUAL};
+use super::layout::{ErasureCoding, Layout};
 use super::loads::{self, CLUSTER_LOADS, FLOOR_LOADS, HARD_DISK_LOADS, LOADS, Load};
 use super::servers::Server;
 
 /// Help text of the command.
 const USAGE: &str = "\
 usage: cargo xtask bench-peers [OPTION ...] [LAYOUT ...] [SERVER ...]
-       cargo xtask bench-peers [OPTION ...] --cluster [one-host] [mtu-1500] [mtu-9000] [one-process]
 layouts: one-directory six-directories hard-disks three-machines
 servers: minio minio-http garage seaweedfs juicefs cluster
 options: --tls --alone --loads NAME,... --seconds N --warm-up N --rounds N --coding K+M
@@ -67,7 +66,6 @@ impl Options {
             loads: Vec::new(),
             ..Self::floor()
         };
-        let mut is_cluster = false;
         let mut is_alone = false;
         let mut words = words.iter();
         while let Some(word) = words.next() {
@@ -92,24 +90,18 @@ impl Options {
                 }
                 "--tls" => options.tls = true,
                 "--alone" => is_alone = true,
-                "--cluster" => is_cluster = true,
                 name => match Layout::named(name) {
                     Some(layout) => options.layouts.push(layout),
                     None => options.servers.push(Server::named(name).ok_or(USAGE)?),
                 },
             }
         }
-        let is_foreign = |layout: &Layout| layout.is_virtual() != is_cluster;
         let has_servers = !options.servers.is_empty();
-        if options.layouts.iter().any(is_foreign) || (has_servers && (is_cluster || is_alone)) {
+        if has_servers && is_alone {
             return Err(USAGE.to_owned());
         }
         if options.layouts.is_empty() {
-            options.layouts = if is_cluster {
-                VIRTUAL.to_vec()
-            } else {
-                vec![Layout::OneDirectory]
-            };
+            options.layouts = vec![Layout::OneDirectory];
         }
         if !has_servers && !is_alone {
             options.servers = options.default_servers();
@@ -150,10 +142,7 @@ impl Options {
         if let Some(server) = self.servers.iter().find(|server| !server.supports(layout)) {
             return Err(format!("{} cannot run in the layout {name}", server.name()));
         }
-        if self.tls && layout.is_virtual() {
-            return Err(format!("the layout {name} has no TLS"));
-        }
-        if self.coding.is_some() && (layout.is_virtual() || layout.coding().is_none()) {
+        if self.coding.is_some() && layout.coding().is_none() {
             return Err(format!("the layout {name} has a fixed coding"));
         }
         Ok(())
@@ -201,8 +190,6 @@ mod tests {
         assert_eq!((options.rounds, options.cairn), (1, Some("a/cairn".into())));
         for words in [
             &["--rounds"][..],
-            &["--cluster", "minio"],
-            &["one-host"],
             &["--rounds", "0"],
             &["--cairn"],
             &["cairn"],
@@ -210,15 +197,6 @@ mod tests {
         ] {
             assert!(Options::parse(words).is_err(), "{words:?}");
         }
-    }
-
-    #[test]
-    fn clusters_are_compared_in_all_layouts_or_in_those_named() {
-        let all = Options::parse(&["--cluster"]).unwrap();
-        assert_eq!(all.layouts, VIRTUAL);
-        assert_eq!(all.all_servers(), [Server::Cairn, Server::MinIo]);
-        let some = Options::parse(&["mtu-9000", "--cluster", "one-host"]).unwrap();
-        assert_eq!(some.layouts, ["mtu-9000", "one-host"].map(Layout::Virtual));
     }
 
     fn parsed(line: &str) -> Result<Options, String> {
@@ -241,7 +219,6 @@ mod tests {
     #[test]
     fn no_choice_is_ignored() {
         for (line, cause) in [
-            ("--cluster --tls", "has no TLS"),
             ("--coding 4+2", "fixed coding"),
             ("three-machines seaweedfs", "cannot run"),
             ("--loads mixed,post", "unknown load"),

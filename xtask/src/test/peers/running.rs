@@ -18,10 +18,8 @@ const VARIABLES: [&str; 4] = [
     "CAIRN_ROOT_SECRET_KEY",
     "CAIRN_SERVER_PID",
 ];
-/// The command of a server: prints the variables, and ends with its standard input. The last variable is only set for
-/// servers in a virtual network.
-const HOLD: &str = "echo ready $CAIRN_ENDPOINT $CAIRN_ROOT_ACCESS_KEY $CAIRN_ROOT_SECRET_KEY $CAIRN_SERVER_PID \
-    $CAIRN_LOAD_NETWORK; cat";
+/// The command of a server: prints the variables, and ends with its standard input.
+const HOLD: &str = "echo ready $CAIRN_ENDPOINT $CAIRN_ROOT_ACCESS_KEY $CAIRN_ROOT_SECRET_KEY $CAIRN_SERVER_PID; cat";
 
 /// A running server. It is stopped when the value is dropped.
 #[derive(Debug)]
@@ -80,7 +78,7 @@ impl Running {
             secret_key: value()?,
             pids: value()?,
             certificate: None,
-            network: value().ok(),
+            network: None,
             deployment: None,
             _launcher: Some(held),
         })
@@ -200,8 +198,8 @@ mod tests {
     fn load_runs_in_the_network_of_its_server() {
         let mut command = Command::new("env");
         command.args(VARIABLES.map(|name| format!("{name}=x")));
-        command.arg("CAIRN_LOAD_NETWORK=/run/netns/a");
-        let running = Running::launch(command).unwrap();
+        let mut running = Running::launch(command).unwrap();
+        running.network = Some("/run/netns/a".to_owned());
         let client = running.client(Path::new("bench"));
         assert_eq!(client.get_program(), "nsenter");
         let words: Vec<_> = client.get_args().collect();

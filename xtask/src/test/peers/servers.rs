@@ -81,8 +81,7 @@ impl Server {
 
     pub(super) fn supports(self, layout: Layout) -> bool {
         match self {
-            Self::Cairn | Self::MinIo => true,
-            Self::MinIoHttp | Self::Garage => !layout.is_virtual(),
+            Self::Cairn | Self::MinIo | Self::MinIoHttp | Self::Garage => true,
             _ => layout == Layout::OneDirectory,
         }
     }
@@ -105,7 +104,7 @@ impl Server {
             layout,
             ..
         } = *comparison;
-        if let Some(mut launcher) = self.launcher(bench, layout) {
+        if let Some(mut launcher) = self.launcher(bench) {
             launcher.env("CAIRN_BIN", comparison.cairn);
             return Running::launch(launcher);
         }
@@ -123,23 +122,14 @@ impl Server {
 
     /// A program of the workspace that starts the server and runs the command that follows. Servers without one are
     /// started as a [`Deployment`].
-    pub(super) fn launcher(self, bench: &Bench<'_>, layout: Layout) -> Option<Command> {
-        let with_tools = |program: &str, words: [&str; 2]| {
-            let mut command = Command::new(bench.binaries().join(program));
-            command
-                .args(words)
-                .arg("--tools")
-                .arg(bench.clients())
-                .arg("--");
-            Some(command)
-        };
-        if layout.is_virtual() {
-            return with_tools("with-cluster", [self.name(), layout.name()]);
-        }
+    pub(super) fn launcher(self, bench: &Bench<'_>) -> Option<Command> {
         match self {
             Self::Cairn | Self::MinIo | Self::MinIoHttp | Self::Garage => None,
             Self::SeaweedFs | Self::JuiceFs => {
-                with_tools("cairn-compat-suite", ["with-peer", self.name()])
+                let mut command = Command::new(bench.binaries().join("cairn-compat-suite"));
+                command.args(["with-peer", self.name(), "--tools"]);
+                command.arg(bench.clients()).arg("--");
+                Some(command)
             }
             Self::Cluster => {
                 let mut command = Command::new(bench.binaries().join("with-server"));

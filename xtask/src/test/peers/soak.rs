@@ -8,12 +8,13 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
+use cairn_harness::scratch::for_each_file;
+
 use super::built::Built;
 use super::deployment::{Deployment, cairn};
 use super::layout::Layout;
 use super::processes;
 use super::running::Running;
-use super::scratch::for_each_file;
 use super::table::{middle, number};
 use crate::console;
 use crate::measured::Measured;

@@ -1,15 +1,15 @@
 //! A machine: a host of the network, four disks, and a server that is restarted as systemd would restart it.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use cairn_compat_suite::Client;
+use cairn_harness::{ServerProcess, read_log};
 use cairn_tests::network::Network;
 use cairn_tests::patience::Stopwatch;
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY};
-use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, prlimit};
 
 use super::disk::Disk;
 use super::{Rig, clean_command, write};
@@ -33,8 +33,8 @@ pub(crate) enum Clock {
 #[derive(Debug)]
 enum Process {
     Stopped,
-    Running(Child),
-    Stopping(Child),
+    Running(ServerProcess),
+    Stopping(ServerProcess),
     /// It has ended by itself, at the start of the stopwatch.
     Failed(Stopwatch),
 }
@@ -114,7 +114,7 @@ impl Machine {
 
     /// Everything that the servers of this machine have printed.
     pub(crate) fn printed(&self) -> String {
-        String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
+        read_log(&self.log)
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -144,15 +144,12 @@ impl Machine {
         };
         let maximum = getrlimit(Resource::Nofile).maximum;
         let current = if has_descriptors { maximum } else { Some(3) };
-        let (pid, limit) = (Pid::from_child(child), Rlimit { current, maximum });
-        let set = prlimit(Some(pid), Resource::Nofile, limit);
+        let pid = Pid::from_raw(child.pid().cast_signed()).ok_or("the server has no process ID")?;
+        let set = prlimit(Some(pid), Resource::Nofile, Rlimit { current, maximum });
         set.map(drop).map_err(|why| format!("prlimit: {why}"))
     }
 
     pub(crate) fn start(&mut self) -> Result<(), String> {
-        let log = File::options().create(true).append(true).open(&self.log);
-        let logs = log.and_then(|log| Ok((log.try_clone()?, log)));
-        let (stdout, stderr) = logs.map_err(|why| format!("{}: {why}", self.log.display()))?;
         let mut command = clean_command("env");
         command.env("CAIRN_CLOCK_SYNCHRONISED", "false");
         if self.clock == Clock::Adjustable {
@@ -167,9 +164,7 @@ impl Machine {
         command.args(["--leave", LEAVE_SECONDS, "--memory", "1GiB"]);
         command.args(["--console", "off"]);
         command.args(&self.shared_options).args(&self.options);
-        let child = command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
-        let child = child.spawn().map_err(|why| format!("the server: {why}"))?;
-        self.process = Process::Running(child);
+        self.process = Process::Running(ServerProcess::start(&mut command, &self.log)?);
         if !self.has_descriptors {
             self.allow_descriptors(false)?;
         }
@@ -184,7 +179,7 @@ impl Machine {
                     Stop::Orderly => Signal::TERM,
                     Stop::Kill => Signal::KILL,
                 };
-                let _ = kill_process(Pid::from_child(&child), signal);
+                child.signal(signal);
                 Process::Stopping(child)
             }
             Process::Stopped | Process::Failed(_) => Process::Stopped,
@@ -193,17 +188,16 @@ impl Machine {
 
     /// Restarts a server that has failed. Returns the exit status of a server that has just ended by itself.
     pub(crate) fn supervise(&mut self) -> Result<Option<ExitStatus>, String> {
-        let ended = |child: &mut Child| child.try_wait().map_err(|why| why.to_string());
         match &mut self.process {
             Process::Running(child) => {
-                let status = ended(child)?;
+                let status = child.exited();
                 if status.is_some() {
                     self.process = Process::Failed(Stopwatch::start());
                 }
                 return Ok(status);
             }
             Process::Stopping(child) => {
-                if ended(child)?.is_some() {
+                if child.exited().is_some() {
                     self.process = Process::Stopped;
                 }
             }

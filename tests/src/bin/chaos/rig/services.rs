@@ -1,10 +1,10 @@
 //! HAProxy with the configuration of the manual, and Prometheus with the alert rules of the repository.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use cairn_compat_suite::{Call, Client, Signing};
+use cairn_harness::ServerProcess;
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY};
 use serde::Deserialize;
 use serde_json::json;
@@ -23,16 +23,11 @@ fn client(authority: &str) -> Result<Client, String> {
     Client::new(&format!("http://{authority}"), ACCESS_KEY, SECRET_KEY)
 }
 
-fn spawn(command: &mut Command, log: &Path) -> Result<Child, String> {
-    let log = File::create(log).map_err(|why| format!("{}: {why}", log.display()))?;
+fn spawn(command: &mut Command, log: &Path) -> Result<ServerProcess, String> {
     let command = command
         .env_clear()
         .env("PATH", std::env::var_os("PATH").unwrap_or_default());
-    let spawned = command
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(log);
-    spawned.spawn().map_err(|why| why.to_string())
+    ServerProcess::start(command, log)
 }
 
 /// The configuration in the manual, without TLS and with these servers.
@@ -54,16 +49,16 @@ fn balancer_configuration(manual: &str, servers: &[String]) -> Option<String> {
     servers.next().is_none().then_some(text)
 }
 
-/// Starts HAProxy, and returns a client for it.
-pub(crate) fn start_balancer(rig: &Rig) -> Result<Client, String> {
+/// Starts HAProxy, and returns its process and a client.
+pub(crate) fn start_balancer(rig: &Rig) -> Result<(ServerProcess, Client), String> {
     let servers = (0..HOSTS).map(|host| format!("{}:9000", rig.network.address(host)));
     let text = balancer_configuration(MANUAL, &Vec::from_iter(servers));
     let file = rig.logs.join("haproxy.cfg");
     write(&file, &text.ok_or("the manual has no servers for HAProxy")?)?;
     output(Command::new("haproxy").args(["-c", "-f"]).arg(&file))?;
     let log = rig.logs.join("haproxy.log");
-    spawn(Command::new("haproxy").args(["-db", "-f"]).arg(file), &log)?;
-    client(BALANCER)
+    let process = spawn(Command::new("haproxy").args(["-db", "-f"]).arg(file), &log)?;
+    Ok((process, client(BALANCER)?))
 }
 
 /// An alert rule whose condition holds.
@@ -101,7 +96,7 @@ struct Group {
 #[derive(Debug)]
 pub(crate) struct Monitor {
     rules: PathBuf,
-    process: Option<Child>,
+    process: Option<ServerProcess>,
 }
 
 impl Monitor {
@@ -122,10 +117,7 @@ impl Monitor {
 
     /// Starts Prometheus without samples, for the present machines. This also ends conditions that look back in time.
     pub(crate) fn restart(&mut self, rig: &Rig) -> Result<(), String> {
-        if let Some(mut process) = self.process.take() {
-            let ended = process.kill().and_then(|()| process.wait());
-            ended.map_err(|why| format!("Prometheus: {why}"))?;
-        }
+        self.process = None;
         let folder = Path::new(HOME).join("prometheus");
         let _ = std::fs::remove_dir_all(&folder);
         std::fs::create_dir(&folder).map_err(|why| why.to_string())?;
@@ -150,7 +142,7 @@ impl Monitor {
 
     /// The alerts whose conditions hold, or `None` until Prometheus has tried every server twice.
     pub(crate) fn alerts(&mut self) -> Result<Option<Vec<Alert>>, String> {
-        if let Some(Ok(Some(status))) = self.process.as_mut().map(Child::try_wait) {
+        if let Some(status) = self.process.as_mut().and_then(ServerProcess::exited) {
             return Err(format!("Prometheus has ended with {status}"));
         }
         let call = Call::new("GET", "api/v1/rules").query("type", "alert");

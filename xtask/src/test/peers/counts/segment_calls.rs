@@ -3,9 +3,8 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
+use cairn_harness::scratch::ScratchFolder;
 use rustix::process::{Pid, Signal, kill_process};
-
-use crate::test::peers::scratch::ScratchFolder;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Calls {

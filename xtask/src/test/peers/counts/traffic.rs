@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use cairn_harness::scratch::output_of;
+
 use crate::test::peers::running::Running;
-use crate::test::peers::scratch::output_of;
 
 const UDP: &str = "1:1";
 const TCP: &str = "1:2";

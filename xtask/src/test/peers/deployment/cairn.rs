@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::process::Command;
 
+use cairn_harness::scratch::output_of;
 use serde_json::Value;
 
 use super::{ACCESS_KEY, CERTIFICATES, Deployment, SECRET_KEY, StoreMachine};
 use crate::test::peers::layout::ErasureCoding;
-use crate::test::peers::scratch::output_of;
 
 pub(in crate::test::peers) fn start(
     store: &mut Deployment,

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::Command;
 
+use cairn_harness::scratch::output_of;
 use serde_json::Value;
 
 use super::{ACCESS_KEY, Deployment, SECRET_KEY, StoreMachine};
-use crate::test::peers::scratch::output_of;
 
 /// Its folder below `target/clients`.
 pub(crate) const FOLDER: &str = "garage-release";

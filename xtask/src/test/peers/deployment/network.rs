@@ -3,10 +3,8 @@
 //! In a container, MinIO refuses to build a cluster on loopback addresses. So every store of several machines gets a
 //! network namespace, whose only device is its loopback device, with one more address. The machines differ in their ports.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
-use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::test::peers::running::HeldProcess;
 
@@ -14,13 +12,6 @@ use crate::test::peers::running::HeldProcess;
 pub(super) const PRIVATE_HOST: &str = "192.0.2.1";
 /// Adds its argument as an address, and keeps the namespace until its standard input ends.
 const HOLD: &str = "ip link set lo up; ip address add $1/32 dev lo; echo ready; cat";
-
-/// Ports are chosen below those that Linux gives to outgoing connections, so that they stay free until a server listens.
-const FIRST_PORT: u16 = 19_000;
-const PORT_TRIES: usize = 1_000;
-/// Each run begins in the block of its process ID, so that two runs do not choose a port on which neither listens yet.
-const PORT_BLOCKS: u32 = 250;
-const BLOCK_PORTS: u16 = 50;
 
 /// A network namespace. It has no name, so it disappears with its last process.
 #[derive(Debug)]
@@ -45,16 +36,6 @@ impl PrivateNetwork {
 /// Returns why this machine cannot create a [`PrivateNetwork`].
 pub(in crate::test::peers) fn obstacle() -> Option<String> {
     PrivateNetwork::new().err()
-}
-
-/// Finds a free port that no other store of this run gets.
-pub(super) fn free_port() -> Result<u16, String> {
-    static NEXT: AtomicU16 = AtomicU16::new(FIRST_PORT);
-    let block = (std::process::id() % PORT_BLOCKS) as u16 * BLOCK_PORTS;
-    let next = || block + NEXT.fetch_add(1, Ordering::Relaxed);
-    let mut ports = std::iter::repeat_with(next).take(PORT_TRIES);
-    let free = ports.find(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok());
-    free.ok_or_else(|| format!("no port from {FIRST_PORT} on is free"))
 }
 
 /// Prepares a program that runs in the network namespace with this file, or in that of this process.

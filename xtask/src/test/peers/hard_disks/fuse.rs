@@ -6,10 +6,10 @@ use std::io::{self, IoSlice, Read as _, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::sync::{Mutex, PoisonError};
 
+use cairn_harness::patience::Stopwatch;
 use rustix::io::Errno;
 
 use super::model::{Direction, Model};
-use crate::stopwatch::Stopwatch;
 
 const FORGET: u32 = 2;
 const GETATTR: u32 = 3;

@@ -9,11 +9,12 @@ use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
+use cairn_harness::scratch::output_of;
+
 use super::fuse;
 use super::model::Model;
 use crate::console;
 use crate::test::peers::running::HeldProcess;
-use crate::test::peers::scratch::output_of;
 
 /// The argument with which xtask starts itself as a keeper. The mount points follow.
 pub(crate) const COMMAND: &str = "--as-disk-keeper";

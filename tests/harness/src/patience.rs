@@ -1,9 +1,6 @@
 //! Waits for conditions with a time limit.
 
-use std::time::Duration;
-
-use cairn_world::Clock as _;
-use cairn_world::real::RealClock;
+use std::time::{Duration, Instant};
 
 /// The time limit of a wait. It only catches hangs, so it is far longer than a busy machine needs, also for a wait that
 /// includes the end of a session. Promises about durations are tested in simulated time.
@@ -14,22 +11,21 @@ const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(300);
 
 /// Measures a duration.
-#[derive(Debug)]
-pub struct Stopwatch(RealClock, Duration);
+#[derive(Debug, Clone, Copy)]
+pub struct Stopwatch(Instant);
 
 impl Stopwatch {
     /// Starts the measurement.
     #[must_use]
+    #[allow(clippy::disallowed_methods, reason = "real processes run in real time")]
     pub fn start() -> Self {
-        let clock = RealClock::new();
-        let start = clock.monotonic();
-        Self(clock, start)
+        Self(Instant::now())
     }
 
     /// Time since the start.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
-        self.0.monotonic().saturating_sub(self.1)
+        self.0.elapsed()
     }
 }
 
@@ -71,15 +67,21 @@ impl TestDeadline {
 pub fn eventually<T>(
     what: &str,
     patience: Duration,
-    mut attempt: impl FnMut() -> Result<T, String>,
+    attempt: impl FnMut() -> Result<T, String>,
 ) -> T {
+    retry(patience, attempt).unwrap_or_else(|why| panic!("not within {patience:?}: {what}: {why}"))
+}
+
+/// Like [`eventually`], but returns the last error.
+pub(crate) fn retry<T>(
+    patience: Duration,
+    mut attempt: impl FnMut() -> Result<T, String>,
+) -> Result<T, String> {
     let watch = Stopwatch::start();
     loop {
         match attempt() {
-            Ok(done) => return done,
-            Err(why) if watch.elapsed() > patience => {
-                panic!("not within {patience:?}: {what}: {why}")
-            }
+            Ok(done) => return Ok(done),
+            Err(why) if watch.elapsed() > patience => return Err(why),
             Err(_) => std::thread::sleep((watch.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)),
         }
     }

@@ -7,25 +7,34 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 /// A folder that only this user can read. It is deleted when the value is dropped.
 #[derive(Debug)]
-pub(super) struct ScratchFolder(PathBuf);
+pub struct ScratchFolder(PathBuf);
 
 impl ScratchFolder {
-    pub(super) fn new() -> Result<Self, String> {
+    /// Creates the folder.
+    pub fn new() -> Result<Self, String> {
         static CREATED: AtomicU32 = AtomicU32::new(0);
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         let path =
-            std::env::temp_dir().join(format!("cairn-peers-{}-{number}", std::process::id()));
+            std::env::temp_dir().join(format!("cairn-scratch-{}-{number}", std::process::id()));
         let created = std::fs::DirBuilder::new().mode(0o700).create(&path);
         created.map_err(|why| format!("{}: {why}", path.display()))?;
         Ok(Self(path))
     }
 
-    pub(super) fn path(&self) -> &Path {
+    /// The path of the folder.
+    pub fn path(&self) -> &Path {
         &self.0
     }
 
+    /// Writes a file into the folder, and returns its path.
+    pub fn write(&self, name: &str, text: &str) -> Result<PathBuf, String> {
+        let file = self.0.join(name);
+        std::fs::write(&file, text).map_err(|why| format!("{}: {why}", file.display()))?;
+        Ok(file)
+    }
+
     /// Lets a command run in the folder, which is also its home. No proxy, profile or setting of the user reaches it.
-    pub(super) fn isolate(&self, mut command: Command) -> Command {
+    pub fn isolate(&self, mut command: Command) -> Command {
         command
             .env_clear()
             .current_dir(&self.0)
@@ -43,7 +52,7 @@ impl Drop for ScratchFolder {
 }
 
 /// Visits the regular files below a folder, whose contents may change meanwhile.
-pub(super) fn for_each_file(folder: &Path, visit: &mut dyn FnMut(&Path)) {
+pub fn for_each_file(folder: &Path, visit: &mut dyn FnMut(&Path)) {
     for entry in folder.read_dir().into_iter().flatten().flatten() {
         match entry.file_type() {
             Ok(kind) if kind.is_dir() => for_each_file(&entry.path(), visit),
@@ -54,7 +63,7 @@ pub(super) fn for_each_file(folder: &Path, visit: &mut dyn FnMut(&Path)) {
 }
 
 /// Runs a command and returns its standard output. An error has all that it printed.
-pub(super) fn output_of(command: &mut Command) -> Result<String, String> {
+pub fn output_of(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let output = command
         .output()
@@ -68,4 +77,22 @@ pub(super) fn output_of(command: &mut Command) -> Result<String, String> {
         "{program} ended with {}: {printed}{errors}",
         output.status
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn the_folder_is_ours_alone_and_goes_when_dropped() {
+        let folder = ScratchFolder::new().unwrap();
+        let path = folder.path().to_owned();
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o700);
+        assert_ne!(ScratchFolder::new().unwrap().path(), path);
+        assert!(folder.write("settings", "x").unwrap().is_file());
+        drop(folder);
+        assert!(!path.exists());
+    }
 }
