@@ -99,6 +99,7 @@ fn each_planted_omission_is_found() {
         };
         let output = std::process::Command::new(std::env::current_exe().unwrap())
             .args([
+                "--include-ignored",
                 "--exact",
                 "entry_points::each_rule_holds_at_each_entry_point",
             ])

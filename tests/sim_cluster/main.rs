@@ -109,7 +109,9 @@ fn main() -> ExitCode {
         shown.join().unwrap();
     }
     seeded::begin(options.seed);
-    if let Some(bug) = options.plant {
+    if let Some(bug) = options.plant
+        && !options.control
+    {
         cairn_model::planted::plant(bug);
     }
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -8,7 +8,7 @@ use cairn_model::planted::{Area, Bug};
 use crate::focus::Focus;
 
 pub(crate) const USAGE: &str =
-    "usage: sim_cluster --seed N [--rounds N] [--minutes N] [--plant BUG] \
+    "usage: sim_cluster --seed N [--rounds N] [--minutes N] [--plant BUG [--control]] \
 [--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]
        sim_cluster --list-bugs";
 
@@ -22,6 +22,8 @@ pub(crate) struct Options {
     /// Duration of a storm.
     pub(crate) storm: Duration,
     pub(crate) plant: Option<Bug>,
+    /// Runs the workload that `plant` selects, but without the bug.
+    pub(crate) control: bool,
     /// Number of clusters that are sites of each other, or 0 for a cluster on its own.
     pub(crate) sites: u64,
     /// Runs only the loss of a site.
@@ -56,6 +58,7 @@ impl Options {
             rounds: 2,
             storm: Duration::from_secs(120),
             plant: None,
+            control: false,
             sites: 0,
             loss: false,
             receipts: false,
@@ -100,6 +103,9 @@ impl Options {
             Some(Area::Receipts) => options.receipts = true,
             _ => {}
         }
+        if options.control && options.plant.is_none() {
+            return Err("--control needs --plant".to_owned());
+        }
         if options.loss && options.sites == 0 {
             return Err("--loss needs --sites".to_owned());
         }
@@ -123,6 +129,7 @@ impl Options {
         match name {
             "--moves" => Some(&mut self.moves),
             "--codings" => Some(&mut self.codings),
+            "--control" => Some(&mut self.control),
             "--calm" => Some(&mut self.calm),
             "--restore" => Some(&mut self.restore),
             "--receipts" => Some(&mut self.receipts),
@@ -148,6 +155,9 @@ impl Options {
         );
         if let Some(bug) = self.plant {
             command += &format!(" --plant {}", bug.name());
+        }
+        if self.control {
+            command += " --control";
         }
         if self.sites != 0 {
             command += &format!(" --sites {}", self.sites);

@@ -69,7 +69,7 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
     match options.seed {
         Some(seed) => bench.show(&options, seed),
         None if options.hunt => hunted(repository, &bench.program, &options),
-        None => bench.sweep(&options).is_green(&options),
+        None => bench.sweep(&options).is_green(),
     }
 }
 

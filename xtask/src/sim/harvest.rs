@@ -51,13 +51,9 @@ impl Outcome {
         !self.violations.is_empty()
     }
 
-    /// The first line of the first violation.
-    pub(crate) fn first(&self) -> &str {
-        let first = self
-            .violations
-            .first()
-            .and_then(|first| first.lines().next());
-        first.unwrap_or_default()
+    /// The first line of the first violation that a check has reported. A run that has merely failed has none.
+    pub(crate) fn reported_violation(&self) -> Option<&str> {
+        self.said.pointer("/violations/0")?.as_str()?.lines().next()
     }
 
     fn number(&self, name: &str) -> u64 {
@@ -127,9 +123,8 @@ impl Harvest {
         self.runs >= options.seeds && self.seconds >= options.hours * 3_600
     }
 
-    /// Whether the runs ended as expected: with a planted bug at least one must fail, otherwise none.
-    pub(crate) fn is_green(&self, options: &Options) -> bool {
-        self.failed.is_empty() != options.plant.is_some()
+    pub(crate) fn is_green(&self) -> bool {
+        self.failed.is_empty()
     }
 
     /// The sums as lines of text.
@@ -176,11 +171,9 @@ mod tests {
         let mut options = Options::parse(&[]).unwrap();
         options.seeds = 2;
         options.hours = 1;
-        assert!(harvest.is_enough(&options) && harvest.is_green(&options));
+        assert!(harvest.is_enough(&options) && harvest.is_green());
         options.hours = 2;
         assert!(!harvest.is_enough(&options));
-        options.plant = Some("stale-list".to_owned());
-        assert!(!harvest.is_green(&options), "a planted bug must be found");
         let lines = harvest.lines().join("\n");
         assert!(lines.contains("1.0 simulated hours, 14 calls"), "{lines}");
         assert!(lines.contains("faults 4: split 4"), "{lines}");
@@ -199,6 +192,6 @@ mod tests {
         }
         let bad = r#"{"violations":["lost\nmore"],"seed":1}"#;
         let outcome = Outcome::read(1, false, bad);
-        assert_eq!(outcome.first(), "lost");
+        assert_eq!(outcome.reported_violation(), Some("lost"));
     }
 }

@@ -2,8 +2,8 @@
 
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
-[--plant BUG] [--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
-cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]";
+[--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
+cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG [--control]] [--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]";
 
 /// Options of a sweep, of a hunt or of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(crate) struct Options {
     pub(crate) rounds: u64,
     /// Length of a storm in simulated minutes.
     pub(crate) minutes: u64,
-    /// Plants this bug in every run.
+    /// Plants this bug in the run of one seed.
     pub(crate) plant: Option<String>,
     /// Runs this many clusters as sites of each other.
     pub(crate) sites: Option<u64>,
@@ -125,6 +125,7 @@ impl Options {
                 "--receipts" => options.receipts = true,
                 "--moves" => options.moves = true,
                 "--codings" => options.codings = true,
+                "--control" => options.shown.push((*word).to_owned()),
                 "--calm" => options.calm = true,
                 "--restore" => options.restore = true,
                 _ => {
@@ -136,7 +137,10 @@ impl Options {
             }
         }
         if options.seed.is_none() && !options.shown.is_empty() {
-            return Err("--trace and --log need --seed".to_owned());
+            return Err("--trace, --log and --control need --seed".to_owned());
+        }
+        if options.seed.is_none() && options.plant.is_some() {
+            return Err("--plant needs --seed; `--hunt --only BUG` tries several seeds".to_owned());
         }
         if options.only.is_some() && !options.hunt {
             return Err("--only needs --hunt".to_owned());
@@ -194,11 +198,7 @@ impl Options {
 
     /// The command that repeats one seed.
     pub(crate) fn replay(&self, seed: u64) -> String {
-        let mut command = format!("cargo xtask sim {}", self.of_run(seed).join(" "));
-        if let Some(bug) = &self.plant {
-            command += &format!(" --plant {bug}");
-        }
-        command
+        format!("cargo xtask sim {}", self.of_run(seed).join(" "))
     }
 }
 
@@ -208,16 +208,7 @@ mod tests {
 
     #[test]
     fn a_replay_asks_for_the_same() {
-        let words = [
-            "--seeds",
-            "5",
-            "--minutes",
-            "7",
-            "--plant",
-            "stale-list",
-            "--calm",
-            "--restore",
-        ];
+        let words = ["--seeds", "5", "--minutes", "7", "--calm", "--restore"];
         let options = Options::parse(&words).unwrap();
         assert_eq!((options.seeds, options.minutes), (5, 7));
         let replay = options.replay(9);
@@ -225,7 +216,6 @@ mod tests {
         let again = Options::parse(&words).unwrap();
         assert_eq!(again.seed, Some(9));
         assert_eq!(again.of_run(9), options.of_run(9));
-        assert_eq!(again.plant, options.plant);
     }
 
     #[test]
@@ -235,6 +225,7 @@ mod tests {
             vec!["--seeds"],
             vec!["--seeds", "many"],
             vec!["--log", "debug"],
+            vec!["--plant", "stale-list"],
             vec!["--only", "stale-list"],
         ] {
             assert!(Options::parse(&words).is_err(), "{words:?}");

@@ -223,12 +223,33 @@ fn the_length_of_messages_is_limited() {
 
 proptest! {
     #[test]
-    fn random_bytes_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn random_bytes_cause_no_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let bytes = Bytes::from(bytes);
         let _ = read_answer(bytes.clone());
         if let Ok(CallMessage { call: Some(call), from, .. }) = read_call(bytes) {
             understand(call, from);
         }
+    }
+
+    /// Protobuf skips unknown fields, so a few random strings are valid messages. None of them carries the sender's vote.
+    #[test]
+    fn random_bytes_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        const SENDER: u64 = 0x5eed_5eed_5eed_5eed;
+        let bytes = bytes.as_slice();
+        prop_assert!(!Append::decode(bytes).is_ok_and(|message| read_append(message, SENDER).is_ok()));
+        prop_assert!(!Transfer::decode(bytes).is_ok_and(|message| read_transfer(&message, SENDER).is_ok()));
+    }
+
+    #[test]
+    fn a_call_that_ends_within_its_entries_is_refused(missing in 1usize..20) {
+        let sent = request(Some(9), vec![proposal(10, 20)]);
+        let message = CallMessage {
+            call: Some(Call::Append(write_append(&sent).0)),
+            ..CallMessage::default()
+        };
+        let bytes = Bytes::from(message.encode_to_vec());
+        prop_assert!(read_call(bytes.clone()).is_ok());
+        prop_assert!(read_call(bytes.slice(..bytes.len() - missing)).is_err());
     }
 
     #[test]

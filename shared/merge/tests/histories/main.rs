@@ -92,7 +92,7 @@ fn every_planted_bug_is_found() {
     let is_missed = |bug: &&Bug| {
         let mut histories = Command::new(std::env::current_exe().expect("the test has a path"));
         histories
-            .args(["--exact", SHORT_TEST])
+            .args(["--include-ignored", "--exact", SHORT_TEST])
             .env(PLANT, bug.name());
         let output = histories.output().expect("the test starts");
         let text = String::from_utf8_lossy(&output.stdout);

@@ -193,11 +193,20 @@ fn every_planted_bug_of_rounds_is_found() {
         (Bug::ExchangePositionFirst, HISTORIES),
         (Bug::ExchangeHoldIgnored, BUSY_KEY),
     ];
+    let run = |test: &str| {
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command
+            .args(["--include-ignored", "--exact", test])
+            .env(SEEDS, "100");
+        command
+    };
+    for test in [HISTORIES, LONG_BACKLOG, BUSY_KEY] {
+        let control = run(test).output().unwrap();
+        assert!(control.status.success(), "{test} fails without a bug");
+    }
     let mut missed = Vec::new();
     for (bug, test) in bugs {
-        let mut run = Command::new(std::env::current_exe().unwrap());
-        run.args(["--exact", test]).env(PLANT, bug.name());
-        let output = run.env(SEEDS, "100").output().unwrap();
+        let output = run(test).env(PLANT, bug.name()).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         let mut failure = text.lines().skip_while(|line| !line.contains("panicked"));
         match failure.nth(1).filter(|_| !output.status.success()) {
