@@ -1,10 +1,10 @@
 //! Checks that this build can use the data, the interfaces and the protocol of a released build.
 //!
 //! The upgrade tests need the program of a release in `CAIRN_RELEASED`, which `cargo xtask test` sets. One of them
-//! always runs. This runs the others, from the newest release and from the oldest:
+//! always runs. This runs the others, from each release:
 //!
 //! ```text
-//! cargo xtask test --long upgrade upgrade-oldest
+//! cargo xtask test --long upgrade upgrade-0.2 upgrade-oldest
 //! ```
 
 mod additions;

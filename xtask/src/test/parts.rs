@@ -22,8 +22,8 @@ pub(super) enum Need {
     Platforms,
     /// HAProxy, and the tools for ext4.
     Chaos,
-    /// The program of the oldest release instead of the newest.
-    OldestRelease,
+    /// The program of the release with this version, instead of the newest release.
+    Release(&'static str),
 }
 
 impl Need {
@@ -136,12 +136,23 @@ pub(super) const PARTS: &[Part] = &[
             "cairn-tests/released::life::",
             "cairn-tests/released::safe_merges::released_sites",
         ],
-        needs: &[Need::OldestRelease],
+        needs: &[Need::Release("0.1.0")],
         ..part(
             "upgrade-oldest",
             &[
                 "cairn-tests/released::growth::the_copies_that_moves_of_the_release",
                 "cairn-tests/released::sites::account_numbers::",
+            ],
+        )
+    },
+    Part {
+        repeated: &["cairn-tests/released::sites::upgrade::"],
+        needs: &[Need::Release("0.2.0")],
+        ..part(
+            "upgrade-0.2",
+            &[
+                "cairn-tests/released::organisations::",
+                "cairn-tests/released::sites::keys::",
             ],
         )
     },

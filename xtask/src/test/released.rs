@@ -25,8 +25,11 @@ const ARCHIVE: &str = "CAIRN_RELEASE_ARCHIVE";
 pub(super) fn program(bench: &Bench<'_>) -> Result<Option<PathBuf>, String> {
     let root = bench.repository.root();
     let list = fs::read_to_string(root.join(RELEASES)).map_err(about(Path::new(RELEASES)))?;
-    let commit = if bench.needs(Need::OldestRelease) {
-        commits(&list).next()
+    let commit = if let [Need::Release(version)] = bench.needs {
+        let row = list
+            .lines()
+            .find(|row| row.split_whitespace().next() == Some(version));
+        row.and_then(|row| commits(row).next())
     } else if let Some(given) = path_in("CAIRN_RELEASED") {
         return Ok(Some(given));
     } else {
