@@ -5,15 +5,15 @@
 //! [`accept`], and only then writes. This runs the tests with the clock ten years ahead:
 //!
 //! ```text
-//! faketime -m --exclude-monotonic -f +10y target/debug/deps/released-HASH
+//! faketime -m --exclude-monotonic -f +10y target/full-check/deps/released-HASH
 //! ```
 //!
-//! `CAIRN_BIN` must name the program then, so that nothing is built with the wrong date.
+//! `CAIRN_BIN` must name the program.
 
 use cairn_compat_suite::{Call, Client};
+use cairn_tests::contents::Contents;
 use cairn_tests::{rerun, s3};
 
-use crate::contents::Contents;
 use crate::release;
 use crate::replication::one_directory;
 use crate::versions::{as_released, send};

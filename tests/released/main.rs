@@ -17,7 +17,6 @@ mod cluster_upgrade;
 mod cluster_versions;
 mod complete_backup;
 mod compression;
-mod contents;
 mod counters;
 mod digests_and_leases;
 mod due_chunks;

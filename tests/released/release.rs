@@ -24,12 +24,6 @@ fn file(name: &str) -> PathBuf {
     folder.join(name)
 }
 
-/// Reads a text file.
-pub(crate) fn text(name: &str) -> String {
-    let path = file(name);
-    std::fs::read_to_string(&path).unwrap_or_else(|why| panic!("{}: {why}", path.display()))
-}
-
 /// Unpacks the archive of a data directory at feature level 5, with encrypted secret keys.
 pub(crate) fn unpack_level_5(into: &Path) {
     unpack("../level-5/one-directory.tar.gz", into);

@@ -4,12 +4,12 @@ use std::path::Path;
 
 use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::cluster::{self, Cluster};
+use cairn_tests::contents::Contents;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::rerun;
 use cairn_tests::secrets::files_with;
 use cairn_tests::server::{Server, Site};
 
-use crate::contents::Contents;
 use crate::{clock, release, versions};
 
 /// What the log says after that.

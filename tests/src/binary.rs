@@ -7,16 +7,24 @@ use std::sync::OnceLock;
 use crate::skip;
 use crate::tools::must_run;
 
-/// Returns the binary under test: `CAIRN_BIN`, or the one in the target folder of this test. The latter is
-/// built first, so that it is never older than its sources.
+/// Returns the binary under test: `CAIRN_BIN`, the one that cargo has built for this test, or the one beside this program.
 ///
 /// # Panics
-/// The build fails.
+/// There is no such file. Cargo builds the binary only for the tests of the package `cairn`.
 pub fn cairn() -> &'static PathBuf {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
-    BINARY.get_or_init(|| match std::env::var_os("CAIRN_BIN") {
-        Some(path) => PathBuf::from(path),
-        None => build(),
+    BINARY.get_or_init(|| {
+        let variables = ["CAIRN_BIN", "CARGO_BIN_EXE_cairn"];
+        if let Some(path) = variables.into_iter().find_map(std::env::var_os) {
+            return path.into();
+        }
+        let this = std::env::current_exe().expect("the path of this program is known");
+        let beside = this.with_file_name("cairn");
+        assert!(
+            beside.is_file(),
+            "run this scenario with `cargo xtask test --only NAME`, or set CAIRN_BIN"
+        );
+        beside
     })
 }
 
@@ -55,27 +63,4 @@ pub fn folder() -> PathBuf {
     let folder = test.parent().expect("the test binary is in a directory");
     let above = folder.parent().filter(|_| folder.ends_with("deps"));
     above.unwrap_or(folder).to_owned()
-}
-
-fn build() -> PathBuf {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../Cargo.toml");
-    let arguments = [
-        "build",
-        "--quiet",
-        "--package",
-        "cairn",
-        "--manifest-path",
-        manifest,
-    ];
-    let mut build = Command::new(cargo);
-    build.args(arguments);
-    if cfg!(feature = "kafka") {
-        build.args(["--features", "notify-kafka"]);
-    }
-    let built = build.status().expect("cargo starts");
-    assert!(built.success(), "cargo build --package cairn failed");
-    let path = folder().join("cairn");
-    assert!(path.exists(), "the build did not create {}", path.display());
-    path
 }

@@ -14,6 +14,7 @@
 //!    ├── workload    random operations of several workers, each with its own keys
 //!    │      └── oracle   the expected and the possible state of each key          (pure)
 //!    ├── content     object contents that can be recreated from a seed
+//!    ├── contents    compares a server with the objects that a release has stored
 //!    ├── cluster     starts, kills and restarts the processes of a cluster
 //!    ├── collector   receives the traces that processes send
 //!    ├── network     network namespaces that can be disconnected in one or both directions
@@ -30,6 +31,8 @@
 //!    └── skip        reports why a test cannot run on this machine
 //! ```
 //!
+//! `cargo xtask test` runs these scenarios. `cargo test` runs those in `cli/tests/end_to_end`, which use the same tools.
+//!
 //! The program `chaos` in `src/bin` runs real clusters through seeded faults.
 //!
 //! `tests/explorer` explores all orders of events for one chunk, and has a plain model of a bucket with versions.
@@ -37,7 +40,7 @@
 //! The checkers do not depend on the server. Each of them has unit tests that show that it finds errors.
 //!
 //! Environment variables:
-//! - `CAIRN_BIN`: the binary under test. It is built if the variable is not set.
+//! - `CAIRN_BIN`: the binary under test. `cargo xtask test` sets it.
 //! - `CAIRN_RELEASED`: the binary of a released build for upgrade tests.
 //! - `CAIRN_CLIENTS`: the folder in which `cargo xtask clients` installs pip packages.
 //! - `CAIRN_CONFORMANCE`: the folder with the runner and the settings of the public S3 suite.
@@ -53,6 +56,7 @@ pub mod binary;
 pub mod cluster;
 pub mod collector;
 pub mod content;
+pub mod contents;
 pub mod damage;
 pub mod flushes;
 pub mod history;

@@ -148,6 +148,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full check: needs Python"]
     fn one_that_answers_is_there_until_it_is_dropped() {
         let [port, other] = free_ports().unwrap();
         assert_ne!(port, other);
@@ -176,6 +177,7 @@ time.sleep(60)
 ";
 
     #[test]
+    #[ignore = "full check: needs Python"]
     fn garage_keeps_what_it_has_in_a_folder_that_goes_with_it() {
         use std::os::unix::fs::PermissionsExt as _;
         let tools = std::env::temp_dir().join(format!("peer-tools-{}", std::process::id()));

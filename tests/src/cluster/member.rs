@@ -309,6 +309,7 @@ mod tests {
 
     /// The first thread has ended, as in the middle of a kill, while another one still has open files.
     #[test]
+    #[ignore = "full check: needs Python"]
     fn is_running_while_a_thread_has_open_files() {
         let program = "import ctypes, threading, time\n\
             threading.Thread(target=time.sleep, args=(600,)).start()\n\

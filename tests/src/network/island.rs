@@ -67,6 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "full check: needs root"]
     fn nothing_outside_can_be_reached_and_servers_on_the_island_can() {
         let visited = on_island(|| {
             let server = TcpListener::bind("127.0.0.1:0").expect("a port is free");

@@ -44,6 +44,7 @@ fn arrives(network: &Network, from: &UdpSocket, to: &UdpSocket, to_host: u8) -> 
 }
 
 #[test]
+#[ignore = "full check: needs root"]
 fn blocks_one_or_both_directions_and_unblocks_them() {
     let network = match Network::new(3) {
         Ok(network) => network,

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 use cairn_compat_suite::checksums::{self, Algorithm, sha256_hex};
 use cairn_compat_suite::{Call, Client, Response, xml};
-use cairn_tests::content::Piece;
-use cairn_tests::patience::HANG_LIMIT;
-use cairn_tests::s3;
 use serde::Deserialize;
 
-use crate::release;
+use crate::content::Piece;
+use crate::patience::HANG_LIMIT;
+use crate::s3;
 
 const PAGE: usize = 100;
 
 /// All stored data.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Contents {
+pub struct Contents {
     buckets: Vec<String>,
     /// Objects by `bucket/key`.
     objects: BTreeMap<String, Object>,
+    #[serde(default)]
     uploads: Vec<Upload>,
 }
 
@@ -55,17 +55,22 @@ struct Upload {
 }
 
 impl Contents {
-    /// Reads the description of the stored data.
-    pub(crate) fn of_release() -> Self {
-        let list = release::text("stored.json");
-        let contents: Self =
-            serde_json::from_str(&list).expect("the description of the stored data is valid");
-        assert!(contents.objects.len() > 200 && contents.uploads.len() == 1);
+    /// Reads the description of the data of the first released build.
+    pub fn of_release() -> Self {
+        let contents = Self::parse(include_str!("../released/2e85582/stored.json"));
+        assert_eq!(contents.uploads.len(), 1);
+        contents
+    }
+
+    /// Parses the `stored.json` of a release.
+    pub fn parse(description: &str) -> Self {
+        let contents: Self = serde_json::from_str(description).expect("the description is valid");
+        assert!(contents.objects.len() > 200);
         contents
     }
 
     /// Lists all buckets and reads all objects.
-    pub(crate) fn must_be_there(&self, client: &Client) {
+    pub fn must_be_there(&self, client: &Client) {
         let client = &client.with_patience(HANG_LIMIT);
         let buckets = send(client, &Call::new("GET", "/"), 200).text();
         let buckets = xml::parse(&buckets).expect("the listing is valid");
@@ -94,7 +99,7 @@ impl Contents {
     }
 
     /// Completes the uploads that the released build left open.
-    pub(crate) fn complete_uploads(&mut self, client: &Client) {
+    pub fn complete_uploads(&mut self, client: &Client) {
         for upload in std::mem::take(&mut self.uploads) {
             let path = format!("{}/{}", upload.bucket, upload.key);
             let part = upload.part(client, &path);
@@ -120,10 +125,8 @@ impl Contents {
     }
 
     /// Writes new objects, replaces one, and deletes one.
-    pub(crate) fn go_on(&mut self, client: &Client) {
-        let [bucket, ..] = self.buckets.as_slice() else {
-            panic!("there are no buckets");
-        };
+    pub fn go_on(&mut self, client: &Client) {
+        let bucket = "released";
         let new = [
             ("new/inline", 100),
             ("new/shards", 3 << 20),
