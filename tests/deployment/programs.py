@@ -12,7 +12,7 @@ T = TypeVar("T")
 PROJECT = Path(__file__).resolve().parents[2]
 CHART = PROJECT / "kubernetes/chart"
 CLIENTS = Path(os.environ.get("CAIRN_CLIENTS", PROJECT / "target/clients"))
-CAIRN = Path(os.environ.get("CAIRN_BIN", PROJECT / "target/debug/cairn"))
+CAIRN = Path(os.environ.get("CAIRN_BIN", PROJECT / "target/full-check/cairn"))
 HELM = CLIENTS / "helm/bin/helm"
 ROOT_KEYS = ("rootadmin", "correct-horse")
 # In seconds. This deadline only catches hangs.

@@ -7,7 +7,7 @@ set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 scenario=${1:?name a scenario: compose, systemd, helm or manifests}
 clients=$(realpath -e "${CAIRN_CLIENTS:-$here/../../target/clients}")
-cairn=$(realpath -e "${CAIRN_BIN:-$here/../../target/debug/cairn}")
+cairn=$(realpath -e "${CAIRN_BIN:-$here/../../target/full-check/cairn}")
 released=$(realpath -e "${CAIRN_RELEASED:?name the program of the last release}")
 exec "$here/isolate.sh" env CAIRN_BIN="$cairn" CAIRN_RELEASED="$released" CAIRN_CLIENTS="$clients" \
     "$clients/libraries/bin/python" -m pytest "$here/scenarios/$scenario.py" \

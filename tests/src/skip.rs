@@ -30,6 +30,6 @@ pub fn machine(reason: &str) {
 pub fn missing_tool(tool: &str) {
     assert!(!in_ci(), "{tool} is missing, but CI=true requires it");
     machine(&format!(
-        "{tool} is not installed; cargo xtask test installs it"
+        "{tool} is not installed; see \"Test\" in CONTRIBUTING.md"
     ));
 }

@@ -8,11 +8,13 @@
 //! groups ─ dependencies        from cargo metadata: which crate may depend on which
 //! names ─ sizes ─ sources      paths of the tree, lengths of files, and words reserved for some files
 //! outside                      references to files beside the repository
+//! shared_build ─ doc_tests     `cargo test` compiles no library again, and runs every example
 //! fields                       the numbers in the .proto files
 //! manifests ─ documents        Cargo.toml, cargo settings, pages and references to them
 //! ```
 
 mod dependencies;
+mod doc_tests;
 mod documents;
 pub(crate) mod fields;
 mod groups;
@@ -20,6 +22,7 @@ mod manifests;
 pub(crate) mod metadata;
 mod names;
 mod outside;
+mod shared_build;
 mod sizes;
 mod sources;
 mod violation;
@@ -46,10 +49,11 @@ enum Finding {
 /// Name and function of a step.
 type Step = (&'static str, fn(&Repository) -> Finding);
 
-const STEPS: [Step; 4] = [
+const STEPS: [Step; 5] = [
     ("fmt", fmt),
     ("rules over cargo metadata", rules_over_metadata),
     ("rules over the tree", rules_over_tree),
+    ("shared build", shared_build),
     ("cargo deny", deny),
 ];
 /// The step that compiles the workspace.
@@ -143,6 +147,10 @@ fn rules_over_metadata(repository: &Repository) -> Finding {
     breaches(&found)
 }
 
+fn shared_build(repository: &Repository) -> Finding {
+    Finding::Breaches(shared_build::differences(repository).unwrap_or_else(|why| vec![why]))
+}
+
 fn rules_over_tree(repository: &Repository) -> Finding {
     let paths = repository.paths();
     let mut found = names::violations(&paths);
@@ -161,6 +169,7 @@ fn rules_over_tree(repository: &Repository) -> Finding {
         found.extend(outside::violations(&file, &paths));
     }
     found.extend(fields::violations(repository));
+    found.extend(doc_tests::violations(&files));
     found.extend(documents::violations(&files, &paths));
     breaches(&found)
 }

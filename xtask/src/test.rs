@@ -1,8 +1,8 @@
 //! `cargo xtask test`: runs all checks and tests and counts the results.
 //!
 //! ```text
-//! check ─┬─ build ────────┬─ code size ─ tests: one schedule for the tests of all crates, the scenarios,
-//!        └─ installation ─┘                     the S3 clients, the libraries, the doc tests and the simulation
+//! check ─┬─ build ────────┬─ code size ─ tests: one schedule for `cargo test --workspace` and what it leaves out:
+//!        └─ installation ─┘                     slow tests, scenarios, S3 clients, libraries and the simulation
 //! ```
 //!
 //! Each part of the long run has these stages too, without the check and the code size; see [`parts`].
@@ -10,13 +10,13 @@
 //! Every stage adds its counts to one [`Tally`]. If a suite fails without reporting a failed test, it counts one failure.
 
 mod architectures;
+mod cargo_test;
 mod changed;
 mod chaos;
 mod clients;
 mod code_size;
 mod compat;
 mod deployment;
-mod doc_tests;
 mod guard;
 mod libraries;
 mod parts;
@@ -56,16 +56,20 @@ use selection::Selection;
 use stages::Stages;
 use times::Times;
 
-/// The arguments with which cargo selects the crates and their features. All builds have the same ones, so that each
+/// The arguments with which cargo selects the crates, their features and the profile. All builds have the same ones, so that each
 /// dependency is compiled once.
-pub(crate) const WORKSPACE: [&str; 2] = ["--locked", "--workspace"];
+pub(crate) const WORKSPACE: [&str; 4] = ["--locked", "--workspace", "--profile", PROFILE];
+/// The profile of the tests, and its folder in `target`.
+const PROFILE: &str = "full-check";
 
-/// The two kinds of runs and of tests.
+/// The kinds of runs and of tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Length {
-    /// The tests that every change must pass.
+    /// The tests of `cargo test --workspace`.
+    Basic,
+    /// The other tests that every change must pass.
     Short,
-    /// Ignored tests, more rounds, more seeds and more clients.
+    /// The slowest scenarios, more rounds, more seeds and more clients.
     Long,
 }
 
@@ -121,7 +125,7 @@ impl<'r> Bench<'r> {
     /// The same for a command that installs or runs the clients of a whole run.
     fn with_clients(repository: &'r Repository, length: Length) -> Option<Self> {
         let needs = match length {
-            Length::Short => &[],
+            Length::Basic | Length::Short => &[],
             Length::Long => Need::INSTALLED,
         };
         Self::new(repository, length).map(|bench| Self { needs, ..bench })
@@ -133,7 +137,7 @@ impl<'r> Bench<'r> {
 
     /// The folder with the built programs.
     fn binaries(&self) -> PathBuf {
-        self.target.join("debug")
+        self.target.join(PROFILE)
     }
 
     /// The program under test. `CAIRN_BIN` can name another build for a long run.
@@ -275,7 +279,7 @@ fn build_and_test(
         return;
     };
     if plan.is_complete_short_run() {
-        stages.run("code size", || code_size::of_dev_build(bench));
+        stages.run("code size", || code_size::of_tested_build(bench));
     }
     stages.run(&format!("{prefix}tests"), || {
         tested(bench, &plan, programs).unwrap_or_else(|why| {
@@ -319,9 +323,12 @@ fn tested(bench: &Bench<'_>, plan: &Plan<'_>, programs: &[TestProgram]) -> Resul
     let mut jobs = compat::jobs(bench);
     jobs.extend(libraries::jobs(bench));
     jobs.push(deployment::chart_job(bench));
-    jobs.extend([compat::sdk_tests(bench), doc_tests::job(bench)]);
+    jobs.extend([compat::sdk_tests(bench), cargo_test::doc_tests(bench)]);
+    if plan.is_complete_short_run() {
+        jobs.push(cargo_test::workspace(bench));
+    }
     for program in programs {
-        if program.has_tests {
+        if program.has_tests() {
             jobs.extend(program.jobs()?);
         } else if program.name == sim::PROGRAM {
             jobs.extend(simulations(bench, plan, program)?);

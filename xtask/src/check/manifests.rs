@@ -47,6 +47,17 @@ fn package(file: &SourceFile) -> Vec<Violation> {
             "add [lints] workspace = true",
         ));
     }
+    for table in file.text.split("\n[") {
+        let has = |setting: &str| table.lines().any(|line| line == setting);
+        if table.starts_with("[test]]") && has("test = false") && !has("bench = true") {
+            found.push(breach(
+                file,
+                0,
+                "no command builds a test with `test = false`",
+                "add `bench = true`",
+            ));
+        }
+    }
     let folder = file
         .path
         .trim_end_matches("/Cargo.toml")
@@ -122,6 +133,16 @@ mod tests {
             1
         );
         assert_eq!(found("shared/wires/Cargo.toml", GOOD), 1);
+    }
+
+    #[test]
+    fn refuses_a_test_that_nothing_runs() {
+        let left_out = format!("{GOOD}\n[[test]]\nname = \"slow\"\ntest = false\n");
+        assert_eq!(found("shared/wire/Cargo.toml", &left_out), 1);
+        assert_eq!(
+            found("shared/wire/Cargo.toml", &(left_out + "bench = true\n")),
+            0
+        );
     }
 
     #[test]

@@ -137,7 +137,7 @@ fn is_within(path: &str, place: &str) -> bool {
 }
 
 /// The innermost package whose folder contains `path`.
-pub(super) fn owner<'p>(path: &str, packages: &'p [Package]) -> Option<&'p str> {
+fn owner<'p>(path: &str, packages: &'p [Package]) -> Option<&'p str> {
     packages
         .iter()
         .filter(|package| is_within(path, package.manifest.trim_end_matches("/Cargo.toml")))

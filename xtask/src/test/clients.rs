@@ -1,5 +1,5 @@
 //! Installs the S3 clients: pip, npm, cargo and conda-forge packages under the target folder, and Debian packages
-//! if the user is root. Some of these are the brokers that get event notifications, Prometheus, and MinIO.
+//! on request. Some of these are the brokers that get event notifications, Prometheus, and MinIO.
 //!
 //! Without network access the missing clients are printed and their tests are skipped. With `CI=true` a
 //! missing client is a failure. The parts of the long run install what they need in addition.
@@ -78,6 +78,8 @@ const GARAGE: [&str; 8] = [
     "--features",
     "bundled-libs,lmdb",
 ];
+/// If this variable is `true`, a run may change the system with `apt-get`.
+const INSTALL_PACKAGES: &str = "CAIRN_INSTALL_PACKAGES";
 const SOURCES: &str = "compat-suite/clients";
 const MINIO_JS: &str = "compat-suite/clients/minio-js";
 
@@ -162,9 +164,7 @@ pub(super) fn rust_sdks(bench: &Bench<'_>) -> PathBuf {
 pub(super) fn problems(bench: &Bench<'_>) -> Vec<String> {
     let results = std::thread::scope(|scope| {
         let others = [
-            scope.spawn(|| {
-                from_apt(bench).and_then(|()| unpack_from_apt(bench, "slapd", &["slapd"]))
-            }),
+            scope.spawn(|| from_apt(bench).and(unpack_from_apt(bench, "slapd", &["slapd"]))),
             scope.spawn(|| from_pip(bench)),
             scope.spawn(|| from_npm(bench)),
             scope.spawn(|| from_conda(bench, "minio", MINIO)),
@@ -395,7 +395,11 @@ fn garage(bench: &Bench<'_>) -> Result<(), String> {
     filled(&folder, &wanted)
 }
 
-/// Installs the Debian packages that are missing.
+fn may_change_system() -> bool {
+    std::env::var(INSTALL_PACKAGES).is_ok_and(|value| value == "true")
+}
+
+/// Installs the Debian packages that are missing, if that is requested.
 pub(super) fn from_apt(bench: &Bench<'_>) -> Result<(), String> {
     let mut packages = APT.to_vec();
     if bench.needs(Need::AllClients) {
@@ -415,10 +419,9 @@ pub(super) fn from_apt(bench: &Bench<'_>) -> Result<(), String> {
         return Ok(());
     }
     let root = bench.repository.root();
-    let who = run_quiet(Command::new("id").arg("-u"), root);
-    if who.output.trim() != "0" || on_path("apt-get").is_none() {
+    if !may_change_system() || !rustix::process::geteuid().is_root() {
         return Err(format!(
-            "these packages are missing, and installing them needs root on Debian: {}",
+            "these Debian packages are missing; install them, or run as root with {INSTALL_PACKAGES}=true: {}",
             absent.join(" ")
         ));
     }
@@ -452,14 +455,13 @@ fn unpack_from_apt(bench: &Bench<'_>, name: &str, packages: &[&str]) -> Result<(
     download.args(["--download-only", "--reinstall", "-oDebug::NoLocking=1"]);
     download.arg(format!("-oDir::Cache::archives={}", archives.display()));
     download.args(packages);
-    if !run_quiet(&mut download, root).success {
+    let mut downloaded = run_quiet(&mut download, root);
+    if !downloaded.success && may_change_system() {
         let updated = run_quiet(Command::new(&apt).args(["update", "-qq"]), root);
         done(&updated, "apt-get update")?;
-        done(
-            &run_quiet(&mut download, root),
-            &format!("the download of {name}"),
-        )?;
+        downloaded = run_quiet(&mut download, root);
     }
+    done(&downloaded, &format!("the download of {name}"))?;
     for file in std::fs::read_dir(&archives).map_err(told)? {
         let file = file.map_err(told)?.path();
         if file.extension().is_some_and(|extension| extension == "deb") {

@@ -11,8 +11,8 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use super::Bench;
 use super::tally::Tally;
+use super::{Bench, PROFILE};
 use crate::console;
 use crate::subprocess::{cargo, run_shown};
 
@@ -23,31 +23,12 @@ const MEASURED: &str = "code-size.tsv";
 const HEADER: &str = "architecture\tprofile\tbytes of .text";
 const GROWTH_PERCENT_MAX: u64 = 10;
 
-/// A build, and the variables under which its size is comparable.
-struct Profile {
-    name: &'static str,
-    folder: &'static str,
-    settings: &'static [&'static str],
-}
-
-/// The settings are those of `.ci/run`.
-const DEV: Profile = Profile {
-    name: "dev",
-    folder: "debug",
-    settings: &["CARGO_PROFILE_DEV_CODEGEN_UNITS=1"],
-};
-const RELEASE: Profile = Profile {
-    name: "release",
-    folder: "release",
-    settings: &[],
-};
-
 /// Sizes by `ARCHITECTURE<TAB>PROFILE`.
 type Sizes = BTreeMap<String, u64>;
 
 /// Checks the program that the tests run.
-pub(super) fn of_dev_build(bench: &Bench<'_>) -> Tally {
-    check(bench, &DEV)
+pub(super) fn of_tested_build(bench: &Bench<'_>) -> Tally {
+    check(bench, PROFILE)
 }
 
 /// Builds and checks the optimised program.
@@ -57,7 +38,7 @@ pub(super) fn of_release_build(bench: &Bench<'_>) -> Tally {
     if !run_shown(&mut build, bench.repository.root()).success {
         return Tally::of_exit(false);
     }
-    check(bench, &RELEASE)
+    check(bench, "release")
 }
 
 /// Stores the sizes that the last runs have measured.
@@ -65,7 +46,8 @@ pub(super) fn accept(root: &Path, target: &Path) -> Result<(), String> {
     let measured = read(&target.join(MEASURED));
     if measured.is_empty() {
         return Err(
-            "no size is measured; run `.ci/run` or `cargo xtask test --long code-size`".to_owned(),
+            "no size is measured; run `cargo xtask test` or `cargo xtask test --long code-size`"
+                .to_owned(),
         );
     }
     update(&root.join(STORED), measured)?;
@@ -73,18 +55,18 @@ pub(super) fn accept(root: &Path, target: &Path) -> Result<(), String> {
     std::fs::remove_file(target.join(MEASURED)).map_err(|why| format!("{MEASURED}: {why}"))
 }
 
-fn check(bench: &Bench<'_>, profile: &Profile) -> Tally {
+fn check(bench: &Bench<'_>, profile: &str) -> Tally {
     let variables = std::env::vars_os();
     let variables =
         variables.map(|(name, value)| format!("{}={}", name.display(), value.display()));
-    if !is_comparable(profile, variables) {
+    if !is_comparable(variables) {
         console::say(
-            "skipped: the size of the machine code is comparable only under the settings of .ci/run",
+            "skipped: the size of the machine code is comparable only without RUSTFLAGS and CARGO_PROFILE_*",
         );
         return Tally::of_skip();
     }
-    let program = bench.target.join(profile.folder).join("cairn");
-    let key = format!("{ARCH}\t{}", profile.name);
+    let program = bench.target.join(profile).join("cairn");
+    let key = format!("{ARCH}\t{profile}");
     let measured = text_size(&program).map_err(|why| format!("{}: {why}", program.display()));
     let judged = measured.and_then(|size| {
         update(&bench.target.join(MEASURED), [(key.clone(), size)].into())?;
@@ -96,17 +78,12 @@ fn check(bench: &Bench<'_>, profile: &Profile) -> Tally {
     tally
 }
 
-/// Returns whether those of the `NAME=VALUE` that change machine code are the settings of the profile.
-fn is_comparable(profile: &Profile, variables: impl Iterator<Item = String>) -> bool {
-    let of_profile = format!("CARGO_PROFILE_{}_", profile.name.to_uppercase());
-    let changes_code = |variable: &String| match variable.split_once('=') {
+/// Returns whether none of the `NAME=VALUE` changes machine code.
+fn is_comparable(mut variables: impl Iterator<Item = String>) -> bool {
+    !variables.any(|variable| match variable.split_once('=') {
         None | Some((_, "")) => false,
-        Some((name, _)) => match name.strip_prefix(&of_profile) {
-            Some(setting) => setting != "DEBUG",
-            None => name.ends_with("RUSTFLAGS"),
-        },
-    };
-    Vec::from_iter(variables.filter(changes_code)) == profile.settings
+        Some((name, _)) => name.starts_with("CARGO_PROFILE_") || name.ends_with("RUSTFLAGS"),
+    })
 }
 
 fn judge(size: u64, stored: Option<u64>) -> (Tally, String) {
@@ -190,13 +167,11 @@ mod tests {
             .lines()
             .filter_map(|line| line.strip_prefix("export "));
         let of_ci: Vec<&str> = exports.flat_map(str::split_whitespace).collect();
-        let comparable = |profile, variables: &[&str]| {
-            is_comparable(profile, variables.iter().map(|text| (*text).to_owned()))
-        };
-        assert!(comparable(&DEV, &of_ci) && comparable(&RELEASE, &of_ci));
-        assert!(!comparable(&DEV, &[]));
-        assert!(!comparable(&RELEASE, &["RUSTFLAGS=-Copt-level=s"]));
-        assert!(!comparable(&RELEASE, &["CARGO_PROFILE_RELEASE_LTO=fat"]));
+        let comparable =
+            |variables: &[&str]| is_comparable(variables.iter().map(|text| (*text).to_owned()));
+        assert!(comparable(&of_ci));
+        assert!(!comparable(&["RUSTFLAGS=-Copt-level=s"]));
+        assert!(!comparable(&["CARGO_PROFILE_RELEASE_LTO=fat"]));
     }
 
     #[test]

@@ -61,7 +61,12 @@ impl Plan<'_> {
                 }
             }
             let is_run = match self.part {
-                None => job.length == Length::Short,
+                None => match job.length {
+                    // The complete run has these tests in its job of `cargo test`.
+                    Length::Basic => !self.is_complete_short_run(),
+                    Length::Short => true,
+                    Length::Long => false,
+                },
                 Some(part) => part.runs(&job.id, job.length),
             };
             if is_run {
@@ -105,6 +110,18 @@ mod tests {
             names(&chosen(Some(&parts::EVERY_TEST), "growth::")).len(),
             2
         );
+    }
+
+    #[test]
+    fn a_test_of_cargo_test_is_a_job_only_if_it_is_selected() {
+        for (selection, expected) in [(&Selection::All, 0), (&Selection::matching(["wire"]), 1)] {
+            let job = Job::skipped(TestId::new("cairn-wire/lib", "a"), Length::Basic, "");
+            let plan = Plan {
+                part: None,
+                selection,
+            };
+            assert_eq!(plan.choose(vec![job]).jobs.len(), expected);
+        }
     }
 
     #[test]

@@ -10,7 +10,17 @@ use super::Length;
 use super::runner::{Job, TestId};
 use super::tally::{self, Tally};
 use crate::check::metadata::Package;
+use crate::sim;
 use crate::subprocess::{Finished, forget_this_package, run_quiet};
+
+/// The simulation and the benchmarks, which have a `main` of their own.
+const WITHOUT_HARNESS: [&str; 3] = [
+    sim::PROGRAM,
+    "cairn-tests/bench_repair",
+    "cairn-tests/bench_sites",
+];
+/// How the reason of `#[ignore]` begins if the test belongs to the short run. All other ignored tests are long.
+const FULL_CHECK: &str = "full check:";
 
 /// A program that cargo has compiled from a target with `--test`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,8 +30,8 @@ pub(crate) struct TestProgram {
     pub(crate) executable: PathBuf,
     package: String,
     manifest: PathBuf,
-    /// False for the simulation and the benchmarks, which `cargo test` leaves out, too.
-    pub(super) has_tests: bool,
+    /// The length of the tests that are not ignored. `cargo test` leaves out a target with `test = false`.
+    length: Length,
 }
 
 /// Finds the programs in the output of cargo with `--message-format json`, in the order of their names.
@@ -43,7 +53,11 @@ pub(super) fn built(messages: &str, root: &Path, packages: &[Package]) -> Vec<Te
             executable: executable.into(),
             package: package.name.clone(),
             manifest,
-            has_tests: flag("/target/test"),
+            length: if flag("/target/test") {
+                Length::Basic
+            } else {
+                Length::Short
+            },
         })
     };
     let mut programs: Vec<TestProgram> = messages.lines().filter_map(program).collect();
@@ -69,26 +83,42 @@ impl TestProgram {
         command
     }
 
-    /// Returns a job for each test. Those with `#[ignore]` are long.
+    pub(super) fn has_tests(&self) -> bool {
+        !WITHOUT_HARNESS.contains(&self.name.as_str())
+    }
+
+    /// Returns a job for each test.
     pub(super) fn jobs(&self) -> Result<Vec<Job>, String> {
-        let list = |options: &[&str]| {
-            let mut command = self.command();
-            command.args(["--list", "--format", "terse"]).args(options);
-            let Finished { success, output } = run_quiet(&mut command, self.folder());
-            if !success {
-                return Err(format!("{} cannot list its tests: {output}", self.name));
-            }
-            let names = output
-                .lines()
-                .filter_map(|line| line.strip_suffix(": test"));
-            Ok(names.map(str::to_owned).collect::<BTreeSet<_>>())
+        let all = self.output(self.command().arg("--list"))?;
+        let ignored = self.output(self.command().args(["--list", "--ignored"]))?;
+        let ignored = test_names(&ignored);
+        // A list has no reasons. A run of only the ignored tests prints them, and runs nothing.
+        let reasons = if ignored.is_empty() {
+            String::new()
+        } else {
+            self.output(self.command().arg("--exact").args(&ignored))?
         };
-        let (all, ignored) = (list(&[])?, list(&["--ignored"])?);
-        let short = all
-            .difference(&ignored)
-            .map(|name| self.job(name, Length::Short));
-        let long = ignored.iter().map(|name| self.job(name, Length::Long));
-        Ok(short.chain(long).collect())
+        let length = |name: &str| {
+            if !ignored.contains(name) {
+                self.length
+            } else if reasons.contains(&format!("test {name} ... ignored, {FULL_CHECK}")) {
+                Length::Short
+            } else {
+                Length::Long
+            }
+        };
+        Ok(test_names(&all)
+            .into_iter()
+            .map(|name| self.job(name, length(name)))
+            .collect())
+    }
+
+    fn output(&self, command: &mut Command) -> Result<String, String> {
+        let Finished { success, output } = run_quiet(command, self.folder());
+        if !success {
+            return Err(format!("{} cannot list its tests: {output}", self.name));
+        }
+        Ok(output)
     }
 
     fn job(&self, name: &str, length: Length) -> Job {
@@ -103,6 +133,12 @@ impl TestProgram {
             judge,
         }
     }
+}
+
+fn test_names(list: &str) -> BTreeSet<&str> {
+    list.lines()
+        .filter_map(|line| line.strip_suffix(": test"))
+        .collect()
 }
 
 fn judge(finished: &Finished) -> Tally {
@@ -146,10 +182,13 @@ mod tests {
             message("lib", "a", true, true),
         ];
         let programs = built(&messages.concat(), Path::new("/r"), &[sample("a", &[])]);
-        let found: Vec<_> = programs.iter().map(|p| (&*p.name, p.has_tests)).collect();
+        let found: Vec<_> = programs.iter().map(|p| (&*p.name, p.length)).collect();
         assert_eq!(
             found,
-            [("cairn-a/lib", true), ("cairn-a/simulation", false)]
+            [
+                ("cairn-a/lib", Length::Basic),
+                ("cairn-a/simulation", Length::Short)
+            ]
         );
         assert_eq!(programs[0].folder(), Path::new("/r/a"));
     }
@@ -161,7 +200,7 @@ mod tests {
             executable: std::env::current_exe().unwrap(),
             package: "cairn-xtask".to_owned(),
             manifest: env!("CARGO_MANIFEST_PATH").into(),
-            has_tests: true,
+            length: Length::Basic,
         };
         let verdict = |name: &str| {
             let mut job = program.job(name, Length::Short);
@@ -169,10 +208,17 @@ mod tests {
         };
         let name = "test::programs::tests::a_test_that_skips_itself_has_not_passed";
         let tests = program.jobs().unwrap();
-        assert!(
+        let length = |name: &str| {
             tests
                 .iter()
-                .any(|t| t.id.name == name && t.length == Length::Short)
+                .find(|test| test.id.name == name)
+                .unwrap()
+                .length
+        };
+        assert_eq!(length(name), Length::Basic);
+        assert_eq!(
+            length("test::runner::tests::the_cpu_time_of_a_child_counts"),
+            Length::Short
         );
         assert_eq!(verdict(name), Tally::of_test(true));
         assert_eq!(verdict("no_such_test"), Tally::of_test(false));

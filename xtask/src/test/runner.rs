@@ -331,6 +331,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full check: slow"]
     fn the_cpu_time_of_a_child_counts() {
         // The kernel ends the child after one second of CPU time.
         let job = script("a", "(ulimit -t 1; while :; do :; done); true");

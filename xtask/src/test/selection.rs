@@ -49,8 +49,12 @@ impl Selection {
             Self::All => None,
             Self::Matching(patterns) => patterns.iter().map(|text| target(text)).collect(),
         };
-        // `--benches` adds the simulation, which `--tests` leaves out. Cargo ignores `--test` beside `--tests`.
-        let all = || ["--tests", "--benches"].map(str::to_owned).into();
+        // `--benches` adds the scenarios, which `--tests` leaves out. Cargo ignores `--test` beside `--tests`.
+        let all = || {
+            ["--tests", "--benches", "--examples"]
+                .map(str::to_owned)
+                .into()
+        };
         let mut targets = narrow.unwrap_or_else(all);
         targets.insert("--bins".to_owned());
         targets
@@ -105,6 +109,6 @@ mod tests {
             "--bins --test=clients --test=process --test=sim_cluster"
         );
         let anywhere = ["cairn-tests/process", "a_test"];
-        assert_eq!(targets(&anywhere), "--benches --bins --tests");
+        assert_eq!(targets(&anywhere), "--benches --bins --examples --tests");
     }
 }

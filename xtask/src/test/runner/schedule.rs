@@ -28,7 +28,7 @@ pub(super) const SAMPLE_PERIOD: Duration = Duration::from_secs(1);
 const COMPUTE_NICENESS: i32 = 10;
 /// A test of normal priority counts as hung after this time. The deadlines in the tests are shorter, because they can say
 /// what a test has waited for.
-const TIME_LIMIT: Duration = Duration::from_mins(30);
+const TIME_LIMIT: Duration = Duration::from_mins(45);
 /// The same for a long test, and for a test of low priority, which gets little CPU time for most of a run.
 const LONG_TIME_LIMIT: Duration = Duration::from_hours(2);
 
@@ -101,7 +101,7 @@ impl Class {
 /// The time after which a test is killed.
 pub(super) fn time_limit(class: Class, length: Length) -> Duration {
     match (class, length) {
-        (Class::Cluster | Class::RealTime, Length::Short) => TIME_LIMIT,
+        (Class::Cluster | Class::RealTime, Length::Basic | Length::Short) => TIME_LIMIT,
         (Class::Compute, _) | (_, Length::Long) => LONG_TIME_LIMIT,
     }
 }
