@@ -131,13 +131,32 @@ impl Identities {
     /// # Errors
     /// `AccessDenied`, `NotImplemented` while the cluster is below the feature level of access control, the
     /// errors of the operation, and `ServiceUnavailable`.
-    pub async fn administer<T>(
+    pub async fn administer<T: Send>(
         &self,
         origin: &Origin,
         account: Account<'_>,
         request: &Request,
         operation: impl Fn(&mut Directory) -> Result<T, IamError> + Send + Sync,
     ) -> Result<T, IamError> {
+        let mut outcome = None;
+        let mut attempt = |directory: &mut Directory| {
+            outcome = Some(operation(directory)?);
+            Ok(())
+        };
+        self.change_account(origin, account, request, &mut attempt)
+            .await?;
+        outcome.ok_or_else(|| S3Error::new(Code::InternalError).into())
+    }
+
+    /// The part of [`Self::administer`] that is not compiled again for each operation.
+    #[boxed]
+    async fn change_account(
+        &self,
+        origin: &Origin,
+        account: Account<'_>,
+        request: &Request,
+        operation: &mut (dyn FnMut(&mut Directory) -> Result<(), IamError> + Send),
+    ) -> Result<(), IamError> {
         self.views
             .require_level(LEVEL_OF_ACCESS_CONTROL, "Users and roles", "IAM")
             .await?;
@@ -161,17 +180,16 @@ impl Identities {
             self.authorize_iam(origin, account, &asked, &known.directory)?;
             let mut changed = known.directory.clone();
             changed.creator = Creator::of(&origin.user, id);
-            let outcome = if managed.is_some() {
+            if managed.is_some() {
                 let others = changed.name_root(id)?;
-                let outcome = operation(&mut changed)?;
+                operation(&mut changed)?;
                 changed.hide_root(others)?;
-                outcome
             } else {
-                operation(&mut changed)?
-            };
+                operation(&mut changed)?;
+            }
             let mut records = known.changes_in(&changed)?;
             if records.is_empty() && changed.key_changes.is_empty() {
-                return Ok(outcome);
+                return Ok(());
             }
             if id == crate::users::ROOT {
                 if self.remove_abandoned_marks(&known).await? {
@@ -196,7 +214,7 @@ impl Identities {
                 }
             }
             if self.store_changes(id, &known, changed, records).await? {
-                return Ok(outcome);
+                return Ok(());
             }
         }
         Err(S3Error::new(Code::OperationAborted).into())
