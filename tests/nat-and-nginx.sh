@@ -10,6 +10,7 @@
 # Needs root, 4 GB in TMPDIR, cairn, nginx, rclone, restic 0.17 or later, aws, curl, jq, openssl,
 # nft, ip, tc, pgrep, unshare and nsenter. CAIRN and NGINX can name the first two. KEEP=1 keeps the data
 # and the logs. All servers and clients run in new network namespaces.
+# `cargo xtask test --long nat` installs the programs and runs this script.
 set -Eeuo pipefail
 shopt -s inherit_errexit
 
@@ -184,6 +185,7 @@ configure_nginx() {
   cat > nginx.conf << END
 daemon off;
 master_process off;
+user root;
 pid nginx.pid;
 events {}
 http {
@@ -469,13 +471,13 @@ allocated_kib() {
 
 # The segments that are being filled have their full length.
 reserved_kib() {
-  echo $(($(find "$1/shards" -type f -size 256M | wc -l) * 256 * 1024))
+  echo $(($(find "$1/shards/segments" -type f -size 256M | wc -l) * 256 * 1024))
 }
 
 # du includes what a server has reserved in advance, which reads as zeros. The objects are random.
 data_kib() {
   local bytes
-  bytes=$(find "$1/shards" -type f -exec cat {} + | tr -d '\0' | wc -c)
+  bytes=$(find "$1/shards/segments" -type f -exec cat {} + | tr -d '\0' | wc -c)
   echo $((bytes / 1024))
 }
 

@@ -19,6 +19,7 @@ mod compat;
 mod deployment;
 mod guard;
 mod libraries;
+mod nat;
 mod parts;
 mod peers;
 mod plan;

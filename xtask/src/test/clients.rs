@@ -39,6 +39,8 @@ const MINIO: &[&str] = &[
 ];
 /// The long run manages buckets and users with Terraform's AWS provider.
 const TERRAFORM: &[&str] = &["terraform=1.15.5", "terraform-provider-aws=6.46.0"];
+/// The programs of `tests/nat-and-nginx.sh`.
+const NAT: &[&str] = &["nginx=1.31.1", "rclone=1.73.3", "restic=0.18.1", "jq=1.8.2"];
 /// Renders and installs the chart.
 const HELM: &[&str] = &["kubernetes-helm=4.2.0"];
 /// The orchestrators of [`Need::Platforms`].
@@ -309,6 +311,16 @@ pub(super) fn install_server(bench: &Bench<'_>, name: &str) -> Result<(), String
 pub(super) fn install_aws(bench: &Bench<'_>) -> Result<(), String> {
     let [with_aws, ..] = ENVIRONMENTS;
     python_environment(bench, with_aws)
+}
+
+/// Installs the programs of `tests/nat-and-nginx.sh`, and returns their folders.
+pub(super) fn install_for_nat(bench: &Bench<'_>) -> Result<Vec<PathBuf>, String> {
+    from_apt(bench)?;
+    install_aws(bench)?;
+    from_conda(bench, "nat", NAT)?;
+    Ok(["nat/sbin", "nat/bin", "venv/bin"]
+        .map(|folder| bench.clients().join(folder))
+        .into())
 }
 
 fn from_conda(bench: &Bench<'_>, name: &str, packages: &[&str]) -> Result<(), String> {

@@ -6,7 +6,7 @@
 
 use super::runner::TestId;
 use super::tally::Tally;
-use super::{Bench, Length, architectures, chaos, code_size, deployment, guard, public_suite};
+use super::{Bench, Length, architectures, chaos, code_size, deployment, guard, nat, public_suite};
 
 /// What a part needs beyond the programs of the short run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -124,6 +124,10 @@ pub(super) const PARTS: &[Part] = &[
         needs: &[Need::Platforms],
         stage: Some(deployment::run),
         ..part("deployment", &[])
+    },
+    Part {
+        stage: Some(nat::run),
+        ..part("nat", &[])
     },
     part("upgrade", &["cairn-tests/released::"]),
     Part {
