@@ -64,6 +64,7 @@ async fn check(
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn each_rule_holds_at_each_entry_point() {
     let row = |rule: Rule| (rule.name, rule.clone(), rule.caller);
     let rows = rules::all().into_iter().map(row).collect();
@@ -71,6 +72,7 @@ async fn each_rule_holds_at_each_entry_point() {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn each_kind_of_caller_keeps_to_its_policy() {
     let row = |caller: &Caller| (caller.name(), rules::one_folder(), *caller);
     let rows = Caller::ALL.iter().map(row).collect();
@@ -85,6 +87,7 @@ async fn each_kind_of_caller_keeps_to_its_policy() {
 /// A process can plant only one bug, so each bug has a process of its own.
 #[cfg(debug_assertions)]
 #[test]
+#[ignore = "full check: slow"]
 fn each_planted_omission_is_found() {
     use cairn_model::planted::{Area, Bug};
 

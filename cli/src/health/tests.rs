@@ -3,13 +3,18 @@ use std::net::TcpListener;
 use std::thread::JoinHandle;
 
 use super::*;
-use clap::Parser as _;
+use clap::{CommandFactory as _, FromArgMatches as _, Parser as _};
 
 use crate::args::{Args, Command};
 
 fn args(options: &[&str]) -> HealthArgs {
     let line = ["cairn", "health"].iter().chain(options);
-    match Args::try_parse_from(line).unwrap().command {
+    // The README has its reader export CAIRN_ENDPOINT, and no test may reach that server.
+    let parser = Args::command().mut_subcommand("health", |health| {
+        health.mut_args(|option| option.env(None))
+    });
+    let matches = parser.try_get_matches_from(line).unwrap();
+    match Args::from_arg_matches(&matches).unwrap().command {
         Command::Health(args) => args,
         other => panic!("{other:?}"),
     }

@@ -422,6 +422,7 @@ fn a_single_disk_has_no_superblock_and_a_claimed_disk_counts() {
 /// Disks are removed, come back, fail and lose their power. As long as any disk is there that was there at the last
 /// write, a start reads all acknowledged data or refuses.
 #[test]
+#[ignore = "full check: slow"]
 fn nothing_old_is_read_while_anybody_knows_better() {
     let (mut read_back, mut refused) = (0, 0);
     let seeds = if std::env::var_os("CAIRN_LONG").is_some() {

@@ -139,6 +139,7 @@ async fn a_disk_that_has_lost_segments_is_no_protection_until_it_is_checked() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn the_check_after_a_crash_reads_each_row_once_across_leaders() {
     let rig = CheckRig::new(many(), FEATURE_LEVEL).await;
     let lost = rig.lose_some(2);
@@ -164,6 +165,7 @@ async fn the_check_after_a_crash_reads_each_row_once_across_leaders() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn the_check_after_a_restore_reads_each_row_once_across_leaders() {
     let rig = CheckRig::new(many(), FEATURE_LEVEL).await;
     let lost = rig.lose_some(1);
@@ -254,6 +256,7 @@ async fn a_lost_shard_of_an_upload_that_commits_after_the_check_is_found() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn a_store_without_positions_or_index_is_checked_completely() {
     for (count, level) in [
         (RANGE, LEVEL_OF_CHECK_POSITIONS),

@@ -208,6 +208,7 @@ async fn rounds(planner: &mut Planner) {
 /// The first search is long overdue when the task begins to run. The later searches must keep their
 /// distance all the same.
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn two_searches_for_orphans_are_never_closer_than_ten_minutes() {
     let world = world(true).await;
     let node = Node::new(&world, Answers::Deleted);
@@ -229,6 +230,7 @@ async fn two_searches_for_orphans_are_never_closer_than_ten_minutes() {
 
 /// Reading the inventories of twenty disks takes 10 seconds.
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn a_search_for_orphans_does_not_delay_a_stop() {
     let world = world(true).await;
     let node = Node::new(&world, Answers::Deleted);
@@ -336,6 +338,7 @@ async fn a_disk_that_hangs_is_waited_for_once_and_then_avoided() {
 
 /// The search of a hundred disks, of which one has many shards, takes hours.
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn a_silent_session_is_ended_in_time_during_a_long_search_for_orphans() {
     let world = world(true).await;
     let node = Node::new(&world, Answers::Deleted);

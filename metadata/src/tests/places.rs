@@ -492,6 +492,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
+    #[ignore = "full check: slow"]
     fn no_row_claims_a_shard_that_is_not_there(steps in vec(step(), 1..120), level in 2_u32..4) {
         let mut world = World::new();
         world.state.done(raise(level));

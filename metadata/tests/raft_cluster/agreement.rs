@@ -43,6 +43,7 @@ fn wrong(at: u64, how: &'static str) -> Box<dyn StateMachine> {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_voter_with_another_state_stops_for_good() {
     run(async {
         let mut cluster = Cluster::new(31);
@@ -80,6 +81,7 @@ fn a_voter_with_another_state_stops_for_good() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn without_a_majority_all_voters_stop() {
     run(async {
         let mut cluster = Cluster::new(32);

@@ -229,6 +229,7 @@ fn long_run() -> bool {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn three_voters_keep_their_word() {
     let seeds = if long_run() { 100 } else { 3 };
     for seed in 0..seeds {
@@ -237,6 +238,7 @@ fn three_voters_keep_their_word() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn five_voters_keep_their_word() {
     let seeds = if long_run() { 100 } else { 2 };
     for seed in 0..seeds {

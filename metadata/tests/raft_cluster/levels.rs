@@ -137,6 +137,7 @@ fn the_level_waits_for_the_gateways_of_all_open_sessions() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn the_level_waits_for_an_older_gateway_that_has_no_session() {
     run(async {
         let mut cluster = Cluster::new(74);

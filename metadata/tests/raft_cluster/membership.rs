@@ -147,6 +147,7 @@ fn a_new_voter_gets_a_snapshot_first() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn an_unreachable_learner_is_not_promoted() {
     run(async {
         let mut cluster = Cluster::new(23);

@@ -152,6 +152,7 @@ impl Scene {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_member_that_is_put_back_twice_votes_again_each_time() {
     for seed in 0..8 {
         run(async {
@@ -188,6 +189,7 @@ fn a_member_that_is_put_back_twice_votes_again_each_time() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_stale_and_a_lagging_voter_lose_no_write() {
     for seed in 0..4 {
         run(async {
@@ -475,6 +477,7 @@ fn a_learner_and_a_founder_that_went_back_rejoin() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn crashes_partitions_and_a_copy_of_the_whole_cluster_raise_no_alarm() {
     for seed in 40..43 {
         run(async {

@@ -153,6 +153,7 @@ fn every_voter_gets_the_key_and_replaces_its_files() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_key_of_the_operator_is_not_stored_and_another_one_is_noticed() {
     run(async {
         let cluster = old_cluster(82).await;
@@ -173,6 +174,7 @@ fn a_key_of_the_operator_is_not_stored_and_another_one_is_noticed() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_member_that_restarts_gets_the_key_of_the_operator_again() {
     run(async {
         let mut cluster = old_cluster(83).await;
@@ -194,6 +196,7 @@ fn a_member_that_restarts_gets_the_key_of_the_operator_again() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_key_that_an_operator_gave_to_other_members_is_preferred_to_a_new_one() {
     run(async {
         let cluster = old_cluster(84).await;

@@ -90,6 +90,7 @@ fn replace_damaged(seed: u64) {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_voter_that_falls_behind_again_gets_only_the_new_tables() {
     run(async {
         let mut cluster = Cluster::new(77);

@@ -6,6 +6,7 @@ use cairn_metadata::raft::{ProposeError, ReadError};
 use cairn_model::limits;
 
 #[test]
+#[ignore = "full check: slow"]
 fn voters_with_the_same_entries_have_the_same_hash() {
     run(async {
         let mut cluster = Cluster::new(1);

@@ -193,12 +193,14 @@ fn sweep(stop: Stop, snapshots: u64) {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn after_a_clean_stop_no_damage_to_one_file_loses_anything() {
     sweep(Stop::Clean, 0);
     sweep(Stop::Clean, 2);
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn after_a_kill_only_entries_that_the_store_lacks_can_be_lost() {
     sweep(Stop::Killed, 0);
     sweep(Stop::Killed, 2);

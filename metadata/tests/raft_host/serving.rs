@@ -190,6 +190,7 @@ fn a_state_machine_that_writes_host_rows_stops_the_node() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn every_thousandth_entry_has_a_state_hash() {
     let machine = Machine::new(8);
     let first = boot(async {

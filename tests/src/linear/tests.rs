@@ -208,6 +208,7 @@ fn unwritten_values_and_invalid_histories_are_reported() {
 
 /// The history has 80 writes without a response, with reads between them. The classes keep the search small.
 #[test]
+#[ignore = "full check: slow"]
 fn many_writes_without_a_response_are_decided() {
     let mut history = Vec::new();
     for number in 0..40 {

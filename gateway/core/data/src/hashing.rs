@@ -521,6 +521,7 @@ mod tests {
 
     /// On several threads and in any order, each body and each chunk gets its own digests.
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    #[ignore = "full check: slow"]
     async fn each_body_gets_its_own_digests() {
         for (threads, duties) in [(0, BOTH), (1, BOTH), (3, BOTH), (2, APART), (5, APART)] {
             let hashing = Arc::new(Hashing::start_with(threads, duties));

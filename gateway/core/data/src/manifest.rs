@@ -459,6 +459,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "full check: slow"]
         fn every_page_fits_its_entry_and_none_is_lost(
             missing in proptest::collection::vec(0_usize..20, 17..2_500),
         ) {

@@ -273,6 +273,7 @@ impl Model {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn random_searches_at_changing_gateways_equal_a_filtered_listing() {
     let gateway = TestGateway::new();
     let times = fill(&gateway, &mut SeededRng::new(0)).await;

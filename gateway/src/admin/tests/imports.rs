@@ -124,6 +124,7 @@ async fn an_object_with_versions_that_fails_is_counted_once() {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn no_object_fails_because_the_store_was_away_for_long() {
     let (site, old) = (site(), OldBucket::start(&["a", "b"], false).await);
     submit(&site, &old, false).await;

@@ -290,6 +290,7 @@ async fn deletions(stage: &Stage) -> Accesses {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn a_job_waits_for_a_log_only_while_the_log_can_be_written() {
     let stage = Stage::with_objects(&[]).await;
     let (inner, some) = (&stage.site.gateway.inner, deletions(&stage).await);

@@ -292,6 +292,7 @@ async fn all_versions_and_uploads_with_a_lost_chunk_are_listed_until_it_is_uploa
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn the_search_is_paged_and_needs_no_query_for_a_healthy_object() {
     let site = Site::new(1, 0).with_bucket().await;
     write(&site, Kind::Plain, "/bucket/lost", pattern(5_000)).await;

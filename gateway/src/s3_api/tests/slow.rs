@@ -49,6 +49,7 @@ async fn is_whole(site: &Site, body: &[u8]) {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn a_slow_put_is_committed_in_a_session_it_did_not_begin_in() {
     let site = Site::new(2, 1).with_bucket().await;
     let body = unlike((40 << 20) + 7);
@@ -64,6 +65,7 @@ async fn a_slow_put_is_committed_in_a_session_it_did_not_begin_in() {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn a_slow_part_moves_too_and_becomes_part_of_its_object() {
     let site = Site::new(1, 0).with_bucket().await;
     let bodies = [unlike(20 << 20), unlike((33 << 20) + 1)];

@@ -89,6 +89,7 @@ fn crash_everywhere(seed: u64, survivors: u64, seen: &Seen) {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn whatever_was_acknowledged_survives_a_crash_at_any_operation() {
     let seen = Seen::default();
     for seed in 1..=3 {
@@ -102,6 +103,7 @@ fn whatever_was_acknowledged_survives_a_crash_at_any_operation() {
 
 /// The power fails a second time during the recovery.
 #[test]
+#[ignore = "full check: slow"]
 fn recovery_itself_may_crash_anywhere() {
     for seed in 11..=12 {
         let whole = SimDisk::new(seed);

@@ -92,6 +92,7 @@ fn small() -> (SimDisk, Content) {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn every_flipped_byte_of_a_closed_journal_is_noticed_or_harmless() {
     let (disk, content) = small();
     let refused = Seen::default();

@@ -80,6 +80,7 @@ fn survey(disk: &SimDisk) -> Survey {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_survey_claims_only_what_is_true() {
     let (proved, unknown) = (Seen::default(), Seen::default());
     for seed in 0..12 {

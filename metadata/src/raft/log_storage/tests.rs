@@ -91,6 +91,7 @@ async fn openraft_s_suite_passes_inline() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full check: slow"]
 async fn openraft_s_suite_passes_with_a_thread() {
     Suite::test_all(Build(Driver::Thread)).await.unwrap();
 }

@@ -67,6 +67,7 @@ fn run_one(seed: u64) {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn random_histories_end_with_equal_sites() {
     if let Ok(seed) = std::env::var(SEED) {
         let outcome = run_all_models(seed.parse().expect("a number"), true);

@@ -121,6 +121,7 @@ fn check_fair(view: &[Candidate], table: &PartitionTable, percent: f64) {
 const LEVELS: [DomainLevel; 3] = [DomainLevel::Disk, DomainLevel::Node, DomainLevel::Zone];
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_first_table_is_exactly_even() {
     for (nodes, per_node, slots) in [
         (1, 1, 1),
@@ -191,6 +192,7 @@ fn shards_of_a_disk_are_spread_over_many_partners() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn one_more_disk_takes_its_share_and_nothing_else_moves() {
     for level in [DomainLevel::Disk, DomainLevel::Node] {
         for (nodes, slots) in [(6, 6), (7, 6), (12, 6), (5, 3), (30, 12)] {

@@ -109,6 +109,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[ignore = "full check: slow"]
     async fn a_receiver_that_pauses_does_not_end_the_connection() {
         use cairn_world::Clock as _;
         use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

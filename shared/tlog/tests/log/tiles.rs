@@ -10,6 +10,7 @@ fn audited(log: &Memory) -> Result<Audit, Invalid> {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_log_grows_across_the_borders_of_three_levels() {
     let mut log = Memory::default();
     for size in [1, 255, 256, 257, 600, 65_535, 65_536, 65_537, 66_000] {

@@ -117,6 +117,7 @@ fn started() -> Store {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn no_crash_and_no_lost_or_late_proposal_looks_like_a_rollback() {
     for seed in 0..300 {
         let (mut store, dice) = (Store::new(seed), SimEntropy::new(!seed));

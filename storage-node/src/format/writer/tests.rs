@@ -92,6 +92,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
+    #[ignore = "full check: slow"]
     fn a_written_record_is_read_back(
         k in 1_u8..=4, cells in 1_u32..=4, chunk_len in 0_u64..1_500_000, unit: u32, sequence: u64,
         most in 1_usize..100_000,

@@ -187,6 +187,7 @@ fn run(seed: u64, operation: u64, rounds: u64) -> bool {
 
 /// Covers every operation of a short workload, with several seeds.
 #[test]
+#[ignore = "full check: slow"]
 fn a_crash_at_every_operation_loses_and_resurrects_nothing() {
     let usual = if std::env::var_os("CAIRN_LONG").is_some() {
         8

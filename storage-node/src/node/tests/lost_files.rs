@@ -136,6 +136,7 @@ fn assert_all(rig: &Rig, names: &[Name], expected: &Found, case: &str) {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn damage_in_a_segment_costs_only_the_records_that_it_touches() {
     let files = segment_files(&filled().0.sim);
     assert_eq!(files.len(), 5);

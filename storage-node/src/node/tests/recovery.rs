@@ -201,6 +201,7 @@ fn another_disks_index_and_garbage_are_rebuilt() {
 /// A killed process leaves unsynced data in the page cache. The next process must sync it before it
 /// relies on it: here, before it removes the segment from which a record was copied.
 #[test]
+#[ignore = "full check: slow"]
 fn recovery_first_makes_found_records_durable() {
     for operation in 1..60 {
         let rig = Rig::new(1);

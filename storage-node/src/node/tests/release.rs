@@ -235,6 +235,7 @@ fn full_disk(punch: bool, length: u64) -> (Rig, Vec<Name>) {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_full_disk_gives_back_the_space_of_released_shards() {
     for (punch, length) in [(true, SMALL), (true, LARGE), (false, LARGE)] {
         for percent in [40, 5] {

@@ -71,6 +71,7 @@ async fn short_chunks_are_copies_and_longer_ones_are_coded() {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn a_long_body_is_cut_and_its_digests_are_those_of_its_bytes() {
     let rig = Rig::new(2, 1, 3).await;
     let body = pattern(33 * MIB + 5);
@@ -123,6 +124,7 @@ async fn the_rest_of_an_open_ended_body_is_a_chunk_of_its_own() {
 
 /// The chunks of an encrypted body are named and checked by their stored bytes, its CRC is that of the body.
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn an_encrypted_body_is_stored_in_segments() {
     let rig = Rig::new(2, 1, 3).await;
     let form = StoredForm::Encrypted(Arc::new(Inverting));

@@ -14,6 +14,7 @@ fn compare(seed: u64, cases: usize) -> usize {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn both_evaluators_decide_alike() {
     const CASES: usize = 20_000;
     let allowed = compare(1, CASES);
@@ -68,6 +69,7 @@ fn never_grants(seed: u64, change: impl Fn(&mut Random, Kind, &mut Value)) {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn adding_a_deny_never_grants_access() {
     never_grants(3, |random, kind, policy| {
         let deny = statement(random, kind, "Deny");
@@ -77,6 +79,7 @@ fn adding_a_deny_never_grants_access() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn removing_an_allow_never_grants_access() {
     never_grants(4, |_, kind, policy| {
         let statements = statements(policy);

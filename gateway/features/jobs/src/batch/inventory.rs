@@ -147,6 +147,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[ignore = "full check: slow"]
     async fn a_long_file_is_read_in_parts() {
         let line = "\"photos\",\"a%20b\",\"\"\n";
         let text = line.repeat(PART / line.len() + 10);

@@ -200,6 +200,7 @@ async fn marked(site: &TestSite) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn a_record_is_protected_at_the_other_site_whenever_the_link_breaks() {
     let mut promotions = 0;
     for second in 0..14 {

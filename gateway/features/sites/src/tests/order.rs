@@ -102,6 +102,7 @@ fn run_history(seed: u64, is_shown: bool) -> Result<u64, String> {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_survivor_has_each_bucket_as_it_once_was() {
     plant_requested_bug();
     let is_long = std::env::var_os("CAIRN_LONG").is_some();

@@ -52,6 +52,7 @@ async fn slow_down(site: &TestSite) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn a_returning_site_waits_for_the_survivor_but_the_survivor_not_for_it() {
     let TwoSites {
         east,

@@ -175,6 +175,7 @@ async fn a_quota_of_minio_is_taken_over() {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn an_import_waits_as_long_as_a_busy_store_asks_for() {
     const WAIT: Duration = Duration::from_secs(60);
     const TIMES: u32 = 2;

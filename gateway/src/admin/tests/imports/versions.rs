@@ -38,6 +38,7 @@ fn refuse(old: &OldBucket, version: usize, status: u16) {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn an_older_version_never_passes_for_the_object() {
     // The version that fails, and the versions here afterwards. Their lengths are 1 to 3.
     for (failed, object, versions, repeated, versions_then) in [
@@ -389,6 +390,7 @@ async fn an_import_whose_submitter_may_not_work_names_the_cause_and_can_be_repla
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn filling_a_gap_shows_no_older_version_in_the_present_or_the_past() {
     // A transient error ends the first try after the version before the gap has arrived.
     for status in [400, 503] {

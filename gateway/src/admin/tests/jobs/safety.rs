@@ -494,6 +494,7 @@ async fn play(seed: u64) -> (Run, bool, bool) {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn no_run_makes_things_worse_and_its_dry_run_names_what_it_does() {
     let mut met = BTreeSet::new();
     for seed in 0..SEEDS {

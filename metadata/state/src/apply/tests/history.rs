@@ -317,6 +317,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
+    #[ignore = "full check: slow"]
     fn counts_equal_a_full_mark_and_garbage_goes_to_zero(steps in vec(step(), 1..60)) {
         let mut player = Player { state: State::with_bucket(), sessions: vec![], uploads: vec![], entries: vec![] };
         let mut first = Bytes::new();
@@ -345,6 +346,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "full check: slow"]
     fn versions_are_counted_and_leave_nothing_behind(
         steps in vec((step(), any::<u8>(), any::<usize>()), 1..60),
     ) {

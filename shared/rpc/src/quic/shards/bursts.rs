@@ -52,6 +52,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "full check: slow"]
         fn bytes_leave_in_order_by_whole_bursts(steps in vec(vec(0_usize..150_000, 0..4), 1..6)) {
             let mut bursts = Bursts::default();
             let (mut given, mut left) = (Vec::new(), Vec::new());

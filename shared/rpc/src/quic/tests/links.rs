@@ -143,6 +143,7 @@ impl Triangle {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn calls_go_through_a_relay_with_their_own_roles_until_the_link_is_repaired() {
     let triangle = Triangle::new().await;
     triangle.wire.limit(ANY_LENGTH, 0);
@@ -160,6 +161,7 @@ async fn calls_go_through_a_relay_with_their_own_roles_until_the_link_is_repaire
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn a_link_that_begins_to_drop_large_packets_is_left() {
     let test = async |outward, back| {
         let triangle = Triangle::new().await;

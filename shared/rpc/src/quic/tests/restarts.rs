@@ -25,6 +25,7 @@ fn serve(local: LocalNode, address: std::net::SocketAddr) -> Option<(Runtime, En
 /// A caller that does not learn of the restart always waits for the idle timeout, so one quick answer is proof. Real
 /// sockets allow no simulated time, and a busy machine can delay the other answers.
 #[test]
+#[ignore = "full check: measures real time"]
 fn a_peer_that_was_killed_and_is_back_answers_at_once() {
     let mut times = (0..10).filter_map(|_| time_until_answer());
     assert!(times.any(|took| took < tuning::IDLE_TIMEOUT / 2));

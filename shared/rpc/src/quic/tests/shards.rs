@@ -146,6 +146,7 @@ pub(super) fn read(header: &ShardHeader, first_cell: u64, count: u32) -> ShardRe
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full check: slow"]
 async fn shards_of_any_shape_round_trip() {
     let scene = scene();
     round_trips(&scene).await;
@@ -155,6 +156,7 @@ async fn shards_of_any_shape_round_trip() {
 
 /// During an upgrade, cells are sent in frames with a checksum over the whole frame.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full check: slow"]
 async fn a_process_of_the_version_before_has_its_shards_too() {
     let before = Versions {
         max: format_version::WIRE_OLDEST,
@@ -302,12 +304,14 @@ pub(super) async fn a_failed_write_says_why(scene: &Scene, after: usize) {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn no_more_than_the_window_is_sent_ahead_of_a_slow_disk() {
     assert_eq!(sent_ahead(0).await, limits::RPC_UPLOAD_WINDOW);
 }
 
 /// The data that one upload sends ahead delays the data of the others.
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn one_of_many_uploads_sends_less_ahead() {
     assert_eq!(sent_ahead(7).await, limits::RPC_UPLOADS_AHEAD / 8);
     assert_eq!(sent_ahead(100).await, limits::RPC_UPLOAD_WINDOW_MIN);
@@ -337,6 +341,7 @@ async fn sent_ahead(others: usize) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn acks_open_the_window_again() {
     acks_open_the_window_beside(0).await;
     acks_open_the_window_beside(100).await;
@@ -501,6 +506,7 @@ async fn refuses_calls_that_break_the_format() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full check: slow"]
 async fn many_uploads_at_once_each_arrive() {
     let scene = scene();
     let client = Arc::new(scene.client);

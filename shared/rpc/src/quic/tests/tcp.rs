@@ -38,6 +38,7 @@ async fn connected(scene: &Scene) -> Arc<Connections> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full check: slow"]
 async fn cells_move_over_tcp_once_a_connection_exists() {
     let scene = scene_with_tcp();
     let tcp = connected(&scene).await;

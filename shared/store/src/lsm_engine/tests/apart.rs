@@ -13,6 +13,7 @@ pub(super) const fn apart(kind: u8) -> LsmSettings {
 check_engine!(|| Lsm::with(apart(b'a')));
 
 #[test]
+#[ignore = "full check: slow"]
 fn the_first_and_the_last_kind_can_have_a_separate_tree() {
     model::run(|| Lsm::with(apart(0)));
     model::run(|| Lsm::with(apart(u8::MAX)));

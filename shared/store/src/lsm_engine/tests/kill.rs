@@ -18,11 +18,13 @@ const ROUNDS: u64 = 5;
 const PERSIST_EVERY: u64 = 4;
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_killed_process_loses_only_a_suffix_after_its_last_persist() {
     kill_again_and_again(SETTINGS);
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_killed_process_loses_the_same_suffix_of_both_trees() {
     kill_again_and_again(LsmSettings {
         apart: Some(b'r'),
@@ -122,7 +124,7 @@ fn write_until_killed(dir: &Path, settings: LsmSettings) -> ! {
 fn run_and_kill(dir: &Path, times: u64) -> u64 {
     let name = std::thread::current().name().unwrap().to_owned();
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args([&name, "--exact", "--nocapture"])
+        .args([&name, "--exact", "--include-ignored", "--nocapture"])
         .env(DIR_VARIABLE, dir)
         .stdout(Stdio::piped())
         .spawn()

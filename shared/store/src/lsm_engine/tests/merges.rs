@@ -36,6 +36,7 @@ fn write(engine: &Engine, tables: std::ops::Range<u64>) -> usize {
 /// lsm-tree does not merge a table that overlaps with more than 50 times the length that it writes.
 /// Such a level would stay full, no other level would be merged, and commits would wait forever.
 #[test]
+#[ignore = "full check: slow"]
 fn long_tables_of_earlier_builds_do_not_hold_up_merges() {
     let dir = tempfile::tempdir().unwrap();
     let before = write(&engine(dir.path(), LONG), 0..60);
@@ -56,6 +57,7 @@ fn tables_and_threads_grow_with_the_tree() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn merges_on_several_threads_keep_every_row() {
     let dir = tempfile::tempdir().unwrap();
     let mut engine = engine(dir.path(), SHORT);

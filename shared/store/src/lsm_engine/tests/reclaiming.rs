@@ -98,6 +98,7 @@ fn check(engine: Engine, kind: u8, numbers: impl Iterator<Item = u32>) {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn deleted_rows_give_their_space_back() {
     for (kind, every) in [(b'a', 1), (b'a', 2), (b'a', 4), (b'b', 1), (b'b', 2)] {
         let dir = tempfile::tempdir().unwrap();
@@ -121,6 +122,7 @@ fn deleted_rows_give_their_space_back() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_large_tree_gives_its_space_back_in_small_merges() {
     let dir = tempfile::tempdir().unwrap();
     let mut engine = engine(dir.path());

@@ -88,10 +88,13 @@ fn without_hole_punching_it_is_refused() {
 }
 
 #[test]
+#[ignore = "full check: needs a file system that can punch holes"]
 fn punching_gives_blocks_back() {
     use std::os::unix::fs::MetadataExt;
     let (dir, disk) = limited(|_| {});
     if !disk.capabilities().punch || !disk.capabilities().allocate {
+        // `cargo xtask test` counts a test with this line as skipped.
+        eprintln!("skipped: punching\tthe file system cannot punch holes");
         return;
     }
     let file = disk

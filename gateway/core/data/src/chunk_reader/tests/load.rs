@@ -210,6 +210,7 @@ impl Tally {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn more_clients_never_lower_the_throughput() {
     for gateways in [1, 16] {
         let mut scene = Scene::new(gateways).await;
@@ -235,6 +236,7 @@ async fn more_clients_never_lower_the_throughput() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "full check: slow"]
 async fn a_read_that_cannot_be_refused_outlasts_a_long_queue() {
     let mut scene = Scene::new(1).await;
     scene.grow_to(1_100, Admission::Granted).await;

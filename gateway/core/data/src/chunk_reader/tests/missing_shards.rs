@@ -40,6 +40,7 @@ fn reads_of(rig: &Rig, shard: u8) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn a_known_missing_shard_is_not_read_and_its_chunk_is_not_suspect() {
     for (data, parity) in [(2, 2), (4, 2), (4, 3)] {
         for at in 0..data + parity {

@@ -118,6 +118,7 @@ async fn reads_back(rig: &Rig, body: &[u8]) {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn a_slow_upload_leaves_each_session_behind_and_its_object_is_right() {
     let rig = Rig::new(2, 1, 3).await;
     let body = unlike(49 * MIB + 5);
@@ -174,6 +175,7 @@ async fn a_slow_upload_that_breaks_off_is_let_go_with_the_session_it_is_in() {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn an_upload_that_cannot_move_stays_and_tries_again() {
     for before in [0, 1] {
         let rig = Rig::new(1, 0, 1).await;

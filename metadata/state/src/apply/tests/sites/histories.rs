@@ -343,6 +343,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::with_cases(cases()) })]
 
     #[test]
+    #[ignore = "full check: slow"]
     fn state_machines_end_with_equal_and_consistent_rows(events in vec(event(), 1..120), are_old: [bool; 3]) {
         let mut history = History::new(are_old);
         for (event, at, pick) in events {
@@ -352,6 +353,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "full check: slow"]
     fn without_versioning_exactly_the_versions_stay_that_no_client_has_replaced(events in vec(event(), 1..60), is_manual: bool) {
         let mut history = History::new([false; 3]);
         for site in &mut history.all {
@@ -379,6 +381,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "full check: slow"]
     fn a_site_that_returns_loses_nothing_and_brings_nothing_back(phases in vec(vec(event(), 0..30), 3), is_plain: bool) {
         let mut history = History::new([false; 3]);
         set_defaults(&mut history.all[0], is_plain, false);
@@ -403,6 +406,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "full check: slow"]
     fn a_snapshot_never_changes_unless_it_is_marked(events in vec(event(), 1..80)) {
         let mut history = History::new([false; 3]);
         let mut sights = FirstSights::default();

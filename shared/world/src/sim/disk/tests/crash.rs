@@ -469,6 +469,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
+    #[ignore = "full check: slow"]
     fn a_crash_at_any_operation_leaves_an_allowed_state(
         steps in proptest::collection::vec(step(), 1..24),
         seed in any::<u64>(),
