@@ -209,6 +209,7 @@ fn the_files_of_a_fast_directory_are_rebuilt() {
 }
 
 #[test]
+#[ignore = "full check: its child process would hold the file locks of other tests"]
 fn a_copy_of_a_store_never_takes_the_directories_of_the_original() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path().canonicalize().unwrap();

@@ -56,6 +56,7 @@ macro_rules! check_engine {
             }
 
             #[test]
+            #[ignore = "full check: measures real time"]
             fn a_scan_stopped_early_costs_what_it_saw() {
                 behaviours::scans_are_lazy($make().store());
             }

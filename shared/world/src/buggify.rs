@@ -165,9 +165,6 @@ mod points {
     }
 }
 
-#[cfg(all(test, debug_assertions))]
-mod tests;
-
 // The optimiser removes branches on constants.
 #[cfg(not(debug_assertions))]
 const _: () = assert!(!buggify("any"), "release binaries have no buggify points");

@@ -1,6 +1,11 @@
-use super::*;
-use crate::lock;
+//! A run triggers the points of the whole process, so these tests cannot share a program with those of the simulated disk.
+
+#![cfg(debug_assertions)]
+
 use std::sync::{Mutex, MutexGuard};
+
+use cairn_world::buggify::{begin, begin_only, begin_with, buggify, end, fired};
+use cairn_world::lock;
 
 /// Buggify points are global to the process, so the tests that use them must not run at the same
 /// time.
