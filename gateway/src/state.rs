@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use cairn_admin::{AdminState, Console};
 use cairn_exchange::Exchange;
-use cairn_jobs::{Import, Jobs, Notifications};
+use cairn_import::Import;
+use cairn_jobs::{Jobs, Notifications};
 use cairn_model::NodeId;
 use cairn_receipts::Receipts;
 use cairn_remote::Vault;

@@ -24,7 +24,7 @@ pub(super) async fn put(call: &Call, document: &[u8]) -> Result<Response, S3Erro
     };
     let (service, access) = (call.service(), call.permit()?);
     if versioning == Versioning::Suspended {
-        cairn_jobs::Import::check_suspension(service, access).await?;
+        cairn_import::Import::check_suspension(service, access).await?;
     }
     service.put_versioning(access, versioning).await?;
     Ok(bucket_versioning::stored())

@@ -26,6 +26,7 @@ const ONLY: [(&str, &[&str]); 16] = [
             "cairn-archive",
             "cairn-gateway",
             "cairn-grpc",
+            "cairn-import",
             "cairn-jobs",
             "cairn-minio",
             "cairn-remote",

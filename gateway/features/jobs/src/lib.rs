@@ -1,4 +1,4 @@
-//! The kinds of jobs that need no crate of their own: batch operations, imports, inventories, lifecycle rules, and the
+//! The kinds of jobs that need no crate of their own: batch operations, inventories, lifecycle rules, and the
 //! rewriting of chunks. `cairn_job_runner` runs them, and its types are re-exported here.
 //!
 //! The crate uses the object service as requests do. [`Notifications`] are no job, but another gateway continues them too.
@@ -6,7 +6,6 @@
 mod batch;
 mod coding_change;
 mod compression;
-mod import;
 mod inventory;
 mod lifecycle;
 mod notifications;
@@ -24,7 +23,6 @@ pub use cairn_job_runner::{
     Submission, Tally, UnfinishedJob, Work, names_of_kind, unfinished,
 };
 pub use compression::{CompressedBytes, CompressionControl};
-pub use import::{Compare, Import, ImportSettings, MINIO_VOLUME, PassedOn};
 pub use notifications::Notifications;
 
 /// Returns the kinds that need nothing but the object service. `verify` heals lost data from the `keepers`, in their order.

@@ -1,7 +1,7 @@
 //! Compares the settings of a bucket, and names those that only a person can set up again.
 
-use crate::Failure;
 use bytes::Bytes;
+use cairn_job_runner::Failure;
 use cairn_remote::s3::Ask;
 use cairn_s3::api::{bucket_setting, object_lock};
 use cairn_s3::settings::{Kind, Setting};
@@ -11,7 +11,7 @@ use cairn_wire::metadata::Versioning;
 use http::HeaderMap;
 
 use super::{Comparison, bucket};
-use crate::import::plan;
+use crate::plan;
 
 /// The settings that name accounts or targets of one store, or that other stores do not have.
 const LEFT: [Kind; 5] = [

@@ -88,7 +88,7 @@ impl Import {
         job: &str,
         last: Option<&Live>,
     ) -> Result<Option<Live>, S3Error> {
-        let Some(job) = crate::unfinished(service, job).await? else {
+        let Some(job) = cairn_job_runner::unfinished(service, job).await? else {
             return Ok(None);
         };
         let specification = Specification::stored(&job.specification)?;

@@ -18,7 +18,7 @@ use http::HeaderMap;
 
 use super::Comparison;
 use super::matching::Own;
-use crate::import::plan;
+use crate::plan;
 
 /// The storage class of objects without one.
 const USUAL_CLASS: &str = "STANDARD";

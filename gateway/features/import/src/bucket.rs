@@ -4,9 +4,10 @@
 //! that no lifecycle rule deletes versions and no default retention locks them while they arrive. A setting that the
 //! bucket has already stays as it is.
 
-use crate::Failure;
 use bytes::Bytes;
 use cairn_identity::Origin;
+use cairn_job_runner::Failure;
+use cairn_jobs::Notifications;
 use cairn_remote::s3::Store;
 use cairn_s3::api::{bucket_setting, object_lock};
 use cairn_s3::settings::{ImportSource, Kind, Notification, NotificationRule, Setting};
@@ -21,7 +22,6 @@ use serde::{Deserialize, Serialize};
 
 use super::takeover::is_taken_over;
 use super::{Cursor, Import, Specification, encryption, may_pass, plan, uploads};
-use crate::notifications::Notifications;
 
 /// What an import does to a bucket, besides enabling its versioning.
 const ACTIONS: [BucketAction; 3] = [

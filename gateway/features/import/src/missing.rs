@@ -1,6 +1,7 @@
 //! Finds the versions of a key that are missing here, and keeps the delete markers that stand for those that cannot be
 //! copied.
 
+use cairn_job_runner::Effect;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::Piece;
 use cairn_s3::client::StoredVersion;
@@ -16,7 +17,6 @@ use super::conditions::{Newest, unchanged};
 use super::history::{self, Held, History, StandIn};
 use super::object::Transfer;
 use super::plan;
-use crate::Effect;
 
 /// How often a delete marker is removed that the other store does not have any more.
 const UNDONE_MAX: usize = 100;

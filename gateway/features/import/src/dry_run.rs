@@ -2,13 +2,13 @@
 //!
 //! No object is read, so a dry run does not foresee that the other store refuses one.
 
+use cairn_job_runner::{Effect, Failure, Step, Tally, Work};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::{Code, S3Error};
 use futures_util::future::join_all;
 
 use super::object::Transfer;
 use super::{Cursor, keys, may_pass};
-use crate::{Effect, Failure, Step, Tally, Work};
 
 /// The keys that are looked up at the same time.
 const AT_ONCE: usize = 16;

@@ -39,12 +39,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use crate::{Destination, Failure, Kind, Prepared, Step, Submission, Tally, Work};
 use bytes::Bytes;
 use cairn_api::imports::usual_region;
 use cairn_boxed::boxed;
 use cairn_identity::OperatorAction;
 use cairn_job_runner::CancelledJob;
+use cairn_job_runner::{Destination, Failure, Kind, Prepared, Step, Submission, Tally, Work};
+use cairn_jobs::Notifications;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Address, Keys, Listing, LocalStore, Store, thumbprint};
 use cairn_s3::client::StoredVersion;
@@ -64,7 +65,6 @@ use self::object::{Moved, Transfer};
 pub use self::pass_on::PassedOn;
 use self::step::ImportStep;
 pub use self::takeover::MINIO_VOLUME;
-use crate::notifications::Notifications;
 
 /// How often a step is repeated before the objects that cannot be transferred now count as failures.
 const TRIES: u32 = 5;

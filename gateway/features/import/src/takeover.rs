@@ -8,6 +8,7 @@ use std::sync::Arc;
 use cairn_boxed::boxed;
 use cairn_digest::Sha256;
 use cairn_identity::Origin;
+use cairn_job_runner::{JobError, Jobs, NewJob};
 use cairn_model::limits::JOB_NAME_LEN_MAX;
 use cairn_remote::s3::{LocalStore, Store};
 use cairn_s3::{BucketName, Code, S3Error};
@@ -15,7 +16,6 @@ use serde_json::json;
 
 use super::Import;
 use super::bucket::{Bucket, Early};
-use crate::{JobError, Jobs, NewJob};
 
 /// Names the volume in the place of a URL.
 pub const MINIO_VOLUME: &str = "minio-volume";

@@ -253,7 +253,7 @@ impl Transfer<'_> {
 
     /// Returns the names of all imports that the cluster remembers.
     async fn imports(&self) -> Result<BTreeSet<String>, S3Error> {
-        let names = crate::names_of_kind(self.service, "import").await?;
+        let names = cairn_job_runner::names_of_kind(self.service, "import").await?;
         Ok(names.into_iter().collect())
     }
 }

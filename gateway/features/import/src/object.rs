@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_identity::Origin;
+use cairn_job_runner::{Effect, ObjectChange, Repetition, Tally};
 use cairn_model::limits::{MIB, PUT_LEN_MAX};
 use cairn_remote::body::{self, ObjectBody};
 use cairn_remote::s3::{AnswerBody, Ask, Piece, Store, fault, is_fault, of_version};
@@ -29,7 +30,6 @@ use super::later::Job;
 use super::missing::{Missing, Writing};
 use super::takeover::is_taken_over;
 use super::{encryption, may_pass, plan, versions_of};
-use crate::{Effect, ObjectChange, Repetition, Tally};
 
 /// A read waits for the transfer of objects up to this length.
 const AWAITED_LEN_MAX: u64 = 64 * MIB;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_data::window::{Admission, Load, Task};
+use cairn_job_runner::{Repetition, SharedWork, Tally};
 use cairn_remote::s3::Store;
 use cairn_s3::BucketName;
 use cairn_s3::client::StoredVersion;
@@ -11,7 +12,6 @@ use super::encryption::MissingKeys;
 use super::later::{Changed, Job};
 use super::object::{Moved, Transfer};
 use super::{Cursor, Specification, passing_error};
-use crate::{Repetition, SharedWork, Tally};
 
 /// What the tasks of one step share.
 pub(super) struct ImportStep {

@@ -17,10 +17,12 @@ mod settings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::{Failure, Kind, Prepared, Repetition, SharedWork, Step, Submission, Tally, Work};
 use cairn_boxed::boxed;
 use cairn_data::window::Task;
 use cairn_identity::{OperatorAction, Origin};
+use cairn_job_runner::{
+    Failure, Kind, Prepared, Repetition, SharedWork, Step, Submission, Tally, Work,
+};
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::client::StoredVersion;
