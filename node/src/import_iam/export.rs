@@ -19,9 +19,9 @@ const CLAIMS_OF_OTHERS: [&str; 3] = ["iss", LDAP_USER, "sub"];
 /// The directory in the archive.
 const FOLDER: &str = "iam-assets";
 
-/// Returns whether a record with this status can be used. MinIO has two words for each of the two.
+/// Returns whether a record with this status can be used. An unknown status counts as disabled.
 fn is_active(status: &str) -> bool {
-    !matches!(status, "disabled" | "off")
+    matches!(status, "" | "enabled" | "on")
 }
 
 #[derive(Debug, Deserialize)]
@@ -89,8 +89,13 @@ impl ServiceAccount {
 
     /// Returns the policy that limits the access key, if there is one.
     pub(super) fn own_policy(&self) -> Option<&Value> {
-        let statements = self.policy.get("Statement")?;
-        (!statements.is_null()).then_some(&self.policy)
+        let is_blank =
+            |(name, value): (&String, &Value)| name == "Version" || value.is_null() || value == "";
+        let is_absent = match &self.policy {
+            Value::Object(elements) => elements.iter().all(is_blank),
+            other => other.is_null(),
+        };
+        (!is_absent).then_some(&self.policy)
     }
 }
 
@@ -119,7 +124,9 @@ fn read<T: DeserializeOwned>(dir: &Path, name: &str) -> Result<BTreeMap<String, 
     if !path.exists() {
         return Ok(BTreeMap::new());
     }
-    let document: Option<_> = serde_json::from_str(&text::read(&path)?)
+    let text = text::read(&path)?;
+    let document: Option<_> = cairn_policy::check_unique_names(text.as_bytes())
+        .and_then(|()| serde_json::from_str(&text))
         .map_err(|error| Fatal::new(path.display(), error))?;
     Ok(document.unwrap_or_default())
 }

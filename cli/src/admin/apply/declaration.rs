@@ -48,6 +48,7 @@ impl Declaration {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
+        cairn_policy::check_unique_names(text.as_bytes()).map_err(|why| why.to_string())?;
         let all: Self = serde_json::from_str(text).map_err(|why| why.to_string())?;
         check_names("bucket", all.buckets.iter().map(|bucket| &bucket.name))?;
         check_names("policy", all.policies.iter().map(|policy| &policy.name))?;
@@ -93,5 +94,20 @@ impl User {
         }
         let why = format!("a secret key has {SECRET_KEY_LEN_MIN} to {SECRET_KEY_LEN_MAX} bytes");
         Err(Fatal::new(file.display(), why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_with_two_conditions_is_refused() {
+        let text = r#"{"policies": [{"name": "a", "document": {"Statement": {"Condition": {}, "Condition": {}}}}]}"#;
+        assert!(
+            Declaration::parse(text)
+                .unwrap_err()
+                .contains("occurs twice")
+        );
     }
 }

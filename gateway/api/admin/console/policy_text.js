@@ -110,3 +110,12 @@ export const sentence = (statement) => {
 }
 
 export const statements = (policy) => list(policy?.Statement)
+
+const countStrings = (text) => text.match(/"(?:[^"\\]|\\.)*"/g)?.length
+
+// JSON.parse alone would keep only the last of two members with the same name, and so drop a condition.
+export const parsePolicy = (text) => {
+  const policy = JSON.parse(text)
+  if (countStrings(text) !== countStrings(JSON.stringify(policy))) throw new SyntaxError('A name occurs twice in one object.')
+  return policy
+}

@@ -4,6 +4,7 @@ import { json, unless } from './api.js'
 import { ask, button, field, h, select, sure, table } from './dom.js'
 import { time } from './format.js'
 import { showKey } from './iam.js'
+import { parsePolicy } from './policy_text.js'
 
 const PATH = '/service-accounts'
 const DAY = 86_400_000
@@ -21,7 +22,7 @@ const status = (one) => {
 
 const readPolicy = (text) => {
   try {
-    return text.trim() ? JSON.parse(text) : undefined
+    return text.trim() ? parsePolicy(text) : undefined
   } catch (error) {
     throw new Error(`The policy is not valid JSON: ${error.message}`)
   }

@@ -48,6 +48,15 @@ pub fn read<T: DeserializeOwned>(document: &[u8], what: &str) -> Result<T, Strin
         .map_err(|error| format!("not {what}: {}", shortened(error.to_string())))
 }
 
+/// As [`read`], for a document that can contain policies.
+///
+/// # Errors
+/// The reason why the document is invalid, including a name that occurs twice.
+pub fn read_strictly<T: DeserializeOwned>(document: &[u8], what: &str) -> Result<T, String> {
+    cairn_policy::check_unique_names(document).map_err(|error| format!("not {what}: {error}"))?;
+    read(document, what)
+}
+
 /// Leaves out the middle of a long text that repeats the input. Its end often says what was expected, and where.
 fn shortened(text: String) -> String {
     const LONGEST: usize = 2_000;

@@ -1,5 +1,6 @@
 //! JSON as a policy document uses it: names keep their order and may not occur twice.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
@@ -17,6 +18,19 @@ pub(crate) enum Node {
 /// Parses a document. The error names line and column.
 pub(crate) fn parse(text: &str) -> Result<Node, serde_json::Error> {
     serde_json::from_str(text)
+}
+
+/// Checks a document that contains policies before it is read into a [`serde_json::Value`], which would keep only the last
+/// of two members with the same name. Other syntax errors are left to that reader.
+///
+/// # Errors
+/// A name that occurs twice in one object, with its line and column.
+pub fn check_unique_names(document: &[u8]) -> Result<(), serde_json::Error> {
+    let unmarked = document.strip_prefix("\u{feff}".as_bytes());
+    match serde_json::from_slice::<Node>(unmarked.unwrap_or(document)) {
+        Err(error) if error.is_data() => Err(error),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 impl<'de> Deserialize<'de> for Node {
@@ -67,9 +81,9 @@ impl<'de> Visitor<'de> for Nodes {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Node, A::Error> {
-        let mut map: Vec<(String, Node)> = Vec::new();
+        let (mut map, mut names) = (Vec::new(), BTreeSet::new());
         while let Some(name) = entries.next_key::<String>()? {
-            if map.iter().any(|(known, _)| *known == name) {
+            if !names.insert(name.clone()) {
                 let name = crate::fault::quoted(&name);
                 return Err(A::Error::custom(format_args!("{name} occurs twice")));
             }

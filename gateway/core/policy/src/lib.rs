@@ -70,6 +70,7 @@ pub use delegation::{CopiedUser, Delegation, PrincipalNames, ServiceAccount};
 pub use document::Policy;
 pub use evaluate::{Acls, Decision, Policies, evaluate};
 pub use fault::Fault;
+pub use json::check_unique_names;
 pub use keys::{Context, Key, Plain, Tagged, kms_key_anywhere};
 pub use place::Place;
 pub use public::Unknown;

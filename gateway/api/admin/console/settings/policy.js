@@ -1,6 +1,6 @@
 import { s3, store, unless, xml } from '../api.js'
 import { ask, button, field, h, select, show } from '../dom.js'
-import { explain, statements } from '../policy_text.js'
+import { explain, parsePolicy, statements } from '../policy_text.js'
 import { text } from '../xml.js'
 
 const RIGHTS = {
@@ -61,7 +61,7 @@ export default {
   },
   save: (bucket, document) => store(bucket, { policy: true }, document),
   remove: (bucket) => s3('DELETE', bucket, '', { query: { policy: true } }),
-  parse: (document) => (document.trim() ? JSON.parse(document) : { Version: '2012-10-17', Statement: [] }),
+  parse: (document) => (document.trim() ? parsePolicy(document) : { Version: '2012-10-17', Statement: [] }),
   form: (policy, { bucket, isPublic, canWrite }) => {
     const all = statements(policy)
     const place = h('div')

@@ -87,7 +87,7 @@ async fn run(
     let document = if document.is_empty() {
         Value::Null
     } else {
-        json::read(document, "parameters").map_err(ApiError::invalid)?
+        json::read_strictly(document, "parameters").map_err(ApiError::invalid)?
     };
     let parameters = Parameters::from_json(&document);
     let service = &gateway.service;

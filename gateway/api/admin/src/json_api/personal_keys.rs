@@ -100,7 +100,7 @@ pub(crate) async fn create(
         ApiError::new(StatusCode::FORBIDDEN, "AccessDenied", message)
     })?;
     let asked: NewPersonalKey =
-        json::read(&document, "a personal key").map_err(ApiError::invalid)?;
+        json::read_strictly(&document, "a personal key").map_err(ApiError::invalid)?;
     let days = asked.days.unwrap_or(PERSONAL_KEY_DAYS_MAX);
     if !(1..=PERSONAL_KEY_DAYS_MAX).contains(&days) {
         let message = format!("a personal key lasts for 1 to {PERSONAL_KEY_DAYS_MAX} days");

@@ -93,7 +93,7 @@ impl Ask<'_> {
 
     /// Parses the document.
     pub(super) fn read<T: DeserializeOwned>(&self, what: &str) -> Result<T, AdminError> {
-        json::read(self.document, what).map_err(AdminError::invalid)
+        json::read_strictly(self.document, what).map_err(AdminError::invalid)
     }
 
     /// Decrypts and parses the document.
@@ -104,7 +104,7 @@ impl Ask<'_> {
         let opened = sealed::open(self.secret, self.document).await;
         let message = "The document is not encrypted with the secret key of the caller.";
         let opened = opened.ok_or_else(|| AdminError::invalid(message))?;
-        json::read(&opened, what).map_err(AdminError::invalid)
+        json::read_strictly(&opened, what).map_err(AdminError::invalid)
     }
 
     /// Returns whether the caller has an operator action.

@@ -140,7 +140,8 @@ pub(crate) fn converted(text: &str) -> Result<String, StsError> {
         return Err(StsError::Refused(StsCode::PackedPolicyTooLarge, message));
     }
     let malformed = |message: String| StsError::Refused(StsCode::MalformedPolicyDocument, message);
-    let policy = serde_json::from_str(text.trim_start_matches('\u{feff}'));
+    let policy = cairn_policy::check_unique_names(text.as_bytes())
+        .and_then(|()| serde_json::from_str(text.trim_start_matches('\u{feff}')));
     let policy =
         policy.map_err(|error| malformed(format!("The policy is not valid JSON: {error}.")))?;
     let policy = minio::convert_all(&policy).map_err(malformed)?.to_string();

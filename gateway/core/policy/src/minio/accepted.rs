@@ -44,7 +44,7 @@ pub(super) fn accepted(
             accepted.push(statement);
             continue;
         };
-        if statement.get("Effect") != Some(&json!("Deny")) {
+        if statement.get("Effect") == Some(&json!("Allow")) {
             left.push(format!("{STATEMENT}{why}"));
             continue;
         }

@@ -63,7 +63,7 @@ pub fn convert(policy: &Value) -> Converted {
     let mut own: Vec<Value> = own.collect();
     let denials = statements(policy).iter();
     own.extend(denials.filter_map(|statement| Some(by_name(&denial(statement, &mut left)?))));
-    let kept = accepted(own, &mut left);
+    let kept = check_elements(policy).and_then(|()| accepted(own, &mut left));
     let mut known = BTreeSet::new();
     left.retain(|one| known.insert(one.clone()));
     let (kept, fault) = match kept {
@@ -75,6 +75,21 @@ pub fn convert(policy: &Value) -> Converted {
         policy,
         left,
         fault,
+    }
+}
+
+/// Refuses a document with parts that the conversion would not read.
+fn check_elements(policy: &Value) -> Result<(), String> {
+    const KNOWN: [&str; 4] = ["ID", "Id", "Statement", "Version"];
+    let elements = policy
+        .as_object()
+        .ok_or("The policy is not a JSON object.")?;
+    match elements.keys().find(|name| !KNOWN.contains(&name.as_str())) {
+        Some(name) => Err(format!(
+            "The policy has the unknown element {}.",
+            crate::fault::quoted(name)
+        )),
+        None => Ok(()),
     }
 }
 
@@ -247,5 +262,25 @@ mod tests {
         let resource = &fixed["Statement"][0]["Resource"];
         assert_eq!(resource, &json!(["arn:aws:s3:::home/anna/*"]));
         assert_eq!(of_user(&fixed, "anna"), None);
+    }
+
+    #[test]
+    fn no_misspelt_restriction_is_dropped() {
+        let allow = json!({ "Effect": "Allow", "Action": "s3:*", "Resource": "*" });
+        let with = |name: &str, value: Value| {
+            let mut statement = allow.clone();
+            statement[name] = value;
+            statement
+        };
+        let network = json!({ "IpAddress": { "aws:SourceIp": "192.0.2.0/24" } });
+        for policy in [
+            json!({ "Statement": [with("condition", network.clone())] }),
+            json!({ "Statement": [with("Principal", json!({ "AWS": "app" }))] }),
+            json!({ "Statement": [allow], "Condition": network }),
+            json!({ "Statement": [allow, with("Effect", json!("deny"))] }),
+        ] {
+            assert_eq!(convert(&policy).policy, None, "{policy}");
+        }
+        convert_all(&json!({ "Statement": [with("Principal", json!("*"))] })).unwrap();
     }
 }

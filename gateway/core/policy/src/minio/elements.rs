@@ -9,8 +9,8 @@ use serde_json::Value;
 pub fn statements(policy: &Value) -> &[Value] {
     match policy.get("Statement") {
         Some(Value::Array(statements)) => statements,
+        Some(Value::Null) | None => &[],
         Some(statement) => std::slice::from_ref(statement),
-        None => &[],
     }
 }
 

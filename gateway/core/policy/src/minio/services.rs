@@ -17,26 +17,12 @@ pub(super) const ARN: &str = "arn:aws:s3:::";
 const ACTION: &str = "s3:";
 /// Actions on buckets that MinIO does not have. Statements that allow everything but some actions must not allow them.
 const ONLY_HERE: &str = "cairn:*";
-/// The elements that a statement for a user can have.
-const ELEMENTS: [&str; 7] = [
-    "Sid",
-    "Effect",
-    "Action",
-    "NotAction",
-    "Resource",
-    "NotResource",
-    "Condition",
-];
 
 /// Returns the part of a statement that is about S3, if there is one. What is left out is added to `left`.
 pub(super) fn of_s3(statement: &Value, left: &mut Vec<String>) -> Option<Value> {
-    let mut kept = Map::new();
-    for name in ELEMENTS {
-        let value = statement.get(name).filter(|value| !value.is_null());
-        if let Some(value) = value {
-            kept.insert(name.to_owned(), value.clone());
-        }
-    }
+    // An unknown element stays, so that the parser refuses the statement. It may be a misspelt condition.
+    let mut kept = statement.as_object().cloned().unwrap_or_default();
+    kept.retain(|name, value| !(value.is_null() || name == "Principal" && is_everybody(value)));
     for (name, beginning, all) in [
         ("Action", ACTION, "s3:*".to_owned()),
         ("Resource", ARN, format!("{ARN}*")),
@@ -53,6 +39,10 @@ pub(super) fn of_s3(statement: &Value, left: &mut Vec<String>) -> Option<Value> 
         exceptions.push(json!(ONLY_HERE));
     }
     Some(Value::Object(kept))
+}
+
+fn is_everybody(principal: &Value) -> bool {
+    [json!("*"), json!({ "AWS": "*" }), json!({ "AWS": ["*"] })].contains(principal)
 }
 
 /// Leaves out what is not about S3. Returns `None` if nothing remains of an element.
