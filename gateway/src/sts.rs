@@ -9,7 +9,7 @@ use cairn_iam::{Parameters, QueryError};
 use cairn_identity::Identity;
 use cairn_identity::ldap::LdapSignIn;
 use cairn_identity::sts::{
-    AssumeRole, AssumeRoleWithWebIdentity, AssumedRole, Credentials, PersonSession,
+    AssumeRole, AssumeRoleWithWebIdentity, AssumedRole, Credentials, PersonSession, RequestedRole,
     SessionParameters, StsCode, StsError, Tag, is_same_key,
 };
 use cairn_requests::trail;
@@ -49,6 +49,9 @@ pub(crate) async fn answer(call: &Call) -> (&'static str, Result<Output, QueryEr
     if let Some((_, what)) = unsupported.find(|(name, _)| parameters.get(name).is_some()) {
         return ("refused", Err(QueryError::not_implemented(what)));
     }
+    if let Err(refused) = check_restrictions(parameters) {
+        return ("refused", Err(refused));
+    }
     let is_anonymous = matches!(call.origin.user.identity, Identity::Anonymous);
     match parameters.get("Action").unwrap_or_default() {
         "AssumeRoleWithWebIdentity" => (
@@ -78,6 +81,32 @@ pub(crate) async fn answer(call: &Call) -> (&'static str, Result<Output, QueryEr
         }
         other => ("refused", Err(QueryError::not_implemented(other))),
     }
+}
+
+/// Refuses a session policy or a role that the operation would not read, for example because of its spelling.
+fn check_restrictions(parameters: &Parameters) -> Result<(), QueryError> {
+    let (takes_policies, takes_role) = match parameters.get("Action").unwrap_or_default() {
+        "AssumeRole" | "AssumeRoleWithWebIdentity" => (true, true),
+        "AssumeRoleWithLDAPIdentity" | "GetFederationToken" => (true, false),
+        "GetSessionToken" => (false, false),
+        _ => return Ok(()),
+    };
+    let policy_names: Vec<String> = (1..=policy_arns(parameters).len())
+        .map(|number| format!("PolicyArns.member.{number}.arn"))
+        .chain(["Policy".to_owned()])
+        .collect();
+    for name in parameters.names() {
+        let lower = name.to_ascii_lowercase();
+        let restricts = lower.starts_with("policy") || lower == "rolearn";
+        let is_read =
+            takes_policies && policy_names.contains(name) || takes_role && name == "RoleArn";
+        if restricts && !is_read && parameters.get(name).is_some() {
+            return Err(QueryError::validation(format!(
+                "This operation has no parameter {name:.80}."
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Needs no permission, because a denied request shows the same.
@@ -118,15 +147,20 @@ async fn get_federation_token(call: &Call) -> Result<Output, QueryError> {
 
 async fn assume_role(call: &Call) -> Result<Output, QueryError> {
     let parameters = &call.parameters;
-    // Clients of MinIO send no role, or a placeholder. A role that does not exist is refused, because it may be a typing error.
-    let role = parameters.get("RoleArn");
-    let Some(role) = role.filter(|arn| arn.starts_with("arn:aws:iam:")) else {
-        let assumed = call.gateway.service.identities.assume_own_identity(
-            &call.origin,
-            parameters.parsed("DurationSeconds")?,
-            session_parameters(parameters)?,
-        );
-        return Ok(assumed_role(&assumed.await?).into());
+    let role = match RequestedRole::parse(parameters.get("RoleArn")) {
+        RequestedRole::Role(role) => role,
+        RequestedRole::Placeholder(text) => {
+            let identities = &call.gateway.service.identities;
+            identities
+                .check_placeholder(&call.origin.user.id, text)
+                .await?;
+            let assumed = identities.assume_own_identity(
+                &call.origin,
+                parameters.parsed("DurationSeconds")?,
+                session_parameters(parameters)?,
+            );
+            return Ok(assumed_role(&assumed.await?).into());
+        }
     };
     let input = AssumeRole {
         role: role.to_owned(),
@@ -146,16 +180,13 @@ async fn assume_role(call: &Call) -> Result<Output, QueryError> {
 async fn assume_role_with_web_identity(call: &Call) -> Result<Output, QueryError> {
     let parameters = &call.parameters;
     let token = parameters.need("WebIdentityToken")?.to_owned();
-    // Clients of MinIO send no role, or a placeholder if their library demands one.
-    let role = parameters
-        .get("RoleArn")
-        .filter(|arn| arn.starts_with("arn:aws:iam:"));
-    let session = match role {
-        Some(_) => parameters.need("RoleSessionName")?,
-        None => "",
+    let requested = RequestedRole::parse(parameters.get("RoleArn"));
+    let (role, session) = match requested {
+        RequestedRole::Role(role) => (role, parameters.need("RoleSessionName")?),
+        RequestedRole::Placeholder(text) => (text, ""),
     };
     let input = AssumeRoleWithWebIdentity {
-        role: role.unwrap_or_default().to_owned(),
+        role: role.to_owned(),
         session: session.to_owned(),
         seconds: parameters.parsed("DurationSeconds")?,
         token: Zeroizing::new(token),
@@ -167,7 +198,7 @@ async fn assume_role_with_web_identity(call: &Call) -> Result<Output, QueryError
             ..SessionParameters::default()
         },
     };
-    if role.is_none() {
+    if let RequestedRole::Placeholder(_) = requested {
         return Box::pin(sign_in_with_web_identity(call, input)).await;
     }
     let gateway = &call.gateway;

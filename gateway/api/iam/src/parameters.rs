@@ -82,6 +82,11 @@ impl Parameters {
         Self(all)
     }
 
+    /// Returns the names of all parameters.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.0.keys()
+    }
+
     /// Returns a parameter unless it is missing or empty.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {

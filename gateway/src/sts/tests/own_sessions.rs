@@ -155,3 +155,47 @@ async fn a_session_is_shortened_to_the_limit_and_ends_with_its_key() {
     site.clock.advance(Duration::from_secs(2));
     assert_eq!(reads(&site, &session).await, [400, 400]);
 }
+
+#[tokio::test]
+async fn a_misspelt_restriction_is_refused_and_real_placeholders_work() {
+    let site = with_objects("root").await;
+    let trust =
+        r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"sts:AssumeRole"}}"#;
+    let role = [("RoleName", "readers"), ("AssumeRolePolicyDocument", trust)];
+    let arn = iam(&site, "root", "CreateRole", &role).await.element("Arn");
+    let status = async |name: &str, value: &str| {
+        let parameters = [(name, value), ("RoleSessionName", "any")];
+        sts(&site, &site.signer("root"), "AssumeRole", &parameters)
+            .await
+            .status
+    };
+    let shortened = (0..arn.len()).map(|at| format!("{}{}", &arn[..at], &arn[at + 1..]));
+    let others = [
+        "Readers".to_owned(),
+        format!(" {arn}"),
+        format!("'{arn}'"),
+        arn.replace(":aws:", ":cairn:"),
+    ];
+    for misspelt in shortened.chain(others) {
+        assert!(
+            status("RoleArn", &misspelt).await.is_client_error(),
+            "{misspelt}"
+        );
+    }
+    let twice = READ_A.replace(r#""Effect""#, r#""Effect":"Deny","Effect""#);
+    for (name, value) in [
+        ("RoleARN", arn.as_str()),
+        ("policy", READ_A),
+        ("Policy", &twice),
+        ("PolicyArns.member.0.arn", "any"),
+    ] {
+        assert_eq!(status(name, value).await, 400, "{name}");
+    }
+    for placeholder in [
+        "dummy",
+        "arn:minio:iam:::role/dummy-internal",
+        "arn:aws:s3:::bucket/*",
+    ] {
+        assert_eq!(status("RoleArn", placeholder).await, 200, "{placeholder}");
+    }
+}

@@ -189,7 +189,7 @@ impl Identities {
         })
     }
 
-    /// Issues credentials with the policies that a token names. The role and the name of the session in `input` do not count.
+    /// Issues credentials with the policies that a token names. The role in `input` must be a placeholder.
     ///
     /// # Errors
     /// As [`Identities::assume_role_with_web_identity`], and `NotImplemented` below the feature level.
@@ -211,6 +211,7 @@ impl Identities {
         let provider = provider.ok_or_else(unmapped)?;
         let received = self.received(input.confirmed);
         let claims = verify(keys, ROOT, &provider, token, received).await?;
+        self.check_placeholder(ROOT, &input.role).await?;
         let person = person_of(&account.directory, &provider, &claims, received)?;
         let session = self.begin_person_session(person.clone(), input.seconds, input.parameters);
         Ok((person, session.await?))
