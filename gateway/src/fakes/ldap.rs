@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use cairn_boxed::boxed;
 use cairn_identity::ldap::{
-    ClientTransport, Dn, EntryKind, LdapConnection, LdapFailure, LdapServer, UserEntry,
+    AccountStatus, ClientTransport, Dn, EntryKind, LdapConnection, LdapFailure, LdapServer,
+    UserEntry,
 };
 
 use super::Site;
@@ -45,7 +46,7 @@ pub(crate) fn user_entry(name: &str) -> UserEntry {
         dn: Dn::parse(&spelled_dn).unwrap(),
         spelled_dn,
         name: name.to_owned(),
-        is_disabled: false,
+        status: AccountStatus::Enabled,
     }
 }
 

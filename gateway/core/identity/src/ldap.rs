@@ -32,7 +32,9 @@ pub use self::dn::Dn;
 pub use self::health::LdapHealth;
 pub use self::member::Member;
 pub(crate) use self::member::lacks_groups;
-pub use self::server::{EntryKind, LdapConnection, LdapFailure, LdapServer, UserEntry};
+pub use self::server::{
+    AccountStatus, EntryKind, LdapConnection, LdapFailure, LdapServer, UserEntry,
+};
 use self::sessions::SessionOwners;
 pub use self::sign_in::{ClientTransport, LdapSignIn};
 use crate::person::{Person, Source};

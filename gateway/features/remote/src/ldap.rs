@@ -15,8 +15,10 @@ mod settings;
 use std::sync::{Arc, OnceLock};
 
 use cairn_boxed::boxed;
+use cairn_identity::ldap::{
+    AccountStatus, EntryKind, LdapConnection, LdapFailure, LdapServer, UserEntry,
+};
 pub use cairn_identity::ldap::{ClientTransport, Dn};
-use cairn_identity::ldap::{EntryKind, LdapConnection, LdapFailure, LdapServer, UserEntry};
 use cairn_world::Clock;
 use ldap3::{
     Ldap, LdapConnAsync, LdapConnSettings, LdapError, LdapResult, Scope, SearchEntry,
@@ -254,6 +256,7 @@ impl Connection {
     ) -> Result<Found, LdapFailure> {
         let settings = Arc::clone(&self.settings);
         let mut attributes = entry::STATUS_ATTRIBUTES.to_vec();
+        attributes.push("objectClass");
         attributes.extend(settings.users.filter.name_attributes());
         let query = Query {
             base,
@@ -265,14 +268,36 @@ impl Connection {
         self.search(query).await
     }
 
+    /// Asks the root entry. Other directories imitate the users of Active Directory, but do not claim its capability.
+    async fn is_active_directory(&mut self) -> Result<bool, LdapFailure> {
+        const ATTRIBUTE: &str = "supportedCapabilities";
+        const ACTIVE_DIRECTORY: &str = "1.2.840.113556.1.4.800";
+        let searched = self
+            .ldap
+            .search("", Scope::Base, ANY_ENTRY, vec![ATTRIBUTE.to_owned()])
+            .await;
+        let SearchResult(entries, _) = searched.map_err(|error| self.failure(&error))?;
+        Ok(entries
+            .into_iter()
+            .map(SearchEntry::construct)
+            .any(|root| entry::has_value(&root, ATTRIBUTE, ACTIVE_DIRECTORY)))
+    }
+
     /// Describes a user. `typed` is the login name if the entry has none.
-    fn user(&self, found: &SearchEntry, typed: &str) -> Result<UserEntry, LdapFailure> {
+    async fn user(&mut self, found: &SearchEntry, typed: &str) -> Result<UserEntry, LdapFailure> {
+        let status = if entry::is_disabled(found, self.clock.wall()) {
+            AccountStatus::Disabled
+        } else if entry::lacks_account_control(found) && self.is_active_directory().await? {
+            AccountStatus::Unknown
+        } else {
+            AccountStatus::Enabled
+        };
         let name = entry::login_name(found, &self.settings.users.filter);
         Ok(UserEntry {
             dn: dn_of(found)?,
             spelled_dn: found.dn.clone(),
             name: name.map_or_else(|| typed.to_lowercase(), str::to_owned),
-            is_disabled: entry::is_disabled(found, self.clock.wall()),
+            status,
         })
     }
 }
@@ -294,7 +319,7 @@ impl LdapConnection for Connection {
             };
             for found in &entries {
                 // One search base can be below another.
-                let user = self.user(found, name)?;
+                let user = self.user(found, name).await?;
                 if !users.contains(&user) {
                     users.push(user);
                 }
@@ -306,7 +331,10 @@ impl LdapConnection for Connection {
     async fn user_at(&mut self, dn: &Dn) -> Result<Option<UserEntry>, LdapFailure> {
         let filter = self.settings.users.filter.for_anybody();
         let found = self.search_users(dn, Scope::Base, &filter).await?.entries();
-        found.first().map(|found| self.user(found, "")).transpose()
+        match found.first() {
+            Some(found) => self.user(found, "").await.map(Some),
+            None => Ok(None),
+        }
     }
 
     async fn groups_of(&mut self, user: &UserEntry) -> Result<Vec<Dn>, LdapFailure> {

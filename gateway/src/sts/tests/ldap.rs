@@ -4,6 +4,7 @@ mod owners;
 
 use std::time::Duration;
 
+use cairn_identity::ldap::AccountStatus;
 use cairn_requests::Client;
 use http::Request;
 use serde_json::{Value, json};
@@ -151,7 +152,7 @@ async fn only_the_password_of_exactly_one_active_user_is_accepted() {
         assert_eq!(got.refusal(), (400, "ValidationError".to_owned()), "{name}");
     }
     ldap.edit(|entries| {
-        entries.users[0].is_disabled = true;
+        entries.users[0].status = AccountStatus::Disabled;
         entries.users[2].name = "bert".to_owned();
     });
     let unknown = sign_in(&site, "nobody").await;

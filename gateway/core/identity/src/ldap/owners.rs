@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_boxed::boxed;
 use cairn_world::{TaskBoard, lock};
 
-use super::server::{EntryKind, LdapConnection, LdapFailure};
+use super::server::{AccountStatus, EntryKind, LdapConnection, LdapFailure};
 use super::{Dn, Ldap, Member};
 use crate::iam::{Directory, DnMapping, IamError, Kept as _};
 use crate::person::{DIRECTORY, Person};
@@ -31,9 +31,23 @@ struct Finding {
 }
 
 impl Finding {
+    /// Fails if the directory hides whether the user is disabled.
+    fn check_status(&self) -> Result<(), String> {
+        match &self.member {
+            Some(Member { user, .. }) if user.status == AccountStatus::Unknown => Err(format!(
+                "the lookup account cannot read userAccountControl of {}. Allow it to read that attribute and accountExpires",
+                user.dn
+            )),
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// Returns the owner as its keys shall have it, or `None` if the user is in doubt.
     fn person(&self, all: &Directory) -> Option<Person> {
+        let has_suspension =
+            is_suspended(&self.owner.person) || self.owner.of_keys.iter().any(is_suspended);
         match self.member.clone() {
+            Some(member) if member.user.status == AccountStatus::Unknown && has_suspension => None,
             Some(mut member) => {
                 let kept = self.doubts.iter().map(|(_, group)| group.clone());
                 member.groups.extend(kept);
@@ -150,7 +164,7 @@ impl Ldap {
             }
         }
         match user {
-            Some(user) if user.is_disabled => {}
+            Some(user) if user.status == AccountStatus::Disabled => {}
             Some(user) => {
                 let member = self.member(connection, user, finding.asked_ms).await?;
                 for group in lost_groups(all, &owner.person, &member) {
@@ -275,7 +289,9 @@ impl Identities {
             match examined {
                 Ok(finding) => {
                     kept = Some((slot, connection));
-                    outcome = outcome.and(self.apply_finding(ldap, &finding).await);
+                    outcome = outcome
+                        .and(self.apply_finding(ldap, &finding).await)
+                        .and(finding.check_status());
                     if !finding.doubts.is_empty() {
                         doubtful.push(finding);
                     }

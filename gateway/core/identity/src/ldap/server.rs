@@ -52,8 +52,19 @@ pub struct UserEntry {
     pub spelled_dn: String,
     /// The login name as the directory spells it, so that policy variables do not depend on what the user has typed.
     pub name: String,
-    /// Whether the account is disabled or has expired. Directories still list such accounts.
-    pub is_disabled: bool,
+    /// Whether the account may be used.
+    pub status: AccountStatus,
+}
+
+/// The status of a user's account in the directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AccountStatus {
+    /// The account may be used.
+    Enabled,
+    /// The account is disabled or has expired. Directories still list such accounts.
+    Disabled,
+    /// Active Directory hides the status from the lookup account.
+    Unknown,
 }
 
 /// A directory with its search settings.

@@ -8,7 +8,7 @@ use cairn_objects::{Code, S3Error};
 use cairn_world::lock;
 
 use super::attempts::Suspect;
-use super::server::{LdapConnection, LdapFailure};
+use super::server::{AccountStatus, LdapConnection, LdapFailure};
 use super::{Ldap, Member, NO_DIRECTORY, is_login_name, only};
 use crate::person::DIRECTORY;
 use crate::sts::{PersonSession, SessionParameters, StsCode, StsError, converted};
@@ -122,7 +122,10 @@ impl Ldap {
         if let Some(wait) = self.wait(suspects) {
             return Ok(wait);
         }
-        if user.is_disabled || !connection.accepts(&user, asked.password).await? {
+        // With an unknown status, the bind decides: Active Directory refuses a disabled account.
+        if user.status == AccountStatus::Disabled
+            || !connection.accepts(&user, asked.password).await?
+        {
             return Ok(Verdict::Incorrect);
         }
         let member = self.member(connection, user, asked_ms).await?;

@@ -21,20 +21,35 @@ const WINDOWS_EPOCH_MS: u64 = 11_644_473_600_000;
 /// The units of those times in a millisecond.
 const TICKS_PER_MS: u64 = 10_000;
 
-/// Returns the least value of an attribute, because directories return values in any order.
-fn value<'e>(entry: &'e SearchEntry, attribute: &str) -> Option<&'e str> {
-    let mut least = None;
+fn values<'e>(entry: &'e SearchEntry, attribute: &str) -> &'e [String] {
     for (name, values) in &entry.attrs {
         if name.eq_ignore_ascii_case(attribute) {
-            least = values.iter().min().map(String::as_str);
+            return values;
         }
     }
-    least
+    &[]
+}
+
+/// Returns the least value of an attribute, because directories return values in any order.
+fn value<'e>(entry: &'e SearchEntry, attribute: &str) -> Option<&'e str> {
+    values(entry, attribute).iter().min().map(String::as_str)
 }
 
 pub(super) fn login_name<'e>(entry: &'e SearchEntry, filter: &LdapFilter) -> Option<&'e str> {
     let mut attributes = filter.name_attributes();
     attributes.find_map(|attribute| value(entry, attribute))
+}
+
+pub(super) fn has_value(entry: &SearchEntry, attribute: &str, wanted: &str) -> bool {
+    values(entry, attribute)
+        .iter()
+        .any(|value| value.eq_ignore_ascii_case(wanted))
+}
+
+/// Returns whether the entry has the class of Active Directory's users, but not their flags.
+pub(super) fn lacks_account_control(entry: &SearchEntry) -> bool {
+    has_value(entry, "objectClass", "user")
+        && value(entry, "userAccountControl").is_none_or(|flags| flags.parse::<i64>().is_err())
 }
 
 pub(super) fn is_disabled(entry: &SearchEntry, now_ms: u64) -> bool {

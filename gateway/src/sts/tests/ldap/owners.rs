@@ -68,7 +68,7 @@ async fn keys_follow_groups_and_disabled_accounts() {
         "an idle store writes nothing"
     );
     ldap.edit(|entries| {
-        entries.users[0].is_disabled = true;
+        entries.users[0].status = AccountStatus::Disabled;
         entries
             .groups
             .insert(group_dn("team"), ["anna".to_owned()].into());
@@ -135,4 +135,22 @@ async fn a_user_creates_and_lists_only_own_keys() {
             "{said}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_hidden_account_status_fails_the_check_and_changes_no_key() {
+    let (site, ldap) = with_team().await;
+    let (anna, bert) = (key_of(&site, "anna").await, key_of(&site, "bert").await);
+    ldap.edit(|entries| entries.users[0].status = AccountStatus::Disabled);
+    check(&site).await.unwrap();
+    for user in 0..2 {
+        ldap.edit(|entries| entries.users[user].status = AccountStatus::Unknown);
+    }
+    assert!(
+        check(&site)
+            .await
+            .unwrap_err()
+            .contains("userAccountControl")
+    );
+    assert!(!writes(&site, &anna, "a").await && writes(&site, &bert, "a").await);
 }
