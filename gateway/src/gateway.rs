@@ -140,7 +140,11 @@ fn admin_state(
     if let Some(provider) = &settings.identity_provider {
         service.identities.configure_provider(provider.clone());
     }
-    let issuers = Issuers::new(Box::new(Network(Arc::clone(clock))), Arc::clone(clock));
+    let issuers = Issuers::new(
+        Box::new(Network(Arc::clone(clock))),
+        Arc::clone(clock),
+        settings.discovery_url.clone(),
+    );
     if let Some(ldap) = &settings.ldap {
         let client = Arc::new(LdapClient::new(ldap.clone(), Arc::clone(clock)));
         service.identities.connect_ldap(client, ldap.clients);
@@ -207,6 +211,7 @@ impl Gateway {
             sites: Sites::new(&settings.website_domains, &settings.domains),
             authenticator: Arc::clone(&admin.authenticator),
             issuers: Arc::clone(&admin.issuers),
+            provider_faults: Arc::default(),
             jobs: Arc::clone(&admin.jobs),
             import: Arc::clone(&admin.import),
             notifications: Arc::clone(&admin.notifications),
@@ -260,6 +265,7 @@ impl Gateway {
         self.inner.node.get_or_init(|| node);
         self.inner.exchange.belong_to(node.0);
         board.watch(&self.inner.service.identities.ldap_health);
+        board.watch(&self.inner.provider_faults);
         self.inner.service.health.get_or_init(|| board);
     }
 
@@ -337,6 +343,7 @@ impl Gateway {
             self.keep_vault(),
             self.watch_status(),
             crate::health::keep_checking(&self.inner),
+            crate::health::watch_providers(&self.inner),
             self.watch_usage()
         );
     }

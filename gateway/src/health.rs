@@ -1,6 +1,7 @@
 //! The endpoints `/health`, `/health/live`, `/health/ready`, `/health/writes` and `/metrics`.
 
 mod disks;
+mod providers;
 mod readiness;
 mod recent;
 mod summary;
@@ -27,6 +28,7 @@ use http::{HeaderValue, Request, Response, StatusCode};
 use serde_json::json;
 
 use self::disks::Room;
+pub(crate) use self::providers::watch_providers;
 use self::readiness::{Ability, Readiness};
 use self::recent::RecentCheck;
 use self::summary::LeaderReport;

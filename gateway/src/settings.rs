@@ -39,6 +39,8 @@ pub struct Settings {
     pub vault: Option<VaultSettings>,
     /// An identity provider that maps claims to policies without a record in the store.
     pub identity_provider: Option<ProviderDocument>,
+    /// The URL of its discovery document.
+    pub discovery_url: Option<String>,
     /// The LDAP directory whose users can sign in.
     pub ldap: Option<LdapSettings>,
     /// The addresses of proxies whose headers name the client of a request. Headers of others have no effect.
@@ -104,6 +106,7 @@ impl Default for Settings {
             customer_keys_over_http: false,
             vault: None,
             identity_provider: None,
+            discovery_url: None,
             ldap: None,
             trusted_proxies: Vec::new(),
             notification_targets: Vec::new(),

@@ -19,7 +19,7 @@ use cairn_s3::Hosts;
 use cairn_s3::website::Sites;
 use cairn_service::Service;
 use cairn_telemetry::RequestIds;
-use cairn_world::Clock;
+use cairn_world::{CheckedFaults, Clock};
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
@@ -49,6 +49,8 @@ pub(crate) struct AppState {
     pub(crate) jobs: Arc<Jobs>,
     /// The keys of identity providers.
     pub(crate) issuers: Arc<Issuers>,
+    /// The identity providers that cannot be read.
+    pub(crate) provider_faults: Arc<CheckedFaults>,
     pub(crate) metrics: Metrics,
     /// The targets of notifications.
     pub(crate) notifications: Arc<Notifications>,

@@ -47,6 +47,7 @@ pub(super) fn apply(serve: &mut ServeSettings, variable: Lookup<'_>) -> Result<(
         IamError::Other(error) => Fatal::new(CONFIG_URL, error),
     })?;
     serve.gateway.identity_provider = Some(provider);
+    serve.gateway.discovery_url = variable(CONFIG_URL)?;
     if serve.console.provider.is_some() {
         return Ok(());
     }

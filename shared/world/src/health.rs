@@ -28,12 +28,16 @@ pub enum FaultKind {
     Resource,
     /// The LDAP directory cannot be used.
     Ldap,
+    /// An OpenID provider cannot be used.
+    OpenId,
     /// A directory with metadata is full, slow or has failed.
     MetadataDisk,
     /// A directory with shards is full, slow or has failed.
     ShardDisk,
     /// Calls between this process and a running member fail.
     Link,
+    /// A move from another store is blocked.
+    Import,
 }
 
 impl FaultKind {
@@ -44,9 +48,11 @@ impl FaultKind {
             Self::Clock => "clock",
             Self::Resource => "resource",
             Self::Ldap => "ldap",
+            Self::OpenId => "openid",
             Self::MetadataDisk => "metadata-disk",
             Self::ShardDisk => "shard-disk",
             Self::Link => "link",
+            Self::Import => "import",
         }
     }
 }
@@ -68,6 +74,23 @@ pub struct Fault {
 pub trait FaultSource: Send + Sync {
     /// Returns the current faults. Async code calls this several times a second, so it must never wait for a disk.
     fn faults(&self) -> Vec<Fault>;
+}
+
+/// The faults that the latest run of a periodic check has found.
+#[derive(Debug, Default)]
+pub struct CheckedFaults(Mutex<Vec<Fault>>);
+
+impl CheckedFaults {
+    /// Replaces the result of the previous run.
+    pub fn set(&self, faults: Vec<Fault>) {
+        *lock(&self.0) = faults;
+    }
+}
+
+impl FaultSource for CheckedFaults {
+    fn faults(&self) -> Vec<Fault> {
+        lock(&self.0).clone()
+    }
 }
 
 /// How well a process can serve clients.

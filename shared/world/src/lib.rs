@@ -32,7 +32,7 @@ pub use buggify::buggify;
 pub use clock::{Clock, WallMillis};
 pub use disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 pub use entropy::Entropy;
-pub use health::{Fault, FaultKind, FaultSource, Fitness, HealthBoard};
+pub use health::{CheckedFaults, Fault, FaultKind, FaultSource, Fitness, HealthBoard};
 pub use locks::{ignore_poison, lock, read_lock, write_lock};
 pub use shortage::{SHORTAGE_PAUSE, is_shortage};
 pub use task_board::{StepOutcome, TaskBoard, TaskStatus};

@@ -74,6 +74,8 @@ const FAULTS = {
   clock: 'Wrong clock',
   resource: 'Exhausted resource',
   ldap: 'LDAP directory unusable',
+  openid: 'Identity provider unusable',
+  import: 'Import blocked',
 }
 
 const ofFault = (fault, cluster) => {

@@ -37,6 +37,8 @@ use std::sync::Mutex;
 use axum::body::Body;
 use axum::response::IntoResponse;
 use cairn_boxed::boxed;
+use cairn_identity::Identities;
+use cairn_identity::iam::documents::ProviderDocument;
 use cairn_identity::sts::ConsoleSession;
 use cairn_requests::json::JsonError;
 use cairn_s3::sigv4::Credentials;
@@ -66,6 +68,14 @@ impl Console {
             settings,
             listener: Mutex::new(listener),
         }
+    }
+
+    /// Returns the identity provider of the console, if there is one and the store knows it.
+    #[boxed]
+    pub async fn provider(&self, identities: &Identities) -> Option<ProviderDocument> {
+        provider::registered(identities, self.settings.provider.as_ref()?)
+            .await
+            .ok()
     }
 
     /// Returns the port, which only the first caller gets.

@@ -50,7 +50,9 @@ pub(crate) use session::KnownSession;
 pub(crate) use sign_outs::SignOuts;
 pub(crate) use site_keys::KnownSiteKeys;
 pub use user_sessions::FederatedSession;
-pub use web_identity::{AssumeRoleWithWebIdentity, ConfirmedToken, ProviderKeys, WebSession};
+pub use web_identity::{
+    AssumeRoleWithWebIdentity, ConfirmedToken, IssuerKeys, ProviderKeys, WebSession,
+};
 
 use self::session::SessionToken;
 use crate::Identities;

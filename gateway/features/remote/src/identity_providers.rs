@@ -1,4 +1,4 @@
-//! The public keys of identity providers, which are read when a token needs them and kept for an hour.
+//! Reads OpenID providers for STS, the console and the health check. Their public keys are kept for an hour.
 //!
 //! ```text
 //!   https://ISSUER/.well-known/openid-configuration ─ jwks_uri ─> the keys
@@ -9,19 +9,19 @@
 //! remembered for some seconds.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_identity::iam::documents::ProviderDocument;
-use cairn_identity::sts::{KeySet, ProviderKeys, StsCode, StsError};
-use cairn_world::Clock;
+use cairn_identity::sts::{IssuerKeys, KeySet, ProviderKeys, StsCode, StsError};
+use cairn_world::{Clock, lock};
 use serde::Deserialize;
-use tokio::sync::Mutex;
 
 pub mod fetch;
 
-use self::fetch::{Fetch, Wanted};
+use self::fetch::{Fetch, Form, Wanted};
 
 /// How long keys are kept.
 const KEPT_FOR: Duration = Duration::from_secs(3_600);
@@ -32,75 +32,196 @@ const FAILED_FOR: Duration = Duration::from_secs(5);
 /// The maximum number of providers with cached keys.
 const PROVIDERS_MAX: usize = 1_000;
 
-/// The keys of a provider, or `None` if they could not be read, with the time of the attempt.
-type Known = Option<(Duration, Option<Arc<KeySet>>)>;
+/// What a gateway has read from one provider. The times are those of the monotonic clock.
+#[derive(Debug, Default)]
+struct CachedProvider {
+    /// A failure leaves the keys in place, so that valid tokens work during an outage.
+    keys: Mutex<Option<(Duration, Arc<IssuerKeys>)>>,
+    /// The error of the latest attempt.
+    failure: Mutex<Option<(Duration, String)>>,
+    reading: tokio::sync::Mutex<()>,
+}
 
-/// The keys of the providers.
+/// Returns a cached value that is younger than `age_max`.
+fn recent<T: Clone>(
+    cached: &Mutex<Option<(Duration, T)>>,
+    now: Duration,
+    age_max: Duration,
+) -> Option<T> {
+    let (time, value) = lock(cached).clone()?;
+    (now.saturating_sub(time) < age_max).then_some(value)
+}
+
+/// The reader of all providers.
 #[derive(Debug)]
 pub struct Issuers {
     fetch: Box<dyn Fetch>,
     clock: Arc<dyn Clock>,
-    /// The keys by account, address and thumbprints. Accounts do not share them, because each account
+    /// The discovery document in the settings of the gateway. Only this document may name an issuer other than its own URL.
+    configured_url: Option<String>,
+    /// The providers by account, address and thumbprints. Accounts do not share them, because each account
     /// decides which certificates it trusts.
-    known: Mutex<BTreeMap<String, Arc<Mutex<Known>>>>,
+    known: Mutex<BTreeMap<String, Arc<CachedProvider>>>,
 }
 
-/// The discovery document of a provider.
-#[derive(Deserialize)]
-struct Discovery {
+/// The discovery document of a provider. A provider for workloads has no endpoints for browsers.
+#[derive(Debug, Deserialize)]
+pub struct Discovery {
     issuer: String,
     jwks_uri: String,
+    /// Where users sign in.
+    pub authorization_endpoint: Option<String>,
+    /// Where a code is exchanged for tokens.
+    pub token_endpoint: Option<String>,
+    /// Where users sign out.
+    pub end_session_endpoint: Option<String>,
+    /// How a client may send its secret.
+    pub token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
 impl Issuers {
-    /// Prepares the lookup of keys.
+    /// Prepares the reader. `configured_url` is the URL of a discovery document that the operator has named.
     #[must_use]
-    pub fn new(fetch: Box<dyn Fetch>, clock: Arc<dyn Clock>) -> Self {
+    pub fn new(
+        fetch: Box<dyn Fetch>,
+        clock: Arc<dyn Clock>,
+        configured_url: Option<String>,
+    ) -> Self {
         Self {
             fetch,
             clock,
+            configured_url,
             known: Mutex::default(),
         }
     }
 
-    /// Reads a document of a provider, or sends it a form.
+    /// Reads the discovery document of a provider.
     ///
     /// # Errors
     /// The reason for the operator.
-    pub async fn fetch(&self, wanted: Wanted<'_>) -> Result<Bytes, String> {
-        self.fetch.fetch(wanted).await
+    #[boxed]
+    pub async fn discover(&self, provider: &ProviderDocument) -> Result<Discovery, String> {
+        let usual = format!("{}/.well-known/openid-configuration", url(provider));
+        // The configured URL can have a query.
+        let configured = self
+            .configured_url
+            .as_ref()
+            .filter(|named| named.starts_with(&usual));
+        let document = self
+            .fetch
+            .fetch(wanted(provider, configured.unwrap_or(&usual)))
+            .await?;
+        let discovery: Discovery = serde_json::from_slice(&document)
+            .map_err(|_| "its discovery document is not valid".to_owned())?;
+        if configured.is_none() && discovery.issuer.trim_end_matches('/') != url(provider) {
+            return Err("its discovery document names another issuer".to_owned());
+        }
+        Ok(discovery)
     }
 
-    async fn entry(&self, account: &str, provider: &ProviderDocument) -> Arc<Mutex<Known>> {
+    /// Reads an endpoint that a discovery document names, or sends a form to that endpoint.
+    ///
+    /// # Errors
+    /// The reason for the operator.
+    #[boxed]
+    pub async fn call(
+        &self,
+        provider: &ProviderDocument,
+        discovery: &Discovery,
+        endpoint: &str,
+        form: Option<Form<'_>>,
+    ) -> Result<Bytes, String> {
+        let own_servers = [server(&url(provider)), server(&discovery.issuer)];
+        let request = Wanted {
+            is_foreign: !own_servers.contains(&server(endpoint)),
+            form,
+            ..wanted(provider, endpoint)
+        };
+        self.fetch.fetch(request).await
+    }
+
+    /// Returns whether the latest attempt to read a provider has failed.
+    #[must_use]
+    pub fn has_failed(&self, account: &str, provider: &ProviderDocument) -> bool {
+        lock(&self.entry(account, provider).failure).is_some()
+    }
+
+    /// Checks that a provider can be read, unless it has just been read.
+    ///
+    /// # Errors
+    /// The reason for the operator.
+    #[boxed]
+    pub async fn check(&self, account: &str, provider: &ProviderDocument) -> Result<(), String> {
+        self.keys_within(account, provider, RENEWED_AFTER)
+            .await
+            .map(drop)
+    }
+
+    fn entry(&self, account: &str, provider: &ProviderDocument) -> Arc<CachedProvider> {
         let thumbprints = provider.thumbprints.join(",");
         let name = format!("{account} {} {thumbprints}", url(provider));
-        let mut all = self.known.lock().await;
+        let mut all = lock(&self.known);
         if all.len() >= PROVIDERS_MAX && !all.contains_key(&name) {
             all.clear();
         }
         Arc::clone(all.entry(name).or_default())
     }
 
-    async fn read(&self, provider: &ProviderDocument) -> Result<KeySet, String> {
-        let wanted = |url, is_foreign| Wanted {
-            url,
-            is_plain: provider.is_plain,
-            is_foreign,
-            thumbprints: &provider.thumbprints,
-            form: None,
+    async fn keys_within(
+        &self,
+        account: &str,
+        provider: &ProviderDocument,
+        age_max: Duration,
+    ) -> Result<Arc<IssuerKeys>, String> {
+        let entry = self.entry(account, provider);
+        let cached = || {
+            let now = self.clock.monotonic();
+            recent(&entry.keys, now, age_max)
+                .map(Ok)
+                .or_else(|| recent(&entry.failure, now, FAILED_FOR).map(Err))
         };
-        let issuer = url(provider);
-        let address = format!("{issuer}/.well-known/openid-configuration");
-        let document = self.fetch.fetch(wanted(&address, false)).await?;
-        let discovery: Discovery = serde_json::from_slice(&document)
-            .map_err(|_| "its discovery document is not valid".to_owned())?;
-        if discovery.issuer.trim_end_matches('/') != issuer {
-            return Err("its discovery document names another issuer".to_owned());
+        if let Some(outcome) = cached() {
+            return outcome;
         }
-        let keys = discovery.jwks_uri.as_str();
-        let is_foreign = is_foreign(keys, &issuer);
-        let document = self.fetch.fetch(wanted(keys, is_foreign)).await?;
-        KeySet::parse(&document).ok_or_else(|| "its keys are not valid".to_owned())
+        let _reading = entry.reading.lock().await;
+        // Another request may have read the provider in the meantime.
+        if let Some(outcome) = cached() {
+            return outcome;
+        }
+        let outcome = self.read(provider).await.map(Arc::new);
+        let now = self.clock.monotonic();
+        match &outcome {
+            Ok(keys) => *lock(&entry.keys) = Some((now, Arc::clone(keys))),
+            Err(why) => tracing::warn!(
+                account,
+                provider = url(provider),
+                why,
+                "an identity provider cannot be used"
+            ),
+        }
+        *lock(&entry.failure) = outcome.as_ref().err().map(|why| (now, why.clone()));
+        outcome
+    }
+
+    async fn read(&self, provider: &ProviderDocument) -> Result<IssuerKeys, String> {
+        let discovery = self.discover(provider).await?;
+        let document = self
+            .call(provider, &discovery, &discovery.jwks_uri, None)
+            .await?;
+        Ok(IssuerKeys {
+            keys: KeySet::parse(&document).ok_or("its keys are not valid")?,
+            issuer: discovery.issuer,
+        })
+    }
+}
+
+fn wanted<'a>(provider: &'a ProviderDocument, url: &'a str) -> Wanted<'a> {
+    Wanted {
+        url,
+        is_plain: provider.is_plain,
+        is_foreign: false,
+        thumbprints: &provider.thumbprints,
+        form: None,
     }
 }
 
@@ -108,12 +229,6 @@ impl Issuers {
 fn url(provider: &ProviderDocument) -> String {
     let scheme = if provider.is_plain { "http" } else { "https" };
     format!("{scheme}://{}", provider.address.trim_end_matches('/'))
-}
-
-/// Returns whether an address belongs to another server than that of the provider.
-#[must_use]
-pub fn is_foreign(address: &str, issuer: &str) -> bool {
-    server(address) != server(issuer)
 }
 
 /// Returns the host and the port of an address.
@@ -133,7 +248,7 @@ impl ProviderKeys for Issuers {
         account: &str,
         provider: &ProviderDocument,
         is_unknown: bool,
-    ) -> Result<Arc<KeySet>, StsError> {
+    ) -> Result<Arc<IssuerKeys>, StsError> {
         // The reason is in the log only. It would tell accounts which ports of the network are open.
         let failed = || {
             let message = format!(
@@ -144,33 +259,10 @@ impl ProviderKeys for Issuers {
             );
             StsError::Refused(StsCode::IdpCommunicationError, message)
         };
-        let entry = self.entry(account, provider).await;
-        let mut known = entry.lock().await;
-        if let Some((read, keys)) = known.as_ref() {
-            let kept = match keys {
-                Some(_) if is_unknown => RENEWED_AFTER,
-                Some(_) => KEPT_FOR,
-                None => FAILED_FOR,
-            };
-            if self.clock.monotonic().saturating_sub(*read) < kept {
-                return keys.clone().ok_or_else(failed);
-            }
-        }
-        let keys = match self.read(provider).await {
-            Ok(keys) => Some(Arc::new(keys)),
-            Err(why) => {
-                let provider = url(provider);
-                tracing::warn!(
-                    account,
-                    provider,
-                    why,
-                    "an identity provider cannot be used"
-                );
-                None
-            }
-        };
-        *known = Some((self.clock.monotonic(), keys.clone()));
-        keys.ok_or_else(failed)
+        let age_max = if is_unknown { RENEWED_AFTER } else { KEPT_FOR };
+        self.keys_within(account, provider, age_max)
+            .await
+            .map_err(|_| failed())
     }
 }
 
@@ -225,7 +317,10 @@ mod tests {
 
     fn issuers(fake: &Fake) -> (Issuers, Arc<HandClock>) {
         let clock = Arc::new(HandClock::new());
-        (Issuers::new(Box::new(fake.clone()), clock.clone()), clock)
+        (
+            Issuers::new(Box::new(fake.clone()), clock.clone(), None),
+            clock,
+        )
     }
 
     #[tokio::test]
@@ -287,7 +382,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_provider_must_name_itself() {
+    async fn a_provider_must_name_itself_unless_the_operator_has_named_its_document() {
         let fake = Fake {
             issuer: "https://other.example.com",
             ..Fake::default()
@@ -295,5 +390,35 @@ mod tests {
         let (issuers, _) = issuers(&fake);
         let refused = issuers.read(&provider()).await.unwrap_err();
         assert!(refused.contains("another issuer"), "{refused}");
+        let configured = Issuers {
+            configured_url: Some(
+                "https://id.example.com/.well-known/openid-configuration".to_owned(),
+            ),
+            ..issuers
+        };
+        assert_eq!(
+            configured.read(&provider()).await.unwrap().issuer,
+            fake.issuer
+        );
+    }
+
+    #[tokio::test]
+    async fn an_unknown_key_during_an_outage_does_not_discard_the_known_keys() {
+        let fake = Fake {
+            issuer: "https://id.example.com",
+            ..Fake::default()
+        };
+        let (mut issuers, clock) = issuers(&fake);
+        issuers.check("a", &provider()).await.unwrap();
+        issuers.fetch = Box::new(Fake {
+            is_down: true,
+            ..fake
+        });
+        clock.advance(RENEWED_AFTER);
+        issuers.keys("a", &provider(), true).await.unwrap_err();
+        issuers.keys("a", &provider(), false).await.unwrap();
+        assert!(issuers.has_failed("a", &provider()));
+        clock.advance(KEPT_FOR);
+        issuers.keys("a", &provider(), false).await.unwrap_err();
     }
 }

@@ -26,9 +26,11 @@ use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use cairn_digest::Sha256;
+use cairn_identity::Identities;
+use cairn_identity::iam::documents::ProviderDocument;
 use cairn_identity::sts::{ConfirmedToken, ConsoleSession, PERSON_DURATION_MAX, Renewal, StsError};
-use cairn_remote::identity_providers::fetch::{Form, Wanted};
-use cairn_remote::identity_providers::is_foreign;
+use cairn_remote::identity_providers::Discovery;
+use cairn_remote::identity_providers::fetch::Form;
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{Query, Timestamp, uri, xml};
 use cairn_world::Entropy;
@@ -59,6 +61,8 @@ const PATIENCE_SECS: u64 = 600;
 const INVALID_TOKEN: &str = "its token is not valid";
 /// Why a response of the provider cannot be used.
 const NO_TOKEN: &str = "it sent no token of the user";
+/// Why a provider for workloads cannot be used.
+const NO_SIGN_IN: &str = "it offers no sign-in for browsers";
 /// What the page of an old link says.
 const NO_PROVIDER: &str = "The console has no identity provider (--console-oidc).";
 /// The maximum length of the name of a session.
@@ -73,19 +77,6 @@ const COOKIE_CONTENT_LEN_MAX: usize = 8_200;
 const RENEWABLE_SECS: u64 = 3_600;
 /// The age in seconds from which on the credentials of the role are renewed. The pages ask every ten minutes.
 const RENEWED_AFTER_SECS: u64 = 540;
-
-/// The discovery document of a provider.
-#[derive(Debug, Deserialize)]
-struct Discovery {
-    issuer: String,
-    authorization_endpoint: String,
-    token_endpoint: String,
-    /// Where users sign out. Not all providers have such an address.
-    #[serde(default)]
-    end_session_endpoint: String,
-    #[serde(default)]
-    token_endpoint_auth_methods_supported: Vec<String>,
-}
 
 /// The response to a code or a refresh token.
 #[derive(Deserialize)]
@@ -139,9 +130,9 @@ impl UserToken {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Claims {
-    nonce: String,
-    preferred_username: String,
-    email: String,
+    nonce: Option<String>,
+    preferred_username: Option<String>,
+    email: Option<String>,
     sub: String,
 }
 
@@ -197,8 +188,10 @@ pub(super) async fn begin(
     let Some(provider) = &console.settings.provider else {
         return back(visit, NO_PROVIDER);
     };
-    let discovery = match discover(gateway, provider).await {
-        Ok(discovery) => discovery,
+    let discovered = discover(gateway, provider).await;
+    let endpoint = match discovered.map(|found| found.authorization_endpoint) {
+        Ok(Some(endpoint)) => endpoint,
+        Ok(None) => return back(visit, &failed(provider, NO_SIGN_IN)),
         Err(why) => return back(visit, &failed(provider, &why)),
     };
     let entropy = gateway.state.service.entropy.as_ref();
@@ -207,7 +200,7 @@ pub(super) async fn begin(
         nonce: random(entropy),
         verifier: random(entropy),
     };
-    let mut response = redirect(&address(&discovery, provider, visit, &attempt));
+    let mut response = redirect(&address(&endpoint, provider, visit, &attempt));
     let cookie = Cookie::Provider;
     visit.set_cookie(&mut response, cookie, &attempt.write(), PATIENCE_SECS);
     response
@@ -215,7 +208,7 @@ pub(super) async fn begin(
 
 /// Returns the address at which the user signs in.
 fn address(
-    discovery: &Discovery,
+    endpoint: &str,
     provider: &ProviderSettings,
     visit: &Visit,
     attempt: &Attempt,
@@ -233,7 +226,7 @@ fn address(
         ("code_challenge_method", "S256"),
     ];
     fields.extend(provider.prompt.as_deref().map(|prompt| ("prompt", prompt)));
-    with_query(&discovery.authorization_endpoint, &form(&fields))
+    with_query(endpoint, &form(&fields))
 }
 
 /// Returns the address to which the provider sends the browser back.
@@ -300,14 +293,15 @@ pub(super) async fn leave(
     let Some(provider) = &console.settings.provider else {
         return back(visit, NO_PROVIDER);
     };
-    match discover(gateway, provider).await {
-        Ok(found) if found.end_session_endpoint.is_empty() => back(
+    let discovered = discover(gateway, provider).await;
+    match discovered.map(|found| found.end_session_endpoint.unwrap_or_default()) {
+        Ok(endpoint) if endpoint.is_empty() => back(
             visit,
             "The identity provider has no page for signing out. Sign out there yourself.",
         ),
-        Ok(found) => {
+        Ok(endpoint) => {
             let query = form(&[("client_id", &provider.client)]);
-            redirect(&with_query(&found.end_session_endpoint, &query))
+            redirect(&with_query(&endpoint, &query))
         }
         Err(why) => back(visit, &failed(provider, &why)),
     }
@@ -349,7 +343,7 @@ async fn finish(
     let text = tokens.id_token.ok_or_else(|| failed(provider, NO_TOKEN))?;
     let token = UserToken::read(text, gateway.state.clock.wall());
     let token = token.map_err(|why| failed(provider, why))?;
-    if token.claims.nonce != attempt.nonce {
+    if token.claims.nonce.as_ref() != Some(&attempt.nonce) {
         return Err(failed(provider, "its token belongs to another sign-in"));
     }
     let renewal = token.renewal(&tokens.refresh_token);
@@ -447,40 +441,32 @@ async fn assume_again(
 }
 
 async fn discover(gateway: &OwnGateway, provider: &ProviderSettings) -> Result<Discovery, String> {
-    let issuer = provider.issuer.trim_end_matches('/');
-    let url = format!("{issuer}/.well-known/openid-configuration");
-    let document = fetch(gateway, provider, &url, None).await?;
-    let discovery: Discovery = serde_json::from_slice(&document)
-        .map_err(|_| "its discovery document is not valid".to_owned())?;
-    if discovery.issuer.trim_end_matches('/') != issuer {
-        return Err("its discovery document names another issuer".to_owned());
-    }
-    Ok(discovery)
+    let registered = registered(&gateway.state.service.identities, provider).await?;
+    gateway.state.issuers.discover(&registered).await
 }
 
-async fn fetch(
-    gateway: &OwnGateway,
+/// Returns the address of the provider, and the certificates that are trusted for it.
+pub(super) async fn registered(
+    identities: &Identities,
     provider: &ProviderSettings,
-    url: &str,
-    form: Option<Form<'_>>,
-) -> Result<bytes::Bytes, String> {
-    let thumbprints = thumbprints(gateway, provider).await?;
-    let wanted = Wanted {
-        url,
-        is_plain: provider.issuer.starts_with("http://"),
-        is_foreign: is_foreign(url, &provider.issuer),
-        thumbprints: &thumbprints,
-        form,
-    };
-    gateway.state.issuers.fetch(wanted).await
+) -> Result<ProviderDocument, String> {
+    let (scheme, address) = provider
+        .issuer
+        .split_once("://")
+        .ok_or("its address is not valid")?;
+    Ok(ProviderDocument {
+        address: address.trim_end_matches('/').to_owned(),
+        is_plain: scheme == "http",
+        thumbprints: thumbprints(identities, provider).await?,
+        ..ProviderDocument::default()
+    })
 }
 
 /// Returns the thumbprints with which the provider is registered.
 async fn thumbprints(
-    gateway: &OwnGateway,
+    identities: &Identities,
     provider: &ProviderSettings,
 ) -> Result<Vec<String>, String> {
-    let identities = &gateway.state.service.identities;
     let Some(role) = &provider.role else {
         let all = identities.root_directory().await;
         let all = all.map_err(|_| "the store cannot read its settings".to_owned())?;
@@ -507,10 +493,16 @@ async fn exchange(
     provider: &ProviderSettings,
     grant: &[(&str, &str)],
 ) -> Result<Tokens, String> {
-    let discovery = discover(gateway, provider).await?;
+    let issuers = &gateway.state.issuers;
+    let registered = registered(&gateway.state.service.identities, provider).await?;
+    let discovery = issuers.discover(&registered).await?;
+    let endpoint = discovery.token_endpoint.as_deref().ok_or(NO_SIGN_IN)?;
     let mut fields = grant.to_vec();
     fields.push(("client_id", &provider.client));
-    let methods = &discovery.token_endpoint_auth_methods_supported;
+    let methods = discovery
+        .token_endpoint_auth_methods_supported
+        .as_deref()
+        .unwrap_or_default();
     // Without a list, the provider accepts the header.
     let has_header = methods.is_empty() || methods.iter().any(|one| one == "client_secret_basic");
     let mut authorization = None;
@@ -526,7 +518,9 @@ async fn exchange(
         fields: &form(&fields),
         authorization: authorization.as_deref(),
     };
-    let answer = fetch(gateway, provider, &discovery.token_endpoint, Some(sent)).await;
+    let answer = issuers
+        .call(&registered, &discovery, endpoint, Some(sent))
+        .await;
     let document = answer.map_err(|why| {
         if why.ends_with("401") {
             "it does not know the client ID or the client secret of the console".to_owned()
@@ -552,9 +546,13 @@ fn claims(token: &str) -> Option<Claims> {
 
 /// Returns the name of a session, which the change log and the audit log show.
 fn session_name(claims: &Claims) -> String {
-    let names = [&claims.preferred_username, &claims.email, &claims.sub];
+    let names = [
+        claims.preferred_username.as_ref(),
+        claims.email.as_ref(),
+        Some(&claims.sub),
+    ];
     let is_allowed = |c: &char| c.is_ascii_alphanumeric() || "_=,.@-".contains(*c);
-    let mut names = names.into_iter().map(|name| {
+    let mut names = names.into_iter().flatten().map(|name| {
         let allowed = name.chars().filter(is_allowed);
         allowed.take(NAME_LEN_MAX).collect::<String>()
     });
@@ -661,6 +659,7 @@ mod tests {
     #[test]
     fn the_name_of_a_session_comes_from_the_token() {
         let name = |claims: &str| session_name(&serde_json::from_str(claims).unwrap());
+        assert_eq!(name(r#"{"email": null, "sub": "1234"}"#), "1234");
         assert_eq!(name(r#"{"sub":"1b","email":"a@b.test"}"#), "a@b.test");
         assert_eq!(name(r#"{"sub":"auth|42"}"#), "auth42");
         assert_eq!(name(r#"{"preferred_username":"é","sub":"|"}"#), "console");

@@ -228,6 +228,22 @@ impl Claims {
         split.chain(list.filter_map(Value::as_str))
     }
 
+    /// Refuses a token that only refers to a needed claim, as Entra ID does for a user with more than 200 groups.
+    pub(super) fn check_complete(&self, is_needed: impl Fn(&str) -> bool) -> Result<(), StsError> {
+        let referred = self
+            .object("_claim_names")
+            .into_iter()
+            .flat_map(Map::keys)
+            .map(String::as_str);
+        let mut omitted = referred.chain(self.all.contains_key("hasgroups").then_some("groups"));
+        match omitted.find(|name| is_needed(name) && !self.all.contains_key(*name)) {
+            Some(name) => Err(StsError::denied(format!(
+                "The identity provider has omitted the claim {name}, usually because you are in too many groups. An administrator must limit the claim to the groups of this application."
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Returns the claims that a session keeps.
     pub(super) fn kept(&self) -> Result<Vec<Claim>, StsError> {
         let value = |name: &str| match name {

@@ -33,6 +33,21 @@ use crate::{Identities, trail};
 const TAGS: &str = "https://aws.amazon.com/tags";
 const SOURCE_IDENTITY: &str = "https://aws.amazon.com/source_identity";
 
+/// The public keys of an identity provider, and the issuer that its discovery document names.
+#[derive(Debug)]
+pub struct IssuerKeys {
+    /// The claim `iss` of the provider's tokens.
+    pub issuer: String,
+    /// The keys.
+    pub keys: KeySet,
+}
+
+impl IssuerKeys {
+    fn signs_for(&self, issuer: &str) -> bool {
+        self.issuer.trim_end_matches('/') == issuer.trim_end_matches('/')
+    }
+}
+
 /// Finds the public keys of identity providers.
 pub trait ProviderKeys: Sync {
     /// Returns the keys of a provider of an account. `is_unknown` tells that the keys which were
@@ -45,7 +60,7 @@ pub trait ProviderKeys: Sync {
         account: &str,
         provider: &ProviderDocument,
         is_unknown: bool,
-    ) -> impl Future<Output = Result<Arc<KeySet>, StsError>> + Send;
+    ) -> impl Future<Output = Result<Arc<IssuerKeys>, StsError>> + Send;
 }
 
 /// Says that the provider has just confirmed the user of an earlier token. The console adds it to its own request as an
@@ -141,6 +156,8 @@ impl Identities {
         })?;
         let received = self.received(input.confirmed);
         let claims = verify(keys, &found.owner.id, provider, token, received).await?;
+        let trust = &found.role.document.trust;
+        claims.check_complete(|name| trust.contains(&format!(":{name}\"")))?;
         input.parameters.tags = tags(&claims)?;
         let source_identity = claims.text(SOURCE_IDENTITY).unwrap_or_default();
         source_identity.clone_into(&mut input.parameters.source_identity);
@@ -207,7 +224,15 @@ impl Identities {
             ))
         };
         let account = self.account(ROOT).await?.ok_or_else(unmapped)?;
-        let provider = self.mapped_provider(&account.directory, issuer);
+        let mut provider = self.mapped_provider(&account.directory, issuer);
+        // The configured provider keeps the name of its URL, so that personal keys work while its issuer cannot be read.
+        if provider.is_none()
+            && let Some(configured) = self.configured_provider()
+            && let Some(mapped) = self.mapped_provider(&account.directory, &configured.issuer())
+            && keys.keys(ROOT, &mapped, false).await?.signs_for(issuer)
+        {
+            provider = Some(mapped);
+        }
         let provider = provider.ok_or_else(unmapped)?;
         let received = self.received(input.confirmed);
         let claims = verify(keys, ROOT, &provider, token, received).await?;
@@ -233,10 +258,15 @@ async fn verify(
     received: Timestamp,
 ) -> Result<Claims, StsError> {
     let mut known = keys.keys(account, provider, false).await?;
-    if !token.has_key(&known) {
+    if !token.has_key(&known.keys) {
         known = keys.keys(account, provider, true).await?;
     }
-    let claims = token.verify(&known, &provider.client_ids, received)?;
+    if !known.signs_for(token.issuer()?) {
+        return Err(invalid(
+            "The discovery document of the identity provider names another issuer.",
+        ));
+    }
+    let claims = token.verify(&known.keys, &provider.client_ids, received)?;
     trail::subject(&provider.issuer(), claims.text("sub").unwrap_or_default());
     Ok(claims)
 }
@@ -254,6 +284,7 @@ fn person_of(
             provider.issuer()
         ))
     })?;
+    claims.check_complete(|name| rule.policies.is_empty() && name == rule.claim)?;
     let mut names = ["preferred_username", "email", "upn", "sub"].into_iter();
     let name = names.find_map(|name| claims.text(name));
     let received_ms = received.millis();
