@@ -9,6 +9,7 @@ mod change_log;
 pub(crate) mod cluster;
 mod codings;
 mod compression;
+mod cors;
 mod import;
 mod import_all;
 mod import_iam;
@@ -60,6 +61,7 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Witness(command) => receipts::witness(&client, &command),
         AdminCommand::Coding(command) => codings::run(&client, &command),
         AdminCommand::StorageClass(command) => storage_classes::run(&client, command),
+        AdminCommand::Cors(command) => cors::run(&client, command),
         AdminCommand::ChangeLog(command) => change_log::run(&client, &command),
         AdminCommand::Backup {
             file,

@@ -57,8 +57,9 @@ pub(crate) use accounts::{
     KmsKeysCommand, PolicyCommand, RoleCommand,
 };
 pub(crate) use admin::{
-    AdminArgs, AdminCommand, BucketCommand, ChangeLogCommand, ClockCommand, DiskCommand,
-    LimitCommand, NewUserArgs, NodeCommand, RestoreBucketArgs, StorageClassCommand, UserCommand,
+    AdminArgs, AdminCommand, BucketCommand, ChangeLogCommand, ClockCommand, CorsCommand,
+    DiskCommand, LimitCommand, NewUserArgs, NodeCommand, RestoreBucketArgs, StorageClassCommand,
+    UserCommand,
 };
 pub(crate) use backup::{
     BackupCommand, BucketArgs, ListBackupsArgs, OpenTargetArgs, ReadBackupsArgs, VerifyBackupArgs,

@@ -24,7 +24,7 @@ const OF_ADMIN: Groups = &[
     ),
     (
         "Bucket",
-        "bucket job replication target receipts witness change-log",
+        "bucket cors job replication target receipts witness change-log",
     ),
     (
         "Cluster",

@@ -1,11 +1,12 @@
 //! CORS: answers preflights, and adds the headers of the matching rule to the responses of other
 //! cross-origin requests, whether they succeeded or not.
 
+use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::Body;
-use cairn_s3::settings::CorsRequest;
+use cairn_s3::settings::{Cors, CorsRequest};
 use cairn_s3::{BucketName, Code, Head, Hosts, Kind, S3Error, Target, cors};
 use cairn_service::settings::BucketSettings;
 use cairn_wire::metadata::Bucket;
@@ -50,20 +51,44 @@ impl CrossOrigin {
             }
         };
         let settings = in_time(gateway, &self.bucket, read).await;
-        self.add(settings.ok().flatten(), headers);
+        if let Ok(settings) = settings {
+            self.add(gateway, settings.as_deref(), headers);
+        }
     }
 
     /// Adds the headers by the rules that this gateway has read last, for a request that is refused
     /// before it is routed. Reading them would cost more than the refusal saves.
     pub(crate) fn add_known_headers(&self, gateway: &AppState, headers: &mut HeaderMap) {
-        self.add(gateway.service.last_settings_of(&self.bucket), headers);
+        let settings = gateway.service.last_settings_of(&self.bucket);
+        self.add(gateway, settings.as_deref(), headers);
     }
 
-    fn add(&self, settings: Option<Arc<BucketSettings>>, headers: &mut HeaderMap) {
-        if let Some(rules) = settings.as_ref().and_then(|all| all.cors.as_ref()) {
-            cors::add_headers(headers, &self.request, rules);
+    fn add(&self, gateway: &AppState, settings: Option<&BucketSettings>, headers: &mut HeaderMap) {
+        if let Some(rules) = rules_of(gateway, settings, headers) {
+            cors::add_headers(headers, &self.request, &rules);
         }
     }
+}
+
+/// Returns the rules of a bucket, or else a rule for the default origins of the store. That rule exposes all headers of
+/// `response`, because nobody has chosen among them.
+fn rules_of<'s>(
+    gateway: &AppState,
+    settings: Option<&'s BucketSettings>,
+    response: &HeaderMap,
+) -> Option<Cow<'s, Cors>> {
+    if let Some(settings) = settings
+        && settings.has_cors_rules
+    {
+        return settings.cors.as_ref().map(Cow::Borrowed);
+    }
+    let view = gateway.service.path.views.cached()?;
+    if view.cors_origins.is_empty() {
+        return None;
+    }
+    let mut cors = Cors::of_origins(view.cors_origins.clone()).ok()?;
+    cors.rules.first_mut()?.exposed = response.keys().map(ToString::to_string).collect();
+    Some(Cow::Owned(cors))
 }
 
 /// Notes the row of the bucket that a request has read, if it is a cross-origin request.
@@ -88,12 +113,10 @@ pub(crate) async fn preflight(gateway: &AppState, head: &Head) -> Result<Respons
         }
         None => None,
     };
-    let rules = settings
-        .as_ref()
-        .and_then(|settings| settings.cors.as_ref());
+    let rules = rules_of(gateway, settings.as_deref(), &HeaderMap::new());
     let target = Target::parse(head.host(), head.path(), &gateway.hosts);
     let target = target.map_or(Kind::Bucket, |target| target.kind());
-    cors::answer(&request, rules, target).map(|response| response.map(Body::from))
+    cors::answer(&request, rules.as_deref(), target).map(|response| response.map(Body::from))
 }
 
 /// Returns the bucket of a request, also if its key is invalid.
@@ -120,6 +143,11 @@ async fn in_time(
     bucket: &BucketName,
     read: impl Future<Output = Result<Option<Arc<BucketSettings>>, S3Error>>,
 ) -> Result<Option<Arc<BucketSettings>>, S3Error> {
+    let read = async {
+        // A gateway that has just started has no view yet, and so no default origins.
+        gateway.service.path.views.get().await.ok();
+        read.await
+    };
     let read = tokio::select! {
         biased;
         read = read => read,

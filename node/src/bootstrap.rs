@@ -10,6 +10,7 @@ use cairn_gateway::typed;
 use cairn_model::kms_key::is_key_id;
 use cairn_model::limits;
 use cairn_objects::BucketName;
+use cairn_service::cluster::CORS_ORIGINS;
 use cairn_wire::metadata::{Header, PutSettings, User};
 use serde::{Deserialize, Deserializer};
 
@@ -222,6 +223,13 @@ impl Bootstrap {
             let mut kept = present.extra.iter();
             extra.extend(kept.find(|one| one.name == ROLES_NEED_CONSENT).cloned());
         }
+        extra.extend(
+            present
+                .extra
+                .iter()
+                .find(|setting| setting.name == CORS_ORIGINS)
+                .cloned(),
+        );
         PutSettings {
             location_constraints: self.defaults.location_constraints.clone(),
             extra,

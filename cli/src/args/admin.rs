@@ -91,6 +91,9 @@ pub(crate) enum AdminCommand {
     /// Show the change log's status and set its retention
     #[command(subcommand)]
     ChangeLog(ChangeLogCommand),
+    /// Show or set the CORS origins of buckets that have no CORS rules
+    #[command(subcommand)]
+    Cors(CorsCommand),
     /// Back up the metadata to a file or directory while the store is running. Restore it with `cairn restore --backup`
     Backup {
         /// Output file, or - for standard output. With --incremental, a directory
@@ -383,4 +386,19 @@ pub(crate) struct NewUserArgs {
     /// Rotate the keys of an existing user. The old keys stop working
     #[arg(long)]
     pub(crate) replace_keys: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CorsCommand {
+    /// List the default origins
+    Show,
+    /// Replace the default origins. Their web pages may send any request to a bucket without CORS rules, and still need
+    /// a signature or a bucket policy
+    Set {
+        /// Origins such as https://app.example, each with at most one wildcard. `'*'` allows all origins
+        #[arg(required = true, value_name = "ORIGIN", value_delimiter = ',')]
+        origins: Vec<String>,
+    },
+    /// Remove the default origins
+    Clear,
 }

@@ -124,6 +124,7 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
     ("admin storage-class", "set reset", JOB),
     ("admin clock", "show accept", CALL),
     ("admin change-log", "show keep", CALL),
+    ("admin cors", "show set clear", CALL),
     ("admin disk", "kind stay remove", CALL),
     ("admin disk", "leave lost", JOB),
     ("admin node", "maintenance remove", CALL),

@@ -329,3 +329,11 @@ pub struct Clock {
     /// What waits because of the clock, and the remedy.
     pub notice: Option<String>,
 }
+
+/// The origins whose web pages may use the buckets that have no CORS rules.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DefaultCors {
+    /// Origins such as `https://app.example`, each with at most one `*`.
+    pub origins: Vec<String>,
+}

@@ -21,6 +21,7 @@ mod commit;
 mod complete_backups;
 mod compression;
 mod continuation;
+mod cors;
 mod description;
 mod disks;
 mod imports;

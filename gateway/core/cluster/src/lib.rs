@@ -16,6 +16,7 @@
 //!   followers  how much data a class without a coding has
 //!   clock      the state-machine time, and its suspension after a jump
 //!   change_log how much the change log keeps
+//!   cors       the CORS origins of buckets without rules
 //!   release    ends the wait of a store that was restored from a complete backup
 //! ```
 
@@ -25,6 +26,7 @@ mod change_log;
 mod classes;
 mod clock;
 mod codings;
+mod cors;
 mod faults;
 mod followers;
 mod info;
@@ -42,6 +44,7 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_data::session::{Entered, Sessions};
+pub use cairn_data::view::CORS_ORIGINS;
 use cairn_data::{DataPath, error};
 use cairn_objects::S3Error;
 pub use cairn_placement::Survival;

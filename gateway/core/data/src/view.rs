@@ -23,6 +23,19 @@ use cairn_world::{Clock, TaskBoard, buggify, read_lock, write_lock};
 use crate::metadata::{Metadata, QueryError};
 use crate::{error, tuning};
 
+/// The setting with the CORS origins of buckets without rules, separated by commas.
+pub const CORS_ORIGINS: &str = "defaults.cors_origins";
+
+/// Returns the default CORS origins in the settings of a cluster.
+#[must_use]
+pub fn cors_origins(settings: &[wire::Header]) -> Vec<String> {
+    setting(settings, CORS_ORIGINS)
+        .unwrap_or_default()
+        .split_terminator(',')
+        .map(str::to_owned)
+        .collect()
+}
+
 /// The node and the zone of a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Location {
@@ -91,6 +104,8 @@ pub struct View {
     pub object_ownership: String,
     /// Whether a new bucket blocks public access.
     pub blocks_public_access: bool,
+    /// The CORS origins of buckets without rules.
+    pub cors_origins: Vec<String>,
     /// The length of a day in lifecycle rules.
     pub day: Day,
     /// The storage classes that the operator has named. The rules of AWS for its own classes do not apply to them.
@@ -157,6 +172,7 @@ impl View {
                 .to_owned(),
             blocks_public_access: setting(&answer.extra, "defaults.block_public_access")
                 == Some("true"),
+            cors_origins: cors_origins(&answer.extra),
             day: setting(&answer.extra, "defaults.lifecycle_day")
                 .and_then(day)
                 .unwrap_or(Day::REAL),
@@ -351,7 +367,9 @@ impl Views {
         }
     }
 
-    fn cached(&self) -> Option<Arc<View>> {
+    /// Returns the view that was read last.
+    #[must_use]
+    pub fn cached(&self) -> Option<Arc<View>> {
         read_lock(&self.current).clone()
     }
 

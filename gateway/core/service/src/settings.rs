@@ -44,6 +44,8 @@ pub struct BucketSettings {
     pub rules: Rules,
     /// Whether a setting cannot be read. The policy then denies everything.
     is_unreadable: bool,
+    /// Whether CORS rules are stored, even if they cannot be read.
+    pub has_cors_rules: bool,
 }
 
 /// Returns the policy that stands for a setting that cannot be read, because this setting may deny
@@ -494,6 +496,7 @@ fn parse(name: &str, rows: &[wire::BucketSetting]) -> Result<BucketSettings, S3E
         settings,
         policy,
         rules: rules.unwrap_or_default(),
+        has_cors_rules: rows.iter().any(|row| row.kind == Kind::Cors.number()),
         is_unreadable,
     })
 }

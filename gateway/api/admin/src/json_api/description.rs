@@ -50,6 +50,7 @@ const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     super::commit::Description::openapi,
     super::complete_backups::Description::openapi,
     super::compression::Description::openapi,
+    super::cors::Description::openapi,
     super::jobs::Description::openapi,
     super::restore::Description::openapi,
     super::disks::Description::openapi,

@@ -9,9 +9,10 @@ use http::Request;
 
 use super::{
     accounts, archive, backup, bucket_snapshots, caller, catalog, change_log, claim_mappings,
-    clock, cluster, codings, commit, complete_backups, compression, description, disks, imports,
-    jobs, keys, limits, load, lost, nodes, personal_keys, receipts, release, repair, replication,
-    replication_targets, restore, sites, storage_classes, targets, usage, users, witness,
+    clock, cluster, codings, commit, complete_backups, compression, cors, description, disks,
+    imports, jobs, keys, limits, load, lost, nodes, personal_keys, receipts, release, repair,
+    replication, replication_targets, restore, sites, storage_classes, targets, usage, users,
+    witness,
 };
 use crate::gzip;
 use crate::state::AdminState;
@@ -226,6 +227,8 @@ routes! {
     get "/v1/lost" [Operator(ReadCluster)] lost::list;
     get "/v1/change-log" [Operator(ReadCluster)] change_log::show;
     put "/v1/change-log" [Operator(ManageCluster)] change_log::limit;
+    get "/v1/cors" [Operator(ReadCluster)] cors::show;
+    put "/v1/cors" [Operator(ManageCluster)] cors::set;
     get "/v1/clock" [Operator(ReadCluster)] clock::show;
     post "/v1/clock/accept" [Operator(ManageCluster)] clock::accept;
     get "/v1/restore/release" [Operator(ReadCluster)] release::show;

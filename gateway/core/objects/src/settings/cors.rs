@@ -159,6 +159,43 @@ fn is_header_name(name: &str) -> bool {
 }
 
 impl Cors {
+    /// Returns a rule that allows all methods and request headers for these origins.
+    ///
+    /// # Errors
+    /// `InvalidRequest` for too many origins, or for a text that no browser sends as its origin.
+    pub fn of_origins(origins: Vec<String>) -> Result<Self, S3Error> {
+        if origins.len() > CORS_RULES_MAX {
+            return invalid(format!("There can be at most {CORS_RULES_MAX} origins."));
+        }
+        for origin in &origins {
+            let host = match origin.split_once("://") {
+                Some((_, host)) => host,
+                None if origin.contains('*') || origin == "null" => origin,
+                None => "",
+            };
+            let is_plain = origin
+                .bytes()
+                .all(|byte| byte.is_ascii_graphic() && byte != b',');
+            if host.is_empty() || host.contains('/') || !is_plain || origin.len() > CORS_ID_LEN_MAX
+            {
+                return invalid(format!(
+                    "\"{origin:.80}\" is not an origin such as https://app.example, without a path."
+                ));
+            }
+        }
+        let rule = CorsRule {
+            headers: vec!["*".to_owned()],
+            methods: METHODS.map(str::to_owned).into(),
+            origins,
+            ..CorsRule::default()
+        };
+        Self {
+            xmlns: Namespace,
+            rules: vec![rule],
+        }
+        .checked()
+    }
+
     /// Returns the first rule that allows a request.
     #[must_use]
     pub fn rule_for(&self, request: &CorsRequest) -> Option<&CorsRule> {
