@@ -14,7 +14,7 @@ mod user_name;
 
 pub use canned::{canned, canned_names};
 pub use convert::{Converted, all, convert, convert_all, denies};
-pub use elements::statements;
+pub use elements::{sorted, statements};
 pub use user_name::of_user;
 
 use serde_json::{Value, json};

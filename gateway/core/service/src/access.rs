@@ -38,7 +38,7 @@ use cairn_boxed::boxed;
 use cairn_identity::{Origin, User, owner_of};
 use cairn_model::DomainId;
 use cairn_objects::{BucketName, Code, S3Error};
-use cairn_policy::Account;
+use cairn_policy::{Account, Policy};
 use cairn_wire::metadata as wire;
 
 use crate::Service;
@@ -66,8 +66,19 @@ pub enum Entry {
     Replication,
     /// Any other API, or a job. Conditions see the object that will exist.
     Other,
+    /// An import. Conditions see the object that will exist.
+    Import(BucketPolicyUse),
     /// Work of the store itself, to which no policy applies.
     Store,
+}
+
+/// Whether the bucket policy takes part in the decisions on an import. The policies of the submitter always do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BucketPolicyUse {
+    /// The policy applies.
+    Applied,
+    /// The import has copied the policy from its source, where the objects already exist in spite of that policy.
+    Ignored,
 }
 
 /// A caller that asks for a bucket.
@@ -165,11 +176,23 @@ impl BucketAccess {
         }
     }
 
+    pub(crate) fn is_import(&self) -> bool {
+        matches!(self.entry, Entry::Import(_))
+    }
+
+    /// Returns the bucket policy, if it applies to the caller.
+    fn bucket_policy(&self) -> Option<&Policy> {
+        if self.entry == Entry::Import(BucketPolicyUse::Ignored) {
+            return None;
+        }
+        self.settings().policy.as_ref()
+    }
+
     /// Returns whether conditions see only what a request names.
     pub(crate) fn is_plain_s3(&self) -> bool {
         match self.entry {
             Entry::S3 | Entry::Replication => true,
-            Entry::Other | Entry::Store => false,
+            Entry::Other | Entry::Import(_) | Entry::Store => false,
         }
     }
 

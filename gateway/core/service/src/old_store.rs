@@ -7,8 +7,8 @@
 //!   listing ──> the objects here and there, without those that were deleted here
 //! ```
 //!
-//! Such a bucket keeps versions. A delete marker therefore shows that an object was deleted here, although it may still
-//! exist in the other store.
+//! The versioning of such a bucket is enabled or suspended. A delete marker therefore shows that an object was deleted here,
+//! although it may still exist in the other store.
 //!
 //! The versions of an object arrive from the oldest to the newest. Until the last one is here, the row says that newer
 //! ones follow, and the object counts as missing. One that an earlier import has copied can be outdated, so the old store is
@@ -73,25 +73,11 @@ pub trait OldStore: Debug + Send + Sync {
         list: ListObjects<'_>,
     ) -> Result<OldPage, S3Error>;
 
-    /// Returns whether the import is a takeover: this server has replaced the other store, and the bucket has had its
-    /// settings from the start.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
-    async fn is_takeover(&self, _: &Service, _: &ImportSource) -> Result<bool, S3Error> {
-        Ok(false)
-    }
-
-    /// Returns whether the import is a takeover, and the other store has versions of a key.
+    /// Returns whether the other store has versions of a key.
     ///
     /// # Errors
     /// Those of the other store.
-    async fn takes_over(
-        &self,
-        _: &Service,
-        _: &ImportSource,
-        _: &ObjectKey,
-    ) -> Result<bool, S3Error> {
+    async fn has_key(&self, _: &Service, _: &ImportSource, _: &ObjectKey) -> Result<bool, S3Error> {
         Ok(false)
     }
 }

@@ -1,27 +1,24 @@
-//! Creates the bucket of an import, and takes over the settings of the other one.
+//! Prepares the bucket of an import, and completes the bucket when all objects have arrived.
 //!
-//! The encryption comes before the objects, so that it applies to them. The other settings follow after the objects, so
-//! that no lifecycle rule deletes versions and no default retention locks them while they arrive. A setting that the
-//! bucket has already stays as it is.
+//! A bucket that serves clients during the import gets their settings first. Any other bucket gets only its encryption first,
+//! so that no policy exposes, and no lifecycle rule deletes, the versions of an incomplete history. Notifications, access logs
+//! and quotas always come last, because the copied objects must not count for them.
 
-use bytes::Bytes;
+mod apply;
+
 use cairn_identity::Origin;
 use cairn_job_runner::Failure;
 use cairn_jobs::Notifications;
-use cairn_remote::s3::Store;
-use cairn_s3::api::{bucket_setting, object_lock};
-use cairn_s3::settings::{ImportSource, Kind, Notification, NotificationRule, Setting};
+use cairn_s3::settings::{ImportSource, Kind, Setting};
 use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::Service;
 use cairn_service::access::{BucketAction, BucketPermit, BucketRequest};
 use cairn_service::buckets::CreateBucket;
-use cairn_service::usage::{Holder, Quota, UsageError};
 use cairn_wire::metadata::Versioning;
-use http::HeaderMap;
-use serde::{Deserialize, Serialize};
 
-use super::takeover::is_taken_over;
-use super::{Cursor, Import, Specification, encryption, may_pass, plan, uploads};
+use crate::record::{ImportRecord, SourceId};
+use crate::settings::{FOR_CLIENTS, SettingKind, SourceBucket};
+use crate::{Cursor, Import, Specification, may_pass, uploads};
 
 /// What an import does to a bucket, besides enabling its versioning.
 const ACTIONS: [BucketAction; 3] = [
@@ -30,42 +27,6 @@ const ACTIONS: [BucketAction; 3] = [
     BucketAction::PutBucketCors,
 ];
 
-/// The settings that belong to one store: access control lists and inventories name its accounts, and replication rules
-/// its targets.
-const LEFT: [Kind; 5] = [
-    Kind::BucketAcl,
-    Kind::DefaultStorageClass,
-    Kind::Inventories,
-    Kind::ImportSource,
-    Kind::Replication,
-];
-
-/// The settings that a takeover has applied before the first request. They are not applied again at the end, when clients may
-/// have removed them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Early {
-    /// Those in [`EARLY`].
-    #[default]
-    Basic,
-    /// Also the lifecycle rules, to which clients may add their own rules.
-    WithLifecycle,
-    /// The same settings, which the first step of the job applies, because the bucket was removed after its takeover.
-    InFirstStep,
-}
-
-const EARLY: [Kind; 3] = [Kind::BucketEncryption, Kind::BucketPolicy, Kind::Tagging];
-
-impl Early {
-    pub(super) fn is_default(&self) -> bool {
-        *self == Self::default()
-    }
-
-    fn contains(self, kind: Kind) -> bool {
-        EARLY.contains(&kind) || (self != Self::Basic && kind == Kind::Lifecycle)
-    }
-}
-
 /// The bucket of an import.
 #[derive(Clone, Copy)]
 pub(super) struct Bucket<'a> {
@@ -73,63 +34,24 @@ pub(super) struct Bucket<'a> {
     pub(super) origin: &'a Origin,
     /// The name of the job.
     pub(super) job: &'a str,
-    pub(super) store: &'a Store,
-    /// The name in the other store.
-    pub(super) from: &'a str,
+    pub(super) source: SourceBucket<'a>,
+    pub(super) source_id: &'a SourceId,
     pub(super) to: &'a BucketName,
     /// Whether this gateway serves websites.
     pub(super) serves_websites: bool,
     /// The targets of notifications that this gateway has.
     pub(super) notifications: &'a Notifications,
-    /// Whether applications use the bucket during the import.
+    /// Whether requests read the uncopied objects from the source.
     pub(super) is_live: bool,
-    /// Whether [`Bucket::take_over`] takes the place of [`Bucket::begin`].
-    pub(super) is_takeover: bool,
-    pub(super) early: Early,
-}
-
-/// Returns whether the versioning of a bucket in another store is enabled or suspended.
-pub(super) fn versioning(document: &[u8]) -> Versioning {
-    let text = String::from_utf8_lossy(document);
-    let has = |status: &str| text.contains(&format!("<Status>{status}</Status>"));
-    match (has("Enabled"), has("Suspended")) {
-        (true, _) => Versioning::Enabled,
-        (false, true) => Versioning::Suspended,
-        (false, false) => Versioning::None,
-    }
-}
-
-/// Returns whether a document is the wanted setting. Some stores answer with a listing if they do not know a setting, or
-/// with elements that are all empty if the bucket does not have it.
-pub(super) fn is_setting(kind: Kind, document: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(document);
-    if kind == Kind::BucketPolicy {
-        return text.trim_start().starts_with('{');
-    }
-    let mut contents = text.split('<').filter_map(|tag| tag.split_once('>'));
-    let has_content = contents.any(|(_, content)| !content.trim().is_empty());
-    has_content && text.contains(&format!("<{}", kind.root()))
-}
-
-/// Returns a policy in which the resources belong to the bucket `to` instead of `from`.
-pub(super) fn renamed(policy: &Bytes, from: &str, to: &str) -> Bytes {
-    let mut text = String::from_utf8_lossy(policy).into_owned();
-    for end in ["/", "\""] {
-        let resource = |bucket| format!("arn:aws:s3:::{bucket}{end}");
-        text = text.replace(&resource(from), &resource(to));
-    }
-    text.into()
 }
 
 /// Removes the link of a cancelled live import, so that the bucket knows its past from now on.
 pub(super) async fn unlink_cancelled(
     service: &Service,
-    origin: &Origin,
-    name: &BucketName,
+    request: &BucketRequest<'_>,
 ) -> Result<(), S3Error> {
-    let request = BucketRequest::new(origin, name);
     let access = service
-        .authorize(&request, BucketAction::PutBucketVersioning)
+        .authorize(request, BucketAction::PutBucketVersioning)
         .await?;
     if service.unfinished_import(access.bucket()).await?.is_none() {
         service.delete_setting(&access, Kind::ImportSource).await?;
@@ -168,33 +90,36 @@ impl Import {
 }
 
 impl Bucket<'_> {
-    /// Creates the bucket unless it exists. It keeps versions if the other one does or did. Returns the cursor of the
-    /// first step.
-    ///
-    /// # Errors
-    /// Those of the other store, and those of the service.
-    pub(super) async fn begin(&self, prefix: &str) -> Result<Cursor, S3Error> {
-        let service = self.service;
-        let has_versions = self.has_versions().await?;
+    /// Prepares a bucket that clients use only after the import. Returns the cursor for the objects.
+    pub(super) async fn prepare(&self, prefix: &str) -> Result<Cursor, S3Error> {
         self.create().await?;
-        let access = self.access().await?;
-        let kept_versions = access.bucket().versioning() == Versioning::Enabled;
-        // In a live import, delete markers show what was deleted here.
-        if has_versions || self.is_live {
-            service.put_versioning(&access, Versioning::Enabled).await?;
+        // Any other failure is listed at the end.
+        if prefix.is_empty()
+            && let Err(error) = self
+                .apply(SettingKind::Document(Kind::BucketEncryption))
+                .await
+            && may_pass(&error)
+        {
+            return Err(error);
         }
-        if prefix.is_empty() {
-            match self.setting(Kind::BucketEncryption).await {
-                Err(error) if may_pass(&error) => return Err(error),
-                // It is tried again after the objects, and listed if it fails again.
-                _ => {}
-            }
+        self.set_versioning().await
+    }
+
+    /// Prepares a bucket that clients use at once. Returns the cursor for the objects.
+    pub(super) async fn prepare_for_clients(&self) -> Result<Cursor, S3Error> {
+        self.create().await?;
+        let mut applied = Vec::new();
+        for kind in FOR_CLIENTS {
+            self.apply_first(kind, &mut applied).await?;
         }
-        self.link_old_store(has_versions).await?;
-        Ok(Cursor {
-            kept_versions,
-            ..Cursor::new(has_versions)
-        })
+        let cursor = self.set_versioning().await?;
+        self.apply_first(SettingKind::Retention, &mut applied)
+            .await?;
+        self.link_old_store(cursor.has_versions).await?;
+        // Clients can add their own rules now. No rule takes effect while the link exists.
+        self.apply_first(SettingKind::Document(Kind::Lifecycle), &mut applied)
+            .await?;
+        Ok(Cursor { applied, ..cursor })
     }
 
     async fn create(&self) -> Result<(), S3Error> {
@@ -207,11 +132,34 @@ impl Bucket<'_> {
                 object_ownership: None,
                 acl: None,
                 tags: None,
-                object_lock: self.lock().await?.is_some(),
+                object_lock: self.source.has_lock().await?,
             };
             service.create_bucket(self.origin, create).await?;
         }
-        Ok(())
+        let access = self.access().await?;
+        ImportRecord::update(service, access.bucket(), |record| {
+            record.add_source(self.source_id)
+        })
+        .await
+    }
+
+    async fn set_versioning(&self) -> Result<Cursor, S3Error> {
+        let has_versions = self.source.has_versions().await?;
+        let access = self.access().await?;
+        let before = access.bucket().versioning();
+        if has_versions {
+            self.service
+                .put_versioning(&access, Versioning::Enabled)
+                .await?;
+        } else if self.is_live && before == Versioning::None {
+            // Deletions need markers. Suspended versioning has them, but frees the space of deleted and overwritten objects.
+            self.service
+                .put_versioning(&access, Versioning::Suspended)
+                .await?;
+        }
+        let mut cursor = Cursor::new(has_versions);
+        cursor.kept_versions |= before == Versioning::Enabled;
+        Ok(cursor)
     }
 
     /// Makes the requests during a live import ask the other store.
@@ -235,68 +183,23 @@ impl Bucket<'_> {
         Ok(false)
     }
 
-    /// Creates the bucket with all settings that decide on access or protect new objects.
-    pub(super) async fn take_over(&self) -> Result<Early, S3Error> {
-        self.create().await?;
-        let has_versions = self.has_versions().await?;
-        if has_versions || self.is_live {
-            // Suspended versioning has delete markers too, but frees the space of deleted and overwritten objects.
-            let versioning = if has_versions {
-                Versioning::Enabled
-            } else {
-                Versioning::Suspended
-            };
-            self.service
-                .put_versioning(&self.access().await?, versioning)
-                .await?;
+    async fn access(&self) -> Result<BucketPermit, S3Error> {
+        let service = self.service;
+        let request = self
+            .source_id
+            .request(service, self.origin, self.to)
+            .await?;
+        let permit = service
+            .authorize(&request, BucketAction::PutBucketVersioning)
+            .await?;
+        for action in ACTIONS {
+            service.permit_bucket(&permit, action.into()).await?;
         }
-        self.retention().await?;
-        self.link_old_store(has_versions).await?;
-        for kind in EARLY {
-            match self.setting(kind).await {
-                Ok(()) => {}
-                Err(error) if may_pass(&error) || kind == Kind::BucketEncryption => {
-                    return Err(error);
-                }
-                // MinIO's bucket policies only admit anonymous clients, so a missing policy opens nothing.
-                Err(error) => {
-                    tracing::warn!(bucket = self.from, setting = kind.parameter(), %error, "a bucket setting of MinIO was not imported")
-                }
-            }
-        }
-        if self.document("replication").await?.is_some() {
-            tracing::warn!(
-                bucket = self.from,
-                "the replication rules of MinIO were not imported"
-            );
-        }
-        match self.setting(Kind::Lifecycle).await {
-            Ok(()) => Ok(Early::WithLifecycle),
-            // The job tries again at its end, and lists the failure.
-            Err(_) => Ok(Early::Basic),
-        }
+        Ok(permit)
     }
 
-    /// Returns the cursor with which the job of a takeover begins.
-    pub(super) async fn first_cursor(&self) -> Result<Cursor, S3Error> {
-        let has_versions = self.has_versions().await?;
-        Ok(Cursor {
-            // If such a bucket has versioning at the end, a client has enabled it.
-            kept_versions: !has_versions,
-            ..Cursor::new(has_versions)
-        })
-    }
-
-    /// Returns the settings that the takeover of this bucket has applied. A later import from the volume must not bring them back either.
-    fn applied_early(&self) -> Option<Early> {
-        if self.is_takeover {
-            return Some(self.early);
-        }
-        is_taken_over(self.store, self.from, self.to).then_some(Early::WithLifecycle)
-    }
-
-    /// Takes over the settings. Returns those that Cairn cannot take, with the reasons.
-    async fn settings(&self, kept_versions: bool) -> Result<Vec<Failure>, S3Error> {
+    /// Applies the remaining settings. Returns those that Cairn cannot take, with the reasons.
+    async fn settings(&self, cursor: &Cursor) -> Result<Vec<Failure>, S3Error> {
         let mut failures = Vec::new();
         let mut note = |parameter: &str, taken: Result<(), S3Error>| match taken {
             Err(error) if may_pass(&error) => Err(error),
@@ -311,162 +214,33 @@ impl Bucket<'_> {
             }
             Ok(()) => Ok(()),
         };
-        let applied = self.applied_early();
-        for kind in Kind::ALL.iter().filter(|kind| !LEFT.contains(kind)) {
-            if !applied.is_some_and(|early| early.contains(*kind)) {
-                note(kind.parameter(), self.setting(*kind).await)?;
+        self.record_old_takeover().await?;
+        for kind in SettingKind::all() {
+            if !cursor
+                .applied
+                .iter()
+                .any(|applied| applied == kind.parameter())
+            {
+                note(kind.parameter(), self.apply(kind).await)?;
             }
         }
-        if applied.is_none() {
-            note("object-lock", self.retention().await)?;
+        if let Some(local) = self.source.store.local() {
+            note("objects", local.check_complete(self.source.name).await)?;
         }
-        if let Some(local) = self.store.local() {
-            note("objects", local.check_complete(self.from).await)?;
-        }
-        note("quota", self.quota().await)?;
         note("versioning", self.excluded_prefixes().await)?;
-        if !kept_versions {
+        if !cursor.kept_versions {
             note("versioning", self.suspend().await)?;
         }
         Ok(failures)
     }
 
-    async fn access(&self) -> Result<BucketPermit, S3Error> {
-        let service = self.service;
-        let request = BucketRequest::new(self.origin, self.to);
-        let permit = service
-            .authorize(&request, BucketAction::PutBucketVersioning)
-            .await?;
-        for action in ACTIONS {
-            service.permit_bucket(&permit, action.into()).await?;
-        }
-        Ok(permit)
-    }
-
-    async fn document(&self, parameter: &str) -> Result<Option<Bytes>, S3Error> {
-        self.store.setting(self.from, parameter).await
-    }
-
-    /// Returns whether the other bucket keeps or has kept versions.
-    pub(super) async fn has_versions(&self) -> Result<bool, S3Error> {
-        Ok(self.versioning().await? != Versioning::None)
-    }
-
-    async fn versioning(&self) -> Result<Versioning, S3Error> {
-        let document = self.document("versioning").await?;
-        Ok(versioning(&document.unwrap_or_default()))
-    }
-
-    /// Reads the configuration of the object lock, if the other bucket has one.
-    async fn lock(&self) -> Result<Option<Bytes>, S3Error> {
-        let document = self.document("object-lock").await?;
-        let is_lock = |document: &Bytes| {
-            let text = String::from_utf8_lossy(document);
-            text.contains("<ObjectLockEnabled>Enabled</ObjectLockEnabled>")
-        };
-        Ok(document.filter(is_lock))
-    }
-
-    async fn setting(&self, kind: Kind) -> Result<(), S3Error> {
-        let access = self.access().await?;
-        let here = access.settings().get(kind);
-        if here.is_some() && kind != Kind::Notification {
-            return Ok(());
-        }
-        let document = self.document(kind.parameter()).await?;
-        let Some(document) = document.filter(|document| is_setting(kind, document)) else {
-            return Ok(());
-        };
-        let document = match kind {
-            Kind::BucketPolicy => renamed(&document, self.from, self.to.as_str()),
-            _ => document,
-        };
-        let head = plan::request(&HeaderMap::new(), 0)?;
-        let setting = bucket_setting::parse(kind, &head, &document)?;
-        if let Some(key) = encryption::of_parsed(&setting) {
-            // Without the key, nothing could be written to the bucket.
-            encryption::check_key(self.service, &key).await?;
-        }
-        match setting {
-            Setting::Notification(rules) => self.notify(&access, here, rules).await,
-            Setting::Website(_) if !self.serves_websites => {
-                let message = "This gateway serves no websites. Start it with --website-domain.";
-                Err(S3Error::because(Code::NotImplemented, message))
-            }
-            setting => self.service.put_setting(&access, &setting).await,
-        }
-    }
-
-    /// Takes over the rules for notifications whose targets this gateway has under the same name and with the same type.
-    /// The others stay in the list of failures until it has their targets.
-    async fn notify(
-        &self,
-        access: &BucketPermit,
-        here: Option<Setting>,
-        there: Notification,
-    ) -> Result<(), S3Error> {
-        let here = match here {
-            Some(Setting::Notification(here)) => here,
-            _ => Notification::default(),
-        };
-        let is_imported = |rule: &NotificationRule| there.rules().any(|one| one.id() == rule.id());
-        if !here.rules().all(is_imported) {
-            if self.is_takeover && there.rules().next().is_some() {
-                let message = "A client has set other rules during the import, so MinIO's rules were not imported.";
-                return Err(S3Error::because(Code::InvalidBucketState, message));
-            }
-            return Ok(());
-        }
-        let (service, targets) = (self.service, self.notifications);
-        let all = there.rules().count();
-        let rules = there.with_targets(|arn| targets.find(arn));
-        let found = rules.rules().count();
-        if found > here.rules().count() {
-            // Test messages are not waited for. An event counts from the moment in which its target is known.
-            let (bucket, request) = (self.to.as_str(), self.job);
-            let checked = targets.check(service, &rules, bucket, request, true);
-            checked.await?;
-            let setting = Setting::Notification(rules);
-            service.put_setting(access, &setting).await?;
-        }
-        if found == all {
-            return Ok(());
-        }
-        let message = format!(
-            "{} of {all} rules have targets that this gateway does not have. Start it with --notify, with the same names and \
-             types, and import again.",
-            all - found
-        );
-        Err(S3Error::because(Code::NotImplemented, message))
-    }
-
-    /// Takes over the quota of a bucket of MinIO.
-    async fn quota(&self) -> Result<(), S3Error> {
-        let Some(bytes) = self.store.quota(self.from).await? else {
-            return Ok(());
-        };
-        let service = self.service;
-        let of_usage = |error| match error {
-            UsageError::Other(error) => error,
-            UsageError::NoSuchAccount => S3Error::new(Code::NoSuchBucket),
-        };
-        let access = self.access().await?;
-        let usage = service.bucket_usage(&access).await?;
-        if usage.quota != Quota::default() {
-            return Ok(());
-        }
-        let quota = Quota {
-            bytes: Some(bytes),
-            versions: None,
-        };
-        let set = service.set_quota(Holder::Bucket(self.to), quota);
-        set.await.map(drop).map_err(of_usage)
-    }
-
     /// Lists the prefixes for which MinIO keeps no versions. Cairn keeps them for the whole bucket.
     async fn excluded_prefixes(&self) -> Result<(), S3Error> {
-        let document = self.document("versioning").await?.unwrap_or_default();
-        if String::from_utf8_lossy(&document).contains("<ExcludedPrefixes>") {
+        if self
+            .source
+            .contains("versioning", "<ExcludedPrefixes>")
+            .await?
+        {
             let message = "The old bucket keeps no versions of some prefixes. Here it does. A lifecycle rule can \
                                delete old versions.";
             Err(S3Error::because(Code::NotImplemented, message))
@@ -475,26 +249,10 @@ impl Bucket<'_> {
         }
     }
 
-    /// Takes over the default retention.
-    async fn retention(&self) -> Result<(), S3Error> {
-        let Some(document) = self.lock().await? else {
-            return Ok(());
-        };
-        let default = object_lock::parse_configuration(&document)?;
-        let access = self.access().await?;
-        match access.bucket().default_retention {
-            None if default.is_some() => {
-                let service = self.service;
-                service.put_lock_configuration(&access, default).await
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Suspends the versioning if it is suspended in the other store, or if only the live import needed it.
+    /// Suspends the versioning if it is suspended in the other store, or if a live import of release 0.3.0 has enabled it.
     async fn suspend(&self) -> Result<(), S3Error> {
         let access = self.access().await?;
-        let is_suspended = match self.versioning().await? {
+        let is_suspended = match self.source.versioning().await? {
             Versioning::Suspended => true,
             Versioning::None => self.is_live,
             Versioning::Enabled => false,
@@ -507,77 +265,29 @@ impl Bucket<'_> {
         }
     }
 
-    /// Ends the import after all objects were transferred. `kept_versions` is whether the versioning was enabled before
-    /// the import. Returns the settings that Cairn cannot take.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
+    /// Ends the import after all objects were transferred. Returns the settings that Cairn cannot take.
     pub(super) async fn finish(
         &self,
         prefix: &str,
-        kept_versions: bool,
+        cursor: &Cursor,
     ) -> Result<Vec<Failure>, S3Error> {
-        let (service, origin) = (self.service, self.origin);
-        uploads::abort(service, origin, self.to, prefix).await?;
+        let service = self.service;
+        let request = self
+            .source_id
+            .request(service, self.origin, self.to)
+            .await?;
+        uploads::abort(service, &request, prefix).await?;
         // With a prefix, only some objects are wanted.
         let failures = if prefix.is_empty() {
-            self.settings(kept_versions).await?
+            self.settings(cursor).await?
         } else {
             Vec::new()
         };
         if self.is_live {
-            self.leave_old_store().await?;
+            service
+                .delete_setting(&self.access().await?, Kind::ImportSource)
+                .await?;
         }
         Ok(failures)
-    }
-
-    /// Ends a live import: requests do not ask the other store any more.
-    async fn leave_old_store(&self) -> Result<(), S3Error> {
-        let access = self.access().await?;
-        let service = self.service;
-        service.delete_setting(&access, Kind::ImportSource).await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn versioning_is_recognized_in_spite_of_other_elements() {
-        let document = |status: &str| {
-            format!(
-                "<VersioningConfiguration>{status}<MfaDelete>Enabled</MfaDelete></VersioningConfiguration>"
-            )
-        };
-        for (status, expected) in [
-            ("<Status>Enabled</Status>", Versioning::Enabled),
-            ("<Status>Suspended</Status>", Versioning::Suspended),
-            ("", Versioning::None),
-        ] {
-            assert_eq!(versioning(document(status).as_bytes()), expected);
-        }
-    }
-
-    #[test]
-    fn a_policy_names_the_new_bucket() {
-        let policy = |bucket| {
-            format!(
-                r#"{{"Resource":["arn:aws:s3:::{bucket}","arn:aws:s3:::{bucket}/*","arn:aws:s3:::old-2/*"]}}"#
-            )
-        };
-        let renamed = renamed(&policy("old").into(), "old", "new");
-        assert_eq!(renamed, policy("new"));
-    }
-
-    #[test]
-    fn a_listing_is_no_setting() {
-        let listing = b"<ListBucketResult><Name>a</Name></ListBucketResult>";
-        assert!(Kind::ALL.iter().all(|kind| !is_setting(*kind, listing)));
-        let cors = b"<?xml?><CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod>";
-        assert!(is_setting(Kind::Cors, cors));
-        let empty = b"<OwnershipControls><Rule><ObjectOwnership></ObjectOwnership></Rule></OwnershipControls>\n";
-        assert!(!is_setting(Kind::OwnershipControls, empty));
-        assert!(is_setting(Kind::BucketPolicy, b" {\"Version\": 1}"));
     }
 }

@@ -21,19 +21,20 @@ use cairn_boxed::boxed;
 use cairn_data::window::Task;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_job_runner::{
-    Failure, Kind, Prepared, Repetition, SharedWork, Step, Submission, Tally, Work,
+    Effect, Failure, Kind, ObjectChange, Prepared, Repetition, SharedWork, Step, Submission, Tally,
+    Work,
 };
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
-use cairn_service::access::BucketRequest;
+use cairn_service::access::Entry;
 use cairn_service::{BucketAccess, Service};
 use serde::{Deserialize, Serialize};
 
 use self::matching::{Finding, Own, match_versions};
 use super::step::load_of;
-use super::{Import, Specification, TRIES, bucket, may_pass};
+use super::{Import, Specification, TRIES, may_pass};
 
 /// The kind of job.
 #[derive(Debug)]
@@ -112,6 +113,7 @@ struct CompareStep {
     specification: Specification,
     store: Store,
     to: BucketName,
+    entry: Entry,
     access: BucketAccess,
     now: Timestamp,
 }
@@ -124,6 +126,7 @@ struct Comparison<'a> {
     /// The bucket in the other store.
     from: &'a str,
     to: &'a BucketName,
+    entry: Entry,
     access: BucketAccess,
     prefix: &'a str,
     now: Timestamp,
@@ -203,6 +206,16 @@ impl Comparison<'_> {
         }
     }
 
+    fn change(&self, key: &str, effect: Effect) -> ObjectChange {
+        ObjectChange {
+            bucket: self.to.as_str().to_owned(),
+            key: key.to_owned(),
+            version_id: None,
+            to: None,
+            effect,
+        }
+    }
+
     async fn key(&self, key: &Key, has_versions: bool) -> Compared {
         let mut compared = Compared::default();
         let looked;
@@ -276,6 +289,7 @@ impl CompareStep {
             store: &self.store,
             from: &self.specification.bucket,
             to: &self.to,
+            entry: self.entry,
             access: self.access.clone(),
             prefix: &self.specification.prefix,
             now: self.now,
@@ -388,12 +402,16 @@ impl Kind for Compare {
             .open_store(work.service, &specification, sealed)
             .await?;
         let to = BucketName::parse(&specification.to)?;
-        let request = BucketRequest::new(work.origin, &to);
+        let request = specification
+            .source_id()
+            .request(work.service, work.origin, &to)
+            .await?;
         let access = work.service.open_bucket(&request).await?;
         let step = Arc::new(CompareStep {
             work: Arc::clone(work.shared),
             specification,
             store,
+            entry: request.entry,
             to,
             access,
             now: self.import.now(),
@@ -403,7 +421,7 @@ impl Kind for Compare {
             Some(cursor) => cursor,
             None => Cursor {
                 after: String::new(),
-                has_versions: comparison.has_versions().await?,
+                has_versions: comparison.source().has_versions().await?,
             },
         };
         let (mut tally, begun) = (Tally::default(), cursor.after.clone());
@@ -413,8 +431,9 @@ impl Kind for Compare {
             Err(error) => Err(error),
         };
         match ended {
-            Ok(failures) => {
-                tally.failures.extend(failures);
+            Ok(of_settings) => {
+                tally.failures.extend(of_settings.failures);
+                tally.changes.extend(of_settings.changes);
                 Ok(Step::done(tally))
             }
             // What was compared before the error counts.

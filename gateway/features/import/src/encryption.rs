@@ -20,8 +20,8 @@ use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Uri};
 use serde::{Deserialize, Serialize};
 
-use super::bucket::is_setting;
 use super::plan;
+use super::settings::is_setting;
 
 const ALGORITHM: &str = "x-amz-server-side-encryption";
 /// The headers that only belong to SSE-KMS.

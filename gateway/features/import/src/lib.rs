@@ -1,10 +1,10 @@
 //! Copies a bucket from another S3 store: a kind of job.
 //!
 //! ```text
-//!   begin      the bucket with its encryption, and with versions if the other one has them
+//!   begin      the bucket with its encryption and versioning; in a live import, with all settings that clients notice
 //!   objects    keys in order, in a moving window ──> versions from the oldest on ──> what is missing
 //!   check      the newest versions once more, if there are versions: some stores do not list them completely
-//!   settings   policy, CORS rules, lifecycle rules and others
+//!   settings   those that the bucket still lacks
 //! ```
 //!
 //! An imported version keeps the time at which the other store wrote it. This time, the length and the ETag show what
@@ -31,6 +31,8 @@ mod partial;
 mod parts;
 mod pass_on;
 mod plan;
+mod record;
+mod settings;
 mod step;
 mod takeover;
 mod uploads;
@@ -56,13 +58,15 @@ use cairn_world::{Clock, lock};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use self::bucket::{Bucket, Early};
+use self::bucket::Bucket;
 pub use self::compare::Compare;
 use self::encryption::MissingKeys;
 use self::later::Changed;
 use self::live::Known;
 use self::object::{Moved, Transfer};
 pub use self::pass_on::PassedOn;
+use self::record::SourceId;
+use self::settings::SourceBucket;
 use self::step::ImportStep;
 pub use self::takeover::MINIO_VOLUME;
 
@@ -128,11 +132,11 @@ struct Specification {
     /// other store.
     #[serde(default)]
     live: bool,
-    /// Whether [`Import::take_over`] has prepared the bucket.
+    /// Whether the bucket takes the place of a bucket on MinIO's volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     takeover: bool,
-    #[serde(default, skip_serializing_if = "Early::is_default")]
-    early: Early,
+    #[serde(default, rename = "early", skip_serializing_if = "Option::is_none")]
+    preparation: Option<TakeoverPreparation>,
     #[serde(default = "usual_region")]
     region: String,
     /// The SHA-1 fingerprints of certificates that are trusted besides those of public authorities.
@@ -145,9 +149,24 @@ struct Specification {
     secret_key: Option<String>,
 }
 
+/// When the bucket of a takeover is prepared.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum TakeoverPreparation {
+    /// By [`Import::take_over`]. This is the default, and the aliases are the names in jobs of release 0.3.0.
+    #[serde(alias = "basic", alias = "with-lifecycle")]
+    AtStart,
+    /// By the job, because the bucket was removed after its takeover.
+    InFirstStep,
+}
+
 impl Specification {
+    fn source_id(&self) -> SourceId {
+        SourceId::new(&self.from, &self.bucket)
+    }
+
     fn recreates_bucket(&self) -> bool {
-        self.takeover && self.early == Early::InFirstStep
+        self.takeover && self.preparation == Some(TakeoverPreparation::InFirstStep)
     }
 
     /// Reads the specification of a job.
@@ -177,12 +196,12 @@ struct Cursor {
     /// store.
     #[serde(default)]
     is_sorted: bool,
-    /// Whether the versioning of the bucket was enabled before the import began.
+    /// Whether the import has not enabled the versioning of the bucket, and so must not suspend it.
     #[serde(default)]
     kept_versions: bool,
-    /// The settings that the first step has applied, if that step has taken over the bucket.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    early: Option<Early>,
+    /// The settings that the first step has dealt with. Clients may change them from then on.
+    #[serde(default)]
+    applied: Vec<String>,
 }
 
 impl Cursor {
@@ -193,8 +212,8 @@ impl Cursor {
             checks: false,
             has_failures: false,
             is_sorted: true,
-            kept_versions: false,
-            early: None,
+            kept_versions: !has_versions,
+            applied: Vec::new(),
         }
     }
 
@@ -202,7 +221,7 @@ impl Cursor {
     fn again(&self) -> Self {
         Self {
             kept_versions: self.kept_versions,
-            early: self.early,
+            applied: self.applied.clone(),
             ..Self::new(self.has_versions)
         }
     }
@@ -383,35 +402,42 @@ impl Import {
     async fn work_on(&self, work: &Work<'_>, step: &Arc<ImportStep>) -> Result<Step, S3Error> {
         let specification = &step.specification;
         let cursor = work.cursor::<Cursor>()?;
-        let early = cursor.as_ref().and_then(|cursor| cursor.early);
+
         let bucket = Bucket {
             service: work.service,
             origin: work.origin,
             job: work.name,
-            store: &step.store,
-            from: &specification.bucket,
+            source: SourceBucket {
+                store: &step.store,
+                name: &specification.bucket,
+            },
+            source_id: &specification.source_id(),
             to: &step.to,
             serves_websites: self.settings.serves_websites,
             notifications: &self.notifications,
             is_live: specification.live,
-            is_takeover: specification.takeover,
-            early: early.unwrap_or(specification.early),
         };
         let prefix = &specification.prefix;
         let mut cursor = match cursor {
             Some(cursor) => cursor.sorted(),
-            None if work.dry_run.is_some() => Cursor::new(bucket.has_versions().await?),
-            None if specification.recreates_bucket() => {
-                let cursor = Cursor {
-                    early: Some(bucket.take_over().await?),
-                    ..bucket.first_cursor().await?
+            None if work.dry_run.is_some()
+                || specification.takeover && !specification.recreates_bucket() =>
+            {
+                Cursor::new(bucket.source.has_versions().await?)
+            }
+            // This is a step of its own. A repetition could not tell how the bucket was before, and a live import has to
+            // serve requests while it waits for another import.
+            None => {
+                if !specification.takeover {
+                    bucket.record_old_takeover().await?;
+                }
+                let cursor = if specification.live || specification.takeover {
+                    bucket.prepare_for_clients().await?
+                } else {
+                    bucket.prepare(prefix).await?
                 };
                 return Step::onward(&cursor, Tally::default());
             }
-            None if specification.takeover => bucket.first_cursor().await?,
-            // This is a step of its own. A repetition could not tell how the bucket was before, and a live import has to
-            // serve requests while it waits for another import.
-            None => return Step::onward(&bucket.begin(prefix).await?, Tally::default()),
         };
         if work.dry_run.is_some() {
             return step.transfer().dry_run(work, prefix, cursor).await;
@@ -430,7 +456,7 @@ impl Import {
                 let again = self.clock.wall().saturating_add(AGAIN_AFTER_MS);
                 return Step::rest(&cursor, Timestamp::from_millis(again), tally);
             }
-            Ok(true) => bucket.finish(prefix, cursor.kept_versions).await,
+            Ok(true) => bucket.finish(prefix, &cursor).await,
             Err(error) => Err(error),
         };
         match ended {
@@ -487,12 +513,13 @@ async fn keys(transfer: &Transfer<'_>, prefix: &str, cursor: &Cursor) -> Result<
 
 /// Returns the versions of a key, from the oldest to the newest.
 async fn versions_of(
-    transfer: &Transfer<'_>,
+    store: &Store,
+    bucket: &str,
     key: &str,
     has_versions: bool,
 ) -> Result<Vec<StoredVersion>, S3Error> {
-    if let Some(local) = transfer.store.local() {
-        return local.versions(transfer.from, key).await;
+    if let Some(local) = store.local() {
+        return local.versions(bucket, key).await;
     }
     if !has_versions {
         let list = Listing {
@@ -501,13 +528,13 @@ async fn versions_of(
             after: "",
             limit: 1,
         };
-        let page = transfer.store.list(transfer.from, list, false).await?;
+        let page = store.list(bucket, list, false).await?;
         let mut versions = page.versions;
         versions.retain(|version| version.key == key);
         return Ok(versions);
     }
     // Longer keys with the same beginning are listed too.
-    let found = transfer.store.list_versions(transfer.from, key, "").await?;
+    let found = store.list_versions(bucket, key, "").await?;
     let is_own = |versions: &Vec<StoredVersion>| {
         let first = versions.first();
         first.is_some_and(|version| version.key == key)
@@ -661,7 +688,7 @@ impl Kind for Import {
                 // A removed bucket is taken over again, so that its settings apply from the first request.
                 specification.takeover = true;
                 specification.live = specification.prefix.is_empty();
-                specification.early = Early::InFirstStep;
+                specification.preparation = Some(TakeoverPreparation::InFirstStep);
             }
             // A job without data is stored in one entry, so a crash cannot leave half of it.
             return Prepared::of(Bytes::new(), &specification);
@@ -690,12 +717,14 @@ impl Kind for Import {
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         let specification: Specification = work.specification()?;
         let sealed = work.data(0).await?;
+        let to = BucketName::parse(&specification.to)?;
         let shared = Arc::new(ImportStep {
             work: Arc::clone(work.shared),
             store: self
                 .open_store(work.service, &specification, sealed)
                 .await?,
-            to: BucketName::parse(&specification.to)?,
+            entry: specification.source_id().entry(work.service, &to).await?,
+            to,
             changed: self.changed(work.name),
             specification,
         });
@@ -712,12 +741,17 @@ impl Kind for Import {
     async fn clean_up(&self, service: &Service, job: &CancelledJob<'_>) -> Result<(), S3Error> {
         let specification = Specification::stored(job.specification)?;
         let to = BucketName::parse(&specification.to)?;
-        let mut cleaned = uploads::abort(service, job.origin, &to, &specification.prefix).await;
+        let request = specification
+            .source_id()
+            .request(service, job.origin, &to)
+            .await?;
+        let mut cleaned = uploads::abort(service, &request, &specification.prefix).await;
         if !job.remains.is_continued(&specification.prefix) {
-            cleaned = cleaned.and(partial::hide(service, job, &to, &specification.prefix).await);
+            cleaned =
+                cleaned.and(partial::hide(service, job, &request, &specification.prefix).await);
         }
         if specification.live {
-            cleaned = cleaned.and(bucket::unlink_cancelled(service, job.origin, &to).await);
+            cleaned = cleaned.and(bucket::unlink_cancelled(service, &request).await);
         }
         match cleaned {
             // The import had not begun.

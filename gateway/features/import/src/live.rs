@@ -11,6 +11,7 @@ use cairn_remote::s3::{Listing, Store};
 use cairn_s3::settings::ImportSource;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::Service;
+use cairn_service::access::Entry;
 use cairn_service::listings::ListObjects;
 use cairn_service::old_store::{Fetched, OldObject, OldPage, OldStore, away, lacks_space};
 use cairn_world::lock;
@@ -18,7 +19,6 @@ use serde_json::Value;
 
 use super::encryption::MissingKeys;
 use super::object::{Transfer, is_denied_here};
-use super::takeover::is_taken_over;
 use super::{Import, Specification, versions_of};
 
 /// How long a gateway knows a live import before it reads the job again.
@@ -43,7 +43,7 @@ pub(super) struct Live {
     /// The submitter of the import, for whom the objects are written. `None` if that user may no longer import.
     origin: Option<Origin>,
     creates_keys: bool,
-    is_takeover: bool,
+    entry: Entry,
     /// When the import was submitted. Applications no longer write to the other store since.
     begun: Timestamp,
 }
@@ -101,14 +101,16 @@ impl Import {
                 Arc::new(store.await?)
             }
         };
+        let to = BucketName::parse(&specification.to)?;
+        let entry = specification.source_id().entry(service, &to).await?;
         Ok(Some(Live {
             store,
             specification: job.specification,
             secret: job.data,
-            to: BucketName::parse(&specification.to)?,
+            to,
             from: specification.bucket,
             creates_keys: specification.missing_keys == MissingKeys::Create,
-            is_takeover: specification.takeover,
+            entry,
             begun: job.submitted,
             origin: job.origin.filter(|origin| {
                 service
@@ -156,13 +158,14 @@ impl OldStore for Import {
             store: &live.store,
             from: &live.from,
             to: &live.to,
+            entry: live.entry,
             repeats: None,
             job: None,
             gives_up: false,
             creates_keys: live.creates_keys,
             is_dry_run: false,
         };
-        let versions = versions_of(&transfer, key.as_str(), source.has_versions())
+        let versions = versions_of(&live.store, &live.from, key.as_str(), source.has_versions())
             .await
             .map_err(away)?;
         match transfer.at_once(&versions, passes_on).await {
@@ -172,24 +175,20 @@ impl OldStore for Import {
         }
     }
 
-    async fn is_takeover(&self, service: &Service, source: &ImportSource) -> Result<bool, S3Error> {
-        let live = self.find_live(service, &source.job).await?;
-        Ok(live.is_some_and(|live| is_taken_over(&live.store, &live.from, &live.to)))
-    }
-
-    async fn takes_over(
+    async fn has_key(
         &self,
         service: &Service,
         source: &ImportSource,
         key: &ObjectKey,
     ) -> Result<bool, S3Error> {
-        match self.find_live(service, &source.job).await? {
-            Some(live) if live.is_takeover => {
-                let versions = self.volume()?.versions(&live.from, key.as_str());
-                Ok(!versions.await?.is_empty())
-            }
-            Some(_) | None => Ok(false),
-        }
+        let Some(live) = self.find_live(service, &source.job).await? else {
+            return Ok(false);
+        };
+        live.submitter()?;
+        require_released(service).await?;
+        let versions =
+            versions_of(&live.store, &live.from, key.as_str(), source.has_versions()).await?;
+        Ok(!versions.is_empty())
     }
 
     async fn list(

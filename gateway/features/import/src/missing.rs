@@ -234,8 +234,11 @@ impl Transfer<'_> {
         if self.is_dry_run {
             return Ok(true);
         }
-        // A policy or a takeover can forbid this without forbidding the import.
-        let request = BucketRequest::new(self.origin, self.to);
+        // A policy can forbid this without forbidding the import.
+        let request = BucketRequest {
+            entry: self.entry,
+            ..BucketRequest::new(self.origin, self.to)
+        };
         let removed = async {
             let access = self.service.open_for_write(&request).await?;
             let id = id.to_string();
@@ -293,6 +296,13 @@ impl Transfer<'_> {
                 writing.newest = Newest::Nothing;
                 writing.has_written = true;
             }
+            return Ok(());
+        }
+        if access.bucket().versioning() == Versioning::Suspended
+            && let Some(replaced) = &missing.last
+            && !self.was_imported(access, key, replaced).await?
+        {
+            // The marker would take the place of an object that an application has written.
             return Ok(());
         }
         if let Some(version) = missing.versions.get(at) {

@@ -17,7 +17,7 @@ use cairn_s3::upload::Upload;
 use cairn_s3::{
     BucketName, Code, ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId,
 };
-use cairn_service::access::{self, BucketRequest};
+use cairn_service::access::{self, BucketRequest, Entry};
 use cairn_service::objects::PutObject;
 use cairn_service::old_store::{Fetched, lacks_space};
 use cairn_service::{BucketAccess, Service};
@@ -28,7 +28,6 @@ use http::header::HeaderMap;
 use super::conditions::{Newest, unchanged};
 use super::later::Job;
 use super::missing::{Missing, Writing};
-use super::takeover::is_taken_over;
 use super::{encryption, may_pass, plan, versions_of};
 
 /// A read waits for the transfer of objects up to this length.
@@ -44,6 +43,8 @@ pub(super) struct Transfer<'a> {
     /// The bucket in the other store.
     pub(super) from: &'a str,
     pub(super) to: &'a BucketName,
+    /// Says whether the bucket policy applies.
+    pub(super) entry: Entry,
     /// If an interrupted step of a job may have transferred the same objects, when the job was submitted.
     pub(super) repeats: Option<Timestamp>,
     /// The job that copies the bucket. A request that waits for an object has none.
@@ -330,7 +331,7 @@ impl Transfer<'_> {
             repeats: None,
             ..*self
         };
-        match versions_of(self, missing.key.as_str(), true).await {
+        match versions_of(self.store, self.from, missing.key.as_str(), true).await {
             Ok(versions) => Moved {
                 skipped: 0,
                 ..transfer.key(&versions).await
@@ -378,7 +379,10 @@ impl Transfer<'_> {
 
     /// Returns the bucket, unless the submitter cannot create this key at all.
     pub(super) async fn access(&self, key: &ObjectKey) -> Result<BucketAccess, S3Error> {
-        let request = BucketRequest::new(self.origin, self.to);
+        let request = BucketRequest {
+            entry: self.entry,
+            ..BucketRequest::new(self.origin, self.to)
+        };
         let access = self.service.open_for_write(&request).await?;
         self.service
             .check_writable(&access, access::Writing::new(key))
@@ -487,7 +491,7 @@ impl Transfer<'_> {
     /// has lost it, or another server has answered in its place.
     async fn is_gone(&self, version: &StoredVersion) -> Result<bool, S3Error> {
         let has_versions = version.version_id.is_some();
-        match versions_of(self, &version.key, has_versions).await {
+        match versions_of(self.store, self.from, &version.key, has_versions).await {
             Ok(listed) => {
                 let is_listed = |one: &StoredVersion| one.version_id == version.version_id;
                 Ok(!listed.iter().any(is_listed))
@@ -543,8 +547,7 @@ impl Transfer<'_> {
         headers.imported = Some(Imported {
             written: plan::written(next.version, answer),
             awaits_newer: next.awaits_newer,
-            skips_default_retention: next.access.bucket().object_lock
-                && is_taken_over(self.store, self.from, self.to),
+            skips_default_retention: next.access.bucket().object_lock,
         });
         let now = self.now();
         // A retention that has ended protects nothing, and no new object can have it.

@@ -2,7 +2,7 @@
 
 use cairn_job_runner::CancelledJob;
 use cairn_model::limits::LIST_KEYS_MAX;
-use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
+use cairn_s3::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::access::{BucketRequest, ListParameters};
 use cairn_service::listings::ListObjects;
 use cairn_service::objects::{Found, Version};
@@ -21,12 +21,10 @@ const PAGES_MAX: usize = 10;
 pub(super) async fn hide(
     service: &Service,
     job: &CancelledJob<'_>,
-    bucket: &BucketName,
+    request: &BucketRequest<'_>,
     prefix: &str,
 ) -> Result<(), S3Error> {
-    let access = service
-        .open_for_write(&BucketRequest::new(job.origin, bucket))
-        .await?;
+    let access = service.open_for_write(request).await?;
     // With suspended versioning, a marker would replace the null version.
     if access.bucket().versioning() != Versioning::Enabled {
         return Ok(());

@@ -7,6 +7,7 @@ use cairn_job_runner::{Repetition, SharedWork, Tally};
 use cairn_remote::s3::Store;
 use cairn_s3::BucketName;
 use cairn_s3::client::StoredVersion;
+use cairn_service::access::Entry;
 
 use super::encryption::MissingKeys;
 use super::later::{Changed, Job};
@@ -19,6 +20,7 @@ pub(super) struct ImportStep {
     pub(super) specification: Specification,
     pub(super) store: Store,
     pub(super) to: BucketName,
+    pub(super) entry: Entry,
     pub(super) changed: Arc<Changed>,
 }
 
@@ -38,6 +40,7 @@ impl ImportStep {
             store: &self.store,
             from: &self.specification.bucket,
             to: &self.to,
+            entry: self.entry,
             repeats: work.was_interrupted.then_some(work.submitted),
             job: Some(Job {
                 submitted: work.submitted,

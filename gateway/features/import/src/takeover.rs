@@ -15,7 +15,9 @@ use cairn_s3::{BucketName, Code, S3Error};
 use serde_json::json;
 
 use super::Import;
-use super::bucket::{Bucket, Early};
+use super::bucket::Bucket;
+use super::record::SourceId;
+use super::settings::SourceBucket;
 
 /// Names the volume in the place of a URL.
 pub const MINIO_VOLUME: &str = "minio-volume";
@@ -28,11 +30,6 @@ fn job_name(bucket: &str) -> String {
     }
     let digest = hex::encode(Sha256::of(bucket));
     format!("{:.47}-{digest:.16}", name.replace('.', "-"))
-}
-
-/// Returns whether an import writes to the bucket that has replaced its source. That bucket has had MinIO's settings from the start.
-pub(super) fn is_taken_over(store: &Store, from: &str, to: &BucketName) -> bool {
-    store.local().is_some() && from == to.as_str()
 }
 
 impl Import {
@@ -72,21 +69,28 @@ impl Import {
             service: jobs.service(),
             origin,
             job: &job,
-            store: &store,
-            from,
+            source: SourceBucket {
+                store: &store,
+                name: from,
+            },
+            source_id: &SourceId::new(MINIO_VOLUME, from),
             to: name,
             serves_websites: self.settings.serves_websites,
             notifications: &self.notifications,
             is_live,
-            is_takeover: true,
-            early: Early::default(),
         };
-        let early = bucket.take_over().await?;
+        bucket.prepare_for_clients().await?;
+        if bucket.source.contains("replication", "<Rule>").await? {
+            tracing::warn!(
+                bucket = from,
+                "the replication rules of MinIO were not imported"
+            );
+        }
         let new = NewJob {
             kind: "import".to_owned(),
             name: Some(job),
             specification: json!({
-                "from": MINIO_VOLUME, "bucket": from, "live": is_live, "takeover": true, "early": early,
+                "from": MINIO_VOLUME, "bucket": from, "live": is_live, "takeover": true,
                 "access_key": "", "secret_key": "",
             }),
             share: None,

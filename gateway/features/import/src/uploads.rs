@@ -1,8 +1,7 @@
 //! Removes the uploads that interrupted and cancelled imports have left behind.
 
-use cairn_identity::Origin;
 use cairn_model::limits::LIST_KEYS_MAX;
-use cairn_s3::{BucketName, Code, ObjectKey, S3Error};
+use cairn_s3::{Code, ObjectKey, S3Error};
 use cairn_service::Service;
 use cairn_service::access::{BucketRequest, ListParameters};
 use cairn_service::uploads::{ListUploads, UploadMarker};
@@ -13,13 +12,10 @@ use cairn_service::uploads::{ListUploads, UploadMarker};
 /// `NoSuchBucket`, `AccessDenied` and `ServiceUnavailable`.
 pub(super) async fn abort(
     service: &Service,
-    origin: &Origin,
-    bucket: &BucketName,
+    request: &BucketRequest<'_>,
     prefix: &str,
 ) -> Result<(), S3Error> {
-    let access = service
-        .open_bucket(&BucketRequest::new(origin, bucket))
-        .await?;
+    let access = service.open_bucket(request).await?;
     let mut last: Option<UploadMarker> = None;
     loop {
         let after = last.as_ref();

@@ -24,6 +24,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 pub use iam::IamRecords;
+pub use settings::translate_setting;
 pub use source::VolumeSource;
 pub use survey::{KeyCounts, Survey};
 pub use volume::{SYSTEM_FOLDER, Volume};

@@ -43,15 +43,24 @@ fn parse(file: &[u8]) -> Result<Settings, Refusal> {
     for (parameter, field) in FIELDS {
         let stored = xl_meta::field(&map, field).as_slice().unwrap_or_default();
         let stored = str::from_utf8(stored).map_err(|_| Refusal::Damaged)?;
-        let document = match parameter {
-            _ if stored.is_empty() => continue,
-            "lifecycle" => without_update_time(stored),
-            "policy" => for_anonymous_only(stored),
-            _ => None,
-        };
-        settings.insert(parameter, document.unwrap_or_else(|| stored.to_owned()));
+        if !stored.is_empty() {
+            settings.insert(parameter, translate_setting(parameter, stored));
+        }
     }
     Ok(settings)
+}
+
+/// Returns the document that has the same effect in Cairn as a bucket setting has in MinIO. `parameter` names the setting.
+///
+/// The stored digest of a [survey](Volume::survey) covers the result, so its text must not change between releases.
+#[must_use]
+pub fn translate_setting(parameter: &str, document: &str) -> String {
+    let translated = match parameter {
+        "lifecycle" => without_update_time(document),
+        "policy" => for_anonymous_only(document),
+        _ => None,
+    };
+    translated.unwrap_or_else(|| document.to_owned())
 }
 
 /// Removes an element that S3 does not have.

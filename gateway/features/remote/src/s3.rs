@@ -4,6 +4,7 @@
 //! private addresses need an option of the server.
 
 use std::borrow::Cow;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -81,6 +82,8 @@ pub struct Store {
     knows_annotations: OnceCell<bool>,
     /// Whether its listings have the order of S3, once this is known.
     sorts_as_s3: OnceLock<bool>,
+    /// Whether a response has named MinIO as its server.
+    names_minio: AtomicBool,
     /// Answers reads in the place of a server.
     local: Option<Arc<dyn LocalStore>>,
 }
@@ -179,6 +182,7 @@ impl Store {
             busy_until: Mutex::default(),
             knows_annotations: OnceCell::new(),
             sorts_as_s3: OnceLock::new(),
+            names_minio: AtomicBool::new(false),
             local: None,
         })
     }
@@ -212,12 +216,24 @@ impl Store {
             () = self.clock.sleep(PATIENCE) => Err("it does not answer".to_owned()),
         };
         let answer = answered.map_err(|why| self.explain(&why))?;
+        if answer
+            .headers()
+            .get(SERVER)
+            .is_some_and(|server| server.as_bytes().starts_with(b"MinIO"))
+        {
+            self.names_minio.store(true, Ordering::Relaxed);
+        }
         if let Some(wait) = wait_told(&answer, self.clock.wall()) {
             let until = self.clock.monotonic() + wait;
             let mut busy_until = self.busy_until();
             *busy_until = until.max(*busy_until);
         }
         Ok(answer)
+    }
+
+    /// Returns whether the store is the volume of a MinIO, or has identified itself as MinIO in a response so far.
+    pub fn is_minio(&self) -> bool {
+        self.local.is_some() || self.names_minio.load(Ordering::Relaxed)
     }
 
     fn busy_until(&self) -> MutexGuard<'_, Duration> {
@@ -295,8 +311,7 @@ impl Store {
             ..Ask::default()
         });
         let answer = answer.await?;
-        let server = answer.headers().get(SERVER);
-        let is_minio = server.is_some_and(|server| server.as_bytes().starts_with(b"MinIO"));
+        let is_minio = self.is_minio();
         match answer.status() {
             status if status.is_success() => Ok(quota(&self.body(answer).await?)),
             StatusCode::FORBIDDEN if is_minio => {

@@ -37,3 +37,20 @@ pub(super) fn replace(document: &Value, from: &str, to: &str) -> Value {
         other => other.clone(),
     }
 }
+
+/// Sorts all lists in a document, because their order means nothing in a policy.
+#[must_use]
+pub fn sorted(document: Value) -> Value {
+    match document {
+        Value::Array(values) => {
+            let mut values: Vec<Value> = values.into_iter().map(sorted).collect();
+            values.sort_by_cached_key(Value::to_string);
+            values.into()
+        }
+        Value::Object(members) => members
+            .into_iter()
+            .map(|(name, value)| (name, sorted(value)))
+            .collect(),
+        other => other,
+    }
+}

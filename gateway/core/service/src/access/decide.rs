@@ -76,7 +76,7 @@ pub(super) fn is_unlimited(access: &BucketAccess, intent: &Intent<'_>) -> bool {
     if !is_root || keeps_acl || access.opened.service.is_some() {
         return false;
     }
-    let policy = access.settings().policy.as_ref();
+    let policy = access.bucket_policy();
     let is_snapshot = access.opened.snapshot.is_some();
     if policy.is_none() && !is_snapshot {
         return true;
@@ -288,7 +288,7 @@ impl Facts<'_> {
         };
         let lists = self.has_acls.then(|| self.lists(intent));
         let policies = Policies {
-            resource: settings.policy.as_ref(),
+            resource: access.bucket_policy(),
             acls: lists.as_ref().map(|(bucket, object)| Acls {
                 bucket,
                 object: object.as_ref(),

@@ -30,9 +30,7 @@ impl Service {
         if !found.map_err(error::of_query)?.objects.is_empty() {
             return Err(not_empty(bucket));
         }
-        if let Some(source) = &access.settings().import_source
-            && self.old_store.is_takeover(self, source).await?
-        {
+        if self.unfinished_import(bucket).await?.is_some() {
             let message = "The bucket has objects that are not imported yet.";
             return Err(S3Error::because(Code::BucketNotEmpty, message).with("BucketName", name));
         }

@@ -61,7 +61,7 @@ impl Service {
         Ok(())
     }
 
-    /// Refuses to delete a version of a key that a takeover would copy again. Such a deletion leaves no marker.
+    /// Refuses to delete a version of a key that a live import would copy again. Such a deletion leaves no marker.
     ///
     /// # Errors
     /// `OperationAborted`, and `ServiceUnavailable` if the other store cannot be read.
@@ -71,9 +71,10 @@ impl Service {
         key: &ObjectKey,
     ) -> Result<(), S3Error> {
         if let Some(source) = &access.settings().import_source
+            && !access.is_import()
             && self
                 .old_store
-                .takes_over(self, source, key)
+                .has_key(self, source, key)
                 .await
                 .map_err(away)?
         {

@@ -38,7 +38,10 @@ impl Comparison<'_> {
         if plan::replaced(there, answer.headers()).is_some() {
             return Ok(Some(since(there)));
         }
-        let request = BucketRequest::new(self.origin, self.to);
+        let request = BucketRequest {
+            entry: self.entry,
+            ..BucketRequest::new(self.origin, self.to)
+        };
         let found = self
             .service
             .find_object(&request, key, Version::Id(here.id), FoundFor::Bytes);

@@ -1,139 +1,154 @@
 //! Compares the settings of a bucket, and names those that only a person can set up again.
 
-use bytes::Bytes;
-use cairn_job_runner::Failure;
-use cairn_remote::s3::Ask;
-use cairn_s3::api::{bucket_setting, object_lock};
+use cairn_job_runner::{Effect, Tally};
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
-use cairn_service::Service;
 use cairn_wire::metadata::Versioning;
-use http::HeaderMap;
 
-use super::{Comparison, bucket};
-use crate::plan;
+use super::Comparison;
+use crate::may_pass;
+use crate::record::ImportRecord;
+use crate::settings::{SettingKind, SettingValue, SourceBucket};
 
-/// The settings that name accounts or targets of one store, or that other stores do not have.
-const LEFT: [Kind; 5] = [
-    Kind::BucketAcl,
-    Kind::DefaultStorageClass,
-    Kind::Inventories,
-    Kind::ImportSource,
-    Kind::Replication,
-];
-/// A setting that is compared only by whether it exists.
-const REPLICATION: &str = "replication";
+/// A setting that is no difference.
+enum Agreement {
+    Same,
+    /// No import has written the setting.
+    OnlyHere,
+}
 
 impl Comparison<'_> {
-    /// Returns whether the other bucket has or had versions.
-    pub(super) async fn has_versions(&self) -> Result<bool, S3Error> {
-        let document = self.document("versioning").await?.unwrap_or_default();
-        Ok(bucket::versioning(&document) != Versioning::None)
-    }
-
-    async fn document(&self, parameter: &str) -> Result<Option<Bytes>, S3Error> {
-        let query = [(parameter, "")];
-        let read = self.store.document(Ask {
-            bucket: self.from,
-            query: &query,
-            ..Ask::default()
-        });
-        match read.await {
-            Ok(document) => Ok(Some(document)),
-            Err(error) if error.status() < 500 || error.status() == 501 => Ok(None),
-            Err(error) => Err(error),
+    pub(super) fn source(&self) -> SourceBucket<'_> {
+        SourceBucket {
+            store: self.store,
+            name: self.from,
         }
     }
 
-    /// Returns the settings that differ.
-    pub(super) async fn settings(&self) -> Result<Vec<Failure>, S3Error> {
-        let mut failures = Vec::new();
+    /// Returns the settings that differ as failures, and those that only Cairn has as kept.
+    pub(super) async fn settings(&self) -> Result<Tally, S3Error> {
+        let mut tally = Tally::default();
         // With a prefix, only some objects are wanted.
         if !self.prefix.is_empty() {
-            return Ok(failures);
+            return Ok(tally);
         }
-        let mut note = |parameter: &str, difference: Option<S3Error>| {
-            let key = format!("?{parameter}");
-            failures.extend(difference.map(|error| self.failure(&key, None, error)));
-        };
-        for kind in Kind::ALL.iter().filter(|kind| !LEFT.contains(kind)) {
-            let document = self.document(kind.parameter()).await?;
-            let document = document.filter(|document| bucket::is_setting(*kind, document));
-            let difference = document.and_then(|document| self.setting(*kind, &document));
-            note(kind.parameter(), difference);
+        let record = ImportRecord::read(self.service, self.access.bucket()).await?;
+        let mut outcomes = Vec::new();
+        for kind in SettingKind::all() {
+            outcomes.push((kind.parameter(), self.setting(kind, &record).await));
         }
-        let document = self.document("versioning").await?.unwrap_or_default();
-        let (there, here) = (
-            bucket::versioning(&document),
+        let difference = versioning(
+            self.source().versioning().await?,
             self.access.bucket().versioning(),
         );
-        note("versioning", versioning(there, here));
-        let document = self.document("object-lock").await?.unwrap_or_default();
-        note("object-lock", self.lock(&document));
-        let document = self.document(REPLICATION).await?;
-        let replicates = document.is_some_and(|document| {
-            let text = String::from_utf8_lossy(&document);
-            text.contains("<ReplicationConfiguration") && text.contains("<Rule>")
-        });
-        let by_hand = "The other store copies this bucket to another one. Add the target with `cairn admin target add`, \
-                       and give the bucket replication rules.";
-        let is_missing = replicates && self.access.settings().replication.is_none();
-        let difference = is_missing.then(|| S3Error::because(Code::NotImplemented, by_hand));
-        note(REPLICATION, difference);
-        if let Some(local) = self.store.local() {
-            note("objects", local.check_complete(self.from).await.err());
+        outcomes.extend(difference.map(|error| ("versioning", Err(error))));
+        outcomes.push(("replication", self.replication().await));
+        if let Some(local) = self.store.local()
+            && let Err(error) = local.check_complete(self.from).await
+        {
+            tally.failures.push(self.failure("?objects", None, error));
         }
-        Ok(failures)
-    }
-
-    /// Returns the difference if the other bucket protects new objects in a way that this bucket does not.
-    fn lock(&self, document: &[u8]) -> Option<S3Error> {
-        let there = object_lock::parse_configuration(document).ok()?;
-        let message = match Service::lock_configuration(&self.access) {
-            Ok(here) if there.is_none() || here == there => return None,
-            Ok(_) => "The default retention is not the same here.",
-            Err(_) => "The bucket has no Object Lock here.",
-        };
-        Some(S3Error::because(Code::InvalidObjectState, message))
-    }
-
-    /// Returns how a setting of the other bucket differs from the one here.
-    fn setting(&self, kind: Kind, document: &Bytes) -> Option<S3Error> {
-        let document = match kind {
-            Kind::BucketPolicy => bucket::renamed(document, self.from, self.to.as_str()),
-            _ => document.clone(),
-        };
-        let head = plan::request(&HeaderMap::new(), 0).ok()?;
-        let here = self.access.settings().get(kind);
-        match (bucket_setting::parse(kind, &head, &document), here) {
-            (Err(error), None) => Some(error),
-            (Ok(there), None) if sets_nothing(&there) => None,
-            // The targets have other names here.
-            (Ok(Setting::Notification(there)), Some(Setting::Notification(here)))
-                if there.rules().count() == here.rules().count() =>
-            {
-                None
-            }
-            (Ok(_), None) => Some(S3Error::because(
-                Code::NoSuchConfiguration,
-                "It is not here.",
-            )),
-            (Ok(there), Some(here)) if there == here => None,
-            (_, Some(_)) => {
-                let message = "It is not the same here.";
-                Some(S3Error::because(Code::InvalidObjectState, message))
+        for (parameter, outcome) in outcomes {
+            let key = format!("?{parameter}");
+            match outcome {
+                Ok(Agreement::Same) => {}
+                Ok(Agreement::OnlyHere) => tally
+                    .changes
+                    .push(self.change(&key, Effect::Kept("The setting exists only in Cairn."))),
+                Err(error) if may_pass(&error) => return Err(error),
+                Err(error) => tally.failures.push(self.failure(&key, None, error)),
             }
         }
+        Ok(tally)
+    }
+
+    /// Replication rules are compared only by whether they exist.
+    async fn replication(&self) -> Result<Agreement, S3Error> {
+        let replicates = match self.source().contains("replication", "<Rule>").await {
+            // The rules restrict nothing, and no import needs the permission to read them.
+            Err(error) if error.code() == Code::AccessDenied => false,
+            replicates => replicates?,
+        };
+        if replicates && self.access.settings().replication.is_none() {
+            let by_hand = "The other store copies this bucket to another one. Add the target with `cairn admin target add`, \
+                and give the bucket replication rules.";
+            return Err(S3Error::because(Code::NotImplemented, by_hand));
+        }
+        Ok(Agreement::Same)
+    }
+
+    /// Compares a setting. The error describes the difference.
+    async fn setting(
+        &self,
+        kind: SettingKind,
+        record: &ImportRecord,
+    ) -> Result<Agreement, S3Error> {
+        let differs = |message: String| Err(S3Error::because(Code::InvalidObjectState, message));
+        let is_retention = kind == SettingKind::Retention;
+        if is_retention && !self.access.bucket().object_lock && self.source().has_lock().await? {
+            return differs("The bucket has no Object Lock here.".to_owned());
+        }
+        let there = self.source().setting(self.service, kind, self.to).await?;
+        let removal = removal(kind, self.to.as_str());
+        let is_imported =
+            |here: &SettingValue| record.settings.get(kind.parameter()) == Some(&here.digest());
+        let agreement = match (kind.here(self.service, &self.access).await?, there.value) {
+            (None, None) => Agreement::Same,
+            (Some(here), Some(there)) if is_same(&here, &there) => Agreement::Same,
+            (Some(here), None) if is_imported(&here) => {
+                return differs(format!(
+                    "The source has removed this setting, which still applies in Cairn. Remove it: `{removal}`"
+                ));
+            }
+            (Some(here), Some(_)) if is_imported(&here) => {
+                return differs(format!(
+                    "The source has changed this setting. Remove the old setting, and import again: `{removal}`"
+                ));
+            }
+            (Some(_), None) => Agreement::OnlyHere,
+            (_, Some(_)) if is_retention => {
+                return differs("The default retention is not the same here.".to_owned());
+            }
+            (Some(_), Some(_)) => return differs("It is not the same here.".to_owned()),
+            (None, Some(_)) => {
+                return Err(S3Error::because(
+                    Code::NoSuchConfiguration,
+                    "It is not here.",
+                ));
+            }
+        };
+        there.omitted.map_or(Ok(agreement), Err)
     }
 }
 
-/// Returns whether a setting is the same as none.
-fn sets_nothing(setting: &Setting) -> bool {
-    match setting {
-        Setting::Notification(notification) => notification.rules().next().is_none(),
-        Setting::BucketLogging(logging) => logging.target.is_none(),
-        _ => false,
+fn is_same(here: &SettingValue, there: &SettingValue) -> bool {
+    match (here.document(), there.document()) {
+        // The targets have other names here.
+        (Some(Setting::Notification(here)), Some(Setting::Notification(there))) => {
+            here.rules().count() == there.rules().count()
+        }
+        _ => here.digest() == there.digest(),
     }
+}
+
+/// Returns the command that removes a setting in Cairn.
+fn removal(kind: SettingKind, bucket: &str) -> String {
+    let operation = match kind {
+        SettingKind::Quota => return format!("cairn admin bucket quota {bucket} --none"),
+        SettingKind::Retention => {
+            "put-object-lock-configuration --object-lock-configuration ObjectLockEnabled=Enabled"
+        }
+        SettingKind::Document(Kind::PublicAccessBlock) => "delete-public-access-block",
+        SettingKind::Document(Kind::OwnershipControls) => "delete-bucket-ownership-controls",
+        SettingKind::Document(Kind::Notification) => {
+            "put-bucket-notification-configuration --notification-configuration {}"
+        }
+        SettingKind::Document(Kind::BucketLogging) => {
+            "put-bucket-logging --bucket-logging-status {}"
+        }
+        SettingKind::Document(kind) => &format!("delete-bucket-{}", kind.parameter()),
+    };
+    format!("aws s3api {operation} --bucket {bucket}")
 }
 
 /// Returns the difference if the versions of a bucket are not kept as in the other store.

@@ -191,7 +191,7 @@ async fn a_live_import_shows_what_has_changed_since_an_earlier_one() {
     old.refuse("max-keys=1000 ", 503, usize::MAX);
     let is_live = async || {
         let versioning = call(&site, Method::GET, "/photos?versioning", "").await;
-        versioning.contains("Enabled")
+        versioning.contains("Suspended")
     };
     until(&site, is_live).await;
     until(&site, async || read(&site).await == "new").await;

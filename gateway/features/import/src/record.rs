@@ -1,0 +1,131 @@
+//! What imports have written to the settings of a bucket, and where they have come from.
+//!
+//! The record tells a setting that the source has withdrawn from a setting that a client has made in Cairn. It also keeps a
+//! later import from bringing back a setting that a client has removed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cairn_digest::Sha256;
+use cairn_identity::Origin;
+use cairn_s3::{BucketName, Code, S3Error};
+use cairn_service::Service;
+use cairn_service::access::{BucketPolicyUse, BucketRequest, Entry};
+use cairn_wire::metadata as wire;
+use serde::{Deserialize, Serialize};
+
+/// The name of the bucket follows.
+const PREFIX: &str = "imports/buckets/";
+/// A record with this many sources still fits into a document.
+const SOURCES_MAX: usize = 8;
+/// The longest name that S3 has ever allowed for a bucket.
+const SOURCE_NAME_LEN_MAX: usize = 255;
+
+pub(crate) fn digest(bytes: impl AsRef<[u8]>) -> String {
+    format!("{:.32}", hex::encode(Sha256::of(bytes)))
+}
+
+/// A bucket in another store.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct SourceId {
+    /// The digest of the URL.
+    store: String,
+    pub(crate) bucket: String,
+}
+
+impl SourceId {
+    pub(crate) fn new(url: &str, bucket: &str) -> Self {
+        Self {
+            store: digest(url.trim_end_matches('/')),
+            bucket: bucket.to_owned(),
+        }
+    }
+
+    pub(crate) fn digest_with(&self, policy: &str) -> String {
+        digest([self.store.as_str(), &self.bucket, policy].join("\n"))
+    }
+
+    /// Returns the request with which an import from this source opens its destination.
+    pub(crate) async fn request<'a>(
+        &self,
+        service: &Service,
+        origin: &'a Origin,
+        to: &'a BucketName,
+    ) -> Result<BucketRequest<'a>, S3Error> {
+        Ok(BucketRequest {
+            entry: self.entry(service, to).await?,
+            ..BucketRequest::new(origin, to)
+        })
+    }
+
+    /// Exempts an import from the policy of its destination, if that policy is an unchanged copy from this source.
+    pub(crate) async fn entry(&self, service: &Service, to: &BucketName) -> Result<Entry, S3Error> {
+        if let Some(bucket) = service.bucket(to).await?
+            && let Some(policy) = &service.settings(&bucket).await?.policy
+            && ImportRecord::read(service, &bucket).await?.copied_policy
+                == self.digest_with(&policy.text)
+        {
+            return Ok(Entry::Import(BucketPolicyUse::Ignored));
+        }
+        Ok(Entry::Import(BucketPolicyUse::Applied))
+    }
+}
+
+/// The stored record of a bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ImportRecord {
+    /// A later bucket with the same name has another ID, and so has no record.
+    bucket_id: u64,
+    pub(crate) sources: BTreeSet<SourceId>,
+    /// The digests of the imported settings, by their query parameters.
+    pub(crate) settings: BTreeMap<String, String>,
+    /// See [`SourceId::digest_with`].
+    pub(crate) copied_policy: String,
+}
+
+impl ImportRecord {
+    pub(crate) async fn read(service: &Service, bucket: &wire::Bucket) -> Result<Self, S3Error> {
+        let stored = service
+            .documents
+            .read_or_default::<Self>(&format!("{PREFIX}{}", bucket.name))
+            .await?;
+        Ok(stored.document.belonging_to(bucket))
+    }
+
+    fn belonging_to(self, bucket: &wire::Bucket) -> Self {
+        if self.bucket_id == bucket.id {
+            self
+        } else {
+            Self {
+                bucket_id: bucket.id,
+                ..Self::default()
+            }
+        }
+    }
+
+    pub(crate) async fn update(
+        service: &Service,
+        bucket: &wire::Bucket,
+        change: impl FnOnce(&mut Self),
+    ) -> Result<(), S3Error> {
+        let mut stored = service
+            .documents
+            .read_or_default::<Self>(&format!("{PREFIX}{}", bucket.name))
+            .await?;
+        let mut record = stored.document.clone().belonging_to(bucket);
+        change(&mut record);
+        if record == stored.document || service.documents.replace(&mut stored, record).await? {
+            return Ok(());
+        }
+        Err(S3Error::because(
+            Code::ServiceUnavailable,
+            "Another import is preparing the same bucket.",
+        ))
+    }
+
+    pub(crate) fn add_source(&mut self, source: &SourceId) {
+        if self.sources.len() < SOURCES_MAX && source.bucket.len() <= SOURCE_NAME_LEN_MAX {
+            self.sources.insert(source.clone());
+        }
+    }
+}

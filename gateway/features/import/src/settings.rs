@@ -1,0 +1,370 @@
+//! Reads the settings of a source bucket in the form that Cairn stores. The import and the comparison both use this form.
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_model::limits::LIFECYCLE_RULES_MAX;
+use cairn_objects::lock::DefaultRetention;
+use cairn_remote::s3::Store;
+use cairn_s3::api::{bucket_setting, object_lock};
+use cairn_s3::settings::{Kind, Setting};
+use cairn_s3::{BucketName, S3Error};
+use cairn_service::access::BucketAction;
+use cairn_service::usage::Quota;
+use cairn_service::{BucketAccess, Service};
+use cairn_wire::metadata::Versioning;
+use http::HeaderMap;
+use serde_json::Value;
+
+use self::SettingKind::{Document, Retention};
+use crate::plan;
+use crate::record::digest;
+
+/// A setting that imports copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SettingKind {
+    Document(Kind),
+    /// The default retention of Object Lock.
+    Retention,
+    Quota,
+}
+
+/// The settings that clients notice, in the order in which they are applied. The public access block and the ownership limit
+/// what the policy grants, so they come first.
+pub(crate) const FOR_CLIENTS: [SettingKind; 7] = [
+    Document(Kind::PublicAccessBlock),
+    Document(Kind::OwnershipControls),
+    Document(Kind::BucketEncryption),
+    Document(Kind::BucketPolicy),
+    Document(Kind::Cors),
+    Document(Kind::Tagging),
+    Document(Kind::Website),
+];
+
+impl SettingKind {
+    /// Access control lists, inventories and replication rules are missing, because they name accounts and targets of the source.
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        FOR_CLIENTS.into_iter().chain([
+            Retention,
+            Document(Kind::Lifecycle),
+            Document(Kind::Notification),
+            Document(Kind::BucketLogging),
+            Self::Quota,
+        ])
+    }
+
+    /// Returns the name in reports and records.
+    pub(crate) fn parameter(self) -> &'static str {
+        match self {
+            Document(kind) => kind.parameter(),
+            Retention => "object-lock",
+            Self::Quota => "quota",
+        }
+    }
+
+    /// Returns the setting of a bucket in Cairn.
+    pub(crate) async fn here(
+        self,
+        service: &Service,
+        access: &BucketAccess,
+    ) -> Result<Option<SettingValue>, S3Error> {
+        Ok(match self {
+            Document(kind) => access
+                .settings()
+                .get(kind)
+                .and_then(SettingValue::unless_empty),
+            Retention => Service::lock_configuration(access)
+                .ok()
+                .flatten()
+                .map(SettingValue::Retention),
+            Self::Quota => {
+                let permit = service
+                    .permit_bucket(
+                        &access.for_store(),
+                        BucketAction::GetBucketVersioning.into(),
+                    )
+                    .await?;
+                let quota = service.bucket_usage(&permit).await?.quota;
+                (quota != Quota::default()).then_some(SettingValue::Quota(quota))
+            }
+        })
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum SettingValue {
+    Document(Box<Setting>),
+    Retention(DefaultRetention),
+    Quota(Quota),
+}
+
+impl SettingValue {
+    /// Some settings are removed by storing an empty document.
+    pub(crate) fn unless_empty(setting: Setting) -> Option<Self> {
+        let is_empty = match &setting {
+            Setting::Notification(notification) => notification.rules().next().is_none(),
+            Setting::BucketLogging(logging) => logging.target.is_none(),
+            Setting::OwnershipControls(controls) => controls.are_deleted(),
+            _ => false,
+        };
+        (!is_empty).then(|| Self::Document(Box::new(setting)))
+    }
+
+    pub(crate) fn document(&self) -> Option<&Setting> {
+        match self {
+            Self::Document(setting) => Some(setting),
+            Self::Retention(_) | Self::Quota(_) => None,
+        }
+    }
+
+    /// Returns a text that is equal for settings with the same effect.
+    pub(crate) fn digest(&self) -> String {
+        match self {
+            Self::Retention(default) => {
+                digest(object_lock::render_configuration(Some(*default)).body())
+            }
+            Self::Quota(quota) => quota.bytes.unwrap_or_default().to_string(),
+            Self::Document(setting) => {
+                let json = setting.to_json().unwrap_or_default();
+                // MinIO returns the lists in policies and tags in a changing order.
+                let json: Value = match setting.as_ref() {
+                    Setting::BucketPolicy(policy) => cairn_policy::minio::sorted(
+                        serde_json::from_str(&policy.text).unwrap_or(json),
+                    ),
+                    Setting::Tagging(_) => cairn_policy::minio::sorted(json),
+                    _ => json,
+                };
+                digest(json.to_string())
+            }
+        }
+    }
+}
+
+/// A setting of the source.
+#[derive(Debug, Default)]
+pub(crate) struct Translated {
+    pub(crate) value: Option<SettingValue>,
+    /// Names the lifecycle rules that the value lacks.
+    pub(crate) omitted: Option<S3Error>,
+}
+
+/// The bucket in the other store.
+#[derive(Clone, Copy)]
+pub(crate) struct SourceBucket<'a> {
+    pub(crate) store: &'a Store,
+    pub(crate) name: &'a str,
+}
+
+impl SourceBucket<'_> {
+    /// Returns an empty document if the bucket lacks the setting.
+    pub(crate) async fn document(&self, parameter: &str) -> Result<Bytes, S3Error> {
+        let document = self
+            .store
+            .setting(self.name, parameter)
+            .await?
+            .unwrap_or_default();
+        // The volume has translated its documents with the same function.
+        if self.store.is_minio() && self.store.local().is_none() {
+            return Ok(cairn_minio::translate_setting(
+                parameter,
+                &String::from_utf8_lossy(&document),
+            )
+            .into());
+        }
+        Ok(document)
+    }
+
+    pub(crate) async fn contains(&self, parameter: &str, text: &str) -> Result<bool, S3Error> {
+        Ok(String::from_utf8_lossy(&self.document(parameter).await?).contains(text))
+    }
+
+    pub(crate) async fn versioning(&self) -> Result<Versioning, S3Error> {
+        Ok(versioning(&self.document("versioning").await?))
+    }
+
+    /// Returns whether the bucket keeps or has kept versions.
+    pub(crate) async fn has_versions(&self) -> Result<bool, S3Error> {
+        Ok(self.versioning().await? != Versioning::None)
+    }
+
+    pub(crate) async fn has_lock(&self) -> Result<bool, S3Error> {
+        self.contains(
+            "object-lock",
+            "<ObjectLockEnabled>Enabled</ObjectLockEnabled>",
+        )
+        .await
+    }
+
+    /// Reads a setting for the bucket `to`. A setting that the key may not read is an error, and does not count as absent.
+    pub(crate) async fn setting(
+        &self,
+        service: &Service,
+        kind: SettingKind,
+        to: &BucketName,
+    ) -> Result<Translated, S3Error> {
+        let value = match kind {
+            SettingKind::Quota => self.store.quota(self.name).await?.map(|bytes| {
+                SettingValue::Quota(Quota {
+                    bytes: Some(bytes),
+                    versions: None,
+                })
+            }),
+            Retention if self.has_lock().await? => {
+                object_lock::parse_configuration(&self.document(kind.parameter()).await?)?
+                    .map(SettingValue::Retention)
+            }
+            Retention => None,
+            Document(kind) => {
+                let document = self.document(kind.parameter()).await?;
+                match kind {
+                    _ if !is_setting(kind, &document) => None,
+                    Kind::Lifecycle => {
+                        let view = service.path.views.get().await.map_err(error::of_query)?;
+                        return lifecycle(&String::from_utf8_lossy(&document), &view.own_classes);
+                    }
+                    Kind::BucketPolicy => SettingValue::unless_empty(parse(
+                        kind,
+                        &renamed(&document, self.name, to.as_str()),
+                    )?),
+                    _ => SettingValue::unless_empty(parse(kind, &document)?),
+                }
+            }
+        };
+        Ok(Translated {
+            value,
+            omitted: None,
+        })
+    }
+}
+
+fn parse(kind: Kind, document: &[u8]) -> Result<Setting, S3Error> {
+    bucket_setting::parse(kind, &plan::request(&HeaderMap::new(), 0)?, document)
+}
+
+/// Translates the lifecycle rules that Cairn accepts. Rules are independent, so a missing rule makes no other rule delete more.
+fn lifecycle(document: &str, own_classes: &[String]) -> Result<Translated, S3Error> {
+    let accept = |document: &str| -> Result<_, S3Error> {
+        let setting = parse(Kind::Lifecycle, document.as_bytes())?;
+        if let Setting::Lifecycle(rules) = &setting {
+            rules.check_classes(own_classes)?;
+        }
+        Ok(SettingValue::unless_empty(setting))
+    };
+    match accept(document) {
+        Ok(value) => {
+            return Ok(Translated {
+                value,
+                omitted: None,
+            });
+        }
+        Err(error) if !(1..=LIFECYCLE_RULES_MAX).contains(&contents(document, "Rule").len()) => {
+            return Err(error);
+        }
+        Err(_) => {}
+    }
+    let (mut accepted, mut value, mut refusals) = (String::new(), None, Vec::new());
+    for rule in contents(document, "Rule") {
+        let rules = format!("{accepted}<Rule>{rule}</Rule>");
+        match accept(&format!(
+            "<LifecycleConfiguration>{rules}</LifecycleConfiguration>"
+        )) {
+            Ok(more) => (accepted, value) = (rules, more),
+            Err(error) => refusals.push((contents(rule, "ID").concat(), error)),
+        }
+    }
+    let ids: Vec<&str> = refusals.iter().map(|(id, _)| id.as_str()).collect();
+    let omitted = refusals.first().map(|(_, error)| {
+        let message = format!(
+            "These lifecycle rules were left out: {:.500}. {}",
+            ids.join(", "),
+            error.message()
+        );
+        S3Error::because(error.code(), message)
+    });
+    Ok(Translated { value, omitted })
+}
+
+/// Returns the contents of all elements with a name.
+fn contents<'d>(document: &'d str, element: &str) -> Vec<&'d str> {
+    let (start, end) = (format!("<{element}>"), format!("</{element}>"));
+    document
+        .split(&start)
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once(&end)?.0))
+        .collect()
+}
+
+/// Returns whether the versioning of a bucket in another store is enabled or suspended.
+fn versioning(document: &[u8]) -> Versioning {
+    let text = String::from_utf8_lossy(document);
+    let has = |status: &str| text.contains(&format!("<Status>{status}</Status>"));
+    match (has("Enabled"), has("Suspended")) {
+        (true, _) => Versioning::Enabled,
+        (false, true) => Versioning::Suspended,
+        (false, false) => Versioning::None,
+    }
+}
+
+/// Returns whether a document is the wanted setting. Some stores answer with a listing if they do not know a setting, or
+/// with elements that are all empty if the bucket does not have it.
+pub(super) fn is_setting(kind: Kind, document: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(document);
+    if kind == Kind::BucketPolicy {
+        return text.trim_start().starts_with('{');
+    }
+    let mut contents = text.split('<').filter_map(|tag| tag.split_once('>'));
+    let has_content = contents.any(|(_, content)| !content.trim().is_empty());
+    has_content && text.contains(&format!("<{}", kind.root()))
+}
+
+/// Returns a policy in which the resources belong to the bucket `to` instead of `from`.
+fn renamed(policy: &Bytes, from: &str, to: &str) -> Bytes {
+    let mut text = String::from_utf8_lossy(policy).into_owned();
+    for end in ["/", "\""] {
+        let resource = |bucket| format!("arn:aws:s3:::{bucket}{end}");
+        text = text.replace(&resource(from), &resource(to));
+    }
+    text.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versioning_is_recognized_in_spite_of_other_elements() {
+        let document = |status: &str| {
+            format!(
+                "<VersioningConfiguration>{status}<MfaDelete>Enabled</MfaDelete></VersioningConfiguration>"
+            )
+        };
+        for (status, expected) in [
+            ("<Status>Enabled</Status>", Versioning::Enabled),
+            ("<Status>Suspended</Status>", Versioning::Suspended),
+            ("", Versioning::None),
+        ] {
+            assert_eq!(versioning(document(status).as_bytes()), expected);
+        }
+    }
+
+    #[test]
+    fn a_policy_names_the_new_bucket() {
+        let policy = |bucket| {
+            format!(
+                r#"{{"Resource":["arn:aws:s3:::{bucket}","arn:aws:s3:::{bucket}/*","arn:aws:s3:::old-2/*"]}}"#
+            )
+        };
+        let renamed = renamed(&policy("old").into(), "old", "new");
+        assert_eq!(renamed, policy("new"));
+    }
+
+    #[test]
+    fn a_listing_is_no_setting() {
+        let listing = b"<ListBucketResult><Name>a</Name></ListBucketResult>";
+        assert!(Kind::ALL.iter().all(|kind| !is_setting(*kind, listing)));
+        let cors = b"<?xml?><CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod>";
+        assert!(is_setting(Kind::Cors, cors));
+        let empty = b"<OwnershipControls><Rule><ObjectOwnership></ObjectOwnership></Rule></OwnershipControls>\n";
+        assert!(!is_setting(Kind::OwnershipControls, empty));
+        assert!(is_setting(Kind::BucketPolicy, b" {\"Version\": 1}"));
+    }
+}
