@@ -89,6 +89,7 @@ fn kinds(
     kinds.extend(backups.kinds());
     kinds.push(import.clone());
     kinds.push(Arc::new(Compare::new(Arc::clone(import))));
+    kinds.push(Arc::new(Compare::deleting(Arc::clone(import))));
     kinds.push(Arc::new(ReceiptsJob(Arc::clone(receipts))));
     kinds.push(Arc::new(BucketSnapshotsJob));
     kinds

@@ -14,11 +14,16 @@ use crate::{Fatal, console};
 /// What the refusal of an import begins with if KMS keys are missing.
 const MISSING_KEY: &str = "KMS.NotFoundException: ";
 
+/// What the refusals begin with for a bucket that Cairn does not have.
+const NOT_HERE: [&str; 2] = ["NoSuchBucket:", "InvalidBucketName:"];
+
 /// The jobs of one command, which read from the same store.
 pub(super) struct Importer<'a> {
     pub(super) client: &'a Client,
     pub(super) args: &'a ImportArgs,
     source: OtherStore,
+    /// The wanted buckets of the other store.
+    pub(super) listed: OtherBuckets,
     /// The jobs that had not ended when the command began.
     earlier: Vec<Job>,
 }
@@ -47,17 +52,42 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         .ok()
         .map(|caller: Caller| caller.arn);
     earlier.retain(|job| job.ended.is_none() && !is_stranded(job, caller.as_deref()));
+    let listed: Result<OtherBuckets, Fatal> = client.submit("POST", "/v1/import/buckets", &source);
+    let listed = if args.scope.all {
+        listed?
+    } else {
+        // The key for single buckets need not be allowed to list all buckets.
+        OtherBuckets {
+            buckets: args.buckets.clone(),
+            withdrawn: Vec::new(),
+            advice: listed.unwrap_or_default().advice,
+        }
+    };
+    if listed.buckets.is_empty() {
+        return Err(Fatal::new(&args.from, "it shows no buckets to this key"));
+    }
     let importer = Importer {
         client,
         args,
         source,
+        listed,
         earlier,
     };
+    if args.scope.delete {
+        importer.delete_withdrawn()?;
+    }
     if args.dry_run {
         return importer.dry_run();
     }
+    let outcome = copy(&importer);
+    importer.listed.advice.iter().for_each(console::notice);
+    outcome
+}
+
+fn copy(importer: &Importer<'_>) -> Result<(), Fatal> {
+    let Importer { client, args, .. } = importer;
     if args.scope.all || args.scope.compare {
-        return import_all::run(&importer);
+        return import_all::run(importer);
     }
     let mut names = Vec::new();
     for bucket in &args.buckets {
@@ -102,21 +132,54 @@ impl Importer<'_> {
         }
     }
 
-    /// Returns the names of the wanted buckets in the other store.
-    pub(super) fn buckets(&self) -> Result<Vec<String>, Fatal> {
-        if !self.args.scope.all {
-            return Ok(self.args.buckets.clone());
+    /// Lists the imported objects that the source no longer has, and deletes them after a confirmation.
+    fn delete_withdrawn(&self) -> Result<(), Fatal> {
+        const KIND: &str = "import-delete";
+        let (mut affected, mut count) = (Vec::new(), 0);
+        for bucket in &self.listed.buckets {
+            self.print_heading(bucket);
+            let totals = match jobs::list_changes(
+                self.client,
+                self.job(KIND, bucket, MissingKeys::Skip.name()),
+            ) {
+                Err(error)
+                    if NOT_HERE
+                        .iter()
+                        .any(|code| error.to_string().starts_with(code)) =>
+                {
+                    continue;
+                }
+                totals => totals?,
+            };
+            if totals.deleted + totals.failed > 0 {
+                affected.push(bucket);
+            }
+            count += totals.deleted;
         }
-        let OtherBuckets { buckets } =
-            self.client
-                .submit("POST", "/v1/import/buckets", &self.source)?;
-        if buckets.is_empty() {
+        console::notice(format_args!(
+            "{count} imported objects or versions to delete, because the source no longer has them"
+        ));
+        if self.args.dry_run || affected.is_empty() {
+            return Ok(());
+        }
+        if !self.args.yes && console::agrees("Delete them in Cairn?") != Some(true) {
             return Err(Fatal::new(
-                &self.args.from,
-                "it shows no buckets to this key",
+                "--delete",
+                "nothing was changed. Confirm the deletion on a terminal, or add --yes",
             ));
         }
-        Ok(buckets)
+        for bucket in affected {
+            let job = self.submit(KIND, bucket, MissingKeys::Skip.name())?;
+            jobs::follow(self.client, &job.name)?;
+        }
+        Ok(())
+    }
+
+    fn print_heading(&self, bucket: &str) {
+        let to = self.destination(bucket);
+        console::report(&json!({ "bucket": to }), |_| {
+            console::line(format_args!("bucket\t{}", printable(to)))
+        });
     }
 
     /// Returns the name that a bucket of the other store has here.
@@ -170,12 +233,10 @@ impl Importer<'_> {
     /// Prints the name of each bucket, and then what its import would do.
     fn dry_run(&self) -> Result<(), Fatal> {
         let mut outcome = Ok(());
-        for bucket in self.buckets()? {
-            let to = self.destination(&bucket);
-            console::report(&json!({ "bucket": to }), |_| {
-                console::line(format_args!("bucket\t{}", printable(to)))
-            });
-            let job = self.job("import", &bucket, MissingKeys::Skip.name());
+        for bucket in &self.listed.buckets {
+            let to = self.destination(bucket);
+            self.print_heading(bucket);
+            let job = self.job("import", bucket, MissingKeys::Skip.name());
             if let Err(error) = jobs::dry_run(self.client, job) {
                 // Only the last error ends the command.
                 if let Err(earlier) = std::mem::replace(&mut outcome, Err(Fatal::new(to, error))) {

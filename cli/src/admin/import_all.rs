@@ -58,7 +58,9 @@ impl Move<'_> {
         let known = buckets.iter().map(|bucket| bucket.outcome.to.as_str());
         let known: BTreeSet<&str> = known.collect();
         let mut names = usage::bucket_names(self.importer.client)?;
-        names.retain(|name| !known.contains(name.as_str()));
+        names.retain(|name| {
+            !known.contains(name.as_str()) && !self.importer.listed.withdrawn.contains(name)
+        });
         Ok(names)
     }
 
@@ -113,7 +115,7 @@ impl Move<'_> {
     /// Notes what a job has done that has ended. The comparison follows after the import.
     fn end(&self, bucket: &mut Bucket, job: &Job) -> Result<(), Fatal> {
         let mut differences = Differences::default();
-        if job.failures > 0 {
+        if job.failures + job.kept > 0 {
             let path = format!("/v1/jobs/{}/failures", encoded(&job.name));
             differences = Differences::read(self.importer.client.download(&path)?)?;
         }
@@ -204,7 +206,7 @@ pub(super) fn run(importer: &Importer<'_>) -> Result<(), Fatal> {
     } else {
         "import"
     };
-    let buckets = importer.buckets()?.into_iter().map(|from| Bucket {
+    let buckets = importer.listed.buckets.iter().cloned().map(|from| Bucket {
         stage: Stage::Waiting,
         kind,
         outcome: Outcome {
@@ -228,6 +230,7 @@ pub(super) fn run(importer: &Importer<'_>) -> Result<(), Fatal> {
         has_copied: !args.scope.compare,
         outcomes: buckets.into_iter().map(|bucket| bucket.outcome).collect(),
         only_here,
+        withdrawn: &importer.listed.withdrawn,
     };
     console::report(&page, |page| page.lines().iter().for_each(console::line));
     page.displaced().into_iter().for_each(console::notice);

@@ -50,6 +50,9 @@ pub(crate) struct ImportArgs {
     /// List the objects that the import would create, replace or delete here, without changing anything
     #[arg(long, conflicts_with_all = ["compare", "no_wait"])]
     pub(crate) dry_run: bool,
+    /// With --delete, do not ask for confirmation
+    #[arg(long, requires = "delete")]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) waiting: WaitArgs,
 }

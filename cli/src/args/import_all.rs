@@ -10,4 +10,8 @@ pub(crate) struct ScopeArgs {
     /// Compare the objects in both stores and show the differences, without copying anything
     #[arg(long, conflicts_with = "live")]
     pub(crate) compare: bool,
+    /// Before copying, delete the imported objects that the source no longer has. Lists them and asks first. Objects
+    /// that clients wrote to Cairn, locked versions and buckets are never deleted
+    #[arg(long, conflicts_with_all = ["compare", "no_wait"])]
+    pub(crate) delete: bool,
 }

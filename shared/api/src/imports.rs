@@ -28,8 +28,14 @@ pub fn usual_region() -> String {
 }
 
 /// The buckets that another store shows to a key.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OtherBuckets {
     /// Their names.
     pub buckets: Vec<String>,
+    /// The buckets in Cairn whose source bucket this store no longer has.
+    #[serde(default)]
+    pub withdrawn: Vec<String>,
+    /// Says how to get a behaviour of the store that is not among the settings of its buckets.
+    #[serde(default)]
+    pub advice: Option<String>,
 }

@@ -51,6 +51,8 @@ impl Difference {
 pub(super) struct Differences {
     pub(super) objects: Vec<Difference>,
     pub(super) settings: Vec<Difference>,
+    /// The settings that exist only in Cairn, which are no differences.
+    pub(super) own_settings: Vec<String>,
 }
 
 impl Differences {
@@ -62,7 +64,9 @@ impl Differences {
             let Some(difference) = Difference::parse(&line) else {
                 continue;
             };
-            if difference.is_setting() {
+            if line.split(',').nth(3) == Some("Kept") {
+                found.own_settings.push(difference.key);
+            } else if difference.is_setting() {
                 found.settings.push(difference);
             } else if found.objects.len() < KEPT {
                 found.objects.push(difference);

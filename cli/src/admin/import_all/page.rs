@@ -14,10 +14,10 @@ const BY_HAND: [&str; 5] = [
     "targets of notifications: --notify of the servers",
     "identity providers (OpenID, LDAP), tiers of lifecycle rules",
     "replication rules: cairn admin target add, then aws s3api put-bucket-replication",
-    "applications: stop writing to the other store, repeat this command, then use the new URL (DNS)",
+    "applications: stop writing to the other store, repeat this command with --delete, then use the new URL (DNS)",
 ];
 /// What remains after `cairn server --from-minio`, which has imported the users.
-const AFTER_TAKEOVER: &str = "when all jobs minio-BUCKET are done and nothing is missing: remove .minio.sys and the folders of the buckets from the volume, but keep .cairn";
+const AFTER_TAKEOVER: &str = "when all jobs minio-BUCKET are done, nothing is missing and `cairn admin cluster` has no warning: remove .minio.sys and the folders of the buckets from the volume, but keep .cairn";
 
 /// What became of a bucket.
 #[derive(Debug, Default, Serialize)]
@@ -78,13 +78,15 @@ pub(super) struct Page<'a> {
     pub(super) outcomes: Vec<Outcome>,
     /// The buckets that the other store does not have.
     pub(super) only_here: Vec<String>,
+    /// The imported buckets that the other store has deleted.
+    pub(super) withdrawn: &'a [String],
 }
 
 impl Page<'_> {
     /// Returns how much differs or could not be copied.
     pub(super) fn faults(&self) -> usize {
         let faults = self.outcomes.iter().map(Outcome::faults);
-        faults.fold(0, usize::saturating_add)
+        faults.fold(self.withdrawn.len(), usize::saturating_add)
     }
 
     /// Says what the imports have done to objects that were here before.
@@ -124,6 +126,15 @@ impl Page<'_> {
             let (count, some) = (self.only_here.len(), first(&self.only_here));
             lines.push(format!("only in Cairn\t{count} buckets: {some}"));
         }
+        for outcome in &self.outcomes {
+            let settings = outcome.differences.own_settings.join(", ");
+            if !settings.is_empty() {
+                lines.push(format!(
+                    "settings only in Cairn\t{}: {settings}",
+                    outcome.to
+                ));
+            }
+        }
         lines.extend(self.buckets());
         lines.extend(self.differences());
         lines.extend(self.by_hand());
@@ -146,6 +157,7 @@ impl Page<'_> {
 
     fn differences(&self) -> Vec<String> {
         let (mut lines, (mut left, most)) = (Vec::new(), SHOWN);
+        lines.extend(self.withdrawn.iter().map(|bucket| format!("{bucket}\tThe source has deleted this bucket. Unless you need its objects, remove it: `cairn rb --force s3://{bucket}`")));
         for outcome in &self.outcomes {
             let bucket = &outcome.from;
             let problems = outcome.problems.iter();
@@ -232,6 +244,7 @@ mod tests {
             has_copied: true,
             outcomes,
             only_here: vec!["new".to_owned()],
+            withdrawn: &[],
         }
     }
 
@@ -247,6 +260,7 @@ mod tests {
             differences: Differences {
                 objects: (0..11).map(|key| difference(&key.to_string())).collect(),
                 settings: vec![difference("?notification")],
+                own_settings: Vec::new(),
             },
             ..Outcome::default()
         };

@@ -11,12 +11,25 @@ use crate::{Fatal, console};
 /// # Errors
 /// The server would refuse the job, or the job would fail for some objects.
 pub(in crate::admin) fn dry_run(client: &Client, job: NewJob) -> Result<(), Fatal> {
+    let totals = list_changes(client, job)?;
+    console::notice(format_args!("nothing was changed; {}", summary(totals)));
+    match totals.failed {
+        0 => Ok(()),
+        failed => Err(Fatal::new(
+            "dry run",
+            format_args!("the job would fail for {failed} objects"),
+        )),
+    }
+}
+
+/// Prints one line for each object that a job would change, and returns their numbers.
+pub(in crate::admin) fn list_changes(client: &Client, job: NewJob) -> Result<PlannedTotals, Fatal> {
     let mut asked = DryRun {
         kind: job.kind,
         specification: job.specification,
         after: None,
     };
-    let totals = loop {
+    loop {
         let page: DryRunPage = client
             .submit("POST", "/v1/dry-runs", &asked)
             .map_err(explain)?;
@@ -27,17 +40,9 @@ pub(in crate::admin) fn dry_run(client: &Client, job: NewJob) -> Result<(), Fata
         }
         asked.after = page.next;
         if asked.after.is_none() {
-            break page.totals;
+            return Ok(page.totals);
         }
         console::status(summary(page.totals));
-    };
-    console::notice(format_args!("nothing was changed; {}", summary(totals)));
-    match totals.failed {
-        0 => Ok(()),
-        failed => Err(Fatal::new(
-            "dry run",
-            format_args!("the job would fail for {failed} objects"),
-        )),
     }
 }
 

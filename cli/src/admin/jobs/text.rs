@@ -81,7 +81,7 @@ pub(super) fn changes(job: &Job) -> Option<String> {
         "restore" => format!("{written} restored, {replaced} replaced, {deleted} deleted"),
         "copy" => format!("{written} copied, {replaced} replaced"),
         "move" => format!("{written} moved, {replaced} replaced"),
-        "delete" => format!("{deleted} deleted"),
+        "delete" | "import-delete" => format!("{deleted} deleted"),
         "import" => format!(
             "{} versions copied, {replaced} objects replaced, {deleted} deleted",
             job.objects

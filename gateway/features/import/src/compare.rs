@@ -6,13 +6,14 @@
 //!   keys here ──┘                 └─ each pair ─> headers, tags, lock, encryption, and every byte from both stores
 //! ```
 //!
-//! Each difference is a failure of the job. What only this store has is no difference, because applications may write here
-//! since the import. The job changes nothing in either store.
+//! Each difference is a failure of the job. What applications have written here is no difference, but an imported object that
+//! the source no longer has is. The comparison changes nothing. A second kind of job walks the same keys and deletes such objects.
 
 mod contents;
 mod here;
 mod matching;
 mod settings;
+mod withdrawn;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,14 +33,23 @@ use cairn_service::access::Entry;
 use cairn_service::{BucketAccess, Service};
 use serde::{Deserialize, Serialize};
 
-use self::matching::{Finding, Own, match_versions};
+use self::matching::{Finding, Matched, Own, match_versions};
+use super::record::ImportRecord;
 use super::step::load_of;
-use super::{Import, Specification, TRIES, may_pass};
+use super::{Import, MINIO_VOLUME, Specification, TRIES, may_pass};
 
 /// The kind of job.
 #[derive(Debug)]
 pub struct Compare {
     import: Arc<Import>,
+    purpose: Purpose,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    Compare,
+    /// `import --delete`.
+    Delete,
 }
 
 /// Where a step begins.
@@ -109,6 +119,7 @@ fn take_known(there: &mut Keys<StoredVersion>, here: &mut Keys<Own>) -> Vec<Key>
 
 /// What the tasks of one step share.
 struct CompareStep {
+    purpose: Purpose,
     work: Arc<SharedWork>,
     specification: Specification,
     store: Store,
@@ -120,6 +131,8 @@ struct CompareStep {
 
 /// A step of the job.
 struct Comparison<'a> {
+    purpose: Purpose,
+    is_dry_run: bool,
     service: &'a Service,
     origin: &'a Origin,
     store: &'a Store,
@@ -144,7 +157,19 @@ impl Compare {
     /// Prepares comparisons, which read from other stores as imports do.
     #[must_use]
     pub fn new(import: Arc<Import>) -> Self {
-        Self { import }
+        Self {
+            import,
+            purpose: Purpose::Compare,
+        }
+    }
+
+    /// Prepares the jobs that delete the imported objects that their source no longer has.
+    #[must_use]
+    pub fn deleting(import: Arc<Import>) -> Self {
+        Self {
+            import,
+            purpose: Purpose::Delete,
+        }
     }
 }
 
@@ -233,8 +258,22 @@ impl Comparison<'_> {
         } else {
             &key.there
         };
-        let matched = match_versions(there, &key.here, has_versions);
+        let matched = match self.purpose {
+            Purpose::Compare => match_versions(there, &key.here, has_versions),
+            Purpose::Delete => Matched::default(),
+        };
         compared.tally.skipped = matched.only_here;
+        match self
+            .withdrawn(key, there, has_versions, &mut compared.tally)
+            .await
+        {
+            Ok(()) => {}
+            Err(error) if may_pass(&error) => compared.trouble = Some(error),
+            Err(error) => compared
+                .tally
+                .failures
+                .push(self.failure(&key.key, None, error)),
+        }
         for finding in matched.findings {
             let version = finding.version();
             match self.finding(&finding).await {
@@ -284,6 +323,8 @@ impl CompareStep {
     fn comparison(&self) -> Comparison<'_> {
         let work = self.work.work();
         Comparison {
+            purpose: self.purpose,
+            is_dry_run: work.dry_run.is_some(),
             service: work.service,
             origin: work.origin,
             store: &self.store,
@@ -356,6 +397,7 @@ impl CompareStep {
                     tally.skipped += compared.tally.skipped;
                     tally.failures.extend(compared.tally.failures);
                     tally.failures.extend(failure);
+                    tally.changes.extend(compared.tally.changes);
                     cursor.after.clone_from(&key.key);
                 }
                 if !work.goes_on().await {
@@ -369,7 +411,41 @@ impl CompareStep {
 #[boxed]
 impl Kind for Compare {
     fn name(&self) -> &'static str {
-        "compare"
+        match self.purpose {
+            Purpose::Compare => "compare",
+            Purpose::Delete => "import-delete",
+        }
+    }
+
+    fn has_dry_run(&self) -> bool {
+        self.purpose == Purpose::Delete
+    }
+
+    fn changes_objects(&self) -> bool {
+        self.purpose == Purpose::Delete
+    }
+
+    async fn warning(&self, service: &Service, prepared: &Submission<'_>) -> Option<String> {
+        let specification = Specification::stored(prepared.specification).ok()?;
+        let bucket = service
+            .bucket(&BucketName::parse(&specification.to).ok()?)
+            .await
+            .ok()??;
+        let sources = ImportRecord::read(service, &bucket).await.ok()?.sources;
+        let problem = if sources.is_empty() {
+            "has no record of its sources"
+        } else if sources
+            .iter()
+            .any(|source| *source != specification.source_id())
+        {
+            "was also imported from another URL or bucket"
+        } else {
+            return None;
+        };
+        Some(format!(
+            "The bucket {} {problem}. Versions do not record their source, so objects from any other source count as deleted in this source.",
+            bucket.name
+        ))
     }
 
     fn operator_action(&self) -> Option<OperatorAction> {
@@ -388,10 +464,18 @@ impl Kind for Compare {
         let prepared = self.import.prepare(service, submission).await?;
         let specification = Specification::stored(&prepared.specification)?;
         let to = BucketName::parse(&specification.to)?;
-        match service.bucket(&to).await? {
-            Some(_) => Ok(prepared),
-            None => Err(S3Error::new(Code::NoSuchBucket)),
+        let bucket = service
+            .bucket(&to)
+            .await?
+            .ok_or_else(|| S3Error::new(Code::NoSuchBucket))?;
+        if self.purpose == Purpose::Delete {
+            if specification.from == MINIO_VOLUME {
+                let message = "An object that is missing on MinIO's volume was not deleted by a client, so --delete needs a running store.";
+                return Err(S3Error::because(Code::InvalidArgument, message));
+            }
+            service.require_imported(&bucket, "a deletion").await?;
         }
+        Ok(prepared)
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
@@ -408,6 +492,7 @@ impl Kind for Compare {
             .await?;
         let access = work.service.open_bucket(&request).await?;
         let step = Arc::new(CompareStep {
+            purpose: self.purpose,
             work: Arc::clone(work.shared),
             specification,
             store,
@@ -427,6 +512,7 @@ impl Kind for Compare {
         let (mut tally, begun) = (Tally::default(), cursor.after.clone());
         let ended = match step.keys(&mut cursor, &mut tally).await {
             Ok(false) => return Step::onward(&cursor, tally),
+            Ok(true) if self.purpose == Purpose::Delete => return Ok(Step::done(tally)),
             Ok(true) => comparison.settings().await,
             Err(error) => Err(error),
         };

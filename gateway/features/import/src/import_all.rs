@@ -1,12 +1,18 @@
 //! Lists the buckets of another store, so that all of them can be imported.
 
-use cairn_api::imports::OtherStore;
+use cairn_api::imports::{OtherBuckets, OtherStore};
 use cairn_boxed::boxed;
 use cairn_remote::s3::{Address, Ask, Store};
-use cairn_s3::S3Error;
 use cairn_s3::sigv4::SecretKey;
+use cairn_s3::{Code, S3Error};
+use cairn_service::Service;
+use http::header::ACCESS_CONTROL_ALLOW_ORIGIN;
 
-use super::{Import, MINIO_VOLUME, thumbprint};
+use super::record::ImportRecord;
+use super::{Import, MINIO_VOLUME, may_pass, thumbprint};
+
+const ALL_ORIGINS: &str = "This MinIO allows browser requests from every origin. To allow them in Cairn too, run `cairn admin cors set '*'`";
+const SOME_ORIGINS: &str = "This MinIO allows browser requests from the origins in its setting cors_allow_origin. To allow them in Cairn too, run `cairn admin cors set ORIGIN...`";
 
 impl Import {
     /// Returns the names of the buckets that a store shows to the key, in their order.
@@ -14,9 +20,16 @@ impl Import {
     /// # Errors
     /// As [`Store::ask`].
     #[boxed]
-    pub async fn buckets(&self, other: &OtherStore) -> Result<Vec<String>, S3Error> {
+    pub async fn buckets(
+        &self,
+        service: &Service,
+        other: &OtherStore,
+    ) -> Result<OtherBuckets, S3Error> {
         if other.from == MINIO_VOLUME {
-            return self.volume()?.buckets().await;
+            return Ok(OtherBuckets {
+                buckets: self.volume()?.buckets().await?,
+                ..OtherBuckets::default()
+            });
         }
         let thumbprints = other.thumbprints.iter().map(|text| thumbprint(text));
         let thumbprints: Vec<String> = thumbprints.collect::<Result<_, _>>()?;
@@ -28,8 +41,45 @@ impl Import {
         };
         let secret = SecretKey::new(other.secret_key.as_str());
         let store = Store::new(address, secret, self.settings.allows_private, self.clock())?;
-        let document = store.document(Ask::default()).await?;
-        Ok(names(&String::from_utf8_lossy(&document)))
+        // A store that admits this origin admits every origin.
+        let response = store
+            .ask(Ask {
+                headers: &[("origin", "https://any-origin.invalid")],
+                ..Ask::default()
+            })
+            .await?;
+        let mut advice = None;
+        if store.is_minio() && service.cluster().cors_origins().await?.is_empty() {
+            let admits_all = response.headers().contains_key(ACCESS_CONTROL_ALLOW_ORIGIN);
+            advice = Some(
+                if admits_all {
+                    ALL_ORIGINS
+                } else {
+                    SOME_ORIGINS
+                }
+                .to_owned(),
+            );
+        }
+        let buckets = names(&String::from_utf8_lossy(&store.body(response).await?));
+        let mut withdrawn = Vec::new();
+        for (here, there) in ImportRecord::buckets_from(service, &other.from).await? {
+            if buckets.contains(&there) {
+                continue;
+            }
+            // The listing also lacks the buckets that this key may not see.
+            match store.check(&there).await {
+                Err(error) if error.code() == Code::NoSuchKey => {
+                    withdrawn.push(here.as_str().to_owned())
+                }
+                Err(error) if may_pass(&error) => return Err(error),
+                Ok(()) | Err(_) => {}
+            }
+        }
+        Ok(OtherBuckets {
+            buckets,
+            withdrawn,
+            advice,
+        })
     }
 }
 

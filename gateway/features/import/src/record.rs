@@ -123,6 +123,26 @@ impl ImportRecord {
         ))
     }
 
+    /// Returns the buckets that were imported from a store, each with its name in that store.
+    pub(crate) async fn buckets_from(
+        service: &Service,
+        url: &str,
+    ) -> Result<Vec<(BucketName, String)>, S3Error> {
+        let mut found = Vec::new();
+        for stored in service.documents.list::<Self>(PREFIX).await? {
+            let name = BucketName::parse(stored.name.trim_start_matches(PREFIX))?;
+            let Some(bucket) = service.bucket(&name).await? else {
+                continue;
+            };
+            for source in stored.document.belonging_to(&bucket).sources {
+                if source == SourceId::new(url, &source.bucket) {
+                    found.push((name.clone(), source.bucket));
+                }
+            }
+        }
+        Ok(found)
+    }
+
     pub(crate) fn add_source(&mut self, source: &SourceId) {
         if self.sources.len() < SOURCES_MAX && source.bucket.len() <= SOURCE_NAME_LEN_MAX {
             self.sources.insert(source.clone());

@@ -31,6 +31,6 @@ pub(crate) async fn buckets(
     let other: OtherStore = json::read(&document, "another store").map_err(ApiError::invalid)?;
     let views = &gateway.service.path.views;
     views.require_released("imports nothing").await?;
-    let buckets = gateway.import.buckets(&other).await?;
-    reply(StatusCode::OK, &OtherBuckets { buckets })
+    let buckets = gateway.import.buckets(&gateway.service, &other).await?;
+    reply(StatusCode::OK, &buckets)
 }

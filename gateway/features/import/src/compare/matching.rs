@@ -42,7 +42,7 @@ impl Finding<'_> {
 }
 
 /// The versions of a key in both stores.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Matched<'a> {
     pub(super) findings: Vec<Finding<'a>>,
     /// The versions that only this store has.
@@ -101,6 +101,24 @@ pub(super) fn match_versions<'a>(
         findings,
         only_here: count(is_free.iter().filter(|is_free| **is_free).count()),
     }
+}
+
+/// Returns the versions that may have been imported, and that the other store does not list. The oldest comes first.
+pub(super) fn unlisted<'a>(
+    there: &[StoredVersion],
+    here: &'a [Own],
+    has_versions: bool,
+) -> Vec<&'a Own> {
+    let mut versions: Vec<&Own> = if has_versions {
+        here.iter().collect()
+    } else if there.is_empty() {
+        here.last().into_iter().collect()
+    } else {
+        Vec::new()
+    };
+    versions
+        .retain(|own| !own.is_delete_marker && !there.iter().any(|listed| is_alike(listed, own)));
+    versions
 }
 
 /// As [`match_versions`], for a bucket that has only the newest versions in the other store.

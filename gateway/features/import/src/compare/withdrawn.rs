@@ -1,0 +1,132 @@
+//! Finds the imported objects that the source no longer has, and deletes them on request.
+//!
+//! Listings can omit keys, so only a 404 in response to a HEAD proves that the source lacks an object. Cairn does not know the
+//! source's version IDs, and so has no such proof for one version of a key that still exists. Such a version is only reported.
+
+use cairn_job_runner::{Effect, ObjectChange, Tally};
+use cairn_remote::s3::Ask;
+use cairn_s3::client::StoredVersion;
+use cairn_s3::conditions::DeleteConditions;
+use cairn_s3::{Code, ObjectKey, S3Error};
+use cairn_service::objects::DeleteObject;
+
+use super::matching::{Own, unlisted};
+use super::{Comparison, Key, Purpose};
+use crate::conditions::{Newest, unchanged};
+
+const DELETED: &str =
+    "The source no longer has this object. Repeat the import with --delete to remove it.";
+const LOCKED: &str =
+    "The source no longer has this object, but a retention or a legal hold protects it in Cairn.";
+const VERSION_DELETED: &str = "The source no longer has this version. Remove it: `aws s3api delete-object --bucket BUCKET --key KEY --version-id VERSION`";
+
+impl Comparison<'_> {
+    /// Reports or deletes the withdrawn versions of a key. `there` is what the source lists.
+    pub(super) async fn withdrawn(
+        &self,
+        key: &Key,
+        there: &[StoredVersion],
+        has_versions: bool,
+        tally: &mut Tally,
+    ) -> Result<(), S3Error> {
+        // Nobody writes to MinIO's volume, so a missing key is damage, and Cairn may have the only copy.
+        if self.store.local().is_some() {
+            return Ok(());
+        }
+        let (mut imported, mut is_locked) = (Vec::new(), false);
+        for own in unlisted(there, &key.here, has_versions) {
+            let name = ObjectKey::parse(key.key.clone())?;
+            if let Some(version) = self
+                .service
+                .imported_version(&self.access.for_store(), &name, own.id)
+                .await?
+            {
+                is_locked |= version.lock.legal_hold
+                    || version
+                        .lock
+                        .retention
+                        .is_some_and(|retention| retention.until > self.now);
+                imported.push(own);
+            }
+        }
+        let has_other_versions = there.iter().any(|version| !version.is_delete_marker);
+        if imported.is_empty() || !has_other_versions && self.exists_there(&key.key).await? {
+            return Ok(());
+        }
+        // Deleting the unlocked versions could make a locked older version current, so a lock keeps the whole key.
+        let obstacle = is_locked
+            .then_some(LOCKED)
+            .or(has_other_versions.then_some(VERSION_DELETED));
+        for own in imported {
+            let version_id = has_versions.then(|| own.id.to_string());
+            let effect = match (self.purpose, obstacle) {
+                (Purpose::Compare, _) => {
+                    let error =
+                        S3Error::because(Code::InvalidObjectState, obstacle.unwrap_or(DELETED));
+                    tally
+                        .failures
+                        .push(self.failure(&key.key, version_id.as_deref(), error));
+                    tally.skipped = tally.skipped.saturating_sub(1);
+                    continue;
+                }
+                (Purpose::Delete, Some(reason)) => Effect::Kept(reason),
+                (Purpose::Delete, None) => {
+                    self.delete(&key.key, own, version_id.as_deref()).await?
+                }
+            };
+            if effect == Effect::Deleted {
+                tally.objects += 1;
+                tally.bytes += own.length;
+            } else {
+                tally.skipped += 1;
+            }
+            tally.changes.push(ObjectChange {
+                version_id,
+                ..self.change(&key.key, effect)
+            });
+        }
+        Ok(())
+    }
+
+    async fn exists_there(&self, key: &str) -> Result<bool, S3Error> {
+        let head = Ask {
+            is_head: true,
+            bucket: self.from,
+            key: Some(key),
+            ..Ask::default()
+        };
+        match self.store.ask(head).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.code() == Code::NoSuchKey => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn delete(
+        &self,
+        key: &str,
+        own: &Own,
+        version_id: Option<&str>,
+    ) -> Result<Effect, S3Error> {
+        if self.is_dry_run {
+            return Ok(Effect::Deleted);
+        }
+        let delete = DeleteObject {
+            key: &ObjectKey::parse(key.to_owned())?,
+            version_id,
+            conditions: &DeleteConditions {
+                etags: unchanged(&Newest::Object(own.etag.clone())),
+                modified: Some(own.modified),
+                size: None,
+            },
+            bypass_governance: false,
+        };
+        match self.service.delete_object(&self.access, delete).await {
+            Ok(_) => Ok(Effect::Deleted),
+            Err(error) if matches!(error.code(), Code::PreconditionFailed | Code::NoSuchKey) => {
+                Ok(Effect::Kept("A client has changed the object meanwhile."))
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
