@@ -267,6 +267,7 @@ impl Gateway {
         self.inner.exchange.belong_to(node.0);
         board.watch(&self.inner.service.identities.ldap_health);
         board.watch(&self.inner.provider_faults);
+        board.watch(&self.inner.import.faults);
         self.inner.service.health.get_or_init(|| board);
     }
 
@@ -355,6 +356,7 @@ impl Gateway {
         self.inner.service.path.views.until_released().await;
         tokio::join!(
             self.keep_replication(),
+            self.inner.import.watch_blocked(&self.inner.service),
             self.inner.exchange.keep(self.registry()),
             self.inner.notifications.keep(&self.inner.service),
             self.inner

@@ -65,9 +65,26 @@ pub fn store_dir(dir: &Path) -> PathBuf {
     }
 }
 
-/// Whether MinIO, and not Cairn, has created a data directory.
+/// Whether MinIO, and not Cairn, has created a data directory, and MinIO's files still matter.
 fn is_volume(dir: &Path) -> bool {
-    dir.join(SYSTEM_FOLDER).exists() && new_store::lacks_identity(dir)
+    dir.join(SYSTEM_FOLDER).exists() && new_store::lacks_identity(dir) && !is_emptied(dir)
+}
+
+/// Whether the operator has removed the folders of all buckets after a takeover. `rm -r /data/*` leaves MinIO's hidden folder.
+/// An import that has not finished by then shows as blocked.
+fn is_emptied(dir: &Path) -> bool {
+    let Ok(Some(Record {
+        stage: Stage::Serving,
+        keys,
+        ..
+    })) = Record::read(&dir.join(STORE))
+    else {
+        return false;
+    };
+    !keys.is_empty()
+        && keys
+            .keys()
+            .all(|bucket| matches!(dir.join(bucket).try_exists(), Ok(false)))
 }
 
 /// Says what to do with a directory that has the files of MinIO.

@@ -49,7 +49,7 @@ impl JobStatus {
         }
     }
 
-    fn of(job: &wire::Job) -> Self {
+    pub(super) fn of(job: &wire::Job) -> Self {
         let is_held = job.session != 0;
         match job.state() {
             JobState::Active if is_held => Self::Running,

@@ -49,7 +49,7 @@ pub use progress::{Accuracy, Destination};
 pub use report::ENCODED;
 pub use rivals::Remains;
 pub use rows::{
-    UnfinishedJob, describe_unchecked, done_of_kind_since, names_of_kind, open_jobs, open_of_kind,
-    unfinished, unsettled_of_kind,
+    JobOutline, UnfinishedJob, describe_unchecked, done_of_kind_since, names_of_kind, open_jobs,
+    open_of_kind, outlines_of_kind, unfinished, unsettled_of_kind,
 };
 pub use runner::Jobs;

@@ -11,8 +11,8 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::JobState;
 use serde_json::Value;
 
-use super::info::JobInfo;
-use super::progress::Order;
+use super::info::{JobInfo, JobStatus};
+use super::progress::{Order, Progress};
 use super::submitter::{KeyRule, Standing};
 use super::{pages, progress, rivals, submitter};
 
@@ -177,4 +177,42 @@ pub async fn unfinished(service: &Service, name: &str) -> Result<Option<Unfinish
         data: pages::read(service, name, pages::DATA, 0).await?,
         submitted: Timestamp::from_millis(job.submitted_ms),
     }))
+}
+
+/// The state of a job, without its counts.
+#[derive(Clone, Debug)]
+pub struct JobOutline {
+    /// The name.
+    pub name: String,
+    /// What the job is to do.
+    pub specification: Value,
+    /// When the job was submitted, in state-machine time.
+    pub submitted: Timestamp,
+    /// What the job is doing.
+    pub status: JobStatus,
+    /// The error of its latest step.
+    pub error: Option<String>,
+}
+
+/// Describes all jobs of a kind that the cluster remembers.
+///
+/// # Errors
+/// Those of [`open_of_kind`].
+#[boxed]
+pub async fn outlines_of_kind(service: &Service, kind: &str) -> Result<Vec<JobOutline>, S3Error> {
+    let outline = |job: wire::Job| {
+        Ok(JobOutline {
+            specification: progress::read::<Order>(&job.specification)?.specification,
+            submitted: Timestamp::from_millis(job.submitted_ms),
+            status: JobStatus::of(&job),
+            error: progress::read::<Progress>(&job.progress)?.problem,
+            name: job.name,
+        })
+    };
+    all(service, false)
+        .await?
+        .into_iter()
+        .filter(|job| job.kind == kind)
+        .map(outline)
+        .collect()
 }

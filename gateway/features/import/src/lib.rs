@@ -15,6 +15,7 @@
 //! belongs to the data of the job, which cannot be read.
 
 mod annotations;
+mod blocked;
 mod bucket;
 mod compare;
 mod conditions;
@@ -54,7 +55,7 @@ use cairn_s3::client::StoredVersion;
 use cairn_s3::sigv4::SecretKey;
 use cairn_s3::{BucketName, Code, S3Error, Timestamp};
 use cairn_service::Service;
-use cairn_world::{Clock, lock};
+use cairn_world::{CheckedFaults, Clock, lock};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -92,6 +93,8 @@ pub struct ImportSettings {
 /// The kind of job.
 #[derive(Debug)]
 pub struct Import {
+    /// The live imports that are blocked.
+    pub faults: Arc<CheckedFaults>,
     clock: Arc<dyn Clock>,
     settings: ImportSettings,
     notifications: Arc<Notifications>,
@@ -263,6 +266,7 @@ impl Import {
             changed: Mutex::default(),
             troubles: Mutex::default(),
             volume: OnceLock::new(),
+            faults: Arc::default(),
         }
     }
 
