@@ -502,7 +502,8 @@ impl Transfer<'_> {
     }
 
     async fn object(&self, next: Next<'_>) -> Result<Written, S3Error> {
-        if has_parts(next.version) {
+        // An empty object keeps the ETag of an upload in parts only if it is uploaded in one part again.
+        if has_parts(next.version) || next.version.etag.ends_with("-1") {
             self.in_parts(next).await
         } else {
             self.whole(next).await

@@ -66,6 +66,12 @@ impl Transfer<'_> {
             let message = "The object was replaced in the other store since it was listed.";
             return Err(fault(Code::ServiceUnavailable, message));
         }
+        if version.length == 0 {
+            // Stores refuse every range and part of an empty object.
+            return self
+                .upload(next, described, &numbered(vec![Piece::Whole]), false)
+                .await;
+        }
         let (store, from) = (self.store, self.from);
         if let Some(parts) = store.parts(from, version).await? {
             let count = u32::try_from(parts.len()).unwrap_or_default();

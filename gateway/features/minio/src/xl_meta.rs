@@ -168,8 +168,11 @@ fn version(record: &Value, inline: &BTreeMap<&str, &Value>) -> Result<Option<Ver
         _ => return Err(Refusal::UnknownFormat),
     };
     let internal = metadata(field(fields, "MetaSys"))?;
-    // Such a record remains after the deletion of an object in a remote tier.
-    if internal.contains_key("x-minio-internal-free-version") {
+    // A deleted version keeps its record until a remote tier or a replication target has deleted its copy too.
+    let awaits_purge = internal
+        .get("x-minio-internal-purgestatus")
+        .is_some_and(|status| !status.is_empty());
+    if awaits_purge || internal.contains_key("x-minio-internal-free-version") {
         return Ok(None);
     }
     let id = uuid(field(fields, "ID"))?;
@@ -313,6 +316,7 @@ mod tests {
         for (attribute, expected) in [
             ("X-Minio-Internal-actual-size", Ok(1)),
             ("x-minio-internal-free-version", Ok(0)),
+            ("x-minio-internal-purgestatus", Ok(0)),
             ("X-Minio-Internal-compression", Err(Refusal::Compressed)),
             ("x-minio-internal-transition-tier", Err(Refusal::Tiered)),
             (
