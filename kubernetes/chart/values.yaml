@@ -46,6 +46,9 @@ persistence:
   storageClass: ""
   # Cairn treats each volume as a disk that fails independently.
   volumesPerServer: 1
+  # A single server can use the root of this claim instead of a new volume. For the claim of a MinIO, add --from-minio
+  # to extraArgs.
+  existingClaim: ""
 
 # Cairn sizes its caches and buffers from the memory limit. Kubernetes sets the memory request to the limit.
 resources:

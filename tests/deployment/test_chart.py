@@ -163,3 +163,14 @@ def test_the_chart_works_as_a_subchart_of_a_release_with_the_longest_name(tmp_pa
 def test_a_mistake_is_named(values: dict[str, Any], named: str) -> None:
     with pytest.raises(CommandError, match=named):
         render(values)
+
+
+def test_a_single_server_uses_the_root_of_an_existing_claim() -> None:
+    claim = {"persistence": {"existingClaim": "minio"}}
+    resources = render(SINGLE | claim)
+    spec = pod(resources)["spec"]
+    assert "volumeClaimTemplates" not in resources["StatefulSet/cairn"]["spec"]
+    assert spec["volumes"] == [{"name": "data", "persistentVolumeClaim": {"claimName": "minio"}}]
+    assert spec["containers"][0]["args"][:2] == ["server", "/data"]
+    with pytest.raises(CommandError, match="single server"):
+        render(CLUSTER | claim)

@@ -4,6 +4,10 @@
   {{- fail "replicas must be 1 or at least 3: a cluster of two stops when either server is offline" }}
 {{- end }}
 
+{{- if and .Values.persistence.existingClaim (or (gt $replicas 1) (gt (int .Values.persistence.volumesPerServer) 1)) }}
+  {{- fail "persistence.existingClaim needs a single server with one volume" }}
+{{- end }}
+
 {{- if .Values.existingSecret }}
   {{- if or .Values.rootAccessKey .Values.rootSecretKey .Values.clusterSecret .Values.metricsToken }}
     {{- fail "existingSecret replaces rootAccessKey, rootSecretKey, clusterSecret and metricsToken: do not set both" }}

@@ -1,6 +1,7 @@
 {{- $name := include "cairn.name" . }}
 {{- $isCluster := include "cairn.isCluster" . }}
 {{- $scheme := empty .Values.tls.existingSecret | ternary "HTTP" "HTTPS" }}
+{{- $claim := .Values.persistence.existingClaim }}
 {{- $volumes := list "data" }}
 {{- range untilStep 1 (int .Values.persistence.volumesPerServer) 1 }}
   {{- $volumes = append $volumes (printf "data%d" .) }}
@@ -61,7 +62,7 @@ spec:
           args:
             - server
             {{- range $volumes }}
-            - /{{ . }}/node
+            - /{{ . }}{{ if not $claim }}/node{{ end }}
             {{- end }}
             - --console={{ .Values.console.enabled | ternary ":9001" "off" }}
             {{- if $isCluster }}
@@ -138,8 +139,12 @@ spec:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
-      {{- if or $isCluster .Values.tls.existingSecret .Values.extraVolumes }}
+      {{- if or $claim $isCluster .Values.tls.existingSecret .Values.extraVolumes }}
       volumes:
+        {{- with $claim }}
+        - name: data
+          persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
         {{- if $isCluster }}
         - name: cluster
           secret:
@@ -155,6 +160,7 @@ spec:
         - {{ toJson . }}
         {{- end }}
       {{- end }}
+  {{- if not $claim }}
   volumeClaimTemplates:
     {{- range $volumes }}
     - apiVersion: v1
@@ -169,3 +175,4 @@ spec:
         resources:
           requests: {storage: {{ quote $.Values.persistence.size }}}
     {{- end }}
+  {{- end }}
