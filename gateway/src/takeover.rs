@@ -12,6 +12,7 @@ use cairn_remote::s3::{Answer, LocalStore};
 use cairn_requests::Client;
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{BucketName, Code, S3Error, Timestamp};
+use cairn_world::CheckedFaults;
 use http::Request;
 use http::header::{CONTENT_LENGTH, HOST, USER_AGENT};
 
@@ -47,6 +48,13 @@ impl Gateway {
     /// Lets imports read from a volume of MinIO. It must come before [`Gateway::keep`].
     pub fn connect_volume(&self, volume: Arc<dyn LocalStore>) {
         self.inner.import.connect_volume(volume);
+    }
+
+    /// Shows faults in the health of this process. It must come after [`Gateway::watch_health`].
+    pub fn watch_faults(&self, faults: &Arc<CheckedFaults>) {
+        if let Some(board) = self.inner.service.health.get() {
+            board.watch(faults);
+        }
     }
 
     /// Runs the part of [`Gateway::keep`] that writes need, without any job.

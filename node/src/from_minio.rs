@@ -8,11 +8,13 @@
 //! ```
 //!
 //! No client has been answered before the record says "serving", so a start after a crash repeats all steps. Afterwards no step is
-//! repeated, because it would bring back what clients have deleted.
+//! repeated, because it would bring back what clients have deleted. Only the keys and LDAP policies that the record names as
+//! skipped are tried again.
 
 mod iam;
 mod record;
 
+use std::collections::BTreeSet;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,11 +22,13 @@ use std::sync::Arc;
 use cairn_gateway::Gateway;
 use cairn_minio::{SYSTEM_FOLDER, Survey, Unreadable, Volume, VolumeSource};
 use cairn_model::limits::{JOBS_MAX, MIB};
+use cairn_world::{CheckedFaults, Fault, FaultKind};
 use rustix::fs::Access;
 
 pub(crate) use self::record::FILES as RECORD_FILES;
 use self::record::{Record, Stage};
 use crate::credentials::Credentials;
+use crate::import_iam::SkippedRecord;
 use crate::settings::{ServeSettings, ServerSettings};
 use crate::{Fatal, ROOT, data_dirs, dir_probe, files, new_store};
 
@@ -44,6 +48,8 @@ pub struct Takeover {
     volume: Arc<Volume>,
     store: PathBuf,
     record: Record,
+    /// Says that LDAP records were skipped.
+    faults: Arc<CheckedFaults>,
     /// Keeps a second server from writing the record.
     _lock: File,
 }
@@ -156,7 +162,7 @@ pub fn open(settings: &mut ServerSettings) -> Result<(), Fatal> {
                 .survey()
                 .map_err(|problems| refusal(&dir, &problems))?;
             volume.check_unused()?;
-            let stage = match earlier {
+            let stage = match &earlier {
                 Some(earlier) => earlier.resume(&survey, &store)?,
                 None if is_new => {
                     check_space(writable, &store, &survey, settings.keep_free)?;
@@ -175,6 +181,7 @@ pub fn open(settings: &mut ServerSettings) -> Result<(), Fatal> {
                 last_use: volume.last_use().to_owned(),
                 digest: survey.digest,
                 keys: survey.keys,
+                skipped: earlier.map(|earlier| earlier.skipped).unwrap_or_default(),
             };
             record.write(&store)?;
             record
@@ -193,6 +200,7 @@ pub fn open(settings: &mut ServerSettings) -> Result<(), Fatal> {
         volume: Arc::new(volume),
         store,
         record,
+        faults: Arc::default(),
         _lock: lock,
     }));
     Ok(())
@@ -297,17 +305,27 @@ pub(crate) async fn prepare(settings: &ServeSettings, gateway: &Gateway) -> Resu
     };
     let source = VolumeSource::new(Arc::clone(&takeover.volume), takeover.record.keys.clone());
     gateway.connect_volume(Arc::new(source));
-    match takeover.record.stage {
-        Stage::Serving => Ok(()),
-        Stage::Preparing => tokio::select! {
-            filled = takeover.fill(gateway) => filled,
-            () = gateway.keep_sessions() => Err(Fatal::new("--from-minio", "the gateway has stopped")),
-        },
+    gateway.watch_faults(&takeover.faults);
+    let work = async {
+        match takeover.record.stage {
+            Stage::Preparing => takeover.fill(gateway).await,
+            Stage::Serving => takeover.retry_skipped(gateway).await,
+        }
+    };
+    tokio::select! {
+    biased;
+    done = work => done,
+    () = gateway.keep_sessions() => Err(Fatal::new("--from-minio", "the gateway has stopped")),
     }
 }
 
 impl Takeover {
-    async fn fill(&self, gateway: &Gateway) -> Result<(), Fatal> {
+    /// Imports all IAM records or the skipped records, and returns those that are skipped now.
+    async fn import_iam(
+        &self,
+        gateway: &Gateway,
+        only: Option<BTreeSet<SkippedRecord>>,
+    ) -> Result<BTreeSet<SkippedRecord>, Fatal> {
         let missing = || {
             Fatal::new(
                 self.store.display(),
@@ -315,7 +333,43 @@ impl Takeover {
             )
         };
         let root = Credentials::read(&self.store)?.ok_or_else(missing)?;
-        iam::import(Arc::clone(&self.volume), gateway.clone(), root).await?;
+        let outcome = iam::import(Arc::clone(&self.volume), gateway.clone(), root, only).await?;
+        if let Some(why) = &outcome.ldap_problem {
+            self.report_skipped(why);
+        }
+        Ok(outcome.skipped)
+    }
+
+    fn report_skipped(&self, why: &str) {
+        self.faults.set(vec![Fault {
+kind: FaultKind::Import,
+part: "MinIO's users".to_owned(),
+problem: format!("some access keys or LDAP policies were not imported: {}", why.trim_end_matches('.')),
+remedy: "Keep MinIO's files, correct the cause, and restart the server. MinIO's LDAP variables need CAIRN_MINIO_IDENTITY=on".to_owned(),
+}]);
+    }
+
+    async fn retry_skipped(&self, gateway: &Gateway) -> Result<(), Fatal> {
+        if self.record.skipped.is_empty() {
+            return Ok(());
+        }
+        match self
+            .import_iam(gateway, Some(self.record.skipped.clone()))
+            .await
+        {
+            Ok(skipped) if skipped == self.record.skipped => {}
+            Ok(skipped) => Record {
+                skipped,
+                ..self.record.clone()
+            }
+            .write(&self.store)?,
+            Err(error) => self.report_skipped(&error.to_string()),
+        }
+        Ok(())
+    }
+
+    async fn fill(&self, gateway: &Gateway) -> Result<(), Fatal> {
+        let skipped = self.import_iam(gateway, None).await?;
         let buckets = self.volume.buckets()?;
         for bucket in &buckets {
             let taken = gateway.take_over(bucket, ROOT).await;
@@ -324,6 +378,7 @@ impl Takeover {
         self.volume.check_unused()?;
         let record = Record {
             stage: Stage::Serving,
+            skipped,
             ..self.record.clone()
         };
         record.write(&self.store)?;

@@ -10,17 +10,20 @@
 //! | `svcaccts.json` | access keys that belong to users. They can end at a point in time |
 //!
 //! A second run leaves alone what exists, but takes over the policy and the end of service accounts, and that keys were
-//! disabled.
+//! disabled. Whatever else the source has changed or withdrawn is reported as a difference.
 
+mod differences;
 mod ends;
 mod event;
 mod export;
 mod ldap;
 mod names;
+mod permissions;
 mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_api::imports::{IamRecord, IamRecordKind};
 use cairn_gateway::DISABLED_TAG;
 use cairn_objects::Timestamp;
 use cairn_policy::minio::{self as policies, Converted, of_user};
@@ -28,11 +31,13 @@ use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde_json::{Map, Value, json};
 
+use self::differences::KeyHolder;
 use self::ends::End;
 pub use self::event::Event;
-pub use self::export::Export;
-use self::export::{Parent, ServiceAccount, User, names as listed};
+pub use self::export::{Export, SkippedRecord};
+use self::export::{Parent, ServiceAccount, User};
 use self::names::{NAME_LEN_MAX, Names, USER_LEN_MAX};
+use self::permissions::lacks_restriction;
 pub use self::target::{IamTarget, MC_AGENT, mc_refusal, seal};
 use crate::Fatal;
 
@@ -69,13 +74,56 @@ struct Import<'a> {
     names: AllNames,
     now: Timestamp,
     policies: BTreeMap<&'a str, Converted>,
-    failures: usize,
+    outcome: IamOutcome,
+    /// The records that the source has.
+    records: Vec<IamRecord>,
     /// Policies that deny something and could not be created. Without them, the other policies of a user would allow
     /// more than before.
     missing: BTreeSet<&'a str>,
+    /// Policies that exist in Cairn with another document. Their users get no new keys.
+    outdated: BTreeSet<&'a str>,
+    /// The users that lack a policy that denies something, each with such a policy.
+    unrestricted: BTreeMap<&'a str, &'a str>,
+}
+
+/// What an import could not do.
+#[derive(Debug, Default)]
+pub struct IamOutcome {
+    /// The number of records that were not taken over.
+    pub failures: usize,
+    /// The number of records that the source has withdrawn or changed.
+    pub differences: usize,
+    /// The records that may arrive with other settings of the server.
+    pub skipped: BTreeSet<SkippedRecord>,
+    /// Why LDAP records were skipped, unless the directory merely lacks their entries.
+    pub ldap_problem: Option<String>,
 }
 
 impl<'a> Import<'a> {
+    fn new(account: &'a dyn IamTarget, export: &'a Export) -> Self {
+        let policies: BTreeMap<_, _> = export
+            .policies
+            .iter()
+            .map(|(name, policy)| (name.as_str(), convert(name, policy)))
+            .collect();
+        Self {
+            account,
+            export,
+            names: AllNames::new(export),
+            now: Timestamp::from_millis(RealClock::new().wall()),
+            missing: policies
+                .iter()
+                .filter(|(_, converted)| converted.fault.is_some())
+                .map(|(name, _)| *name)
+                .collect(),
+            policies,
+            outcome: IamOutcome::default(),
+            records: Vec::new(),
+            outdated: BTreeSet::new(),
+            unrestricted: BTreeMap::new(),
+        }
+    }
+
     /// Shows what became of a record. Returns whether it exists now.
     fn note(&mut self, kind: &str, name: &str, outcome: Result<Value, Fatal>) -> bool {
         match outcome {
@@ -85,7 +133,7 @@ impl<'a> Import<'a> {
             }
             Err(error) => {
                 self.left(kind, name, &error.to_string());
-                self.failures += 1;
+                self.outcome.failures += 1;
                 return false;
             }
         }
@@ -104,66 +152,61 @@ impl<'a> Import<'a> {
         }
     }
 
-    fn policies(&mut self) {
-        let export = self.export;
-        for name in export.policies.keys() {
-            let converted = self.policies.get(name.as_str()).cloned();
-            let converted = converted.unwrap_or_default();
-            if let Some(fault) = converted.fault {
-                self.note("policy", name, Err(Fatal::new("a statement", fault)));
-                self.missing.insert(name);
-                continue;
-            }
-            let Some(document) = converted.policy else {
-                self.left("policy", name, "it is not about buckets");
-                continue;
-            };
-            let new_name = self.names.policies.of(name);
-            let new = json!({ "PolicyName": new_name, "PolicyDocument": document.to_string() });
-            let created = self.account.call("CreatePolicy", &new);
-            let is_there = self.note("policy", &renamed(name, &new_name), created);
-            if !is_there && policies::denies(&document) {
-                self.missing.insert(name);
-            }
-            self.show_left(name, &converted.left);
-        }
-    }
-
-    /// Returns the error for a user that may not get policies, because one that limits them is missing.
+    /// Refuses a new key for a user with a policy that has another document in Cairn.
     fn check(&self, user: &str) -> Result<(), Fatal> {
-        let policies = self.export.policies_of(user);
-        match policies.intersection(&self.missing).next() {
-            Some(missing) => Err(Fatal::new(
-                missing,
-                "it could not be taken over, and without it the user could do more than before",
-            )),
+        match self
+            .export
+            .policies_of(user)
+            .intersection(&self.outdated)
+            .next()
+        {
+            Some(policy) => Err(lacks_restriction(policy)),
             None => Ok(()),
         }
     }
 
+    /// Returns why a user that is active in MinIO must be disabled.
+    fn reason_to_disable(&self, user: &str) -> Option<String> {
+        if let Some(group) = self.export.disabled_group_of(user) {
+            return Some(format!(
+                "it is disabled, because its group {group} is disabled in MinIO"
+            ));
+        }
+        let policy = self.unrestricted.get(user)?;
+        Some(format!(
+            "it is disabled, because it lacks the Deny in the policy {policy}. Restrict the user in another way, and run `mc admin user enable`"
+        ))
+    }
+
     /// Creates a user with its access key, which is also its name.
-    fn user(&mut self, access_key: &str, user: &User) -> Result<(), Fatal> {
+    fn user(&mut self, access_key: &'a str, user: &User) -> Result<(), Fatal> {
         let name = self.names.users.of(access_key);
+        self.add_record(IamRecordKind::User, &name, "");
         let created = self
             .account
             .call("CreateUser", &json!({ "UserName": name }));
         if !self.note("user", &renamed(access_key, &name), created) {
             return Ok(());
         }
-        if !self.has_key(&name, access_key)? {
+        // The key comes last, so that an interrupted import leaves no user who works with half of the policies.
+        self.permissions(access_key, &name);
+        if self.has_key(&name, access_key)? {
+            self.compare_secret(KeyHolder::User(&name), access_key, &user.secret_key)?;
+        } else {
             let key = json!({
                 "UserName": name, "AccessKeyId": access_key, "SecretAccessKey": user.secret_key,
             });
-            let created = self.account.call("CreateAccessKey", &key);
+            let created = self
+                .check(access_key)
+                .and_then(|()| self.account.call("CreateAccessKey", &key));
             if !self.note("access key", access_key, created) {
                 return Ok(());
             }
         }
         if !user.is_active() {
             self.disable_user(&name, access_key)?;
-        } else if let Some(group) = self.export.disabled_group_of(access_key) {
+        } else if let Some(reason) = self.reason_to_disable(access_key) {
             self.disable_user(&name, access_key)?;
-            let reason = format!("it is disabled, because its group {group} is disabled in MinIO");
             self.left("user", access_key, &reason);
         }
         Ok(())
@@ -192,42 +235,6 @@ impl<'a> Import<'a> {
         self.account.call("UpdateAccessKey", &status).map(drop)
     }
 
-    /// Attaches policies to a user or a group. Those that deny something come first, and without them no other follows.
-    fn attach(&mut self, kind: &str, name: &str, new_name: &str, policies: &str) {
-        let mut all: Vec<&str> = listed(policies).collect();
-        all.sort_by_key(|policy| !self.denies(policy));
-        for policy in all {
-            let new_policy = self.names.policies.of(policy);
-            let is_attached = self.attach_one(kind, [name, new_name], [policy, &new_policy]);
-            if !is_attached && self.denies(policy) {
-                return;
-            }
-        }
-    }
-
-    /// Attaches a policy. Both names are that of MinIO and the one here. Returns whether the policy is attached, or is
-    /// not about buckets.
-    fn attach_one(
-        &mut self,
-        kind: &str,
-        [name, new_name]: [&str; 2],
-        [policy, new_policy]: [&str; 2],
-    ) -> bool {
-        let is_empty =
-            |converted: &Converted| converted.policy.is_none() && converted.fault.is_none();
-        if self.policies.get(policy).is_some_and(is_empty) {
-            return true;
-        }
-        let arn = self.check(name);
-        let arn = arn.and_then(|()| self.arn(new_policy));
-        let attached = arn.and_then(|arn| {
-            let parameters = json!({ format!("{kind}Name"): new_name, "PolicyArn": arn });
-            self.account
-                .call(&format!("Attach{kind}Policy"), &parameters)
-        });
-        self.note("policy of", &format!("{new_name}: {policy}"), attached)
-    }
-
     /// Returns the ARN of a policy of the account. A built-in one with the same name would allow other actions.
     fn arn(&self, name: &str) -> Result<String, Fatal> {
         let own = json!({ "Scope": "Local" });
@@ -240,20 +247,6 @@ impl<'a> Import<'a> {
         let found = policies.iter().find(is_wanted);
         let found = found.and_then(|policy| text(policy, "Arn"));
         found.ok_or_else(|| Fatal::new(name, "the account has no such policy"))
-    }
-
-    fn denies(&self, policy: &str) -> bool {
-        let converted = self.policies.get(policy);
-        let document = converted.and_then(|converted| converted.policy.as_ref());
-        document.is_some_and(policies::denies)
-    }
-
-    fn join(&mut self, group: &str, user: &str, new_user: &str) {
-        let new_group = self.names.groups.of(group);
-        let member = json!({ "GroupName": new_group, "UserName": new_user });
-        let joined = self.check(user);
-        let joined = joined.and_then(|()| self.account.call("AddUserToGroup", &member));
-        self.note("member of", &format!("{group}: {new_user}"), joined);
     }
 
     /// Returns the parameters that name the owner of a service account and limit its permissions.
@@ -298,6 +291,7 @@ impl<'a> Import<'a> {
     /// Creates a service account, or gives the one from an earlier import its policy and its end.
     fn service_account(&mut self, access_key: &str, account: &ServiceAccount) -> Result<(), Fatal> {
         let name = self.names.users.of(access_key);
+        self.add_record(IamRecordKind::User, &name, "");
         let end = match End::read(&account.expiration, self.now) {
             End::Over(why) => return self.end(&name, access_key, &why),
             End::At(end) => Some(end.to_iso8601()),
@@ -320,9 +314,20 @@ impl<'a> Import<'a> {
             .is_ok_and(|answer| answer.get("Existed").is_some())
         {
             self.account.report(Event::Kept { kind, name: &shown });
+            self.compare_secret(
+                KeyHolder::ServiceAccount(&name),
+                access_key,
+                &account.secret_key,
+            )?;
         } else if let Err(error) = created {
             self.left(kind, &shown, &error.to_string());
-            self.failures += 1;
+            if self.export.parent(account) == Parent::Unknown {
+                // The server may have been started with another name for the root user.
+                self.outcome
+                    .skipped
+                    .insert(SkippedRecord::Key(access_key.to_owned()));
+            }
+            self.outcome.failures += 1;
             return Ok(());
         } else {
             self.account.report(Event::Added { kind, name: &shown });
@@ -334,7 +339,7 @@ impl<'a> Import<'a> {
             let tagged = json!({ "UserName": name, "Tags": tag });
             self.account.call("TagUser", &tagged)?;
         } else if parent.is_some_and(|parent| !parent.is_active())
-            || self.export.disabled_group_of(&account.parent).is_some()
+            || self.reason_to_disable(&account.parent).is_some()
         {
             self.disable_user(&name, access_key)?;
         }
@@ -356,99 +361,6 @@ impl<'a> Import<'a> {
             Ok(false) => Ok(()),
             Err(error) if error.to_string().starts_with(MISSING) => Ok(()),
             Err(error) => Err(error),
-        }
-    }
-
-    /// Returns a policy as it is for one user, if it depends on the name of the user.
-    fn policy_for(&self, policy: &str, user: &str) -> Option<Value> {
-        let policy = self.policies.get(policy)?.policy.as_ref()?;
-        of_user(policy, user)
-    }
-
-    /// Returns whether the policies of a user depend on its name.
-    fn uses_name(&self, user: &str) -> bool {
-        let policies = self.export.policies_of(user);
-        let mut policies = policies.iter();
-        policies.any(|policy| self.policy_for(policy, user).is_some())
-    }
-
-    /// Returns whether a user has another name here, on which its policies depend.
-    fn has_lost_name(&self, user: &str) -> bool {
-        self.names.users.of(user) != user && self.uses_name(user)
-    }
-
-    /// Gives a user that has lost its name all its policies, and those of its groups, with the old name in them.
-    fn attach_with_name(&mut self, other: &str) {
-        let export = self.export;
-        let name = self.names.users.of(other);
-        let mut all: Vec<&str> = export.policies_of(other).into_iter().collect();
-        all.sort_by_key(|policy| !self.denies(policy));
-        for policy in all {
-            let new_policy = match self.policy_for(policy, other) {
-                None => self.names.policies.of(policy),
-                // Nothing in it is about this user.
-                Some(document) if policies::statements(&document).is_empty() => continue,
-                Some(document) => {
-                    let own = self.names.policies.of_new(&format!("{policy}-{other}"));
-                    let new = json!({ "PolicyName": own, "PolicyDocument": document.to_string() });
-                    let created = self.account.call("CreatePolicy", &new);
-                    if !self.note("policy", &own, created) && policies::denies(&document) {
-                        return;
-                    }
-                    own
-                }
-            };
-            let is_attached = self.attach_one("User", [other, &name], [policy, &new_policy]);
-            if !is_attached && self.denies(policy) {
-                return;
-            }
-        }
-    }
-
-    fn users(&mut self) -> Result<(), Fatal> {
-        for (name, user) in &self.export.users {
-            self.user(name, user)?;
-        }
-        Ok(())
-    }
-
-    fn groups(&mut self) {
-        for (name, group) in &self.export.groups {
-            let new_name = self.names.groups.of(name);
-            let created = if group.is_active() {
-                self.account
-                    .call("CreateGroup", &json!({ "GroupName": new_name }))
-            } else {
-                Err(Fatal::new("MinIO", "the group is disabled"))
-            };
-            if !self.note("group", &renamed(name, &new_name), created) {
-                continue;
-            }
-            for user in group.members.iter().flatten() {
-                if !self.has_lost_name(user) {
-                    let new_user = self.names.users.of(user);
-                    self.join(name, user, &new_user);
-                }
-            }
-        }
-    }
-
-    fn mappings(&mut self) {
-        let export = self.export;
-        for (name, mapping) in &export.user_policies {
-            if !self.has_lost_name(name) {
-                let new_name = self.names.users.of(name);
-                self.attach("User", name, &new_name, &mapping.policy);
-            }
-        }
-        for name in export.users.keys() {
-            if self.has_lost_name(name) {
-                self.attach_with_name(name);
-            }
-        }
-        for (name, mapping) in &export.group_policies {
-            let new_name = self.names.groups.of(name);
-            self.attach("Group", name, &new_name, &mapping.policy);
         }
     }
 }
@@ -473,30 +385,37 @@ fn convert(name: &str, policy: &Value) -> Converted {
     }
 }
 
-/// Creates the records in an account. Returns the number of records that were not taken over.
+/// Creates the records in an account, and compares those that exist.
 ///
 /// # Errors
 /// A key that could not be looked up or disabled.
-pub fn run(account: &dyn IamTarget, export: &Export) -> Result<usize, Fatal> {
-    let policies = export.policies.iter();
-    let mut import = Import {
-        account,
-        export,
-        names: AllNames::new(export),
-        now: Timestamp::from_millis(RealClock::new().wall()),
-        policies: policies
-            .map(|(name, policy)| (name.as_str(), convert(name, policy)))
-            .collect(),
-        failures: 0,
-        missing: BTreeSet::new(),
-    };
+pub fn run(account: &dyn IamTarget, export: &Export) -> Result<IamOutcome, Fatal> {
+    let mut import = Import::new(account, export);
     import.policies();
-    import.users()?;
     import.groups();
-    import.mappings();
+    for (name, user) in &export.users {
+        import.user(name, user)?;
+    }
     for (access_key, account) in &export.service_accounts {
         import.service_account(access_key, account)?;
     }
-    import.ldap()?;
-    Ok(import.failures)
+    import.ldap(&|_| true)?;
+    import.report_withdrawn()?;
+    Ok(import.outcome)
+}
+
+/// Tries only the records that an earlier run has skipped, so that nothing returns that was deleted since.
+pub(crate) fn retry(
+    account: &dyn IamTarget,
+    export: &Export,
+    skipped: &BTreeSet<SkippedRecord>,
+) -> Result<IamOutcome, Fatal> {
+    let mut import = Import::new(account, export);
+    for (access_key, account) in &export.service_accounts {
+        if skipped.contains(&SkippedRecord::Key(access_key.clone())) {
+            import.service_account(access_key, account)?;
+        }
+    }
+    import.ldap(&|record| skipped.contains(record))?;
+    Ok(import.outcome)
 }

@@ -1,15 +1,33 @@
 //! `cairn admin import-iam`: creates what `mc admin cluster iam export` has written.
 
+use cairn_api::imports::{IamDifferences, ImportedIam};
 use cairn_node::ROOT;
 use cairn_node::import_iam::{self, Event, Export, IamTarget, MC_AGENT};
 use serde_json::Value;
 
 use super::Client;
 use super::accounts::Account;
+use super::usage::encoded;
 use crate::args::ImportIamArgs;
 use crate::{Fatal, console};
 
 impl IamTarget for Account<'_> {
+    fn id(&self) -> &str {
+        self.id
+    }
+
+    fn try_keys(&self, access_key: &str, secret_key: &str) -> Result<(), Fatal> {
+        self.client.try_keys(access_key, secret_key)
+    }
+
+    fn record(&self, imported: &ImportedIam) -> Result<IamDifferences, Fatal> {
+        self.client.submit(
+            "POST",
+            &format!("/v1/import/iam/{}", encoded(self.id)),
+            imported,
+        )
+    }
+
     fn call(&self, operation: &str, parameters: &Value) -> Result<Value, Fatal> {
         Account::call(self, operation, parameters)
     }
@@ -34,18 +52,25 @@ impl IamTarget for Account<'_> {
     }
 
     fn report(&self, event: Event<'_>) {
-        console::report(&event, |event| console::line(event.line()));
+        if matches!(event, Event::OnlyHere { .. }) {
+            // Scripts expect one line of output for each record of the source.
+            console::notice(event.line());
+        } else {
+            console::report(&event, |event| console::line(event.line()));
+        }
     }
 }
 
 pub(super) fn run(client: &Client, args: &ImportIamArgs) -> Result<(), Fatal> {
     let export = Export::read(&args.dir)?;
     let id = &args.account.account;
-    match import_iam::run(&Account { client, id }, &export)? {
-        0 => Ok(()),
-        failures => Err(Fatal::new(
-            args.dir.display(),
-            format_args!("records that were not taken over: {failures}"),
-        )),
-    }
+    let outcome = import_iam::run(&Account { client, id }, &export)?;
+    let why = match (outcome.failures, outcome.differences) {
+        (0, 0) => return Ok(()),
+        (failures, 0) => format!("records that were not taken over: {failures}"),
+        (failures, differences) => format!(
+            "records that differ: {differences}; records that were not taken over: {failures}"
+        ),
+    };
+    Err(Fatal::new(args.dir.display(), why))
 }

@@ -1,16 +1,19 @@
 //! Imports the users of a volume through the admin APIs of the server's own gateway.
 
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use cairn_api::imports::{IamDifferences, ImportedIam};
 use cairn_gateway::{Gateway, OwnRequest};
 use cairn_minio::Volume;
 use cairn_remote::s3::Answer;
-use serde_json::Value;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use crate::credentials::Credentials;
-use crate::import_iam::{self, Event, Export, IamTarget, MC_AGENT};
+use crate::import_iam::{self, Event, Export, IamOutcome, IamTarget, MC_AGENT, SkippedRecord};
 use crate::{Fatal, ROOT};
 
 struct RootAccount {
@@ -23,12 +26,27 @@ struct RootAccount {
 
 impl RootAccount {
     fn send(&self, method: &str, path: &str, body: Vec<u8>) -> Result<Answer, Fatal> {
+        self.send_as(
+            (&self.root.access_key, &self.root.secret_key),
+            method,
+            path,
+            body,
+        )
+    }
+
+    fn send_as(
+        &self,
+        (access_key, secret_key): (&str, &str),
+        method: &str,
+        path: &str,
+        body: Vec<u8>,
+    ) -> Result<Answer, Fatal> {
         if let Some(why) = self.outage.get() {
             return Err(Fatal::new(path, why));
         }
         let answer = self.runtime.block_on(self.gateway.answer_own(OwnRequest {
-            access_key: &self.root.access_key,
-            secret_key: &self.root.secret_key,
+            access_key,
+            secret_key,
             agent: MC_AGENT,
             method,
             path,
@@ -45,22 +63,43 @@ impl RootAccount {
     }
 }
 
+/// Reads a response of the JSON API.
+fn read<T: DeserializeOwned>(answer: &Answer) -> Result<T, Fatal> {
+    let unreadable = |error| Fatal::new("the response of the gateway", error);
+    if answer.status.is_success() {
+        return serde_json::from_slice(&answer.body).map_err(unreadable);
+    }
+    let refusal: Value = serde_json::from_slice(&answer.body).map_err(unreadable)?;
+    let text = |pointer| {
+        refusal
+            .pointer(pointer)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+    };
+    Err(Fatal::new(text("/error/code"), text("/error/message")))
+}
+
 impl IamTarget for RootAccount {
+    fn id(&self) -> &str {
+        ROOT
+    }
+
+    fn try_keys(&self, access_key: &str, secret_key: &str) -> Result<(), Fatal> {
+        read::<Value>(&self.send_as((access_key, secret_key), "GET", "/v1/caller", Vec::new())?)
+            .map(drop)
+    }
+
+    fn record(&self, imported: &ImportedIam) -> Result<IamDifferences, Fatal> {
+        read(&self.send(
+            "POST",
+            &format!("/v1/import/iam/{ROOT}"),
+            json!(imported).to_string().into_bytes(),
+        )?)
+    }
+
     fn call(&self, operation: &str, parameters: &Value) -> Result<Value, Fatal> {
         let path = format!("/v1/accounts/{ROOT}/{operation}");
-        let answer = self.send("POST", &path, parameters.to_string().into_bytes())?;
-        let document: Value =
-            serde_json::from_slice(&answer.body).map_err(|error| Fatal::new(operation, error))?;
-        if answer.status.is_success() {
-            return Ok(document);
-        }
-        let text = |pointer| {
-            document
-                .pointer(pointer)
-                .and_then(Value::as_str)
-                .unwrap_or_default()
-        };
-        Err(Fatal::new(text("/error/code"), text("/error/message")))
+        read(&self.send("POST", &path, parameters.to_string().into_bytes())?)
     }
 
     fn call_mc(&self, method: &str, path: &str, document: &Value) -> Result<(), Fatal> {
@@ -78,23 +117,28 @@ impl IamTarget for RootAccount {
     fn report(&self, event: Event<'_>) {
         let line = event.line();
         match event {
-            Event::Added { .. } | Event::Kept { .. } | Event::Expires { .. } => {
+            Event::Added { .. }
+            | Event::Kept { .. }
+            | Event::Expires { .. }
+            | Event::OnlyHere { .. } => {
                 tracing::debug!("MinIO's users: {line:?}")
             }
             Event::Left { .. }
             | Event::LeftOut { .. }
+            | Event::Differs { .. }
             | Event::Disabled { .. }
             | Event::Limited { .. } => tracing::warn!("MinIO's users: {line:?}"),
         }
     }
 }
 
-/// Imports all records, and logs those that cannot be translated.
+/// Imports all records, or only those that were `skipped` before. Logs the records that cannot be translated.
 pub(super) async fn import(
     volume: Arc<Volume>,
     gateway: Gateway,
     root: Credentials,
-) -> Result<(), Fatal> {
+    skipped: Option<BTreeSet<SkippedRecord>>,
+) -> Result<IamOutcome, Fatal> {
     const WHAT: &str = "the import of MinIO's users";
     let account = RootAccount {
         gateway,
@@ -104,12 +148,21 @@ pub(super) async fn import(
     };
     let imported = tokio::task::spawn_blocking(move || {
         let export = Export::of_volume(volume.iam()?, &account.root.access_key)?;
-        let failures = import_iam::run(&account, &export)?;
-        if let Some(why) = account.outage.get() {
+        let outcome = match &skipped {
+            None => import_iam::run(&account, &export)?,
+            Some(skipped) => import_iam::retry(&account, &export, skipped)?,
+        };
+        // A retry records its failures again, and must not keep a store that has clients from starting.
+        if let Some(why) = account.outage.get()
+            && skipped.is_none()
+        {
             return Err(Fatal::new(WHAT, why));
         }
-        tracing::info!(failures, "imported MinIO's users, groups and policies");
-        Ok(())
+        tracing::info!(
+            failures = outcome.failures,
+            "imported MinIO's users, groups and policies"
+        );
+        Ok(outcome)
     });
     imported.await.map_err(|error| Fatal::new(WHAT, error))?
 }

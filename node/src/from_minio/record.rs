@@ -1,10 +1,12 @@
 //! The file in which a store records how far its takeover has come, and what the volume contained.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use cairn_minio::{KeyCounts, Survey};
 use serde::{Deserialize, Serialize};
 
+use crate::import_iam::SkippedRecord;
 use crate::{Fatal, files, text};
 
 const FILE: &str = "from-minio";
@@ -29,6 +31,9 @@ pub(super) struct Record {
     pub(super) digest: String,
     #[serde(default)]
     pub(super) keys: KeyCounts,
+    /// The IAM records that the next start tries again.
+    #[serde(default)]
+    pub(super) skipped: BTreeSet<SkippedRecord>,
 }
 
 impl Record {

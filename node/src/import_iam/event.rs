@@ -20,6 +20,18 @@ pub enum Event<'a> {
         name: &'a str,
         reason: &'a str,
     },
+    /// The source has withdrawn or changed a record that still applies in Cairn.
+    Differs {
+        kind: &'a str,
+        name: &'a str,
+        reason: &'a str,
+        command: &'a str,
+    },
+    /// No import has written the record.
+    OnlyHere {
+        kind: &'a str,
+        name: &'a str,
+    },
     /// A part of a policy was not taken over.
     LeftOut {
         policy: &'a str,
@@ -47,6 +59,13 @@ impl Event<'_> {
             Self::Added { kind, name } => format!("added {kind} {name}"),
             Self::Kept { kind, name } => format!("kept {kind} {name}"),
             Self::Left { kind, name, reason } => format!("left {kind} {name}: {reason}"),
+            Self::Differs {
+                kind,
+                name,
+                reason,
+                command,
+            } => format!("differs {kind} {name}: {reason}: `{command}`"),
+            Self::OnlyHere { kind, name } => format!("only in Cairn: {kind} {name}"),
             Self::LeftOut { policy, part } => format!("left out of policy {policy}: {part}"),
             Self::Disabled { access_key } => format!("disabled access key {access_key}"),
             Self::Expires { access_key, time } => format!("access key {access_key} ends at {time}"),

@@ -6,8 +6,8 @@ use std::path::Path;
 use cairn_minio::IamRecords;
 use cairn_policy::minio::canned;
 use cairn_remote::ldap::Dn;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{Fatal, text};
@@ -97,6 +97,16 @@ impl ServiceAccount {
         };
         (!is_absent).then_some(&self.policy)
     }
+}
+
+/// A record that could not be imported, by its names in MinIO.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SkippedRecord {
+    /// A service account.
+    Key(String),
+    /// A DN and one of its policies.
+    LdapPolicy(String, String),
 }
 
 /// Everything in the directory.

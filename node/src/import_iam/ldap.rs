@@ -3,21 +3,60 @@
 //! The server looks each entry up in its directory, because an export lacks the groups of a user. So the calls are those of
 //! `mc idp ldap`.
 
+use cairn_api::imports::IamRecordKind;
 use cairn_gateway::PERSONAL_KEY_DAYS_MAX;
-use cairn_policy::minio::{self as policies, Converted};
+use cairn_policy::minio as policies;
+use cairn_remote::ldap::Dn;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::Import;
+use super::differences::KeyHolder;
 use super::ends::End;
 use super::event::Event;
-use super::export::{ServiceAccount, names as listed};
+use super::export::{ServiceAccount, SkippedRecord, names as listed};
 use crate::Fatal;
 
 const DAY_MS: u64 = 86_400_000;
 /// The errors for entries that the directory lacks. Nobody gets rights through such an entry.
 const NO_ENTRY: [&str; 2] = ["XMinioAdminNoSuchUser", "XMinioAdminNoSuchGroup"];
 
+/// Selects the records to import.
+type Selection<'a> = &'a dyn Fn(&SkippedRecord) -> bool;
+
+/// What became of an LDAP record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Arrival {
+    Added,
+    Existed,
+    NoEntry,
+    Failed,
+}
+
 impl Import<'_> {
+    /// Reports a record, and remembers it for another try unless it exists now.
+    fn note_ldap(&mut self, record: SkippedRecord, outcome: Result<Value, Fatal>) -> Arrival {
+        let why = outcome.as_ref().err().map(Fatal::to_string);
+        let exists = match &record {
+            SkippedRecord::Key(access_key) => self.note("access key", access_key, outcome),
+            SkippedRecord::LdapPolicy(dn, policy) => {
+                self.note("policy of", &format!("{dn}: {policy}"), outcome)
+            }
+        };
+        let Some(why) = why else {
+            return Arrival::Added;
+        };
+        if exists {
+            return Arrival::Existed;
+        }
+        self.outcome.skipped.insert(record);
+        if NO_ENTRY.iter().any(|code| why.starts_with(code)) {
+            return Arrival::NoEntry;
+        }
+        self.outcome.ldap_problem.get_or_insert(why);
+        Arrival::Failed
+    }
+
     fn call_ldap(&self, method: &str, operation: &str, document: &Value) -> Result<Value, Fatal> {
         let path = format!("/minio/admin/v3/idp/ldap/{operation}");
         self.account.call_mc(method, &path, document)?;
@@ -26,35 +65,43 @@ impl Import<'_> {
 
     /// Attaches the policies of LDAP users and groups. Any user may be in any group, so all policies that deny come first, and
     /// nothing follows if one of them fails. Returns that policy.
-    fn ldap_mappings(&mut self) -> Option<String> {
+    fn ldap_mappings(&mut self, is_selected: Selection<'_>) -> Option<String> {
         let export = self.export;
         let mut all = Vec::new();
-        for (kind, mappings) in [("user", &export.ldap_users), ("group", &export.ldap_groups)] {
+        for (kind, field, mappings) in [
+            (IamRecordKind::LdapUserPolicy, "user", &export.ldap_users),
+            (IamRecordKind::LdapGroupPolicy, "group", &export.ldap_groups),
+        ] {
             for (dn, mapping) in mappings {
-                all.extend(listed(&mapping.policy).map(|policy| (kind, dn, policy)));
+                all.extend(listed(&mapping.policy).map(|policy| (policy, kind, field, dn)));
             }
         }
-        let is_empty = |one: &Converted| one.policy.is_none() && one.fault.is_none();
-        all.retain(|(_, _, policy)| !self.policies.get(*policy).is_some_and(is_empty));
-        let may_deny =
-            |import: &Self, policy: &str| import.denies(policy) || import.missing.contains(policy);
-        all.sort_by_key(|(_, _, policy)| {
-            (!self.missing.contains(*policy), !may_deny(self, policy))
-        });
+        all.retain(|(policy, ..)| !self.is_empty(policy));
+        all.sort_by_key(|(policy, ..)| (!self.missing.contains(*policy), !self.denies(policy)));
         let mut lacking = None;
-        for (kind, dn, policy) in all {
+        for (policy, kind, field, dn) in all {
+            let record = SkippedRecord::LdapPolicy(dn.clone(), policy.to_owned());
+            if !is_selected(&record) {
+                continue;
+            }
+            let new_policy = self.names.policies.of(policy);
+            self.add_record(
+                kind,
+                &new_policy,
+                Dn::parse(dn).as_ref().map_or(dn, Dn::as_str),
+            );
             let attached = match lacking {
                 Some(denying) => Err(lacks_denial(denying)),
-                None if self.missing.contains(policy) => Err(lacks_denial(policy)),
-                None => {
-                    let asked = json!({ "policies": [self.names.policies.of(policy)], kind: dn });
-                    self.call_ldap("POST", "policy/attach", &asked)
+                None if self.missing.contains(policy) || self.outdated.contains(policy) => {
+                    Err(lacks_denial(policy))
                 }
+                None => self.call_ldap(
+                    "POST",
+                    "policy/attach",
+                    &json!({ "policies": [new_policy], field: dn }),
+                ),
             };
-            let why = attached.as_ref().err().map(Fatal::to_string);
-            let is_gone = why.is_some_and(|why| NO_ENTRY.iter().any(|code| why.starts_with(code)));
-            let is_attached = self.note("policy of", &format!("{dn}: {policy}"), attached);
-            if !is_attached && !is_gone && may_deny(self, policy) {
+            if self.note_ldap(record, attached) == Arrival::Failed && self.denies(policy) {
                 lacking.get_or_insert(policy);
             }
         }
@@ -71,17 +118,36 @@ impl Import<'_> {
             End::At(end) if end.millis() < limit_ms => Some(end.to_iso8601()),
             End::At(_) | End::Never => None,
         };
+        let mut limits = Value::Null;
         let created = self.own_policy(access_key, account).and_then(|policy| {
+if policy.is_some() || end.is_some() {
+limits = json!({ "newPolicy": policy, "newExpiration": end });
+}
             let asked = json!({
                 "targetUser": account.parent, "accessKey": access_key, "secretKey": account.secret_key,
                 "policy": policy, "expiration": end,
             });
             self.call_ldap("PUT", "add-service-account", &asked)
         });
-        let is_new = created.is_ok();
-        self.note("access key", access_key, created);
+        let arrival = self.note_ldap(SkippedRecord::Key(access_key.to_owned()), created);
+        if arrival == Arrival::Existed
+            && self.compare_secret(
+                KeyHolder::ServiceAccount(access_key),
+                access_key,
+                &account.secret_key,
+            )?
+            && !limits.is_null()
+        {
+            let path = format!(
+                "/minio/admin/v3/update-service-account?accessKey={}",
+                utf8_percent_encode(access_key, NON_ALPHANUMERIC)
+            );
+            if let Err(error) = self.account.call_mc("POST", &path, &limits) {
+                self.note("policy and expiry of", access_key, Err(error));
+            }
+        }
         match end {
-            _ if !is_new => {}
+            _ if arrival != Arrival::Added => {}
             Some(time) => self.account.report(Event::Expires {
                 access_key,
                 time: &time,
@@ -95,12 +161,15 @@ impl Import<'_> {
     }
 
     /// Imports everything that belongs to LDAP users and groups.
-    pub(super) fn ldap(&mut self) -> Result<(), Fatal> {
-        let lacking = self.ldap_mappings();
+    pub(super) fn ldap(&mut self, is_selected: Selection<'_>) -> Result<(), Fatal> {
+        let lacking = self.ldap_mappings(is_selected);
         for (access_key, account) in &self.export.ldap_keys {
+            let record = SkippedRecord::Key(access_key.clone());
+            self.add_record(IamRecordKind::User, access_key, "");
             match &lacking {
+                _ if !is_selected(&record) => {}
                 Some(policy) => {
-                    self.note("access key", access_key, Err(lacks_denial(policy)));
+                    self.note_ldap(record, Err(lacks_denial(policy)));
                 }
                 None => self.ldap_key(access_key, account)?,
             }

@@ -1,5 +1,6 @@
 //! The account that receives the records. A command reaches the account over HTTP, and a server within its process.
 
+use cairn_api::imports::{IamDifferences, ImportedIam};
 use cairn_keys::{DOCUMENT_RANDOM_LEN, seal_document};
 use cairn_world::Entropy as _;
 use cairn_world::real::OsEntropy;
@@ -13,6 +14,21 @@ pub const MC_AGENT: &str = "cairn (like madmin-go)";
 
 /// An account. The text of each refusal begins with the error code.
 pub trait IamTarget {
+    /// Returns the ID of the account.
+    fn id(&self) -> &str;
+
+    /// Sends a request that is signed with these keys, because the store never reveals a secret key.
+    ///
+    /// # Errors
+    /// The refusal.
+    fn try_keys(&self, access_key: &str, secret_key: &str) -> Result<(), Fatal>;
+
+    /// Marks records as imported, and returns the other records of the account.
+    ///
+    /// # Errors
+    /// Those of the request.
+    fn record(&self, imported: &ImportedIam) -> Result<IamDifferences, Fatal>;
+
     /// Carries out an operation of IAM.
     ///
     /// # Errors

@@ -39,3 +39,67 @@ pub struct OtherBuckets {
     #[serde(default)]
     pub advice: Option<String>,
 }
+
+/// The kinds of IAM records that an import writes, in an order in which they can be removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum IamRecordKind {
+    /// A user or a service account.
+    User,
+    /// A group of a user.
+    Membership,
+    /// A policy of a user.
+    UserPolicy,
+    /// A policy of a group.
+    GroupPolicy,
+    /// A policy of an LDAP user.
+    LdapUserPolicy,
+    /// A policy of an LDAP group.
+    LdapGroupPolicy,
+    /// A group.
+    Group,
+    /// A managed policy.
+    Policy,
+}
+
+/// An IAM record by its names in Cairn.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct IamRecord {
+    /// The kind.
+    pub kind: IamRecordKind,
+    /// The user, group or policy.
+    pub name: String,
+    /// The member of the group, or the user, group or DN to which the policy is attached. Otherwise empty.
+    #[serde(default)]
+    pub holder: String,
+}
+
+impl IamRecord {
+    /// Names a record.
+    #[must_use]
+    pub fn new(kind: IamRecordKind, name: &str, holder: &str) -> Self {
+        Self {
+            kind,
+            name: name.to_owned(),
+            holder: holder.to_owned(),
+        }
+    }
+}
+
+/// All IAM records of another store.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ImportedIam {
+    /// The records.
+    pub records: Vec<IamRecord>,
+}
+
+/// The records of an account that another store does not have.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct IamDifferences {
+    /// The records that an earlier import has named.
+    pub withdrawn: Vec<IamRecord>,
+    /// All others.
+    pub only_here: Vec<IamRecord>,
+}

@@ -193,6 +193,7 @@ routes! {
     get "/v1/jobs/{name}/failures" [PoliciesOr(ReadJobs)] jobs::failures;
     post "/v1/jobs/{name}/{change}" [PoliciesOr(ManageJobs)] jobs::steer;
     post "/v1/import/buckets" [Operator(ControlImports)] imports::buckets;
+    post "/v1/import/iam/{account}" [Operator(ControlAccounts)] imports::record_iam;
     // The gateway adds the handlers of the change feed, which also serves S3 and takes over sockets.
     get "/v1/changes" [PoliciesOr(ReadChanges)];
     get "/v1/stream" [PoliciesOr(ReadChanges)];

@@ -64,7 +64,8 @@ pub struct Request {
 
 impl Request {
     /// Returns a request without tags, a policy or a new name.
-    pub(crate) fn plain(action: &'static str, target: Target) -> Self {
+    #[must_use]
+    pub fn plain(action: &'static str, target: Target) -> Self {
         Self {
             action,
             tagging: None,

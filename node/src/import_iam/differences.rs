@@ -1,0 +1,190 @@
+//! Reports what the source has withdrawn or changed since an earlier import, with the correcting commands.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use cairn_api::imports::{IamRecord, IamRecordKind, ImportedIam};
+use cairn_digest::Sha256;
+use cairn_policy::minio::{canned, sorted};
+use serde_json::{Value, json};
+
+use super::{Event, Import};
+use crate::{Fatal, files};
+
+/// The tag of a policy that has the digest of the imported document. It tells a change in the source from an edit in Cairn.
+const DOCUMENT_TAG: &str = "import:document";
+
+pub(super) fn document_tag(document: &Value) -> Value {
+    json!({ "Key": DOCUMENT_TAG, "Value": hex::encode(Sha256::of(sorted(document.clone()).to_string())) })
+}
+
+fn quoted(word: &str) -> String {
+    files::pasteable(Path::new(word))
+}
+
+/// Returns the kind and the name as the other events have them.
+fn describe(record: &IamRecord) -> (&'static str, String) {
+    let IamRecord { kind, name, holder } = record;
+    match kind {
+        IamRecordKind::User => ("user", name.clone()),
+        IamRecordKind::Group => ("group", name.clone()),
+        IamRecordKind::Policy => ("policy", name.clone()),
+        IamRecordKind::Membership => ("member of", format!("{name}: {holder}")),
+        IamRecordKind::UserPolicy
+        | IamRecordKind::GroupPolicy
+        | IamRecordKind::LdapUserPolicy
+        | IamRecordKind::LdapGroupPolicy => ("policy of", format!("{holder}: {name}")),
+    }
+}
+
+/// What has to be removed so that the next import brings a new secret key.
+#[derive(Clone, Copy)]
+pub(super) enum KeyHolder<'a> {
+    User(&'a str),
+    ServiceAccount(&'a str),
+}
+
+impl Import<'_> {
+    /// Notes that the source has a record, whether or not it can be written.
+    pub(super) fn add_record(&mut self, kind: IamRecordKind, name: &str, holder: &str) {
+        self.records.push(IamRecord::new(kind, name, holder));
+    }
+
+    fn differs(&mut self, kind: &str, name: &str, reason: &str, command: &str) {
+        self.outcome.differences += 1;
+        self.account.report(Event::Differs {
+            kind,
+            name,
+            reason,
+            command,
+        });
+    }
+
+    fn admin_command(&self, words: &str) -> String {
+        format!(
+            "cairn admin {words} --account {}",
+            quoted(self.account.id())
+        )
+    }
+
+    fn removal(&self, record: &IamRecord) -> String {
+        let (name, holder) = (quoted(&record.name), quoted(&record.holder));
+        self.admin_command(&match record.kind {
+            IamRecordKind::User => format!("user remove {name}"),
+            IamRecordKind::Group => format!("group remove {name}"),
+            IamRecordKind::Policy => format!("policy remove {name}"),
+            IamRecordKind::Membership => format!("group leave {name} {holder}"),
+            IamRecordKind::UserPolicy => format!("policy detach {name} --user {holder}"),
+            IamRecordKind::GroupPolicy => format!("policy detach {name} --group {holder}"),
+            IamRecordKind::LdapUserPolicy => {
+                return format!("mc idp ldap policy detach ALIAS {name} --user {holder}");
+            }
+            IamRecordKind::LdapGroupPolicy => {
+                return format!("mc idp ldap policy detach ALIAS {name} --group {holder}");
+            }
+        })
+    }
+
+    pub(super) fn report_withdrawn(&mut self) -> Result<(), Fatal> {
+        let records = std::mem::take(&mut self.records);
+        let differences = self.account.record(&ImportedIam { records })?;
+        for (kind, name) in differences.only_here.iter().map(describe) {
+            self.account.report(Event::OnlyHere { kind, name: &name });
+        }
+        // Users come first, and lose their groups and policies when they are removed.
+        let mut users = BTreeSet::new();
+        for record in &differences.withdrawn {
+            if record.kind == IamRecordKind::User {
+                users.insert(&record.name);
+            }
+            let is_of_user = matches!(
+                record.kind,
+                IamRecordKind::Membership | IamRecordKind::UserPolicy
+            );
+            if !(is_of_user && users.contains(&record.holder)) {
+                let (kind, name) = describe(record);
+                self.differs(
+                    kind,
+                    &name,
+                    "the source no longer has this record",
+                    &self.removal(record),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports an existing access key that has another secret key in the source. Returns whether the source's secret works.
+    pub(super) fn compare_secret(
+        &mut self,
+        holder: KeyHolder<'_>,
+        access_key: &str,
+        secret_key: &str,
+    ) -> Result<bool, Fatal> {
+        let Err(error) = self.account.try_keys(access_key, secret_key) else {
+            return Ok(true);
+        };
+        match error.to_string().split(':').next() {
+            Some("SignatureDoesNotMatch") => {
+                let command = self.admin_command(&match holder {
+                    KeyHolder::User(name) => {
+                        format!("key remove {} --user {}", quoted(access_key), quoted(name))
+                    }
+                    KeyHolder::ServiceAccount(name) => format!("user remove {}", quoted(name)),
+                });
+                self.differs(
+                    "access key",
+                    access_key,
+                    "the source has another secret key. Remove the key, and import again",
+                    &command,
+                );
+                Ok(false)
+            }
+            // The key is inactive or has expired, so no secret works.
+            Some("InvalidAccessKeyId" | "AccessDenied" | "ExpiredToken") => Ok(false),
+            _ => Err(error),
+        }
+    }
+
+    /// Reports an existing policy that has not come from this document. Returns whether the policy can be used.
+    pub(super) fn compare_policy(&mut self, name: &str, document: &Value) -> Result<bool, Fatal> {
+        let (arn, tag) = (self.arn(name)?, document_tag(document));
+        let named = json!({ "PolicyArn": arn });
+        if self
+            .account
+            .list("ListPolicyTags", &named, "Tags")?
+            .contains(&tag)
+        {
+            return Ok(true);
+        }
+        let policy = self.account.call("GetPolicy", &named)?;
+        let version =
+            json!({ "PolicyArn": arn, "VersionId": policy.pointer("/Policy/DefaultVersionId") });
+        let version = self.account.call("GetPolicyVersion", &version)?;
+        let text = version
+            .pointer("/PolicyVersion/Document")
+            .and_then(Value::as_str);
+        let stored: Value = serde_json::from_str(text.unwrap_or_default()).unwrap_or_default();
+        // Cairn's form of this policy also has the administration, which the conversion leaves out.
+        let is_administration = name == "consoleAdmin"
+            && canned(name).as_ref() == Some(&stored)
+            && canned("readwrite").as_ref() == Some(document);
+        if is_administration || document_tag(&stored) == tag {
+            self.account
+                .call("TagPolicy", &json!({ "PolicyArn": arn, "Tags": [tag] }))?;
+            return Ok(true);
+        }
+        let command = format!(
+            "aws iam create-policy-version --set-as-default --policy-arn {} --policy-document {}",
+            quoted(&arn),
+            quoted(&document.to_string())
+        );
+        self.differs(
+            "policy",
+            name,
+            "the source has another document. Replace the document, and import again",
+            &command,
+        );
+        Ok(false)
+    }
+}
