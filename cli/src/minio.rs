@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use cairn_gateway::BaseUrl;
 use cairn_model::typed;
+use cairn_node::from_minio::CORS_VARIABLE;
 use cairn_node::settings::ServeSettings;
 use cairn_node::{buckets, text};
 
@@ -217,6 +218,9 @@ pub(crate) fn warn_of_unread() {
             Some((_, long)) if !is_image => {
                 tracing::warn!("{name} has no effect without {SWITCH}=on: the option is --{long}")
             }
+            None if is_image && name == CORS_VARIABLE => tracing::warn!(
+                "{name} counts only at the first start with --from-minio: `cairn admin cors` shows and sets the origins"
+            ),
             None if is_image || has_identity && rest.starts_with("IDENTITY_") => {
                 tracing::warn!("{name} has no effect: `cairn server --help` lists the settings")
             }

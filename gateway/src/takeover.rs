@@ -93,6 +93,15 @@ impl Gateway {
             .await
     }
 
+    /// Replaces the CORS origins of buckets without rules.
+    ///
+    /// # Errors
+    /// An invalid origin, and `ServiceUnavailable`.
+    #[boxed]
+    pub async fn set_cors_origins(&self, origins: &[String]) -> Result<(), S3Error> {
+        self.inner.service.cluster().set_cors_origins(origins).await
+    }
+
     /// Signs and answers a request.
     ///
     /// # Errors

@@ -11,6 +11,7 @@
 //! repeated, because it would bring back what clients have deleted. Only the keys and LDAP policies that the record names as
 //! skipped are tried again.
 
+mod cors;
 mod iam;
 mod record;
 
@@ -25,6 +26,7 @@ use cairn_model::limits::{JOBS_MAX, MIB};
 use cairn_world::{CheckedFaults, Fault, FaultKind};
 use rustix::fs::Access;
 
+pub use self::cors::CORS_VARIABLE;
 pub(crate) use self::record::FILES as RECORD_FILES;
 use self::record::{Record, Stage};
 use crate::credentials::Credentials;
@@ -370,6 +372,10 @@ remedy: "Keep MinIO's files, correct the cause, and restart the server. MinIO's 
 
     async fn fill(&self, gateway: &Gateway) -> Result<(), Fatal> {
         let skipped = self.import_iam(gateway, None).await?;
+        gateway
+            .set_cors_origins(&cors::origins(&self.volume))
+            .await
+            .map_err(|error| Fatal::new("the CORS origins", error))?;
         let buckets = self.volume.buckets()?;
         for bucket in &buckets {
             let taken = gateway.take_over(bucket, ROOT).await;
