@@ -521,7 +521,7 @@ fn an_object_whose_time_has_gone_back_in_the_old_store_differs_and_is_imported_a
     let compared = import(&server, &source, &["--compare"]).output();
     let compared = compared.expect("the command starts");
     assert_eq!(compared.status.code(), Some(1), "{compared:?}");
-    must_run(&mut import(&server, &source, &[]));
+    must_run(&mut import(&server, &source, &["--delete", "--yes"]));
     assert_eq!(object(&server.client, "served").1, b"the release");
     must_run(&mut import(&server, &source, &["--compare"]));
 }

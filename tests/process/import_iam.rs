@@ -10,6 +10,7 @@ use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
+use serde_json::{Value, json};
 
 /// What `mc admin cluster iam export` writes.
 const FILES: [(&str, &str); 6] = [
@@ -285,4 +286,93 @@ fn policies_keep_what_cairn_can_keep() {
         assert_eq!(statuses(&server, name, calls), expected, "{name}");
     }
     server.stop();
+}
+
+#[test]
+fn a_user_with_too_many_groups_keeps_every_deny_or_is_disabled() {
+    let site = Site::new(1);
+    let server = site.start();
+    make_bucket(&server.client, "photos");
+    let policy = |effect: &str, action: &str| json!({ "Statement": [{ "Effect": effect, "Action": action, "Resource": "*" }] });
+    let (mut groups, mut mappings) = (json!({}), json!({}));
+    for number in 10..21 {
+        for (kind, member) in [("allow", "fits"), ("deny", "overflows")] {
+            groups[format!("{kind}{number}")] = json!({ "members": [member] });
+            mappings[format!("{kind}{number}")] = json!({ "policy": kind });
+        }
+    }
+    groups["deny20"] = json!({ "members": ["fits", "overflows"] });
+    let users: Value = ["fits", "overflows"]
+        .into_iter()
+        .map(|name| (name, json!({ "secretKey": format!("{name}-secret") })))
+        .collect();
+    let policies =
+        json!({ "allow": policy("Allow", "s3:*"), "deny": policy("Deny", "s3:DeleteObject") });
+    let path = export(
+        &site.home().join("iam-assets"),
+        &[
+            ("policies.json", &policies.to_string()),
+            ("users.json", &users.to_string()),
+            ("groups.json", &groups.to_string()),
+            ("group_mappings.json", &mappings.to_string()),
+            ("user_mappings.json", r#"{"overflows":{"policy":"allow"}}"#),
+            (
+                "svcaccts.json",
+                r#"{"child":{"parent":"overflows","secretKey":"child-secret"}}"#,
+            ),
+        ],
+    );
+    must_fail(&mut server.admin(&["import-iam", "--account", "root", &path]));
+    for (key, expected) in [
+        ("fits", [200, 403]),
+        ("overflows", [403, 403]),
+        ("child", [403, 403]),
+    ] {
+        let calls = [Call::new("GET", "photos"), Call::new("DELETE", "photos/a")];
+        assert_eq!(statuses(&server, key, calls), expected, "{key}");
+    }
+}
+
+#[test]
+fn withdrawn_access_is_reported_with_the_commands_that_remove_it() {
+    let site = Site::new(1);
+    let server = site.start();
+    make_bucket(&server.client, "photos");
+    let folder = site.home().join("iam-assets");
+    let path = export(&folder, &FILES);
+    let import = || server.admin(&["import-iam", "--account", "root", &path]);
+    must_run(&mut import());
+    must_run(&mut server.admin(&["user", "add", "own", "--account", "root"]));
+    export(
+        &folder,
+        &[
+            (
+                "users.json",
+                r#"{"anna":{"secretKey":"another-secret"},"bert":{"secretKey":"bert-secret"}}"#,
+            ),
+            ("groups.json", "{}"),
+            ("group_mappings.json", "{}"),
+            ("svcaccts.json", "{}"),
+        ],
+    );
+    let said = must_fail(&mut import());
+    assert!(said.contains("only in Cairn: user own"), "{said}");
+    for line in said.lines().filter(|line| line.starts_with("differs ")) {
+        let command = line.split('`').nth(1).unwrap();
+        must_run(&mut server.admin(&Vec::from_iter(command.split(' ').skip(2))));
+    }
+    must_run(&mut import());
+    for key in ["anna", "bert", "annaskey", "rootskey"] {
+        eventually(key, HANG_LIMIT, || {
+            match statuses(&server, key, [Call::new("GET", "photos")]) {
+                [403] => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        });
+    }
+    export(
+        &folder,
+        &[("policies.json", &FILES[0].1.replace("photos/*", "photos/a"))],
+    );
+    assert!(must_fail(&mut import()).contains("differs policy photos"));
 }

@@ -45,6 +45,7 @@ mod mc_admin;
 mod metadata_copies;
 mod minio;
 mod minio_containers;
+mod minio_twins;
 mod missing_directories;
 mod monitoring;
 mod more_disks;

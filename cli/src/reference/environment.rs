@@ -167,6 +167,10 @@ const GROUPS: [Group; 6] = [
             ),
             ("MINIO_DEFAULT_BUCKETS", "Sets `--buckets`."),
             ("MINIO_DOMAIN", "Sets `--domain`."),
+            (
+                "MINIO_API_CORS_ALLOW_ORIGIN",
+                "The default CORS origins of a takeover. `--from-minio` reads it at the first start, also without `CAIRN_MINIO_VARIABLES`.",
+            ),
         ],
     },
     Group {

@@ -2,9 +2,10 @@
 
 use std::process::Command;
 
-use cairn_compat_suite::Call;
 use cairn_compat_suite::checksums::content_md5;
+use cairn_compat_suite::{Call, Signing};
 use cairn_tests::binary;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
@@ -275,4 +276,82 @@ fn every_takeover_lists_rejected_lifecycle_rules() {
         must_run(&mut admin(&site, &format!("job show {job} --failures"))),
         first
     );
+}
+
+#[test]
+fn an_emptied_volume_is_ignored_and_an_unfinished_import_shows_in_the_health() {
+    let site = site();
+    let Some(server) = paused(&site) else {
+        return;
+    };
+    server.stop();
+    for folder in ["data/plain", "data/.minio.sys/tmp"] {
+        std::fs::remove_dir_all(site.home().join(folder)).unwrap();
+    }
+    let server = start(&site);
+    let wait_for_health = |wanted: &str| {
+        eventually(wanted, HANG_LIMIT, || {
+            let health = server
+                .client
+                .send(&get("health").signing(Signing::None))
+                .unwrap()
+                .text();
+            if health.contains(wanted) {
+                Ok(())
+            } else {
+                Err(health)
+            }
+        })
+    };
+    wait_for_health(r#""status":"degraded""#);
+    must_run(&mut admin(&site, "job cancel minio-plain"));
+    wait_for_health(r#""status":"ok""#);
+}
+
+#[test]
+fn a_restart_imports_the_skipped_keys_and_no_deleted_key() {
+    let mut site = site();
+    let Some(minio) = Minio::start_with(site.home(), &[]) else {
+        return;
+    };
+    let (root, root_secret) = crate::minio::KEYS;
+    minio.mc(&[
+        "admin",
+        "accesskey",
+        "create",
+        "old",
+        root,
+        "--access-key=of-root",
+        "--secret-key=of-root-secret",
+    ]);
+    minio.mc(&[
+        "admin",
+        "config",
+        "set",
+        "old",
+        "api",
+        "cors_allow_origin=https://app.example",
+    ]);
+    drop(minio);
+    let key_status = |server: &Server<'_>| {
+        status(
+            &server.client.with_credentials("of-root", "of-root-secret"),
+            &get(""),
+        )
+    };
+    // With another name for the root user, the owner of the key is unknown.
+    assert_eq!(key_status(&site.start()), 403);
+    site.set_variables(&[
+        &format!("MINIO_ROOT_USER={root}"),
+        &format!("MINIO_ROOT_PASSWORD={root_secret}"),
+    ]);
+    let server = site.start();
+    assert_eq!(key_status(&server), 200);
+    assert_eq!(
+        must_run(&mut admin(&site, "cors show")).trim(),
+        "https://app.example"
+    );
+    must_run(&mut admin(&site, "user remove of-root --account root"));
+    server.stop();
+    assert_eq!(key_status(&site.start()), 403);
 }

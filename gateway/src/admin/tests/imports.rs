@@ -14,8 +14,10 @@ use crate::settings::Settings;
 mod dry_runs;
 mod kept;
 mod lost;
+mod settings;
 mod stuck;
 mod versions;
+mod withdrawn;
 
 /// How often a step is repeated before the objects that cannot be transferred now count as failures.
 const TRIES: usize = 5;
@@ -70,6 +72,21 @@ async fn import(site: &Site, old: &OldBucket, name: &str) -> [u64; 4] {
     let job = document(old, name, false, "create");
     call(site, Method::POST, "/v1/jobs", &job).await;
     counts_of(site, name).await
+}
+
+/// Runs a job of another kind with the specification of an import. Returns its number of failures, and its report.
+async fn report_of(site: &Site, old: &OldBucket, kind: &str, name: &str) -> (u64, String) {
+    let job = document(old, name, false, "skip").replace(r#""import""#, &format!("{kind:?}"));
+    call(site, Method::POST, "/v1/jobs", &job).await;
+    let [_, _, failures, _] = counts_of(site, name).await;
+    (
+        failures,
+        call(site, Method::GET, &format!("/v1/jobs/{name}/failures"), "").await,
+    )
+}
+
+async fn status(site: &Site, method: Method, target: &str) -> u16 {
+    ask(site, method, target, "").await.status.as_u16()
 }
 
 /// Lets time pass until something is true.

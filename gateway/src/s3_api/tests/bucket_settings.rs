@@ -341,3 +341,39 @@ async fn below_its_feature_level_a_cluster_stores_no_settings() {
         200
     );
 }
+
+#[tokio::test]
+async fn default_origins_apply_only_to_buckets_without_rules() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let set = async |origin: &str| {
+        let body = serde_json::json!({ "origins": [origin] }).to_string();
+        site.call_as("root", Method::PUT, "/v1/cors", &[], body)
+            .await
+            .status
+    };
+    for wrong in [
+        "",
+        "app.example",
+        "https://app.example/",
+        "https://a,*",
+        "https://*.*",
+    ] {
+        assert_eq!(set(wrong).await, 400, "{wrong}");
+    }
+    for (origin, status) in [("https://other.test", 403), (ORIGIN.1, 200), ("*", 200)] {
+        assert_eq!(set(origin).await, 200);
+        assert_eq!(
+            preflight(&site, "/bucket/key", "DELETE").await.status,
+            status,
+            "{origin}"
+        );
+    }
+    let put = site
+        .call_as("root", Method::PUT, "/bucket/key", &[ORIGIN], "")
+        .await;
+    assert_eq!(put.header("access-control-allow-origin"), "*");
+    assert!(put.header("access-control-expose-headers").contains("etag"));
+    assert!(!put.headers.contains_key("access-control-allow-credentials"));
+    site.call(Method::PUT, "/bucket?cors", RULES).await;
+    assert_eq!(preflight(&site, "/bucket/key", "DELETE").await.status, 403);
+}

@@ -569,3 +569,39 @@ async fn keys_end_after_90_days_and_make_room() {
         .await;
     assert_eq!(listed["keys"].as_array().unwrap().len(), 1);
 }
+
+#[tokio::test]
+async fn the_configured_document_names_the_issuer_and_omitted_groups_are_refused() {
+    let Office { site, provider } = Office::unmapped().await;
+    let internal = format!("{}/internal", provider.url);
+    let mapping = ClaimMapping {
+        issuer: internal.clone(),
+        clients: vec!["app".to_owned()],
+        claim: "groups".to_owned(),
+        ..ClaimMapping::default()
+    };
+    let mut configured = settings();
+    configured.identity_provider = Some(mapping.provider(None).unwrap());
+    configured.discovery_url = Some(format!("{internal}/.well-known/openid-configuration"));
+    let site = site.gateway_with(configured);
+    for (issuer, claim, value, expected) in [
+        (
+            &provider.url,
+            "groups",
+            json!(["readwrite"]),
+            "SessionToken",
+        ),
+        (&internal, "groups", json!(["readwrite"]), "another issuer"),
+        (
+            &provider.url,
+            "_claim_names",
+            json!({ "groups": "src1" }),
+            "too many groups",
+        ),
+    ] {
+        let claims =
+            json!({ "iss": issuer, "aud": "app", "sub": "1", "exp": u32::MAX, claim: value });
+        let said = exchange(&site, "", &provider.token(&claims)).await.text();
+        assert!(said.contains(expected), "{said}");
+    }
+}
