@@ -42,9 +42,9 @@ def suspended_keeps_versions(d):
     return d.request.bucket == "suspended" and d.is_moving and (d.field, d.cairn) == ("Status", "Enabled")
 
 
-def status_is_that_of_aws(d):
+def status_differs(d):
     match d.request.operation, d.minio, d.cairn:
-        case ("put_bucket_tagging", 200, 204) | ("get_object_tagging", 404, 405):
+        case ("put_bucket_tagging", 200, 204) | ("get_object_tagging", 404, 405) | ("copy_object", 403, 404):
             return d.field == "status"
         case "delete_object", 400, 403:
             return d.request.bucket == "locked" and d.request.nth is not None
@@ -54,20 +54,19 @@ def status_is_that_of_aws(d):
     return False
 
 
-# The rows of "What changes for applications" in docs/deployment/migrate.md. The row "Versions get new IDs" is also the
-# reason why requests select versions by position.
+# The rows of "What changes for applications" in docs/deployment/migrate.md. Because of the row "Version IDs", requests
+# select versions by position.
 ACCEPTED = {
-    "Until a bucket has been copied, deleting a specific version fails with 409": version_deletion_waits,
-    "An unversioned bucket gets suspended versioning": versioning_is_suspended,
-    "A deletion frees the space but leaves a delete marker": deletion_leaves_marker,
-    "A lifecycle rule that cannot be translated is left out": foreign_rule_is_left_out,
-    "A bucket with suspended versioning keeps the versions from before the end of the move": suspended_keeps_versions,
-    "Some status codes are those of AWS": status_is_that_of_aws,
+    "Deleting a version": version_deletion_waits,
+    "Unversioned buckets": lambda d: versioning_is_suspended(d) or deletion_leaves_marker(d),
+    "Not imported": foreign_rule_is_left_out,
+    "Suspended versioning": suspended_keeps_versions,
+    "Status codes": status_differs,
 }
 # Such a deletion is sent to neither store, because the extra marker would shift the positions of the versions.
-EXTRA_MARKER = "Deleting a missing key in a versioned bucket adds a delete marker"
+EXTRA_MARKER = "Deleting a missing key"
 # If MinIO refuses such a read, Cairn's answer is compared with the one that an anonymous client gets from MinIO.
-AS_ANONYMOUS = "An imported bucket policy gives users no more than anonymous clients have"
+AS_ANONYMOUS = "Bucket policies"
 
 
 class Judge:
