@@ -15,7 +15,9 @@ const OWN_NAMES: [(&str, &str); 3] = [
 
 /// Checks one file. Files that are neither a package manifest nor cargo settings have no rules.
 pub(crate) fn violations(file: &SourceFile) -> Vec<Violation> {
-    if file.path.ends_with("Cargo.toml") {
+    if file.path == "Cargo.toml" {
+        dev_profile(file)
+    } else if file.path.ends_with("Cargo.toml") {
         package(file)
     } else if file.path.starts_with(".cargo/") {
         settings(file)
@@ -32,6 +34,23 @@ fn breach(file: &SourceFile, line: usize, found: &str, mend: &str) -> Violation 
         found: found.to_owned(),
         mend: mend.to_owned(),
     }
+}
+
+/// Cargo applies these settings differently to programs and to tests, and so would compile their dependencies twice.
+fn dev_profile(file: &SourceFile) -> Vec<Violation> {
+    ["lto", "panic"]
+        .into_iter()
+        .filter(|key| value_after(&file.text, "[profile.dev]", key).is_some())
+        .map(|key| {
+            let found = format!("the dev profile sets `{key}`");
+            breach(
+                file,
+                0,
+                &found,
+                "remove it, so that `cargo run` and `cargo test` share one build",
+            )
+        })
+        .collect()
 }
 
 fn package(file: &SourceFile) -> Vec<Violation> {
@@ -150,5 +169,23 @@ mod tests {
         let text = "[build]\nrustflags = [\"-C\", \"target-cpu=native\"]\ntarget-dir = \"x\"\n";
         assert_eq!(found(".cargo/config.toml", text), 2);
         assert_eq!(found(".cargo/config.toml", "# no target-cpu here\n"), 0);
+    }
+
+    #[test]
+    fn refuses_a_dev_profile_that_compiles_twice() {
+        assert_eq!(
+            found(
+                "Cargo.toml",
+                "[profile.dev]\nlto = \"off\"\npanic = \"abort\"\n"
+            ),
+            2
+        );
+        assert_eq!(
+            found(
+                "Cargo.toml",
+                "[profile.dev]\n\n[profile.dist]\nlto = \"fat\"\n"
+            ),
+            0
+        );
     }
 }
