@@ -35,7 +35,7 @@ use crate::{Fatal, dir_probe, fast_dirs, files, rollback, server};
 const EXAMINED: &str = "metadata-examined";
 
 /// Why a start is refused while the metadata is locked.
-const LOCKED: &str = "another process uses this metadata. A process that hangs in a disk keeps its locks, even after SIGKILL. If no server is running, thaw or detach that disk, or reboot";
+const LOCKED: &str = "another process uses this metadata. Stop the server that is running on this directory, or choose another directory. If you have already killed it, it hangs in a disk operation: thaw or detach that disk, or reboot";
 
 /// What a start would make of the metadata, unless it refuses it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -61,8 +61,12 @@ impl S3Port {
             ));
         }
         let listen = settings.listen;
-        let listener = sockets::listen(listen)
-            .map_err(|error| Fatal::new(format!("cannot listen on {listen}"), error))?;
+        let listener = sockets::listen(listen).map_err(|error| {
+            Fatal::new(
+                format!("cannot listen on {listen} (--listen sets another address)"),
+                error,
+            )
+        })?;
         let address = listener.local_addr();
         let address = address.map_err(|error| Fatal::new("listen", error))?;
         let console = ConsolePort::bind(settings, address.port())?;
