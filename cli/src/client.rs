@@ -146,7 +146,13 @@ impl Client {
         let keys = SigningKeys::new(access_key, secret_key, None, None, "cairn");
         let signer = self.connection.signer(keys, "s3");
         let head = signer.signed_head("GET", "/v1/caller", &[], SignableBody::Bytes(&[]))?;
-        self.response_text(head.map(|()| Vec::new())).map(drop)
+        let mut response = self.send(head.map(|()| Vec::new()), Some(TIMEOUT))?;
+        if response.status().is_success() {
+            return Ok(());
+        }
+        // `refusal` would take an inactive key for a sign of a wrong endpoint, and drop the code.
+        let Refusal { error } = read(&response.body_mut().read_to_string().unwrap_or_default())?;
+        Err(Fatal::new(error.code, error.message))
     }
 
     fn response_text(&self, request: http::Request<Vec<u8>>) -> Result<String, Fatal> {

@@ -45,7 +45,7 @@ use crate::Fatal;
 const EXISTS: &str = "EntityAlreadyExists";
 /// The beginning of the error for a record that does not exist.
 const MISSING: &str = "NoSuchEntity";
-/// Replaces the policy of a service account of which no statement is left.
+/// Replaces a policy whose absence would allow more.
 const NOTHING: &str = r#"{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}"#;
 
 /// The names that the records of MinIO get.
@@ -214,9 +214,13 @@ impl<'a> Import<'a> {
 
     fn has_key(&self, user: &str, access_key: &str) -> Result<bool, Fatal> {
         let user = json!({ "UserName": user });
-        let keys = self
+        let keys = match self
             .account
-            .list("ListAccessKeys", &user, "AccessKeyMetadata")?;
+            .list("ListAccessKeys", &user, "AccessKeyMetadata")
+        {
+            Err(error) if error.to_string().starts_with(MISSING) => return Ok(false),
+            keys => keys?,
+        };
         let is_own =
             |key: &Value| key.get("AccessKeyId").and_then(Value::as_str) == Some(access_key);
         Ok(keys.iter().any(is_own))
@@ -328,7 +332,13 @@ impl<'a> Import<'a> {
                     .insert(SkippedRecord::Key(access_key.to_owned()));
             }
             self.outcome.failures += 1;
-            return Ok(());
+            if !self.has_key(&name, access_key)? {
+                return Ok(());
+            }
+            // An outdated policy of the owner has been reported with its own command.
+            if self.check(&account.parent).is_ok() {
+                self.report_outdated_key(&name, access_key);
+            }
         } else {
             self.account.report(Event::Added { kind, name: &shown });
         }
@@ -352,16 +362,11 @@ impl<'a> Import<'a> {
     /// Leaves out an access key that does not work any more. One that an earlier import has created is disabled.
     fn end(&self, name: &str, access_key: &str, why: &str) -> Result<(), Fatal> {
         self.left("access key", access_key, why);
-        match self.has_key(name, access_key) {
-            Ok(true) => {
-                self.disable(name, access_key)?;
-                self.account.report(Event::Disabled { access_key });
-                Ok(())
-            }
-            Ok(false) => Ok(()),
-            Err(error) if error.to_string().starts_with(MISSING) => Ok(()),
-            Err(error) => Err(error),
+        if self.has_key(name, access_key)? {
+            self.disable(name, access_key)?;
+            self.account.report(Event::Disabled { access_key });
         }
+        Ok(())
     }
 }
 

@@ -267,6 +267,7 @@ fn policies_keep_what_cairn_can_keep() {
     let said = must_run(&mut server.admin(&["import-iam", "--account", "root", &path]));
     for expected in [
         "added policy read photos as read-photos",
+        "added policy not deleted as claim-",
         "left out of policy read photos: lambda:InvokeFunction",
         "left out of policy not deleted: the condition StringEquals jwt:groups",
     ] {
@@ -375,4 +376,29 @@ fn withdrawn_access_is_reported_with_the_commands_that_remove_it() {
         &[("policies.json", &FILES[0].1.replace("photos/*", "photos/a"))],
     );
     assert!(must_fail(&mut import()).contains("differs policy photos"));
+}
+
+#[test]
+fn a_key_with_another_owner_and_an_oversized_deny_are_not_passed_over() {
+    let site = Site::new(1);
+    let server = site.start();
+    let folder = site.home().join("iam-assets");
+    let path = export(&folder, &FILES);
+    let import = || server.admin(&["import-iam", "--account", "root", &path]);
+    must_run(&mut import());
+    let resources = Vec::from_iter((0..600).map(|number| format!("arn:aws:s3:::b{number}/*")));
+    let large = json!({ "large": { "Statement": [{ "Effect": "Deny", "Action": "s3:*", "Resource": resources }] } });
+    export(
+        &folder,
+        &[
+            (
+                "svcaccts.json",
+                &FILES[5].1.replace(r#""anna""#, r#""bert""#),
+            ),
+            ("policies.json", &large.to_string()),
+        ],
+    );
+    let said = must_fail(&mut import());
+    assert!(said.contains("differs access key annaskey"), "{said}");
+    assert!(said.contains("locks out OpenID users of large"), "{said}");
 }

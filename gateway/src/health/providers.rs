@@ -1,10 +1,12 @@
-//! Reports an OpenID provider that cannot be read as a faulty part of this process.
+//! Reports an OpenID provider that cannot be read or used as a faulty part of this process.
 //!
 //! The providers in the settings of the gateway are read regularly. A provider from `cairn admin provider map` is watched
 //! from a failed sign-in until it works again. The providers of other accounts must not degrade the whole store.
 
 use std::sync::Arc;
 
+use cairn_identity::iam::Directory;
+use cairn_identity::iam::documents::ProviderDocument;
 use cairn_identity::users::ROOT;
 use cairn_s3::S3Error;
 use cairn_world::{Fault, FaultKind};
@@ -28,14 +30,18 @@ async fn check(gateway: &AppState) -> Result<Vec<Fault>, S3Error> {
     let configured = identities
         .configured_provider()
         .map(|provider| provider.issuer());
-    let mut providers = identities.mapped_providers(&identities.root_directory().await?);
+    let directory = identities.root_directory().await?;
+    let mut providers = identities.mapped_providers(&directory);
+    let mut faults: Vec<_> = providers
+        .iter()
+        .filter_map(|provider| missing_policy(&directory, provider))
+        .collect();
     providers.retain(|provider| {
         Some(provider.issuer()) == configured || issuers.has_failed(ROOT, provider)
     });
     if let Some(console) = gateway.console.get() {
         providers.extend(console.provider(identities).await.map(Arc::new));
     }
-    let mut faults = Vec::new();
     for provider in providers {
         if let Err(why) = issuers.check(ROOT, &provider).await {
             faults.push(Fault {
@@ -47,4 +53,50 @@ async fn check(gateway: &AppState) -> Result<Vec<Fault>, S3Error> {
         }
     }
     Ok(faults)
+}
+
+/// Reports a missing policy that every user of the provider should get.
+fn missing_policy(directory: &Directory, provider: &ProviderDocument) -> Option<Fault> {
+    let policies = &provider.claim_rule()?.policies;
+    let name = policies
+        .iter()
+        .find(|name| directory.policy_named(name).is_none())?;
+    Some(Fault {
+        kind: FaultKind::OpenId,
+        part: provider.issuer(),
+        problem: format!("sign-ins are refused, because the policy {name} does not exist"),
+        remedy: "Create the policy, or correct MINIO_IDENTITY_OPENID_ROLE_POLICY".to_owned(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_identity::person::ClaimMapping;
+
+    use super::*;
+    use crate::fakes::Site;
+
+    #[tokio::test]
+    async fn a_misspelt_role_policy_is_a_fault() {
+        let site = Site::new(1, 0);
+        let directory = site
+            .gateway
+            .inner
+            .service
+            .identities
+            .root_directory()
+            .await
+            .unwrap();
+        for (policy, is_faulty) in [("readonly", false), ("raedonly", true)] {
+            let mapping = ClaimMapping {
+                issuer: "https://id.test".to_owned(),
+                clients: vec!["app".to_owned()],
+                claim: "policy".to_owned(),
+                prefix: String::new(),
+                policies: vec![policy.to_owned()],
+            };
+            let provider = mapping.provider(None).unwrap();
+            assert_eq!(missing_policy(&directory, &provider).is_some(), is_faulty);
+        }
+    }
 }

@@ -106,12 +106,23 @@ impl Import<'_> {
                 self.differs(
                     kind,
                     &name,
-                    "the source no longer has this record",
+                    "the source has removed or disabled this record, or it can no longer be translated",
                     &self.removal(record),
                 );
             }
         }
         Ok(())
+    }
+
+    /// Reports an existing service account that could not be updated.
+    pub(super) fn report_outdated_key(&mut self, name: &str, access_key: &str) {
+        let command = self.removal(&IamRecord::new(IamRecordKind::User, name, ""));
+        self.differs(
+            "access key",
+            access_key,
+            "the key still has its earlier owner and policy. Remove the key, and import again",
+            &command,
+        );
     }
 
     /// Reports an existing access key that has another secret key in the source. Returns whether the source's secret works.

@@ -4,12 +4,13 @@
 //! who still lacks such a policy is disabled.
 
 use cairn_api::imports::IamRecordKind;
+use cairn_gateway::substitute_policy_name;
 use cairn_policy::minio::{self as policies, of_user};
 use serde_json::{Value, json};
 
 use super::differences::document_tag;
 use super::export::{Mapping, names as listed};
-use super::{Import, renamed};
+use super::{Import, NOTHING, renamed};
 use crate::Fatal;
 
 /// A user or a group, by its name in Cairn.
@@ -29,18 +30,47 @@ impl<'a> Import<'a> {
     pub(super) fn policies(&mut self) {
         for (name, converted) in self.policies.clone() {
             let new_name = self.names.policies.of(name);
-            if let Some(fault) = converted.fault {
+            if let Some(fault) = &converted.fault {
                 self.add_record(IamRecordKind::Policy, &new_name, "");
                 self.note("policy", name, Err(Fatal::new("a statement", fault)));
-            } else if let Some(document) = converted.policy {
-                if !self.create_policy(name, &new_name, &document) && policies::denies(&document) {
-                    self.missing.insert(name);
+                self.deny_claims(name);
+            } else if let Some(document) = &converted.policy {
+                let exists = self.create_policy(name, &new_name, document);
+                if policies::denies(document) {
+                    if !exists {
+                        self.missing.insert(name);
+                        self.deny_claims(name);
+                    } else if new_name != name {
+                        self.create_policy(name, &substitute_policy_name(name), document);
+                    }
                 }
                 self.show_left(name, &converted.left);
             } else {
-                self.left("policy", name, "it is not about buckets");
+                self.left(
+                    "policy",
+                    name,
+                    converted
+                        .refused_statement()
+                        .unwrap_or("it is not about buckets"),
+                );
             }
         }
+    }
+
+    /// Denies everything to the OpenID users whose claim names a missing policy. A claim may name unknown groups, so they would
+    /// otherwise keep their other policies without the restriction.
+    fn deny_claims(&mut self, policy: &str) {
+        let substitute = substitute_policy_name(policy);
+        self.add_record(IamRecordKind::Policy, &substitute, "");
+        let created = self.account.call(
+            "CreatePolicy",
+            &json!({ "PolicyName": substitute, "PolicyDocument": NOTHING }),
+        );
+        self.note(
+            "policy",
+            &format!("{substitute}, which locks out OpenID users of {policy}"),
+            created,
+        );
     }
 
     /// Returns whether the policy exists now.

@@ -26,7 +26,7 @@ use crate::users::User;
 pub use bucket_list::BucketList;
 pub use mapping::ClaimMapping;
 pub(crate) use mapping::{ConfiguredProvider, provider_of};
-pub use rights::CANNED;
+pub use rights::{CANNED, substitute_policy_name};
 
 /// The source of the persons of the directory.
 pub const DIRECTORY: &str = cairn_policy::LDAP;

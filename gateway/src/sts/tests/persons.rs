@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_identity::person::ClaimMapping;
+use cairn_identity::person::{ClaimMapping, substitute_policy_name};
 use serde_json::{Value, json};
 
 use super::identities::exchange;
@@ -604,4 +604,31 @@ async fn the_configured_document_names_the_issuer_and_omitted_groups_are_refused
         let said = exchange(&site, "", &provider.token(&claims)).await.text();
         assert!(said.contains(expected), "{said}");
     }
+}
+
+#[tokio::test]
+async fn a_claim_gets_the_substitute_until_its_policy_exists() {
+    let office = Office::open().await;
+    let groups = ["s3-red", "s3-limit"];
+    office
+        .add_policy(
+            &substitute_policy_name("s3-limit"),
+            &[statement("Deny", "*", "*")],
+        )
+        .await;
+    assert_eq!(
+        office
+            .writes(&office.sign_in("one", &groups).await, ["red"])
+            .await,
+        [false]
+    );
+    office
+        .add_policy("s3-limit", &[statement("Deny", "s3:DeleteObject", "*")])
+        .await;
+    assert_eq!(
+        office
+            .writes(&office.sign_in("one", &groups).await, ["red"])
+            .await,
+        [true]
+    );
 }

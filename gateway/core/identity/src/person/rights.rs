@@ -6,7 +6,7 @@ use cairn_boxed::boxed;
 use cairn_objects::{Code, S3Error};
 use cairn_policy::{Place, Policy, minio};
 
-use super::{Person, Source};
+use super::{Person, Source, digest};
 use crate::Identities;
 use crate::caller::{Limited, LimitedKind, Session};
 use crate::iam::documents::{ManagedPolicy, ProviderDocument};
@@ -16,12 +16,23 @@ use crate::users::ROOT;
 /// Precedes the name of a policy that every MinIO has, while the account has no policy of that name.
 pub const CANNED: &str = "minio:";
 
+/// Returns the name of the policy that a claim gets if no policy is called `name`. An import creates such a substitute for a
+/// policy with a `Deny` that it has to rename or leave out.
+#[must_use]
+pub fn substitute_policy_name(name: &str) -> String {
+    format!("claim-{}", digest(&[name]))
+}
+
 impl Directory {
     /// Returns how a person refers to the policy with exactly this name. The built-in policies of AWS are left out, because
     /// a group such as `ReadOnlyAccess` gave no access in MinIO.
-    pub(super) fn policy_named(&self, name: &str) -> Option<String> {
-        let mut own = self.named::<ManagedPolicy>();
-        match own.find(|policy| policy.name == name) {
+    #[must_use]
+    pub fn policy_named(&self, name: &str) -> Option<String> {
+        let find = |name: &str| {
+            self.named::<ManagedPolicy>()
+                .find(|policy| policy.name == name)
+        };
+        match find(name).or_else(|| find(&substitute_policy_name(name))) {
             Some(policy) => Some(policy.id.clone()),
             None => minio::canned_names()
                 .any(|canned| canned == name)
