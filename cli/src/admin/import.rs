@@ -86,7 +86,7 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
 
 fn copy(importer: &Importer<'_>) -> Result<(), Fatal> {
     let Importer { client, args, .. } = importer;
-    if args.scope.all || args.scope.compare {
+    if args.scope.all || args.scope.compare || args.scope.delete {
         return import_all::run(importer);
     }
     let mut names = Vec::new();

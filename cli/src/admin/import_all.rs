@@ -233,7 +233,14 @@ pub(super) fn run(importer: &Importer<'_>) -> Result<(), Fatal> {
         withdrawn: &importer.listed.withdrawn,
     };
     console::report(&page, |page| page.lines().iter().for_each(console::line));
-    page.displaced().into_iter().for_each(console::notice);
+    if let Some(counts) = page.displaced() {
+        let scope = if args.scope.delete {
+            ", not counting --delete"
+        } else {
+            ""
+        };
+        console::notice(format_args!("{counts}{scope}"));
+    }
     match page.faults() {
         0 => Ok(()),
         faults => Err(Fatal::new(

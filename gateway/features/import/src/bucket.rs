@@ -7,7 +7,7 @@
 mod apply;
 
 use cairn_identity::Origin;
-use cairn_job_runner::Failure;
+use cairn_job_runner::{Failure, Tally};
 use cairn_jobs::Notifications;
 use cairn_s3::settings::{ImportSource, Kind, Setting};
 use cairn_s3::{BucketName, Code, S3Error};
@@ -108,6 +108,12 @@ impl Bucket<'_> {
     /// Prepares a bucket that clients use at once. Returns the cursor for the objects.
     pub(super) async fn prepare_for_clients(&self) -> Result<Cursor, S3Error> {
         self.create().await?;
+        // The volume has its own check for missing objects.
+        let had_objects = self.source.store.local().is_none()
+            && self
+                .source
+                .has_objects(self.source.has_versions().await?)
+                .await?;
         let mut applied = Vec::new();
         for kind in FOR_CLIENTS {
             self.apply_first(kind, &mut applied).await?;
@@ -119,7 +125,37 @@ impl Bucket<'_> {
         // Clients can add their own rules now. No rule takes effect while the link exists.
         self.apply_first(SettingKind::Document(Kind::Lifecycle), &mut applied)
             .await?;
-        Ok(Cursor { applied, ..cursor })
+        Ok(Cursor {
+            applied,
+            had_objects,
+            ..cursor
+        })
+    }
+
+    /// Keeps a live import unfinished if its source has lost all objects, as after a restart without its volume.
+    pub(super) async fn note_emptied_source(
+        &self,
+        cursor: &mut Cursor,
+        tally: &mut Tally,
+    ) -> Result<(), S3Error> {
+        if cursor.had_objects && !self.source.has_objects(cursor.has_versions).await? {
+            let message = "The source bucket has become empty during the import. Restore it and resume the job, or cancel the job to give up the uncopied objects.";
+            cursor.has_failures = true;
+            tally.failures.push(self.failure(
+                "objects",
+                S3Error::because(Code::InvalidBucketState, message),
+            ));
+        }
+        Ok(())
+    }
+
+    fn failure(&self, parameter: &str, error: S3Error) -> Failure {
+        Failure {
+            bucket: self.to.as_str().to_owned(),
+            key: format!("?{parameter}"),
+            version_id: None,
+            error,
+        }
     }
 
     async fn create(&self) -> Result<(), S3Error> {
@@ -204,12 +240,7 @@ impl Bucket<'_> {
         let mut note = |parameter: &str, taken: Result<(), S3Error>| match taken {
             Err(error) if may_pass(&error) => Err(error),
             Err(error) => {
-                failures.push(Failure {
-                    bucket: self.to.as_str().to_owned(),
-                    key: format!("?{parameter}"),
-                    version_id: None,
-                    error,
-                });
+                failures.push(self.failure(parameter, error));
                 Ok(())
             }
             Ok(()) => Ok(()),

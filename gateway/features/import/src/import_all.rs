@@ -62,17 +62,15 @@ impl Import {
         }
         let buckets = names(&String::from_utf8_lossy(&store.body(response).await?));
         let mut withdrawn = Vec::new();
-        for (here, there) in ImportRecord::buckets_from(service, &other.from).await? {
-            if buckets.contains(&there) {
-                continue;
+        for (here, sources) in ImportRecord::buckets_from(service, &other.from).await? {
+            let mut is_withdrawn = true;
+            for source in sources {
+                // The listing also lacks the buckets that this key may not see.
+                is_withdrawn &=
+                    !buckets.contains(&source.bucket) && is_deleted(&store, &source.bucket).await?;
             }
-            // The listing also lacks the buckets that this key may not see.
-            match store.check(&there).await {
-                Err(error) if error.code() == Code::NoSuchKey => {
-                    withdrawn.push(here.as_str().to_owned())
-                }
-                Err(error) if may_pass(&error) => return Err(error),
-                Ok(()) | Err(_) => {}
+            if is_withdrawn {
+                withdrawn.push(here.as_str().to_owned());
             }
         }
         Ok(OtherBuckets {
@@ -80,6 +78,14 @@ impl Import {
             withdrawn,
             advice,
         })
+    }
+}
+
+async fn is_deleted(store: &Store, bucket: &str) -> Result<bool, S3Error> {
+    match store.check(bucket).await {
+        Ok(()) => Ok(false),
+        Err(error) if may_pass(&error) => Err(error),
+        Err(error) => Ok(error.code() == Code::NoSuchKey),
     }
 }
 

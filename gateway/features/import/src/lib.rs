@@ -207,6 +207,9 @@ struct Cursor {
     /// The settings that the first step has dealt with. Clients may change them from then on.
     #[serde(default)]
     applied: Vec<String>,
+    /// Whether the source of a live import had objects at the start.
+    #[serde(default)]
+    had_objects: bool,
 }
 
 impl Cursor {
@@ -219,6 +222,7 @@ impl Cursor {
             is_sorted: true,
             kept_versions: !has_versions,
             applied: Vec::new(),
+            had_objects: false,
         }
     }
 
@@ -227,6 +231,7 @@ impl Cursor {
         Self {
             kept_versions: self.kept_versions,
             applied: self.applied.clone(),
+            had_objects: self.had_objects,
             ..Self::new(self.has_versions)
         }
     }
@@ -308,6 +313,7 @@ impl Import {
     async fn objects(
         &self,
         step: &Arc<ImportStep>,
+        bucket: Bucket<'_>,
         cursor: &mut Cursor,
         tally: &mut Tally,
     ) -> Result<bool, S3Error> {
@@ -338,6 +344,7 @@ impl Import {
             }
             if page.is_end {
                 if cursor.checks || !cursor.has_versions {
+                    bucket.note_emptied_source(cursor, tally).await?;
                     return Ok(true);
                 }
                 cursor.after.clear();
@@ -453,8 +460,7 @@ impl Import {
             bucket.link_old_store(cursor.has_versions).await?;
         }
         let (mut tally, begun) = (Tally::default(), cursor.place());
-        let moved = self.objects(step, &mut cursor, &mut tally).await;
-        let ended = match moved {
+        let ended = match self.objects(step, bucket, &mut cursor, &mut tally).await {
             Ok(false) => return Step::onward(&cursor, tally),
             Ok(true) if specification.live && cursor.has_failures => {
                 // Applications still read these objects from the other store, so the import must not end.
@@ -710,6 +716,13 @@ impl Kind for Import {
         // A wrong address, key or bucket should not become known only when the job runs.
         store.check(&specification.bucket).await?;
         let (keys, bucket) = (specification.missing_keys, &specification.bucket);
+        let source = SourceBucket {
+            store: &store,
+            name: bucket,
+        };
+        source
+            .check_locks_are_readable(&specification.prefix)
+            .await?;
         if !submission.is_dry_run {
             keys.prepare(service, &store, bucket, &specification.prefix)
                 .await?;

@@ -123,21 +123,24 @@ impl ImportRecord {
         ))
     }
 
-    /// Returns the buckets that were imported from a store, each with its name in that store.
+    /// Returns the buckets that were imported only from one store, each with its source buckets in that store.
     pub(crate) async fn buckets_from(
         service: &Service,
         url: &str,
-    ) -> Result<Vec<(BucketName, String)>, S3Error> {
+    ) -> Result<Vec<(BucketName, BTreeSet<SourceId>)>, S3Error> {
         let mut found = Vec::new();
         for stored in service.documents.list::<Self>(PREFIX).await? {
             let name = BucketName::parse(stored.name.trim_start_matches(PREFIX))?;
             let Some(bucket) = service.bucket(&name).await? else {
                 continue;
             };
-            for source in stored.document.belonging_to(&bucket).sources {
-                if source == SourceId::new(url, &source.bucket) {
-                    found.push((name.clone(), source.bucket));
-                }
+            let sources = stored.document.belonging_to(&bucket).sources;
+            if !sources.is_empty()
+                && sources
+                    .iter()
+                    .all(|source| *source == SourceId::new(url, &source.bucket))
+            {
+                found.push((name, sources));
             }
         }
         Ok(found)

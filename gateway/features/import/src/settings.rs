@@ -4,20 +4,20 @@ use bytes::Bytes;
 use cairn_data::error;
 use cairn_model::limits::LIFECYCLE_RULES_MAX;
 use cairn_objects::lock::DefaultRetention;
-use cairn_remote::s3::Store;
+use cairn_remote::s3::{Ask, Listing, Piece, Store};
 use cairn_s3::api::{bucket_setting, object_lock};
 use cairn_s3::settings::{Kind, Setting};
-use cairn_s3::{BucketName, S3Error};
+use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::access::BucketAction;
 use cairn_service::usage::Quota;
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata::Versioning;
-use http::HeaderMap;
+use http::{HeaderMap, StatusCode};
 use serde_json::Value;
 
 use self::SettingKind::{Document, Retention};
-use crate::plan;
 use crate::record::digest;
+use crate::{may_pass, plan};
 
 /// A setting that imports copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -192,6 +192,63 @@ impl SourceBucket<'_> {
             "<ObjectLockEnabled>Enabled</ObjectLockEnabled>",
         )
         .await
+    }
+
+    pub(crate) async fn has_objects(&self, has_versions: bool) -> Result<bool, S3Error> {
+        let first = Listing {
+            prefix: "",
+            delimiter: None,
+            after: "",
+            limit: 1,
+        };
+        let page = self.store.list(self.name, first, has_versions).await?;
+        Ok(page.is_truncated || !page.versions.is_empty())
+    }
+
+    /// Refuses a key that may read an object but not its lock. S3 then omits the headers, so every version would look unlocked.
+    pub(crate) async fn check_locks_are_readable(&self, prefix: &str) -> Result<(), S3Error> {
+        const VERSIONS_TRIED: usize = 8;
+        match self.has_lock().await {
+            Ok(true) => {}
+            Err(error) if may_pass(&error) => return Err(error),
+            // The job reports a configuration that it cannot read.
+            Ok(false) | Err(_) => return Ok(()),
+        }
+        let page = self.store.list_versions(self.name, prefix, "").await?;
+        let versions: Vec<_> = page
+            .keys
+            .into_iter()
+            .flatten()
+            .filter(|version| !version.is_delete_marker)
+            .take(VERSIONS_TRIED)
+            .collect();
+        for version in versions {
+            for parameter in ["retention", "legal-hold"] {
+                let ask = Ask {
+                    bucket: self.name,
+                    key: Some(&version.key),
+                    query: &[
+                        (parameter, ""),
+                        ("versionId", version.version_id.as_deref().unwrap_or("null")),
+                    ],
+                    ..Ask::default()
+                };
+                if self.store.answer(ask).await?.status() == StatusCode::FORBIDDEN
+                    && self
+                        .store
+                        .object(self.name, &version, &Piece::Whole, true)
+                        .await
+                        .is_ok()
+                {
+                    let message = format!(
+                        "The source bucket {} has Object Lock, so its key needs s3:GetObjectRetention and s3:GetObjectLegalHold.",
+                        self.name
+                    );
+                    return Err(S3Error::because(Code::AccessDenied, message));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Reads a setting for the bucket `to`. A setting that the key may not read is an error, and does not count as absent.

@@ -18,7 +18,8 @@ const DELETED: &str =
     "The source no longer has this object. Repeat the import with --delete to remove it.";
 const LOCKED: &str =
     "The source no longer has this object, but a retention or a legal hold protects it in Cairn.";
-const VERSION_DELETED: &str = "The source no longer has this version. Remove it: `aws s3api delete-object --bucket BUCKET --key KEY --version-id VERSION`";
+const VERSION_DELETED: &str =
+    "The source no longer has this version, but has other versions of the key.";
 
 impl Comparison<'_> {
     /// Reports or deletes the withdrawn versions of a key. `there` is what the source lists.
@@ -61,8 +62,15 @@ impl Comparison<'_> {
             let version_id = has_versions.then(|| own.id.to_string());
             let effect = match (self.purpose, obstacle) {
                 (Purpose::Compare, _) => {
-                    let error =
-                        S3Error::because(Code::InvalidObjectState, obstacle.unwrap_or(DELETED));
+                    let message = if has_other_versions && !is_locked {
+                        format!(
+                            "{VERSION_DELETED} Remove it: `{}`",
+                            self.removal(&key.key, own)
+                        )
+                    } else {
+                        obstacle.unwrap_or(DELETED).to_owned()
+                    };
+                    let error = S3Error::because(Code::InvalidObjectState, message);
                     tally
                         .failures
                         .push(self.failure(&key.key, version_id.as_deref(), error));
@@ -86,6 +94,12 @@ impl Comparison<'_> {
             });
         }
         Ok(())
+    }
+
+    /// Returns the shell command that deletes a version.
+    fn removal(&self, key: &str, own: &Own) -> String {
+        let (bucket, key) = (self.to.as_str(), key.replace('\'', r#"'"'"'"#));
+        format!("cairn rm --version-id {} 's3://{bucket}/{key}'", own.id)
     }
 
     async fn exists_there(&self, key: &str) -> Result<bool, S3Error> {

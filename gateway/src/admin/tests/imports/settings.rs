@@ -51,6 +51,7 @@ async fn a_live_import_has_its_settings_first_and_brings_back_no_removed_setting
     let (site, old) = (site(), OldBucket::start(&["a", "held"], true).await);
     old.set("policy", &policy("Allow", &["s3:GetObject"]));
     old.set("object-lock", LOCK);
+    old.refuse("HEAD /photos/held", 403, usize::MAX);
     let working = unfinished(&site, &old).await;
     assert!(is_blocked(&site).await);
     assert_eq!(status(&site, Method::GET, "/photos?policy").await, 200);
@@ -202,5 +203,49 @@ async fn a_withdrawn_setting_differs_and_a_setting_of_a_client_is_only_listed() 
     );
     old.refuse("?policy", 403, usize::MAX);
     assert_eq!(report_of(&site, &old, "compare", "unknown").await.0, 1);
+    working.abort();
+}
+
+#[tokio::test]
+async fn a_key_that_cannot_see_locks_is_refused() {
+    for parameter in ["retention", "legal-hold"] {
+        let (site, old) = (site(), OldBucket::start(&["a"], true).await);
+        old.set("object-lock", LOCK);
+        old.refuse(parameter, 403, usize::MAX);
+        let job = document(&old, "job", false, "skip");
+        let refusal = site
+            .call_as("root", Method::POST, "/v1/jobs", &[], job)
+            .await
+            .text();
+        assert!(refusal.contains("s3:GetObjectRetention"), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn a_second_source_does_not_publish_the_objects_of_the_first() {
+    let (site, private) = (site(), OldBucket::start(&["a"], false).await);
+    let public = OldBucket::start(&["b"], false).await;
+    public.set("policy", &policy("Allow", &["s3:GetObject"]));
+    let working = work(&site);
+    import(&site, &private, "job").await;
+    assert_eq!(report_of(&site, &public, "import", "second").await.0, 1);
+    assert_eq!(status(&site, Method::GET, "/photos?policy").await, 404);
+    working.abort();
+}
+
+#[tokio::test]
+async fn a_live_import_does_not_finish_with_an_emptied_source() {
+    let (site, old) = (site(), OldBucket::start(&["held"], false).await);
+    let working = unfinished(&site, &old).await;
+    old.remove("held");
+    call(&site, Method::POST, "/v1/jobs/job/resume", "").await;
+    until(&site, async || {
+        call(&site, Method::GET, "/v1/jobs/job/failures", "")
+            .await
+            .contains("become empty")
+    })
+    .await;
+    wait_for(&site, "resting").await;
+    assert!(is_blocked(&site).await);
     working.abort();
 }

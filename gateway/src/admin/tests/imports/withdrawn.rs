@@ -52,6 +52,10 @@ async fn a_locked_version_and_a_version_of_an_existing_key_are_only_reported() {
     old.remove("undone");
     let (_, report) = report_of(&site, &old, "import-delete", "deletion").await;
     assert_eq!(report.matches(",Kept,").count(), 2, "{report}");
-    assert_eq!(report_of(&site, &old, "compare", "compared").await.0, 2);
+    let (failures, report) = report_of(&site, &old, "compare", "compared").await;
+    assert!(
+        failures == 2 && report.contains(" 's3://photos/undone'`"),
+        "{report}"
+    );
     working.abort();
 }
