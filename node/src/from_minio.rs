@@ -344,11 +344,14 @@ impl Takeover {
 
     fn report_skipped(&self, why: &str) {
         self.faults.set(vec![Fault {
-kind: FaultKind::Import,
-part: "MinIO's users".to_owned(),
-problem: format!("some access keys or LDAP policies were not imported: {}", why.trim_end_matches('.')),
-remedy: "Keep MinIO's files, correct the cause, and restart the server. MinIO's LDAP variables need CAIRN_MINIO_IDENTITY=on".to_owned(),
-}]);
+            kind: FaultKind::Import,
+            part: "MinIO's users".to_owned(),
+            problem: format!(
+                "some access keys or LDAP policies were not imported: {}",
+                why.trim_end_matches('.')
+            ),
+            remedy: "Keep MinIO's files, correct the cause, and restart the server. MinIO's LDAP variables need CAIRN_MINIO_IDENTITY=on".to_owned(),
+        }]);
     }
 
     async fn retry_skipped(&self, gateway: &Gateway) -> Result<(), Fatal> {

@@ -331,3 +331,33 @@ fn users_of_different_groups_sign_in_to_the_console() {
     browser.find("//main//a[normalize-space()='photos']");
     server.stop();
 }
+
+#[test]
+fn a_repeated_import_reports_a_key_with_another_owner_or_policy() {
+    let mut site = Site::new(1);
+    let Some(slapd) = Slapd::start(site.home(), None) else {
+        return;
+    };
+    site.wrapper = [
+        vec!["env".to_owned(), "CAIRN_MINIO_IDENTITY=on".to_owned()],
+        minio_variables(&slapd),
+    ]
+    .concat();
+    let server = with_photos(&site);
+    import(&site, &server);
+    import(&site, &server);
+    let folder = site.home().join("iam-assets");
+    let file = folder.join("svcaccts.json");
+    let mut keys: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    keys["annaskey"]["parent"] = keys["bertskey"]["parent"].clone();
+    keys["bertskey"]["sessionPolicy"] =
+        json!({ "Statement": [{ "Effect": "Deny", "Action": "s3:*", "Resource": "*" }] });
+    std::fs::write(file, keys.to_string()).unwrap();
+    let said = must_fail(
+        server
+            .admin(&["import-iam", "--account", "root"])
+            .arg(folder),
+    );
+    assert_eq!(said.matches("differs access key").count(), 2, "{said}");
+}

@@ -11,9 +11,9 @@ pub const CORS_VARIABLE: &str = "MINIO_API_CORS_ALLOW_ORIGIN";
 /// Returns no origins if MinIO's origins are unknown, because its default would allow all of them.
 pub(super) fn origins(volume: &Volume) -> Vec<String> {
     read(volume).unwrap_or_else(|error| {
-tracing::warn!(%error, "MinIO's CORS origins cannot be read, so browsers are refused until you run `cairn admin cors set`");
-Vec::new()
-})
+        tracing::warn!(%error, "MinIO's CORS origins cannot be read, so browsers are refused until you run `cairn admin cors set`");
+        Vec::new()
+    })
 }
 
 fn read(volume: &Volume) -> Result<Vec<String>, Fatal> {

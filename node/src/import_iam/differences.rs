@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{Event, Import};
 use crate::{Fatal, files};
 
-/// The tag of a policy that has the digest of the imported document. It tells a change in the source from an edit in Cairn.
+/// The tag of a policy or personal key, with the digest of the imported document. It tells a change in the source from an edit in Cairn.
 const DOCUMENT_TAG: &str = "import:document";
 
 pub(super) fn document_tag(document: &Value) -> Value {
@@ -120,20 +120,20 @@ impl Import<'_> {
         self.differs(
             "access key",
             access_key,
-            "the key still has its earlier owner and policy. Remove the key, and import again",
+            "the key may have another owner, policy or expiry in the source. Remove the key, and import again",
             &command,
         );
     }
 
-    /// Reports an existing access key that has another secret key in the source. Returns whether the source's secret works.
+    /// Reports an existing access key that has another secret key in the source.
     pub(super) fn compare_secret(
         &mut self,
         holder: KeyHolder<'_>,
         access_key: &str,
         secret_key: &str,
-    ) -> Result<bool, Fatal> {
+    ) -> Result<(), Fatal> {
         let Err(error) = self.account.try_keys(access_key, secret_key) else {
-            return Ok(true);
+            return Ok(());
         };
         match error.to_string().split(':').next() {
             Some("SignatureDoesNotMatch") => {
@@ -149,10 +149,10 @@ impl Import<'_> {
                     "the source has another secret key. Remove the key, and import again",
                     &command,
                 );
-                Ok(false)
+                Ok(())
             }
             // The key is inactive or has expired, so no secret works.
-            Some("InvalidAccessKeyId" | "AccessDenied" | "ExpiredToken") => Ok(false),
+            Some("InvalidAccessKeyId" | "AccessDenied" | "ExpiredToken") => Ok(()),
             _ => Err(error),
         }
     }

@@ -7,11 +7,10 @@ use cairn_api::imports::IamRecordKind;
 use cairn_gateway::PERSONAL_KEY_DAYS_MAX;
 use cairn_policy::minio as policies;
 use cairn_remote::ldap::Dn;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::Import;
-use super::differences::KeyHolder;
+use super::differences::{KeyHolder, document_tag};
 use super::ends::End;
 use super::event::Event;
 use super::export::{ServiceAccount, SkippedRecord, names as listed};
@@ -108,8 +107,14 @@ impl Import<'_> {
         lacking.map(str::to_owned)
     }
 
-    /// Creates the personal key that replaces a service account of an LDAP user.
-    fn ldap_key(&mut self, access_key: &str, account: &ServiceAccount) -> Result<(), Fatal> {
+    /// Creates the personal key that replaces a service account of an LDAP user. `lacking` is a policy with a `Deny` that could
+    /// not be attached.
+    fn ldap_key(
+        &mut self,
+        access_key: &str,
+        account: &ServiceAccount,
+        lacking: Option<&str>,
+    ) -> Result<(), Fatal> {
         // The clock of the server may be behind, and it refuses a later end than its own limit.
         let limit_ms = self.now.millis() + (PERSONAL_KEY_DAYS_MAX - 1) * DAY_MS;
         let end = match End::read(&account.expiration, self.now) {
@@ -118,11 +123,16 @@ impl Import<'_> {
             End::At(end) if end.millis() < limit_ms => Some(end.to_iso8601()),
             End::At(_) | End::Never => None,
         };
-        let mut limits = Value::Null;
+        let tag = document_tag(
+            &json!({ "owner": account.parent, "policy": account.own_policy(), "expiry": account.expiration }),
+        );
+        if self.has_key(access_key, access_key)? {
+            return self.compare_ldap_key(access_key, account, &tag);
+        }
         let created = self.own_policy(access_key, account).and_then(|policy| {
-if policy.is_some() || end.is_some() {
-limits = json!({ "newPolicy": policy, "newExpiration": end });
-}
+            if let Some(denying) = lacking {
+                return Err(lacks_denial(denying));
+            }
             let asked = json!({
                 "targetUser": account.parent, "accessKey": access_key, "secretKey": account.secret_key,
                 "policy": policy, "expiration": end,
@@ -130,24 +140,12 @@ limits = json!({ "newPolicy": policy, "newExpiration": end });
             self.call_ldap("PUT", "add-service-account", &asked)
         });
         let arrival = self.note_ldap(SkippedRecord::Key(access_key.to_owned()), created);
-        if arrival == Arrival::Existed
-            && self.compare_secret(
-                KeyHolder::ServiceAccount(access_key),
-                access_key,
-                &account.secret_key,
-            )?
-            && !limits.is_null()
-        {
-            let path = format!(
-                "/minio/admin/v3/update-service-account?accessKey={}",
-                utf8_percent_encode(access_key, NON_ALPHANUMERIC)
-            );
-            if let Err(error) = self.account.call_mc("POST", &path, &limits) {
-                self.note("policy and expiry of", access_key, Err(error));
-            }
+        if arrival != Arrival::Added {
+            return Ok(());
         }
+        self.account
+            .call("TagUser", &json!({ "UserName": access_key, "Tags": [tag] }))?;
         match end {
-            _ if arrival != Arrival::Added => {}
             Some(time) => self.account.report(Event::Expires {
                 access_key,
                 time: &time,
@@ -160,18 +158,40 @@ limits = json!({ "newPolicy": policy, "newExpiration": end });
         Ok(())
     }
 
+    /// Only its owner may change a personal key, so a key with other limits in the source has to be created again.
+    fn compare_ldap_key(
+        &mut self,
+        access_key: &str,
+        account: &ServiceAccount,
+        tag: &Value,
+    ) -> Result<(), Fatal> {
+        self.account.report(Event::Kept {
+            kind: "access key",
+            name: access_key,
+        });
+        let tags = self
+            .account
+            .list("ListUserTags", &json!({ "UserName": access_key }), "Tags")?;
+        if tags.contains(tag) {
+            self.compare_secret(
+                KeyHolder::ServiceAccount(access_key),
+                access_key,
+                &account.secret_key,
+            )
+        } else {
+            self.report_outdated_key(access_key, access_key);
+            Ok(())
+        }
+    }
+
     /// Imports everything that belongs to LDAP users and groups.
     pub(super) fn ldap(&mut self, is_selected: Selection<'_>) -> Result<(), Fatal> {
         let lacking = self.ldap_mappings(is_selected);
         for (access_key, account) in &self.export.ldap_keys {
             let record = SkippedRecord::Key(access_key.clone());
             self.add_record(IamRecordKind::User, access_key, "");
-            match &lacking {
-                _ if !is_selected(&record) => {}
-                Some(policy) => {
-                    self.note_ldap(record, Err(lacks_denial(policy)));
-                }
-                None => self.ldap_key(access_key, account)?,
+            if is_selected(&record) {
+                self.ldap_key(access_key, account, lacking.as_deref())?;
             }
         }
         Ok(())

@@ -157,7 +157,11 @@ impl Page<'_> {
 
     fn differences(&self) -> Vec<String> {
         let (mut lines, (mut left, most)) = (Vec::new(), SHOWN);
-        lines.extend(self.withdrawn.iter().map(|bucket| format!("{bucket}\tThe source has deleted this bucket. Unless you need its objects, remove it: `cairn rb --force --all-versions s3://{bucket}`")));
+        lines.extend(
+            self.withdrawn
+                .iter()
+                .map(|bucket| format!("{bucket}\tThe source has deleted this bucket. Unless you need its objects, remove it: `cairn rb --force --all-versions s3://{bucket}`")),
+        );
         for outcome in &self.outcomes {
             let bucket = &outcome.from;
             let problems = outcome.problems.iter();

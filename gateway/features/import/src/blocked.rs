@@ -43,11 +43,14 @@ impl Import {
                 && is_needed(service, job, &to, &jobs).await?
             {
                 faults.push(Fault {
-                kind: FaultKind::Import,
-                part: format!("bucket {to}"),
-                problem: format!("the import is blocked, and requests for uncopied objects can fail: {}", cause.trim_end_matches('.')),
-                remedy: format!("Keep the source. Correct the cause, and run `cairn admin job resume {}`. Cancelling the job gives up the uncopied objects", job.name),
-            });
+                    kind: FaultKind::Import,
+                    part: format!("bucket {to}"),
+                    problem: format!(
+                        "the import is blocked, and requests for uncopied objects can fail: {}",
+                        cause.trim_end_matches('.')
+                    ),
+                    remedy: format!("Keep the source. Correct the cause, and run `cairn admin job resume {}`. Cancelling the job gives up the uncopied objects", job.name),
+                });
             }
         }
         Ok(faults)
