@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cairn_data::error;
 use cairn_model::limits::LIFECYCLE_RULES_MAX;
 use cairn_objects::lock::DefaultRetention;
-use cairn_remote::s3::{Ask, Listing, Piece, Store};
+use cairn_remote::s3::{Ask, Listing, Store};
 use cairn_s3::api::{bucket_setting, object_lock};
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{BucketName, Code, S3Error};
@@ -207,45 +207,36 @@ impl SourceBucket<'_> {
 
     /// Refuses a key that may read an object but not its lock. S3 then omits the headers, so every version would look unlocked.
     pub(crate) async fn check_locks_are_readable(&self, prefix: &str) -> Result<(), S3Error> {
-        const VERSIONS_TRIED: usize = 8;
         match self.has_lock().await {
             Ok(true) => {}
             Err(error) if may_pass(&error) => return Err(error),
             // The job reports a configuration that it cannot read.
             Ok(false) | Err(_) => return Ok(()),
         }
-        let page = self.store.list_versions(self.name, prefix, "").await?;
-        let versions: Vec<_> = page
-            .keys
-            .into_iter()
-            .flatten()
-            .filter(|version| !version.is_delete_marker)
-            .take(VERSIONS_TRIED)
-            .collect();
-        for version in versions {
-            for parameter in ["retention", "legal-hold"] {
-                let ask = Ask {
-                    bucket: self.name,
-                    key: Some(&version.key),
-                    query: &[
-                        (parameter, ""),
-                        ("versionId", version.version_id.as_deref().unwrap_or("null")),
-                    ],
-                    ..Ask::default()
-                };
-                if self.store.answer(ask).await?.status() == StatusCode::FORBIDDEN
-                    && self
-                        .store
-                        .object(self.name, &version, &Piece::Whole, true)
-                        .await
-                        .is_ok()
-                {
-                    let message = format!(
-                        "The source bucket {} has Object Lock, so its key needs s3:GetObjectRetention and s3:GetObjectLegalHold.",
-                        self.name
-                    );
-                    return Err(S3Error::because(Code::AccessDenied, message));
-                }
+        // Permissions are checked first, so a missing object will do, and no damaged or slow object can delay the submission.
+        let key = format!("{prefix}cairn-permission-check");
+        let object = Ask {
+            bucket: self.name,
+            key: Some(&key),
+            ..Ask::default()
+        };
+        let head = Ask {
+            is_head: true,
+            ..object
+        };
+        for parameter in ["retention", "legal-hold"] {
+            let lock = Ask {
+                query: &[(parameter, "")],
+                ..object
+            };
+            if self.store.answer(lock).await?.status() == StatusCode::FORBIDDEN
+                && self.store.answer(head).await?.status() != StatusCode::FORBIDDEN
+            {
+                let message = format!(
+                    "The source bucket {} has Object Lock, so its key needs s3:GetObjectRetention and s3:GetObjectLegalHold.",
+                    self.name
+                );
+                return Err(S3Error::because(Code::AccessDenied, message));
             }
         }
         Ok(())

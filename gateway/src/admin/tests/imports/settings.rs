@@ -51,7 +51,6 @@ async fn a_live_import_has_its_settings_first_and_brings_back_no_removed_setting
     let (site, old) = (site(), OldBucket::start(&["a", "held"], true).await);
     old.set("policy", &policy("Allow", &["s3:GetObject"]));
     old.set("object-lock", LOCK);
-    old.refuse("HEAD /photos/held", 403, usize::MAX);
     let working = unfinished(&site, &old).await;
     assert!(is_blocked(&site).await);
     assert_eq!(status(&site, Method::GET, "/photos?policy").await, 200);
