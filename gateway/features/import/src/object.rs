@@ -28,6 +28,7 @@ use http::header::HeaderMap;
 use super::conditions::{Newest, unchanged};
 use super::later::Job;
 use super::missing::{Missing, Writing};
+use super::settings::SourceBucket;
 use super::{encryption, may_pass, plan, versions_of};
 
 /// A read waits for the transfer of objects up to this length.
@@ -544,6 +545,13 @@ impl Transfer<'_> {
         answer: &HeaderMap,
         next: Next<'_>,
     ) -> Result<ObjectHeaders, S3Error> {
+        if next.access.bucket().object_lock {
+            let source = SourceBucket {
+                store: self.store,
+                name: self.from,
+            };
+            source.check_lock_of(next.version, answer).await?;
+        }
         let mut headers = ObjectHeaders::from_head(&plan::request(answer, 0)?)?;
         headers.imported = Some(Imported {
             written: plan::written(next.version, answer),

@@ -6,6 +6,7 @@ use cairn_model::limits::LIFECYCLE_RULES_MAX;
 use cairn_objects::lock::DefaultRetention;
 use cairn_remote::s3::{Ask, Listing, Store};
 use cairn_s3::api::{bucket_setting, object_lock};
+use cairn_s3::client::StoredVersion;
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::access::BucketAction;
@@ -18,6 +19,12 @@ use serde_json::Value;
 use self::SettingKind::{Document, Retention};
 use crate::record::digest;
 use crate::{may_pass, plan};
+
+/// The query parameter and the header of each part of a version's lock.
+const LOCK_PARTS: [(&str, &str); 2] = [
+    ("retention", "x-amz-object-lock-mode"),
+    ("legal-hold", "x-amz-object-lock-legal-hold"),
+];
 
 /// A setting that imports copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -224,7 +231,7 @@ impl SourceBucket<'_> {
             is_head: true,
             ..object
         };
-        for parameter in ["retention", "legal-hold"] {
+        for (parameter, _) in LOCK_PARTS {
             let lock = Ask {
                 query: &[(parameter, "")],
                 ..object
@@ -232,14 +239,48 @@ impl SourceBucket<'_> {
             if self.store.answer(lock).await?.status() == StatusCode::FORBIDDEN
                 && self.store.answer(head).await?.status() != StatusCode::FORBIDDEN
             {
-                let message = format!(
-                    "The source bucket {} has Object Lock, so its key needs s3:GetObjectRetention and s3:GetObjectLegalHold.",
-                    self.name
-                );
-                return Err(S3Error::because(Code::AccessDenied, message));
+                return Err(self.hidden_locks());
             }
         }
         Ok(())
+    }
+
+    /// Refuses a version whose lock is missing from `headers` for lack of a permission, which can differ from key to key.
+    pub(crate) async fn check_lock_of(
+        &self,
+        version: &StoredVersion,
+        headers: &HeaderMap,
+    ) -> Result<(), S3Error> {
+        for (parameter, header) in LOCK_PARTS {
+            if headers.contains_key(header) || self.store.local().is_some() {
+                continue;
+            }
+            let id = version.version_id.as_deref().map(|id| ("versionId", id));
+            let query: Vec<_> = [(parameter, "")].into_iter().chain(id).collect();
+            let lock = Ask {
+                bucket: self.name,
+                key: Some(&version.key),
+                query: &query,
+                ..Ask::default()
+            };
+            match self.store.document(lock).await {
+                Err(error) if may_pass(&error) => return Err(error),
+                Err(error) if error.code() == Code::AccessDenied && self.has_lock().await? => {
+                    return Err(self.hidden_locks());
+                }
+                // Stores use different errors for a version without a lock.
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn hidden_locks(&self) -> S3Error {
+        let message = format!(
+            "The source bucket {} has Object Lock, so its key needs s3:GetObjectRetention and s3:GetObjectLegalHold.",
+            self.name
+        );
+        S3Error::because(Code::AccessDenied, message)
     }
 
     /// Reads a setting for the bucket `to`. A setting that the key may not read is an error, and does not count as absent.

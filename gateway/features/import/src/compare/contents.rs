@@ -38,6 +38,9 @@ impl Comparison<'_> {
         if plan::replaced(there, answer.headers()).is_some() {
             return Ok(Some(since(there)));
         }
+        if self.access.bucket().object_lock {
+            self.source().check_lock_of(there, answer.headers()).await?;
+        }
         let request = BucketRequest {
             entry: self.entry,
             ..BucketRequest::new(self.origin, self.to)

@@ -248,3 +248,21 @@ async fn a_live_import_does_not_finish_with_an_emptied_source() {
     assert!(is_blocked(&site).await);
     working.abort();
 }
+
+#[tokio::test]
+async fn a_lock_that_is_hidden_for_one_key_fails_its_import_and_its_comparison() {
+    let (site, old) = (site(), OldBucket::start(&["a", "b"], true).await);
+    old.set("object-lock", LOCK);
+    let working = work(&site);
+    for kind in ["import", "compare"] {
+        old.refuse("/photos/b?legal-hold", 403, usize::MAX);
+        let (failures, report) = report_of(&site, &old, kind, kind).await;
+        assert!(
+            failures == 1 && report.contains("s3:GetObjectLegalHold"),
+            "{report}"
+        );
+        old.recover();
+        import(&site, &old, &format!("after-{kind}")).await;
+    }
+    working.abort();
+}
