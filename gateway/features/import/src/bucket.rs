@@ -5,6 +5,7 @@
 //! and quotas always come last, because the copied objects must not count for them.
 
 mod apply;
+mod other_objects;
 
 use cairn_identity::Origin;
 use cairn_job_runner::{Failure, Tally};
@@ -16,7 +17,7 @@ use cairn_service::access::{BucketAction, BucketPermit, BucketRequest};
 use cairn_service::buckets::CreateBucket;
 use cairn_wire::metadata::Versioning;
 
-use crate::record::{ImportRecord, SourceId};
+use crate::record::SourceId;
 use crate::settings::{FOR_CLIENTS, SettingKind, SourceBucket};
 use crate::{Cursor, Import, Specification, may_pass, uploads};
 
@@ -102,23 +103,21 @@ impl Bucket<'_> {
         {
             return Err(error);
         }
-        self.set_versioning().await
+        self.set_versioning(self.source.has_versions().await?).await
     }
 
     /// Prepares a bucket that clients use at once. Returns the cursor for the objects.
     pub(super) async fn prepare_for_clients(&self) -> Result<Cursor, S3Error> {
         self.create().await?;
+        let has_versions = self.source.has_versions().await?;
         // The volume has its own check for missing objects.
-        let had_objects = self.source.store.local().is_none()
-            && self
-                .source
-                .has_objects(self.source.has_versions().await?)
-                .await?;
+        let had_objects =
+            self.source.store.local().is_none() && self.source.has_objects(has_versions).await?;
         let mut applied = Vec::new();
         for kind in FOR_CLIENTS {
             self.apply_first(kind, &mut applied).await?;
         }
-        let cursor = self.set_versioning().await?;
+        let cursor = self.set_versioning(has_versions).await?;
         self.apply_first(SettingKind::Retention, &mut applied)
             .await?;
         self.link_old_store(cursor.has_versions).await?;
@@ -172,15 +171,10 @@ impl Bucket<'_> {
             };
             service.create_bucket(self.origin, create).await?;
         }
-        let access = self.access().await?;
-        ImportRecord::update(service, access.bucket(), |record| {
-            record.add_source(self.source_id)
-        })
-        .await
+        self.admit_source(&self.access().await?).await
     }
 
-    async fn set_versioning(&self) -> Result<Cursor, S3Error> {
-        let has_versions = self.source.has_versions().await?;
+    async fn set_versioning(&self, has_versions: bool) -> Result<Cursor, S3Error> {
         let access = self.access().await?;
         let before = access.bucket().versioning();
         if has_versions {

@@ -127,6 +127,7 @@ struct CompareStep {
     entry: Entry,
     access: BucketAccess,
     now: Timestamp,
+    has_other_sources: bool,
 }
 
 /// A step of the job.
@@ -143,6 +144,7 @@ struct Comparison<'a> {
     access: BucketAccess,
     prefix: &'a str,
     now: Timestamp,
+    has_other_sources: bool,
 }
 
 /// What the comparison of a key has found.
@@ -334,6 +336,7 @@ impl CompareStep {
             access: self.access.clone(),
             prefix: &self.specification.prefix,
             now: self.now,
+            has_other_sources: self.has_other_sources,
         }
     }
 
@@ -431,13 +434,10 @@ impl Kind for Compare {
             .bucket(&BucketName::parse(&specification.to).ok()?)
             .await
             .ok()??;
-        let sources = ImportRecord::read(service, &bucket).await.ok()?.sources;
-        let problem = if sources.is_empty() {
+        let record = ImportRecord::read(service, &bucket).await.ok()?;
+        let problem = if record.sources.is_empty() {
             "has no record of its sources"
-        } else if sources
-            .iter()
-            .any(|source| *source != specification.source_id())
-        {
+        } else if record.has_other_sources(&specification.source_id()) {
             "was also imported from another URL or bucket"
         } else {
             return None;
@@ -491,7 +491,9 @@ impl Kind for Compare {
             .request(work.service, work.origin, &to)
             .await?;
         let access = work.service.open_bucket(&request).await?;
+        let record = ImportRecord::read(work.service, access.bucket()).await?;
         let step = Arc::new(CompareStep {
+            has_other_sources: record.has_other_sources(&specification.source_id()),
             purpose: self.purpose,
             work: Arc::clone(work.shared),
             specification,

@@ -13,6 +13,8 @@ use cairn_service::access::{BucketPolicyUse, BucketRequest, Entry};
 use cairn_wire::metadata as wire;
 use serde::{Deserialize, Serialize};
 
+use crate::settings::{SettingKind, SettingValue};
+
 /// The name of the bucket follows.
 const PREFIX: &str = "imports/buckets/";
 /// A record with this many sources still fits into a document.
@@ -77,6 +79,8 @@ pub(crate) struct ImportRecord {
     /// A later bucket with the same name has another ID, and so has no record.
     bucket_id: u64,
     pub(crate) sources: BTreeSet<SourceId>,
+    /// Whether clients had written objects to the bucket before its first import.
+    pub(crate) had_own_objects: bool,
     /// The digests of the imported settings, by their query parameters.
     pub(crate) settings: BTreeMap<String, String>,
     /// See [`SourceId::digest_with`].
@@ -144,6 +148,15 @@ impl ImportRecord {
             }
         }
         Ok(found)
+    }
+
+    pub(crate) fn has_other_sources(&self, source: &SourceId) -> bool {
+        self.sources.iter().any(|other| other != source)
+    }
+
+    /// Whether an import has written this value.
+    pub(crate) fn has_copied(&self, kind: SettingKind, value: &SettingValue) -> bool {
+        self.settings.get(kind.parameter()) == Some(&value.digest())
     }
 
     pub(crate) fn add_source(&mut self, source: &SourceId) {

@@ -69,8 +69,8 @@ impl Bucket<'_> {
             }
             (None, Some(value)) => {
                 let record = ImportRecord::read(service, access.bucket()).await?;
-                if record.settings.get(kind.parameter()) != Some(&value.digest()) {
-                    self.check_other_sources(kind, &record)?;
+                if !record.has_copied(kind, value) {
+                    self.check_other_objects(value, &record)?;
                     self.put(&access, value).await?;
                     self.record(&access, kind, Some(value)).await?;
                 }
@@ -83,17 +83,6 @@ impl Bucket<'_> {
             (None, None) => self.record(&access, kind, None).await?,
         }
         there.omitted.map_or(Ok(()), Err)
-    }
-
-    /// Refuses a setting that could publish or delete the objects of another source.
-    fn check_other_sources(&self, kind: SettingKind, record: &ImportRecord) -> Result<(), S3Error> {
-        if matches!(kind, Document(Kind::BucketPolicy | Kind::Lifecycle))
-            && record.sources.iter().any(|source| source != self.source_id)
-        {
-            let message = "The bucket was also imported from another URL or bucket. Copy this setting yourself if it should apply to those objects too.";
-            return Err(S3Error::because(Code::InvalidBucketState, message));
-        }
-        Ok(())
     }
 
     async fn record(

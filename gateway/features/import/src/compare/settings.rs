@@ -90,17 +90,15 @@ impl Comparison<'_> {
         }
         let there = self.source().setting(self.service, kind, self.to).await?;
         let removal = removal(kind, self.to.as_str());
-        let is_imported =
-            |here: &SettingValue| record.settings.get(kind.parameter()) == Some(&here.digest());
         let agreement = match (kind.here(self.service, &self.access).await?, there.value) {
             (None, None) => Agreement::Same,
             (Some(here), Some(there)) if is_same(&here, &there) => Agreement::Same,
-            (Some(here), None) if is_imported(&here) => {
+            (Some(here), None) if record.has_copied(kind, &here) => {
                 return differs(format!(
                     "The source has removed this setting, which still applies in Cairn. Remove it: `{removal}`"
                 ));
             }
-            (Some(here), Some(_)) if is_imported(&here) => {
+            (Some(here), Some(_)) if record.has_copied(kind, &here) => {
                 return differs(format!(
                     "The source has changed this setting. Remove the old setting, and import again: `{removal}`"
                 ));

@@ -16,6 +16,7 @@ use crate::conditions::{Newest, unchanged};
 
 const DELETED: &str =
     "The source no longer has this object. Repeat the import with --delete to remove it.";
+const OF_ANY_SOURCE: &str = "This source does not have the object, which may have been imported from another URL or bucket.";
 const LOCKED: &str =
     "The source no longer has this object, but a retention or a legal hold protects it in Cairn.";
 const VERSION_DELETED: &str =
@@ -62,7 +63,9 @@ impl Comparison<'_> {
             let version_id = has_versions.then(|| own.id.to_string());
             let effect = match (self.purpose, obstacle) {
                 (Purpose::Compare, _) => {
-                    let message = if has_other_versions && !is_locked {
+                    let message = if self.has_other_sources {
+                        OF_ANY_SOURCE.to_owned()
+                    } else if has_other_versions && !is_locked {
                         format!(
                             "{VERSION_DELETED} Remove it: `{}`",
                             self.removal(&key.key, own)

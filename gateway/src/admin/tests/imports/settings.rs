@@ -228,6 +228,11 @@ async fn a_second_source_does_not_publish_the_objects_of_the_first() {
     let working = work(&site);
     import(&site, &private, "job").await;
     assert_eq!(report_of(&site, &public, "import", "second").await.0, 1);
+    let (_, report) = report_of(&site, &public, "compare", "compared").await;
+    assert!(
+        report.contains("another URL") && !report.contains("--delete"),
+        "{report}"
+    );
     assert_eq!(status(&site, Method::GET, "/photos?policy").await, 404);
     working.abort();
 }
@@ -256,7 +261,7 @@ async fn a_lock_that_is_hidden_for_one_key_fails_its_import_and_its_comparison()
     let working = work(&site);
     for kind in ["import", "compare"] {
         old.refuse("/photos/b?legal-hold", 403, usize::MAX);
-        let (failures, report) = report_of(&site, &old, kind, kind).await;
+        let (failures, report) = report_of(&site, &old, kind, &format!("hidden-{kind}")).await;
         assert!(
             failures == 1 && report.contains("s3:GetObjectLegalHold"),
             "{report}"
@@ -265,4 +270,23 @@ async fn a_lock_that_is_hidden_for_one_key_fails_its_import_and_its_comparison()
         import(&site, &old, &format!("after-{kind}")).await;
     }
     working.abort();
+}
+
+#[tokio::test]
+async fn a_public_source_publishes_neither_earlier_objects_nor_a_later_source() {
+    let public = OldBucket::start(&["a"], false).await;
+    public.set("policy", &policy("Allow", &["s3:GetObject"]));
+    let (used, new) = (site(), site());
+    let working = [work(&used), work(&new)];
+    call(&used, Method::PUT, "/photos", "").await;
+    call(&used, Method::PUT, "/photos/own", "private").await;
+    assert_eq!(report_of(&used, &public, "import", "first").await.0, 1);
+    assert_eq!(status(&used, Method::GET, "/photos?policy").await, 404);
+
+    import(&new, &public, "first").await;
+    let private = OldBucket::start(&["b"], false).await;
+    submit(&new, &private, false).await;
+    wait_for(&new, "failed").await;
+    assert_eq!(status(&new, Method::GET, "/photos/b").await, 404);
+    working.iter().for_each(JoinHandle::abort);
 }
