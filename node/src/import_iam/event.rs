@@ -65,7 +65,9 @@ impl Event<'_> {
                 reason,
                 command,
             } => format!("differs {kind} {name}: {reason}: `{command}`"),
-            Self::OnlyHere { kind, name } => format!("only in Cairn: {kind} {name}"),
+            Self::OnlyHere { kind, name } => format!(
+                "only in Cairn: {kind} {name} (created here, or imported by release 0.3.0 and removed in the source since)"
+            ),
             Self::LeftOut { policy, part } => format!("left out of policy {policy}: {part}"),
             Self::Disabled { access_key } => format!("disabled access key {access_key}"),
             Self::Expires { access_key, time } => format!("access key {access_key} ends at {time}"),

@@ -18,6 +18,7 @@ const BY_HAND: [&str; 5] = [
 ];
 /// What remains after `cairn server --from-minio`, which has imported the users.
 const AFTER_TAKEOVER: &str = "when all jobs minio-BUCKET are done, nothing is missing and `cairn admin cluster` has no warning: remove .minio.sys and the folders of the buckets from the volume, but keep .cairn";
+const UNKNOWN_ORIGIN: &str = "these settings apply, and were either made in Cairn, or imported by release 0.3.0 and removed in the source since";
 
 /// What became of a bucket.
 #[derive(Debug, Default, Serialize)]
@@ -134,6 +135,13 @@ impl Page<'_> {
                     outcome.to
                 ));
             }
+        }
+        if self
+            .outcomes
+            .iter()
+            .any(|outcome| !outcome.differences.own_settings.is_empty())
+        {
+            lines.push(format!("check them\t{UNKNOWN_ORIGIN}"));
         }
         lines.extend(self.buckets());
         lines.extend(self.differences());
