@@ -73,21 +73,24 @@ impl Surveyor<'_> {
     }
 
     fn key(&mut self, root: &Path, key: &str) -> Result<(), Unreadable> {
-        let versions = self.volume.versions(root, key)?;
+        // Stored digests and key counts include the versions that await their purge.
+        let versions = self.volume.records(root, key)?;
         if versions.is_empty() {
             return Ok(());
         }
         self.add(key);
         for version in versions.iter() {
-            self.survey.versions += 1;
+            self.survey.versions += u64::from(!version.awaits_purge);
             self.add(version.modified.millis().to_le_bytes());
             let Some(content) = Content::of(root, key, version) else {
                 continue;
             };
-            content.check()?;
-            let described = response::check_headers(&content.object);
-            described.map_err(|error| Unreadable::new(&content.folder, error))?;
-            self.survey.bytes = self.survey.bytes.saturating_add(content.object.length);
+            if !version.awaits_purge {
+                content.check()?;
+                let described = response::check_headers(&content.object);
+                described.map_err(|error| Unreadable::new(&content.folder, error))?;
+                self.survey.bytes = self.survey.bytes.saturating_add(content.object.length);
+            }
             self.add(&content.object.etag);
             for (name, value) in &content.object.headers {
                 self.add(name);

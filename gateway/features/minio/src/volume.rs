@@ -144,6 +144,19 @@ impl Volume {
 
     /// Returns the versions of a key below `root`, from the oldest to the newest.
     pub(crate) fn versions(&self, root: &Path, key: &str) -> Result<Arc<[Version]>, Unreadable> {
+        let records = self.records(root, key)?;
+        if records.iter().any(|version| version.awaits_purge) {
+            return Ok(records
+                .iter()
+                .filter(|version| !version.awaits_purge)
+                .cloned()
+                .collect());
+        }
+        Ok(records)
+    }
+
+    /// Like [`Volume::versions`], with the deleted versions that await their purge.
+    pub(crate) fn records(&self, root: &Path, key: &str) -> Result<Arc<[Version]>, Unreadable> {
         use ErrorKind::{InvalidFilename, IsADirectory, NotADirectory, NotFound};
         let Some(folder) = walk::folder_of(root, key) else {
             return Ok(Arc::default());

@@ -50,6 +50,8 @@ pub(crate) struct Version {
     pub(crate) modified: Timestamp,
     /// `None` is a delete marker.
     pub(crate) object: Option<Object>,
+    /// The version is deleted, and keeps its record until a replication target has deleted its copy too.
+    pub(crate) awaits_purge: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -168,11 +170,11 @@ fn version(record: &Value, inline: &BTreeMap<&str, &Value>) -> Result<Option<Ver
         _ => return Err(Refusal::UnknownFormat),
     };
     let internal = metadata(field(fields, "MetaSys"))?;
-    // A deleted version keeps its record until a remote tier or a replication target has deleted its copy too.
     let awaits_purge = internal
         .get("x-minio-internal-purgestatus")
         .is_some_and(|status| !status.is_empty());
-    if awaits_purge || internal.contains_key("x-minio-internal-free-version") {
+    // Such a record remains after the deletion of an object in a remote tier.
+    if internal.contains_key("x-minio-internal-free-version") {
         return Ok(None);
     }
     let id = uuid(field(fields, "ID"))?;
@@ -181,6 +183,7 @@ fn version(record: &Value, inline: &BTreeMap<&str, &Value>) -> Result<Option<Ver
         id,
         modified: Timestamp::from_millis(number(field(fields, "MTime"))? / 1_000_000),
         object: object.transpose()?,
+        awaits_purge,
     }))
 }
 
@@ -316,7 +319,6 @@ mod tests {
         for (attribute, expected) in [
             ("X-Minio-Internal-actual-size", Ok(1)),
             ("x-minio-internal-free-version", Ok(0)),
-            ("x-minio-internal-purgestatus", Ok(0)),
             ("X-Minio-Internal-compression", Err(Refusal::Compressed)),
             ("x-minio-internal-transition-tier", Err(Refusal::Tiered)),
             (
@@ -348,5 +350,11 @@ mod tests {
             assert!(parse(&flipped).is_err(), "{position}");
             assert!(parse(&intact[..position]).is_err(), "{position}");
         }
+    }
+
+    #[test]
+    fn a_version_that_awaits_its_purge_is_marked() {
+        let awaits_purge = |attribute| parse(&file(attribute)).unwrap()[0].awaits_purge;
+        assert!(awaits_purge("x-minio-internal-purgestatus") && !awaits_purge("any"));
     }
 }
