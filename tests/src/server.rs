@@ -405,8 +405,13 @@ impl Server<'_> {
 impl Drop for Server<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            if self.process.is_some() && self.exited().is_none() {
-                self.show_disks();
+            match self.process.as_mut().map(ServerProcess::exited) {
+                Some(Some(status)) => drop(writeln!(
+                    std::io::stderr(),
+                    "--- the server has ended: {status}"
+                )),
+                Some(None) => self.show_disks(),
+                None => {}
             }
             let tail = log_tail(&self.site.log);
             let _ = writeln!(std::io::stderr(), "--- output of the server:\n{tail}");
