@@ -139,6 +139,10 @@ struct Pieces {
 impl Pieces {
     fn next(&mut self) -> Option<io::Result<RaftEntry>> {
         if self.ready.len() == 0 {
+            // A failed journal refuses even an empty range, and openraft collects the items until the stream ends.
+            if self.range.is_empty() {
+                return None;
+            }
             match self.journal.entries(self.range.clone(), READ_BYTES) {
                 Ok(entries) => self.ready = entries.into_iter(),
                 Err(error) => {

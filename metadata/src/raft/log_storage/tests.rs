@@ -126,3 +126,14 @@ async fn an_entry_is_applied_only_once_it_is_durable_here() {
         Some(log_id(position))
     );
 }
+
+#[tokio::test]
+async fn the_entries_of_a_stopped_journal_end_after_one_error() {
+    use futures_util::StreamExt as _;
+    use openraft::storage::RaftLogReader as _;
+
+    let ((), mut log, _applier) = Build(Driver::Inline).build().await.unwrap();
+    log.journal.close().unwrap();
+    let items: Vec<_> = log.entries_stream(0..5).await.take(3).collect().await;
+    assert!(matches!(items.as_slice(), [Err(_)]));
+}
