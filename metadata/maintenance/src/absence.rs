@@ -135,7 +135,7 @@ impl<'a> AbsenceFacts<'a> {
             Remedy::OldLevel
         } else if wait_ms == u64::MAX {
             Remedy::SwitchedOff
-        } else if is_announced {
+        } else if is_announced && !replaced.contains(&disk) {
             Remedy::Maintenance
         } else if self.cluster.frozen_since != 0 {
             Remedy::Restore

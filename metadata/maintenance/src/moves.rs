@@ -13,6 +13,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_REDIRECTED_MOVES;
 use cairn_model::incarnation::{partition_number, pool_of};
 use cairn_model::{DiskId, limits};
 use cairn_placement::{
@@ -65,7 +66,7 @@ pub(super) fn read(found: &MoveUnderWay, seats: &Seats) -> Option<Moving> {
     })
 }
 
-/// Abandons the moves to lost and absent disks. A move between two absent disks stays, because either may return.
+/// Abandons the moves to lost and absent disks. A move between two absent disks is redirected by [`plan`] instead.
 #[must_use]
 pub fn abandon(moving: &BTreeSet<Moving>, seats: &Seats) -> Vec<Command> {
     let hopeless = moving.iter().filter(|one| {
@@ -114,6 +115,8 @@ pub(super) struct StoreFill {
     pub(super) sizes: Option<SlotSizes>,
     /// The bytes that each disk can still take after the moves in progress. A disk that has not said so is left out.
     pub(super) free: BTreeMap<DiskId, u64>,
+    /// The moves that copy nothing now, because they wait for uploads to end or have failed. They count for no limit.
+    pub(super) idle: BTreeSet<Moving>,
 }
 
 /// The moves that can begin now.
@@ -172,7 +175,13 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
     let NeededMoves {
         moves: mut planned,
         error,
-    } = needed(cluster, &seats.table);
+    } = needed_with(cluster, seats, |slot| {
+        if can_redirect(cluster, seats, slot) {
+            Slot::at(slot.current)
+        } else {
+            slot
+        }
+    });
     // A disk that is too full for recoded shards has to pass old ones on first.
     let is_tight = |disk: &DiskId| {
         fill.free
@@ -180,10 +189,15 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
             .is_some_and(|free| *free < 2 * recoding_room::reserve(cluster, *disk))
     };
     planned.retain(|step| !is_wasted(seats, step) || is_tight(&step.from));
+    planned.retain(|step| seats.reachable.contains(&step.to));
     planned.sort_by_key(|step| (Reverse(seats.danger(step.partition, step.slot)), *step));
     let size_of = |partition, slot| Some(fill.sizes.as_ref()?.of(partition, slot));
     let mut traffic = Traffic::default();
-    for one in under_way(cluster, seats) {
+    let is_copying = |one: &&Moving| seats.reachable.contains(&one.next);
+    for one in under_way(cluster, seats)
+        .difference(&fill.idle)
+        .filter(is_copying)
+    {
         let is_urgent = seats.is_urgent(one.partition, one.slot);
         traffic.add(is_urgent, one.next, size_of(one.partition, one.slot));
     }
@@ -197,8 +211,8 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
         let is_urgent = seats.is_urgent(step.partition, step.slot);
         let size = size_of(step.partition, step.slot);
         let is_timely = !cluster.movement_paused
-            && seats.reachable.contains(&step.to)
-            && (may_balance || step.reason != MoveReason::Balance);
+            && (step.reason != MoveReason::Balance
+                || may_balance && is_online(seats, step.partition));
         let is_admitted = traffic.admits(is_urgent, step.to, size) || unblocks_writes(seats, &step);
         if rows.contains(&step.partition) || !is_admitted || !(is_urgent || is_timely) {
             continue;
@@ -240,9 +254,36 @@ fn unblocks_writes(seats: &Seats, step: &Move) -> bool {
 }
 
 /// After a restore the shards may be anywhere, and nothing that moves gives its room back. A disk without a size might get
-/// slots that it would have to give back.
+/// slots that it would have to give back. A replaced machine counts as two failure domains until its old disks are absent.
 fn may_balance(cluster: &ClusterAnswer) -> bool {
-    cluster.frozen_since == 0 && placement::is_weighed(cluster)
+    let candidates = placement::candidates(cluster);
+    let weighted: BTreeSet<u64> = candidates
+        .iter()
+        .filter(|disk| disk.weight > 0)
+        .map(|disk| disk.node.0)
+        .collect();
+    let mut machines = cluster
+        .nodes
+        .iter()
+        .filter(|row| weighted.contains(&row.node) && !row.address.is_empty());
+    let mut addresses = BTreeSet::new();
+    cluster.frozen_since == 0
+        && placement::is_weighed(cluster)
+        && machines.all(|row| addresses.insert(&row.address))
+}
+
+/// Whether all disks of a partition work. Otherwise its data depends on where the remaining shards are, so they must stay.
+fn is_online(seats: &Seats, partition: u32) -> bool {
+    let works = |disk: DiskId| seats.reachable.contains(&disk) && !seats.is_gone(disk);
+    seats
+        .table
+        .row(partition)
+        .is_some_and(|row| row.disks().all(works))
+}
+
+fn can_redirect(cluster: &ClusterAnswer, seats: &Seats, slot: Slot) -> bool {
+    cluster.feature_level >= LEVEL_OF_REDIRECTED_MOVES
+        && slot.read_disks().all(|disk| seats.absent.contains(&disk))
 }
 
 /// Begins a move, or ends the releases that keep the partition off its next disk.
@@ -302,20 +343,28 @@ fn is_wasted(seats: &Seats, step: &Move) -> bool {
     step.reason == MoveReason::Balance && pool.is_some_and(Pool::is_given_up)
 }
 
-/// The moves that will be needed when those in progress have ended.
-pub(super) fn remaining(cluster: &ClusterAnswer, seats: &Seats) -> Vec<Move> {
-    let at_rest = |row: &PartitionRow| PartitionRow {
+/// The moves that the tables would need if each slot were changed in this way.
+fn needed_with(
+    cluster: &ClusterAnswer,
+    seats: &Seats,
+    change: impl Fn(Slot) -> Slot,
+) -> NeededMoves {
+    let changed = |row: &PartitionRow| PartitionRow {
         epoch: row.epoch,
-        slots: (row.slots.iter())
-            .map(|slot| Slot::at(slot.write_disk()))
-            .collect(),
+        slots: row.slots.iter().copied().map(&change).collect(),
     };
     let rows = seats
         .table
         .rows()
-        .map(|(number, row)| (number, at_rest(row)));
-    let tables = PoolTables::new(seats.table.bits(), rows.collect());
-    let mut moves = tables.map_or(Vec::new(), |tables| needed(cluster, &tables).moves);
+        .map(|(number, row)| (number, changed(row)));
+    PoolTables::new(seats.table.bits(), rows.collect())
+        .map(|tables| needed(cluster, &tables))
+        .unwrap_or_default()
+}
+
+/// The moves that will be needed when those in progress have ended.
+pub(super) fn remaining(cluster: &ClusterAnswer, seats: &Seats) -> Vec<Move> {
+    let mut moves = needed_with(cluster, seats, |slot| Slot::at(slot.write_disk())).moves;
     moves.retain(|step| !is_wasted(seats, step));
     moves
 }
@@ -342,5 +391,7 @@ pub fn removable(cluster: &ClusterAnswer, seats: &Seats) -> Vec<Command> {
         .collect()
 }
 
+#[cfg(test)]
+mod histories;
 #[cfg(test)]
 pub(super) mod tests;

@@ -168,6 +168,15 @@ impl Progress {
         self.state(one).has_failed
     }
 
+    /// The moves that are copied and wait for uploads to end, and those whose last pass has failed.
+    pub(super) fn idle(&self) -> BTreeSet<Moving> {
+        self.slots
+            .iter()
+            .filter(|(_, state)| state.is_made || state.has_failed)
+            .map(|(one, _)| *one)
+            .collect()
+    }
+
     /// The highest danger of the slots that wait for their first pass. Slots that have failed do not count, because they
     /// may fail for ever.
     pub(super) fn danger(&self, moving: &BTreeSet<Moving>, seats: &Seats) -> usize {

@@ -35,7 +35,7 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.
-pub const FEATURE_LEVEL: u32 = 25;
+pub const FEATURE_LEVEL: u32 = 26;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -119,6 +119,8 @@ pub const LEVEL_OF_SAFE_RESTORES: u32 = 24;
 /// From this level on, a write can require that no client has deleted its key since a given time, and a bucket remembers
 /// the periods of its live imports.
 pub const LEVEL_OF_SAFE_IMPORTS: u32 = 25;
+/// From this level on, a move between two absent disks can get another destination.
+pub const LEVEL_OF_REDIRECTED_MOVES: u32 = 26;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

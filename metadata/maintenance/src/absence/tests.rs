@@ -51,6 +51,13 @@ fn a_disk_does_not_wait_once_another_node_works_at_its_address() {
             ..Node::default()
         };
         cluster.nodes = vec![row(1, "m1:9100"), row(4, address)];
+        if address == "m1:9100" && matches!(health, DiskHealth::Ready { .. }) {
+            // The replacement also ends an announced maintenance.
+            cluster.maintenance = vec![NodeMaintenance {
+                node: 1,
+                until_ms: u64::MAX,
+            }];
+        }
         let away = first(&cluster, &[(1, SILENT), (4, health)], 0);
         assert_eq!(away.remedy(), Remedy::Waiting);
         away.begins_in_ms
@@ -142,6 +149,7 @@ fn the_room_that_counts_is_that_of_the_disks_which_would_get_the_slots() {
     let cluster = store(4);
     let totals: Vec<_> = (0..4).map(|partition| total(partition, 1, 100)).collect();
     let fill = StoreFill {
+        idle: BTreeSet::new(),
         sizes: Some(SlotSizes::new(&totals)),
         free: BTreeMap::from([(id(2), 10_000), (id(4), 330)]),
     };

@@ -308,6 +308,7 @@ fn fill(slot_bytes: u64, free: &[(u8, u64)]) -> StoreFill {
     let total = |partition| crate::protection::tests::total(partition, 1, slot_bytes);
     let totals: Vec<_> = (0..512).map(total).collect();
     StoreFill {
+        idle: BTreeSet::new(),
         sizes: Some(SlotSizes::new(&totals)),
         free: free
             .iter()
@@ -397,4 +398,20 @@ fn no_limit_keeps_a_partition_from_taking_uploads_again() {
     other.name = "COLD".to_owned();
     cluster.classes.push(other);
     assert_eq!(begun(&cluster).len(), 1_024);
+}
+
+#[test]
+fn moves_that_copy_nothing_leave_the_limit_to_others() {
+    let mut cluster = cluster(11, 5);
+    cluster.absent.push(bytes(2));
+    (0..1_024).for_each(|partition| moving(&mut cluster, partition, 1, 4, 0));
+    let mut seats = seats(&cluster);
+    assert_eq!(begun(&cluster), []);
+    let waiting = StoreFill {
+        idle: under_way(&cluster, &seats),
+        ..StoreFill::default()
+    };
+    assert_eq!(plan(&cluster, &seats, waiting).commands.len(), 1_024);
+    seats.reachable.remove(&id(4));
+    assert_ne!(begin(&cluster, &seats).unwrap(), []);
 }

@@ -42,6 +42,7 @@ struct Planned {
     kinds: Vec<KindOfDisk>,
     pools: Vec<Pool>,
     reachable: BTreeSet<DiskId>,
+    idle: BTreeSet<Moving>,
     epoch: u64,
     frozen_since: u32,
     is_paused: bool,
@@ -183,6 +184,7 @@ impl Repair {
             kinds: cluster.kinds.clone(),
             pools: cluster.pools.clone(),
             reachable: seats.reachable.clone(),
+            idle: self.progress.idle(),
             epoch: seats.table.epoch(),
             frozen_since: cluster.frozen_since,
             is_paused: cluster.movement_paused,
@@ -241,7 +243,11 @@ impl Repair {
             }
         }
         let sizes = Some(sizes);
-        Ok(StoreFill { sizes, free })
+        Ok(StoreFill {
+            sizes,
+            free,
+            idle: self.progress.idle(),
+        })
     }
 }
 

@@ -13,12 +13,16 @@
 //! `AbandonMove` reverses the direction, since B has new shards by now that A lacks. If A is lost and
 //! B is lost or absent, the slot stays on A, and the next move rebuilds its shards.
 //!
+//! If A and B are both absent, `BeginMove` can redirect the move to a third disk. B is released, so it
+//! stays a source of rebuilds, and keeps its shards until the new disk has them.
+//!
 //! Each step gives the partition row a new epoch. The row also keeps the disks on which its slots
 //! were written before. A gateway may have placed an upload by an older row and commit it much
 //! later, so a former disk is kept until every session has ended that was open at the end of the
 //! move.
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_REDIRECTED_MOVES;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Incarnation, limits};
 use cairn_wire::metadata::{AbandonMove, BeginMove, CutOver, RecordMoves, Refusal, Reply};
@@ -35,7 +39,13 @@ pub(super) fn begin(
 ) -> Result<Reply, Stop> {
     let cluster = context.cluster()?;
     let (key, mut row, slot) = unchanged_row(txn, command.partition, command.slot, command.epoch)?;
-    if row.next_of(slot).is_some() || row.current.get(slot) != Some(&command.from) {
+    let former = row.next_of(slot).cloned();
+    let can_redirect = |next: &Bytes| {
+        cluster.has_level(LEVEL_OF_REDIRECTED_MOVES)
+            && cluster.absent.contains(next)
+            && cluster.absent.contains(&command.from)
+    };
+    if !former.as_ref().is_none_or(can_redirect) || row.current.get(slot) != Some(&command.from) {
         return malformed("the slot is not at rest where the move begins");
     }
     let stays = cluster.disks.iter().any(|disk| disk.disk == command.to)
@@ -54,6 +64,9 @@ pub(super) fn begin(
         return refuse(Refusal::InUse);
     }
     set_next(txn, &mut row, slot, Some(command.to.clone()))?;
+    if let Some(former) = former {
+        slot_releases::add(cluster, &mut row, command.slot, former);
+    }
     if planted(Bug::ReleaseBeforeCutOver) {
         slot_releases::add(cluster, &mut row, command.slot, command.from.clone());
     }
