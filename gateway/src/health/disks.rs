@@ -11,8 +11,6 @@ const DISKS_FULL: &str = "the disks are full: delete objects, or add disks";
 const FULL_AND_AWAY: &str =
     "some disks are full and others are unavailable: `cairn admin cluster` names them";
 const TOO_FEW: &str = "too few disks are available";
-/// An upload draws partitions until one takes it, and all but certainly finds one if one in so many does.
-const PARTITIONS_PER_WRITABLE: usize = 8;
 
 /// Whether a disk that answers accepts writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +34,7 @@ pub(super) fn judge(
     let is_writable_with = |counted: &[Room]| {
         let up = rooms.iter().filter(|(_, room)| counted.contains(room));
         let up = up.map(|(disk, _)| *disk).collect();
-        rows.iter().filter(|row| takes(row, &up)).count() * PARTITIONS_PER_WRITABLE >= rows.len()
+        rows.iter().any(|row| takes(row, &up))
     };
     let writes: Verdict = if is_writable_with(&[Room::Free]) {
         Ok(())
@@ -82,7 +80,6 @@ pub(super) fn judge(
 #[cfg(test)]
 mod tests {
     use cairn_model::Coding;
-    use cairn_placement::Writable;
 
     use super::*;
 
@@ -94,7 +91,11 @@ mod tests {
         let table = PartitionTable::new(1, 1, rows).unwrap();
         let rooms = working.iter().map(|name| (id(*name), Room::Free));
         judge(&table, coding.data(), &rooms.collect(), |row, up| {
-            cairn_placement::writable(row, up, coding) != Writable::No
+            row.slots
+                .iter()
+                .filter(|slot| up.contains(&slot.write_disk()))
+                .count()
+                >= coding.ack_shards()
         })
     }
 
@@ -156,5 +157,18 @@ mod tests {
         assert!(half.writes.is_err() && !half.reads_everything);
         let both = judged([Some(3), Some(4)]);
         assert!(both.writes.is_ok() && both.reads_everything);
+    }
+
+    #[test]
+    fn one_writable_partition_is_enough() {
+        let row = |name| PartitionRow {
+            epoch: 1,
+            slots: vec![Slot::at(id(name))],
+        };
+        let table = PartitionTable::new(1, 6, (0..64).map(row).collect()).unwrap();
+        let judged = judge(&table, 1, &[(id(7), Room::Free)].into(), |row, up| {
+            up.contains(&row.slots[0].current)
+        });
+        assert!(judged.writes.is_ok());
     }
 }

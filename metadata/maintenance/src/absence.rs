@@ -13,22 +13,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{DiskId, limits};
-use cairn_placement::{DomainLevel, PartitionTable};
+use cairn_placement::PartitionTable;
 use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Disk, Node, Remedy};
 
 use super::moves::{self, StoreFill};
 use super::orders::Seats;
-use super::placement::{self, disk_id};
+use super::placement::{self, FailureDomain, disk_id};
 use crate::disk_health::{DiskHealth, HealthMap};
 use crate::pace::millis;
-
-/// The failure domain of a disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Domain<'a> {
-    Disk(&'a [u8]),
-    Node(u64),
-    Zone(&'a str),
-}
 
 /// What the remedies for disks that are away depend on.
 #[derive(Debug)]
@@ -182,12 +174,12 @@ impl<'a> AbsenceFacts<'a> {
 
     /// The number of failure domains that have one of the chosen disks.
     fn domains(&self, is_chosen: impl Fn(DiskId) -> bool) -> usize {
-        let level = placement::class(self.cluster).map(|(_, level)| level);
-        let domain = |member: &'a Disk| match level {
-            Some(DomainLevel::Zone) => Domain::Zone(&member.zone),
-            Some(DomainLevel::Node) => Domain::Node(member.node),
-            Some(DomainLevel::Disk) | None => Domain::Disk(&member.disk),
-        };
+        let level = self
+            .cluster
+            .classes
+            .first()
+            .map_or("", |class| &class.domain);
+        let domain = |member: &'a Disk| FailureDomain::of(member, level);
         let members = self.cluster.disks.iter();
         let chosen = members.filter(|member| disk_id(&member.disk).is_some_and(&is_chosen));
         chosen.map(domain).collect::<BTreeSet<_>>().len()

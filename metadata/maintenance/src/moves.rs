@@ -17,15 +17,17 @@ use cairn_model::format_version::LEVEL_OF_REDIRECTED_MOVES;
 use cairn_model::incarnation::{partition_number, pool_of};
 use cairn_model::{DiskId, limits};
 use cairn_placement::{
-    Move, MoveReason, PartitionRow, PlacementError, PoolTables, Slot, plan_moves,
+    Move, MoveReason, PartitionRow, PlacementError, PoolTables, ShardState, Slot, Writable,
+    plan_moves,
 };
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
-    AbandonMove, BeginMove, ClusterAnswer, EndReleases, MoveUnderWay, Pool, RemoveDisk,
+    AbandonMove, BeginMove, ClusterAnswer, Disk, EndReleases, MoveUnderWay, Pool, RemoveDisk,
 };
 
 use super::orders::Seats;
 pub use super::passes::{Pass, Progress};
+use super::placement::FailureDomain;
 use super::slot_sizes::SlotSizes;
 use super::{placement, recoding_room};
 
@@ -202,6 +204,7 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
         traffic.add(is_urgent, one.next, size_of(one.partition, one.slot));
     }
     let may_balance = may_balance(cluster);
+    let members = placement::members(cluster);
     let mut rows = BTreeSet::new();
     let mut plan = MovePlan {
         error,
@@ -213,7 +216,8 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
         let is_timely = !cluster.movement_paused
             && (step.reason != MoveReason::Balance
                 || may_balance && is_online(seats, step.partition));
-        let is_admitted = traffic.admits(is_urgent, step.to, size) || unblocks_writes(seats, &step);
+        let is_admitted =
+            traffic.admits(is_urgent, step.to, size) || unblocks_writes(&members, seats, &step);
         if rows.contains(&step.partition) || !is_admitted || !(is_urgent || is_timely) {
             continue;
         }
@@ -235,20 +239,30 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
 
 /// Whether a move takes a slot off a lost disk, in a partition that has too few other disks for an upload of some storage
 /// class. Such a move must not wait for the end of others, which takes minutes even if there is nothing to copy.
-fn unblocks_writes(seats: &Seats, step: &Move) -> bool {
+fn unblocks_writes(members: &BTreeMap<DiskId, &Disk>, seats: &Seats, step: &Move) -> bool {
     let is_blocked = || {
         let pool = seats.pools.get(pool_of(step.partition))?;
-        let per_domain = pool.rule.as_ref()?.most_shards();
-        let slots = seats.table.row(step.partition)?.slots.iter();
-        let lost = slots.filter(|slot| seats.lost.contains(&slot.write_disk()));
-        let uses = pool.uses.iter().filter(|one| !one.is_given_up);
-        let codings = uses.filter_map(|one| Some(pool.coding_of(one)?.coding));
-        // With several shards in a domain, k must remain without any one domain.
-        let spare = codings.map(|coding| match per_domain {
-            1 => coding.shards() - coding.ack_shards(),
-            _ => coding.parity().saturating_sub(per_domain),
+        let rule = pool.rule.as_ref()?;
+        let shards = seats.table.row(step.partition)?.slots.iter().map(|slot| {
+            let disk = slot.write_disk();
+            // A lost machine does not count as offline, because uploads should survive the loss of another machine again.
+            let state = if seats.lost.contains(&disk) {
+                ShardState::Missing
+            } else {
+                ShardState::Stored
+            };
+            (
+                members
+                    .get(&disk)
+                    .map(|member| FailureDomain::of(member, &rule.domain)),
+                state,
+            )
         });
-        Some(lost.count() > spare.min()?)
+        let uses = pool.uses.iter().filter(|one| !one.is_given_up);
+        let mut codings = uses.filter_map(|one| Some(pool.coding_of(one)?.coding));
+        Some(codings.any(|coding| {
+            cairn_placement::writable(coding, rule.most_shards(), shards.clone()) == Writable::No
+        }))
     };
     seats.lost.contains(&step.from) && is_blocked() == Some(true)
 }

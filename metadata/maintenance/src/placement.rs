@@ -273,5 +273,32 @@ pub(super) fn seed(cluster: &[u8]) -> u64 {
         .map_or(0, |head| u64::from_be_bytes(*head))
 }
 
+/// The disks of the cluster by their IDs.
+pub(super) fn members(cluster: &ClusterAnswer) -> BTreeMap<DiskId, &Disk> {
+    cluster
+        .disks
+        .iter()
+        .filter_map(|member| Some((disk_id(&member.disk)?, member)))
+        .collect()
+}
+
+/// The failure domain of a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum FailureDomain<'a> {
+    Disk(&'a [u8]),
+    Node(u64),
+    Zone(&'a str),
+}
+
+impl<'a> FailureDomain<'a> {
+    pub(super) fn of(member: &'a Disk, level: &str) -> Self {
+        match DomainLevel::from_name(level) {
+            Some(DomainLevel::Zone) => Self::Zone(&member.zone),
+            Some(DomainLevel::Node) => Self::Node(member.node),
+            Some(DomainLevel::Disk) | None => Self::Disk(&member.disk),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@
 //! | the quorum | a majority of voters that have just stored an entry |
 //! | stored data | k proven shards for each total of the partitions |
 //! | running uploads | the same for a healthy chunk in each partition, and no session that has written degraded chunks |
-//! | new uploads | enough partitions of each storage class that meet the ack rule, and a gateway |
+//! | new uploads | a partition of each storage class that meets the ack rule, and a gateway |
 //!
 //! Whatever is not proven counts as missing. The cost grows with the partitions, and not with the chunks.
 
@@ -14,20 +14,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Coding, DiskId, limits};
-use cairn_placement::{PartitionRow, Slot};
+use cairn_placement::{PartitionRow, ShardState, Slot, Writable};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey};
 use cairn_wire::metadata::{
     ClusterAnswer, Disk, DiskStatus, Node, PoolRule, Role, StopAnswer, StopVerdict,
 };
 
 use super::orders::Seats;
-use super::placement::disk_id;
+use super::placement::{FailureDomain, disk_id};
 use super::protection::{ProtectionFacts, RolledBack};
 use super::repair_state::{self, RepairNotes};
 use super::slot_sizes::SlotSizes;
 
-/// An upload draws many partitions, and finds one that takes it if one of so many does.
-const WRITABLE_ONE_IN: usize = 5;
 /// The nodes that one sentence names.
 const NODES_NAMED: usize = 8;
 const WAY_OUT: &str = "Choose a coding that survives the loss of a node with `cairn admin coding set`, or drain the node.";
@@ -77,6 +75,8 @@ struct Objections {
 #[derive(Debug, Default)]
 struct Disks<'a> {
     members: BTreeMap<DiskId, &'a Disk>,
+    /// The same with the lost disks.
+    all: BTreeMap<DiskId, &'a Disk>,
     /// Those of the node in question.
     own: BTreeSet<DiskId>,
     /// Whether all of them are being drained.
@@ -214,6 +214,7 @@ impl<'a> StopFacts<'a> {
         let cluster = self.cluster;
         let mut disks = Disks {
             is_draining: true,
+            all: super::placement::members(cluster),
             ..Disks::default()
         };
         let rolled_back = RolledBack::of(cluster);
@@ -384,9 +385,8 @@ impl ActiveClass<'_> {
         let is_other = |disk: DiskId| !disks.own.contains(&disk);
         let writes_with = |is_up: &dyn Fn(DiskId) -> bool| {
             [coding, coding.copies()].into_iter().all(|coding| {
-                let rows = self.slots(coding);
-                let takes = rows.filter(|slots| self.takes_upload(coding, slots, disks, is_up));
-                WRITABLE_ONE_IN * takes.count() >= self.rows.len()
+                self.slots(coding)
+                    .any(|slots| self.takes_upload(coding, slots, disks, is_up))
             })
         };
         let holds_too_many = |slots| disks.holds_for_good(slots) > coding.parity();
@@ -427,7 +427,6 @@ impl ActiveClass<'_> {
         rows.filter_map(move |row| row.slots.get(..coding.shards()))
     }
 
-    /// The ack rule of the gateways.
     fn takes_upload(
         &self,
         coding: Coding,
@@ -435,26 +434,24 @@ impl ActiveClass<'_> {
         disks: &Disks<'_>,
         is_up: &dyn Fn(DiskId) -> bool,
     ) -> bool {
-        let written = || slots.iter().map(|slot| slot.write_disk());
-        let held = written().filter(|disk| is_up(*disk)).count();
-        if held < self.rule.least_shards(coding) {
-            return false;
-        }
-        if held == slots.len() || self.rule.most_shards() == 1 {
-            return true;
-        }
-        let mut domains: BTreeMap<(u64, &str), usize> = BTreeMap::new();
-        for disk in written() {
-            if let Some(member) = disks.members.get(&disk) {
-                let domain = match self.rule.domain.as_str() {
-                    "zone" => (0, member.zone.as_str()),
-                    _ => (member.node, ""),
-                };
-                *domains.entry(domain).or_default() += usize::from(is_up(disk));
-            }
-        }
-        let most = domains.values().max().copied().unwrap_or(0);
-        held - most >= coding.data() || domains.values().any(|shards| *shards == 0)
+        let shards = slots.iter().map(|slot| {
+            let disk = slot.write_disk();
+            let state = if is_up(disk) {
+                ShardState::Stored
+            } else if disks.ready.contains(&disk) && !disks.own.contains(&disk) {
+                ShardState::Missing
+            } else {
+                ShardState::Offline
+            };
+            (
+                disks
+                    .all
+                    .get(&disk)
+                    .map(|member| FailureDomain::of(member, &self.rule.domain)),
+                state,
+            )
+        });
+        cairn_placement::writable(coding, self.rule.most_shards(), shards) != Writable::No
     }
 }
 

@@ -35,4 +35,4 @@ pub use pool_tables::PoolTables;
 pub use survival::Survival;
 pub use table::{PartitionRow, PartitionTable, Slot, TableError};
 pub use topology::{Candidate, DomainLevel, ShardSpread};
-pub use writable::{Writable, draw, draw_by, draws_by, draws_to_find_best, writable};
+pub use writable::{ShardState, Writable, draw_by, draws_by, writable};

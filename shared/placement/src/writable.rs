@@ -1,10 +1,9 @@
-//! Chooses a partition that accepts a write, from the disks that are up.
+//! Decides whether a chunk can be written, and finds a partition that takes it.
 //!
-//! A write is acknowledged only when [`Coding::ack_shards`] shards are durable.
+//! Uploads, health checks, `ok-to-stop`, the capacity and the planner all ask [`writable`]. A store takes uploads if any
+//! partition does, because an upload searches all partitions before it fails.
 
-use std::collections::BTreeSet;
-
-use cairn_model::{Coding, DiskId, Incarnation};
+use cairn_model::{Coding, Incarnation};
 
 use crate::table::{PartitionRow, PartitionTable};
 
@@ -19,23 +18,52 @@ pub enum Writable {
     FullyUp,
 }
 
-/// Evaluates a row for a coding, which uses its first k + m slots. The disks of a row are in
-/// distinct failure domains, so the number of disks that are up is also the number of domains.
+/// What a disk does with its shard of a chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ShardState {
+    /// The disk stores the shard, or would store it.
+    Stored,
+    /// The disk works, but is full or has not responded yet.
+    Missing,
+    /// The disk is offline, faulty or lastingly slow.
+    Offline,
+}
+
+/// The acknowledgement rule. `shards` has the failure domain and the state of each slot of a partition, of which the coding
+/// uses the first k + m. A domain may have `per_domain` slots.
+///
+/// With one shard per domain, [`Coding::ack_shards`] domains must store a shard. With several, k shards must remain without
+/// any one domain. While a whole domain is offline, k + 1 shards suffice.
 #[must_use]
-pub fn writable(row: &PartitionRow, up: &BTreeSet<DiskId>, coding: Coding) -> Writable {
-    let Some(slots) = row.slots.get(..coding.shards()) else {
+pub fn writable<Domain: Ord>(
+    coding: Coding,
+    per_domain: usize,
+    shards: impl IntoIterator<Item = (Domain, ShardState)>,
+) -> Writable {
+    let mut shards: Vec<_> = shards.into_iter().take(coding.shards()).collect();
+    if shards.len() < coding.shards() {
         return Writable::No;
+    }
+    shards.sort_unstable();
+    let count = |shards: &[(Domain, ShardState)], wanted| {
+        shards.iter().filter(|(_, state)| *state == wanted).count()
     };
-    let ready = slots
-        .iter()
-        .filter(|slot| up.contains(&slot.write_disk()))
-        .count();
-    if ready == slots.len() {
-        Writable::FullyUp
-    } else if ready >= coding.ack_shards() {
-        Writable::MeetsAckRule
+    let domains = || shards.chunk_by(|a, b| a.0 == b.0);
+    let stored = count(&shards, ShardState::Stored);
+    let by_domain = domains().map(|domain| count(domain, ShardState::Stored));
+    let is_enough = if per_domain == 1 {
+        by_domain.filter(|stored| *stored > 0).count() >= coding.ack_shards()
     } else {
+        stored > coding.data()
+            && (stored - by_domain.max().unwrap_or(0) >= coding.data()
+                || domains().any(|domain| count(domain, ShardState::Offline) == domain.len()))
+    };
+    if !is_enough {
         Writable::No
+    } else if stored == shards.len() {
+        Writable::FullyUp
+    } else {
+        Writable::MeetsAckRule
     }
 }
 
@@ -44,16 +72,6 @@ pub fn writable(row: &PartitionRow, up: &BTreeSet<DiskId>, coding: Coding) -> Wr
 ///
 /// It takes stamps until one partition is fully up, so the caller must bound the iterator. The
 /// other stamps are spent, because counters are never reused.
-pub fn draw(
-    table: &PartitionTable,
-    up: &BTreeSet<DiskId>,
-    coding: Coding,
-    stamps: impl IntoIterator<Item = Incarnation>,
-) -> Option<(Incarnation, Writable)> {
-    draw_by(table, stamps, |row| writable(row, up, coding))
-}
-
-/// As [`draw`], with another rule for what a row can promise.
 pub fn draw_by(
     table: &PartitionTable,
     stamps: impl IntoIterator<Item = Incarnation>,
@@ -73,14 +91,9 @@ pub fn draw_by(
     fallback
 }
 
-/// The number of stamps with which [`draw`] almost surely finds one of the best partitions, however few they are. It is 0
+/// The number of stamps with which [`draw_by`] almost surely finds one of the best partitions, however few they are. It is 0
 /// if no partition accepts a write. This looks at every row.
 #[must_use]
-pub fn draws_to_find_best(table: &PartitionTable, up: &BTreeSet<DiskId>, coding: Coding) -> u32 {
-    draws_by(table, |row| writable(row, up, coding))
-}
-
-/// As [`draws_to_find_best`], for [`draw_by`].
 pub fn draws_by(table: &PartitionTable, judge: impl Fn(&PartitionRow) -> Writable) -> u32 {
     /// The best partitions are all missed with a probability of e^-12.
     const HITS_EXPECTED: usize = 12;
@@ -96,7 +109,51 @@ pub fn draws_by(table: &PartitionTable, judge: impl Fn(&PartitionRow) -> Writabl
 mod tests {
     use super::*;
     use crate::table::Slot;
-    use cairn_model::SessionId;
+    use cairn_model::{DiskId, SessionId};
+    use std::collections::BTreeSet;
+
+    /// Judges a row in which each disk is a failure domain.
+    fn writable(row: &PartitionRow, up: &BTreeSet<DiskId>, coding: Coding) -> Writable {
+        let state = |disk| {
+            if up.contains(&disk) {
+                ShardState::Stored
+            } else {
+                ShardState::Offline
+            }
+        };
+        super::writable(
+            coding,
+            1,
+            row.slots
+                .iter()
+                .map(|slot| (slot.write_disk(), state(slot.write_disk()))),
+        )
+    }
+
+    #[test]
+    fn an_acknowledged_chunk_survives_any_machine_unless_one_is_offline_already() {
+        use ShardState::{Missing, Offline, Stored};
+        for number in 0..3_usize.pow(9) {
+            let states: Vec<_> = (0..9)
+                .map(|shard| [Stored, Missing, Offline][number / 3_usize.pow(shard) % 3])
+                .collect();
+            let stored_without = |machine| {
+                (0..9)
+                    .filter(|shard| shard / 3 != machine && states[*shard] == Stored)
+                    .count()
+            };
+            let expected = (0..3).all(|machine| stored_without(machine) >= 5)
+                || (0..3).any(|machine| {
+                    states[3 * machine..][..3] == [Offline; 3] && stored_without(machine) == 6
+                });
+            let verdict = super::writable(
+                Coding::new(5, 4).unwrap(),
+                3,
+                (0..9).map(|shard| (shard / 3, states[shard])),
+            );
+            assert_eq!(verdict != Writable::No, expected, "{states:?}");
+        }
+    }
 
     fn disk(number: u8) -> DiskId {
         DiskId([number; 16])
@@ -171,11 +228,14 @@ mod tests {
         let mut rows = vec![row(&[0, 1]); 1_024];
         rows[700] = row(&[1, 2]);
         let table = PartitionTable::new(1, 10, rows).unwrap();
-        let draws = draws_to_find_best(&table, &up([1, 2]), coding) as usize;
-        let (stamp, _) = draw(&table, &up([1, 2]), coding, stamps().take(draws)).unwrap();
+        let draws = draws_by(&table, |row| writable(row, &up([1, 2]), coding)) as usize;
+        let (stamp, _) = draw_by(&table, stamps().take(draws), |row| {
+            writable(row, &up([1, 2]), coding)
+        })
+        .unwrap();
         assert_eq!(stamp.partition(10), 700);
-        assert_eq!(draws_to_find_best(&table, &up(0..3), coding), 12);
-        assert_eq!(draws_to_find_best(&table, &up([1]), coding), 0);
+        assert_eq!(draws_by(&table, |row| writable(row, &up(0..3), coding)), 12);
+        assert_eq!(draws_by(&table, |row| writable(row, &up([1]), coding)), 0);
     }
 
     #[test]
@@ -183,14 +243,19 @@ mod tests {
         let coding = Coding::new(2, 2).unwrap();
         let rows = vec![row(&[0, 1, 2, 3]), row(&[0, 1, 2, 4])];
         let table = PartitionTable::new(1, 1, rows).unwrap();
-        let found = |up: BTreeSet<DiskId>| draw(&table, &up, coding, stamps().take(64));
+        let found = |up: BTreeSet<DiskId>| {
+            draw_by(&table, stamps().take(64), |row| writable(row, &up, coding))
+        };
         for _ in 0..4 {
             let (stamp, writable) = found(up([0, 1, 2, 4])).unwrap();
             assert_eq!((stamp.partition(1), writable), (1, Writable::FullyUp));
         }
-        let (first, writable) = found(up([0, 1, 2])).unwrap();
-        assert_eq!((first.counter, writable), (0, Writable::MeetsAckRule));
+        let (first, verdict) = found(up([0, 1, 2])).unwrap();
+        assert_eq!((first.counter, verdict), (0, Writable::MeetsAckRule));
         assert_eq!(found(up([0, 1])), None);
-        assert_eq!(draw(&table, &up(0..5), coding, []), None);
+        assert_eq!(
+            draw_by(&table, [], |row| writable(row, &up(0..5), coding)),
+            None
+        );
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_placement::capacity::{DiskSpace, DiskUse, StoreCapacity, TableShape};
+use cairn_placement::{ShardState, Writable};
 use cairn_wire::metadata as wire;
 
 use super::info::{ClusterInfo, DiskInfo, ReportInfo};
@@ -63,11 +64,11 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
         .disks
         .iter()
         .filter(|disk| cluster.admits(rule, &disk.id));
-    let disks: Vec<(DiskSpace, bool)> = disks.map(|disk| (space(disk), is_filled(disk))).collect();
-    let planned = info
-        .repair
-        .as_ref()
-        .map(|repair| repair.state.planned_slots);
+    let disks = disks
+        .map(|disk| (disk.id.as_slice(), (space(disk), is_filled(disk))))
+        .collect();
+    let repair = info.repair.as_ref().map(|repair| &repair.state);
+    let planned = repair.map(|repair| repair.planned_slots);
     let table = TableShape {
         coding: class.coding.as_ref()?.read()?,
         per_domain: rule.most_shards() as u64,
@@ -78,12 +79,8 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
         None => true,
         Some(report) => disk.is_ready == Some(true) && report.usable.is_none(),
     };
-    let mut room = StoreCapacity::new(&around_filled(disks, table), table);
-    if info
-        .repair
-        .as_ref()
-        .is_some_and(|repair| repair.state.refuses_objects)
-    {
+    let mut room = StoreCapacity::new(&around_filled(disks, cluster.table(pool), table), table);
+    if repair.is_some_and(|repair| repair.refuses_objects) {
         room.free = 0;
     }
     Some(CapacityInfo {
@@ -99,26 +96,43 @@ fn is_filled(disk: &DiskInfo) -> bool {
 
 /// Counts the disks that other files have filled as away, if uploads go on without them. Otherwise such a disk would make
 /// the whole store look full.
-fn around_filled(disks: Vec<(DiskSpace, bool)>, table: TableShape) -> Vec<DiskSpace> {
-    let mut domains: BTreeMap<&str, u64> = BTreeMap::new();
-    for (disk, is_filled) in &disks {
-        if disk.state == DiskUse::Serving && !is_filled {
-            *domains.entry(&disk.domain).or_default() += 1;
-        }
-    }
-    let shards = domains.values().map(|disks| table.per_domain.min(*disks));
-    let needed = match table.per_domain {
-        1 => table.coding.ack_shards(),
-        _ => table.coding.data() + 1,
+fn around_filled(
+    disks: BTreeMap<&[u8], (DiskSpace, bool)>,
+    rows: &[wire::PartitionRow],
+    table: TableShape,
+) -> Vec<DiskSpace> {
+    let shard = |disk: &[u8]| {
+        let Some((space, is_filled)) = disks.get(disk) else {
+            return (None, ShardState::Offline);
+        };
+        let state = if *is_filled || space.state != DiskUse::Serving {
+            ShardState::Offline
+        } else if space.free == 0 {
+            ShardState::Missing
+        } else {
+            ShardState::Stored
+        };
+        (Some(&space.domain), state)
     };
-    let goes_on = shards.sum::<u64>() >= needed as u64;
+    let per_domain = usize::try_from(table.per_domain).unwrap_or(usize::MAX);
+    let goes_on = rows.iter().any(|row| {
+        let written = row.current.iter().enumerate().map(|(slot, current)| {
+            shard(
+                row.next
+                    .get(slot)
+                    .filter(|next| !next.is_empty())
+                    .unwrap_or(current),
+            )
+        });
+        cairn_placement::writable(table.coding, per_domain, written) != Writable::No
+    });
     let counted = |(mut disk, is_filled): (DiskSpace, bool)| {
         if is_filled && goes_on && disk.state == DiskUse::Serving {
             disk.state = DiskUse::Away;
         }
         disk
     };
-    disks.into_iter().map(counted).collect()
+    disks.into_values().map(counted).collect()
 }
 
 /// Fills in the room of a disk whose file system has `sharers` directories of its node.
@@ -191,7 +205,12 @@ mod tests {
                 };
                 (space, number < filled)
             };
-            let disks = around_filled((0..4).map(disk).collect(), table);
+            let rows = [wire::PartitionRow {
+                current: (0..4).map(|number| vec![number].into()).collect(),
+                ..Default::default()
+            }];
+            let ids = rows[0].current.iter().map(AsRef::as_ref);
+            let disks = around_filled(ids.zip((0..4).map(disk)).collect(), &rows, table);
             assert_eq!(StoreCapacity::new(&disks, table).free, free, "{filled}");
         }
     }

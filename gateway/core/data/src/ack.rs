@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation};
-use cairn_placement::{DomainLevel, PartitionRow, Writable};
+use cairn_placement::{DomainLevel, PartitionRow, ShardState, Writable};
 use cairn_wire::metadata as wire;
 use cairn_wire::pools::PoolCoding;
 
@@ -125,33 +125,37 @@ impl AckRule {
         Some(Met { missing })
     }
 
-    /// With one shard in each failure domain, [`Coding::ack_shards`](cairn_model::Coding::ack_shards) must be durable.
-    /// With several, k must remain without any one domain, and while one is away k + 1 suffice. A disk that is not a
-    /// member of the cluster does not count.
     fn is_enough(&self, disks: &[(DiskId, bool)], is_silent: impl Fn(DiskId) -> bool) -> bool {
-        let ClassPlacement { coding, spread, .. } = self.placement;
-        let domain = |disk: DiskId| self.view.domain_at(spread.level, disk);
-        let durable = disks.iter().filter(|(_, durable)| *durable);
-        let mut held: Vec<_> = durable.filter_map(|(disk, _)| domain(*disk)).collect();
-        held.sort_unstable();
-        let counts = held.chunk_by(|a, b| a == b).map(<[_]>::len);
         if planted(Bug::WeakAck) {
-            return held.len() >= coding.data();
+            return disks.iter().filter(|(_, durable)| *durable).count()
+                >= self.placement.coding.data();
         }
-        if spread.per_domain == 1 {
-            return counts.count() >= coding.ack_shards();
-        }
-        let is_away = |(one, _): &(DiskId, bool)| {
-            let mut beside = disks
-                .iter()
-                .filter(|(disk, _)| domain(*disk) == domain(*one));
-            beside.all(|(disk, durable)| {
-                !durable && (is_silent(*disk) || self.left_out.contains(disk))
-            })
-        };
-        held.len() > coding.data()
-            && (held.len() - counts.max().unwrap_or(0) >= coding.data()
-                || (!self.is_recoding && disks.iter().any(is_away)))
+        self.writable(disks.iter().copied(), is_silent) != Writable::No
+    }
+
+    /// A disk that is not a member of the cluster does not count.
+    fn writable(
+        &self,
+        disks: impl Iterator<Item = (DiskId, bool)>,
+        is_silent: impl Fn(DiskId) -> bool,
+    ) -> Writable {
+        let ClassPlacement { coding, spread, .. } = self.placement;
+        let may_omit_domain = spread.per_domain > 1 && !self.is_recoding;
+        let shards = disks.map(|(disk, is_durable)| {
+            let domain = self.view.domain_at(spread.level, disk);
+            let state = if is_durable && domain.is_some() {
+                ShardState::Stored
+            } else if !is_durable
+                && may_omit_domain
+                && (is_silent(disk) || self.left_out.contains(&disk))
+            {
+                ShardState::Offline
+            } else {
+                ShardState::Missing
+            };
+            (domain, state)
+        });
+        cairn_placement::writable(coding, spread.per_domain, shards)
     }
 
     /// Returns whether a chunk lacks shards, and has too few left without one of the nodes that have the `present` ones.
@@ -176,22 +180,8 @@ impl AckRule {
         up: &BTreeSet<DiskId>,
         is_silent: impl Fn(DiskId) -> bool,
     ) -> Writable {
-        let coding = self.placement.coding;
-        let counted = cairn_placement::writable(row, up, coding);
-        if counted == Writable::FullyUp || self.placement.spread.per_domain == 1 {
-            return counted;
-        }
-        let disks = row
-            .slots
-            .iter()
-            .take(coding.shards())
-            .map(|slot| slot.write_disk());
-        let disks: Vec<_> = disks.map(|disk| (disk, up.contains(&disk))).collect();
-        if self.is_enough(&disks, is_silent) {
-            Writable::MeetsAckRule
-        } else {
-            Writable::No
-        }
+        let disks = row.slots.iter().map(|slot| slot.write_disk());
+        self.writable(disks.map(|disk| (disk, up.contains(&disk))), is_silent)
     }
 
     /// Returns the earliest time at which the disks that had answered met the rule, or `None` if they never did.

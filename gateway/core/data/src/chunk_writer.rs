@@ -398,10 +398,15 @@ fn draw(path: &DataPath, rule: &AckRule, session: &Entered) -> Draw {
         };
         let draw = |draws: u32| cairn_placement::draw_by(table, (0..draws).map(|_| stamp()), judge);
         let drawn = draw(tuning::INCARNATION_DRAWS);
-        if matches!(drawn, Some((_, Writable::FullyUp))) || !path.nodes.has_full_disk() {
+        // Few partitions may have free space, or enough disks that work.
+        let searches_all = match drawn {
+            Some((_, Writable::FullyUp)) => false,
+            Some(_) => path.nodes.has_full_disk(),
+            None => include_late || path.nodes.has_full_disk(),
+        };
+        if !searches_all {
             return drawn;
         }
-        // Few partitions may have room.
         draw(cairn_placement::draws_by(table, judge)).or(drawn)
     };
     let drawn = among(false).or_else(|| among(true));
