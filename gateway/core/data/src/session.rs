@@ -482,6 +482,14 @@ impl Sessions {
         Ok(entered)
     }
 
+    /// Makes further requests use a newer session than `last`.
+    pub fn retire_up_to(&self, last: u64) {
+        let mut held = self.held();
+        if let Some(session) = held.current.take_if(|session| session.id <= last) {
+            self.retire(&mut held, session);
+        }
+    }
+
     fn enter_current(self: &Arc<Self>) -> Option<Entered> {
         let mut held = self.held();
         self.retire_stale(&mut held);

@@ -118,6 +118,8 @@ pub struct View {
     pub frozen_since: u32,
     /// Chunks of the sessions up to this one may lack shards on a stale disk. 0 if no disk is stale.
     pub unchecked_session: u64,
+    /// The newest session that is older than a move in progress, while a disk is lost. Otherwise 0.
+    pub session_before_rebuild: u64,
     /// Whether the store was restored from a complete backup, and waits for `cairn backup release`.
     pub is_unreleased: bool,
     /// The feature level of the cluster.
@@ -183,6 +185,16 @@ impl View {
                 == Some("true"),
             frozen_since: answer.frozen_since,
             unchecked_session: cairn_wire::rollbacks::unchecked_session(&answer.rollbacks),
+            session_before_rebuild: if answer.leaving.iter().any(|disk| disk.lost) {
+                answer
+                    .moves
+                    .iter()
+                    .map(|one| one.session)
+                    .max()
+                    .unwrap_or(0)
+            } else {
+                0
+            },
             is_unreleased: answer.is_unreleased,
             feature_level: answer.feature_level,
             coding_changes: answer.coding_changes,

@@ -78,6 +78,9 @@ impl Service {
             allowance: 0,
         };
         let _place = self.reserve_upload(user.domain, length)?;
+        // The metadata assumes that an older session has written to the lost disk, and would refuse a claim of the chunk.
+        let view = self.path.views.get().await.map_err(error::of_query)?;
+        self.sessions.retire_up_to(view.session_before_rebuild);
         let session = self.enter().await?;
         let body = ChunkBody::new(frames, length, hash);
         let stored = if length == 0 {
