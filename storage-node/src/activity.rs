@@ -3,7 +3,6 @@
 //! The age of an operation counts calls of [`Activity::tick`] instead of time. A process or a machine that was paused
 //! therefore does not blame its disks.
 
-mod stalls;
 mod watched_disk;
 
 use std::collections::BTreeMap;
@@ -12,7 +11,7 @@ use std::time::Duration;
 
 use cairn_world::{Clock, lock};
 
-pub(crate) use stalls::Stalls;
+pub(crate) use cairn_world::slowness::Stalls;
 pub(crate) use watched_disk::WatchedDisk;
 
 /// The interval between two calls of [`Activity::tick`].

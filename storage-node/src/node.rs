@@ -14,7 +14,8 @@ mod repair;
 mod report;
 mod run_memory;
 mod share;
-mod slowness;
+#[cfg(test)]
+mod stall_tests;
 mod threads;
 mod timing;
 mod upload;

@@ -1,59 +1,53 @@
-//! Tells a disk that is slow from one that is merely busy. The module is pure.
+//! Applies the [rule for slow disks](cairn_world::slowness) to the metadata. The module is pure.
 //!
-//! The caller looks at the disk once a second. A round is *late* if it sees the same unfinished operation as the round before,
-//! so operations below a second never count, and a machine that was paused has one late round at most.
+//! The caller looks at the disk once a second. The disk stalls while the rounds see the same unfinished operation, so
+//! operations below a second never count, and neither does the length of a pause of the whole machine.
 
-/// The number of rounds that count.
-const WINDOW: u32 = 48;
-/// A slow disk counts as recovered once at most this many of those rounds were late.
-const RECOVERED_MAX: u32 = 2;
+use cairn_world::slowness::{Pace, Slowness, StallShare, Stalls};
 
-/// The late rounds of one disk.
-#[derive(Clone, Debug)]
+/// The stalls of one disk.
+#[derive(Clone, Debug, Default)]
 pub struct Lateness {
-    /// The number of late rounds that make the disk slow.
-    limit: u32,
     operation: Option<u64>,
-    /// One bit for each round, the newest in the lowest place.
-    late: u64,
+    /// The rounds that have seen the operation.
+    age: u32,
+    stalls: Stalls,
+    others: Option<Stalls>,
+    slowness: Slowness,
     is_slow: bool,
 }
 
 impl Lateness {
-    /// For a disk that is late while others have done the same work.
+    /// For a caller that reports only the operations which other disks have finished, so that those disks have no stalls.
     #[must_use]
     pub fn behind_others() -> Self {
-        Self::with_limit(WINDOW / 6)
+        Self {
+            others: Some(Stalls::default()),
+            ..Self::default()
+        }
     }
 
     /// For a disk that is compared with no other, so that an overloaded machine could be the cause.
     #[must_use]
     pub fn by_itself() -> Self {
-        Self::with_limit(WINDOW / 3)
-    }
-
-    fn with_limit(limit: u32) -> Self {
-        Self {
-            limit,
-            operation: None,
-            late: 0,
-            is_slow: false,
-        }
+        Self::default()
     }
 
     /// Notes a round, with the number of the operation that is unfinished.
     pub fn observe(&mut self, operation: Option<u64>) {
-        let is_late = operation.is_some() && operation == self.operation;
-        self.operation = operation;
-        self.late = ((self.late << 1) | u64::from(is_late)) & ((1 << WINDOW) - 1);
-        let rounds = self.late.count_ones();
-        // One stall is not enough, because a disk may have to spin up.
-        let stalls = (self.late & !(self.late >> 1)).count_ones();
-        self.is_slow = if self.is_slow {
-            rounds > RECOVERED_MAX
-        } else {
-            rounds >= self.limit && stalls > 1
+        self.age = match operation {
+            None => 0,
+            same if same == self.operation => self.age.saturating_add(1),
+            Some(_) => 1,
         };
+        self.operation = operation;
+        self.stalls.add_second(self.age);
+        let pace = self.slowness.judge(
+            StallShare::OF_METADATA,
+            &self.stalls,
+            self.others.as_ref().as_slice(),
+        );
+        self.is_slow = matches!(pace, Pace::Slow(_));
     }
 
     /// Whether the disk is slow.
@@ -78,13 +72,13 @@ mod tests {
 
     #[test]
     fn a_disk_that_stalls_again_and_again_stays_slow_until_it_has_recovered() {
-        for (mut lateness, found) in [(Lateness::behind_others(), 10), (Lateness::by_itself(), 21)]
+        for (mut lateness, found) in [(Lateness::behind_others(), 11), (Lateness::by_itself(), 23)]
         {
             let braked = verdicts(&mut lateness, 4, 4, 200);
             assert_eq!(braked.iter().position(|is_slow| *is_slow), Some(found));
             assert!(!braked[found..].contains(&false));
             assert!(!verdicts(&mut lateness, 4, 30, 200).contains(&false));
-            let calm = verdicts(&mut lateness, 1, 1, WINDOW.into());
+            let calm = verdicts(&mut lateness, 1, 1, 48);
             assert_eq!((calm[0], calm.last()), (true, Some(&false)));
         }
     }

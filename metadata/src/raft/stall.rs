@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_leader_that_falls_behind_again_and_again_gives_way_unless_all_voters_are_slow() {
-        for (lead, first) in [(1, Some(10)), (0, None)] {
+        for (lead, first) in [(1, Some(11)), (0, None)] {
             let mut stall = Stall::new();
             let found = (0..100_u64).find(|&round| {
                 let applied = round / 4;

@@ -23,6 +23,7 @@ mod name;
 pub mod real;
 mod shortage;
 pub mod sim;
+pub mod slowness;
 pub mod task_board;
 pub mod token_bucket;
 pub mod voter_clocks;

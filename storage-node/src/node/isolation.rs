@@ -6,9 +6,10 @@
 //!
 //! A disk is compared with the other disks of its machine, because what slows all of them is no fault of one.
 
+use cairn_world::slowness::{Pace, Slowness, StallShare};
+
 use std::time::Duration;
 
-use super::slowness::{Pace, Slowness, StallShare};
 use crate::activity::{Evidence, Operation, Stalls};
 
 /// A disk hangs if an operation is unfinished for this long. A sleeping hard disk wakes up in half of that time.
@@ -105,7 +106,9 @@ impl Isolation {
     /// Judges the disk after another second. `others` are the comparable disks of its machine.
     pub(super) fn review(&mut self, own: &Evidence, others: &[&Evidence], now: Duration) -> Pace {
         let stalls: Vec<&Stalls> = others.iter().map(|other| &other.stalls).collect();
-        let pace = self.slowness.judge(&own.stalls, &stalls);
+        let pace = self
+            .slowness
+            .judge(StallShare::OF_SHARDS, &own.stalls, &stalls);
         let mut slow = match pace {
             Pace::Slow(share) => Some(Delay::Slow(share)),
             Pace::Normal | Pace::Suspect => None,

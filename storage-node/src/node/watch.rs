@@ -9,9 +9,9 @@ use std::sync::atomic::Ordering;
 
 use cairn_wire::metadata::DiskKind;
 use cairn_world::lock;
+use cairn_world::slowness::Pace;
 
 use super::reopen::DiskSlot;
-use super::slowness::Pace;
 use super::{OpenDisk, StorageNode};
 use crate::activity::{Evidence, TICK};
 use crate::settings::Drive;

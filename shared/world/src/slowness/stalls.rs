@@ -17,14 +17,14 @@ enum Second {
 
 /// The recent seconds of a disk, the newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Stalls(VecDeque<Second>);
+pub struct Stalls(VecDeque<Second>);
 
 impl Stalls {
     /// The number of seconds that are kept.
-    pub(crate) const KEPT: usize = 300;
+    pub const KEPT: usize = 300;
 
     /// Adds a second at whose end the oldest operation had waited for `age` ticks.
-    pub(super) fn add_second(&mut self, age: u32) {
+    pub fn add_second(&mut self, age: u32) {
         // Every operation can meet one tick. Only the next tick shows that a stall had begun.
         if age == 2
             && let Some(last) = self.0.front_mut()
@@ -39,13 +39,15 @@ impl Stalls {
     }
 
     /// The stalled seconds among the `last` ones.
-    pub(crate) fn seconds_in(&self, last: usize) -> usize {
+    #[must_use]
+    pub fn seconds_in(&self, last: usize) -> usize {
         let seconds = self.0.iter().take(last);
         seconds.filter(|second| **second != Second::Fine).count()
     }
 
     /// The stalls that have begun in the `last` seconds.
-    pub(crate) fn count_in(&self, last: usize) -> usize {
+    #[must_use]
+    pub fn count_in(&self, last: usize) -> usize {
         let seconds = self.0.iter().take(last);
         seconds
             .filter(|second| **second == Second::StallBegins)
@@ -53,7 +55,8 @@ impl Stalls {
     }
 
     /// How many of the last seconds it takes to find this many `stalled` ones.
-    pub(crate) fn span_of(&self, stalled: usize) -> Option<usize> {
+    #[must_use]
+    pub fn span_of(&self, stalled: usize) -> Option<usize> {
         let mut found = (1..)
             .zip(&self.0)
             .filter(|(_, second)| **second != Second::Fine);

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use cairn_world::Clock;
 use cairn_world::sim::{SeededRng, SimClock};
+use cairn_world::slowness::{Pace, Slowness, StallShare, Stalls};
 
-use super::*;
 use crate::activity::{Activity, Operation, Running};
 
 const SEEDS: u64 = 24;
@@ -106,7 +106,7 @@ fn run(models: &[Model], steps: u64, rng: &mut SeededRng) -> Vec<Vec<Pace>> {
         for (place, verdict) in verdicts.iter_mut().enumerate() {
             let mut others: Vec<&Stalls> = seen.iter().collect();
             let own = others.remove(place);
-            paces[place] = verdict.judge(own, &others);
+            paces[place] = verdict.judge(StallShare::OF_SHARDS, own, &others);
         }
         all.push(paces.clone());
     }

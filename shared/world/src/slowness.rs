@@ -1,15 +1,13 @@
-//! Decides from its stalls whether a disk is slow. This module does no I/O.
+//! Decides from its stalls whether a disk with shards or metadata is slow. This module does no I/O.
 //!
 //! A disk is slow if it has stalled for much of the last minutes, and for much longer than the other disks of its
 //! machine. Clients alone give too little evidence for that, because gateways avoid a disk that is late. So while one disk
 //! is suspect, all disks of the machine are probed, and their stalls can be compared whatever the traffic is.
 
-use crate::activity::Stalls;
+mod stalls;
 
-/// A disk is slow after this many stalled seconds among the kept ones.
-const STALLED_OF_SLOW: usize = 30;
-/// The same for a disk that has no others to be compared with.
-const STALLED_OF_SLOW_UNCOMPARED: usize = 60;
+pub use stalls::Stalls;
+
 /// A slow disk has stalled this many times as long as the others.
 const SLOWER_BY: usize = 4;
 /// A slow disk has recovered when its stalls have fallen by this factor.
@@ -26,24 +24,40 @@ const SUSPECT_BY: usize = 2;
 
 /// How much a slow disk has stalled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct StallShare {
-    pub(super) stalled: usize,
+pub struct StallShare {
+    /// The stalled seconds.
+    pub stalled: usize,
     /// The recent seconds that were looked at.
-    pub(super) of: usize,
+    pub of: usize,
+}
+
+impl StallShare {
+    /// What makes a disk with shards slow. Uploads can avoid such a disk meanwhile, and the verdict moves all of its data.
+    pub const OF_SHARDS: Self = Self {
+        stalled: 30,
+        of: Stalls::KEPT,
+    };
+    /// What makes a disk with metadata slow. Every commit waits for such a disk, and its copy is quickly replaced.
+    pub const OF_METADATA: Self = Self {
+        stalled: 12,
+        of: 48,
+    };
 }
 
 /// What the stalls of a disk show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Pace {
+pub enum Pace {
+    /// The disk is no slower than the others.
     Normal,
     /// More evidence is needed.
     Suspect,
+    /// The disk is slow.
     Slow(StallShare),
 }
 
 /// The verdict on the pace of one disk.
-#[derive(Debug, Default)]
-pub(super) struct Slowness {
+#[derive(Clone, Debug, Default)]
+pub struct Slowness {
     /// The seconds since the last recovery. Earlier stalls are not held against the disk again.
     observed: usize,
     /// While the disk is slow: the shortest time in which it has stalled enough for that verdict.
@@ -51,13 +65,13 @@ pub(super) struct Slowness {
 }
 
 impl Slowness {
-    /// Judges a disk after each second. `others` are the comparable disks of its machine.
-    pub(super) fn judge(&mut self, own: &Stalls, others: &[&Stalls]) -> Pace {
-        self.observed = (self.observed + 1).min(Stalls::KEPT);
+    /// Judges a disk after each second. `others` are the comparable disks of its machine. Without any, twice the `threshold` applies.
+    pub fn judge(&mut self, threshold: StallShare, own: &Stalls, others: &[&Stalls]) -> Pace {
+        self.observed = (self.observed + 1).min(threshold.of);
         let limit = if others.is_empty() {
-            STALLED_OF_SLOW_UNCOMPARED
+            2 * threshold.stalled
         } else {
-            STALLED_OF_SLOW
+            threshold.stalled
         };
         let stalled = own.seconds_in(self.observed);
         if stalled == 0 && self.span.is_none() {
@@ -69,7 +83,7 @@ impl Slowness {
         }
         if let Some(span) = self.span {
             // The rarer the stalls were, the longer it takes to see that they have ended.
-            let of = (span * 3 / 2).clamp(RECOVERY_MIN, Stalls::KEPT);
+            let of = (span * 3 / 2).clamp(RECOVERY_MIN, threshold.of);
             let stalled = own.seconds_in(of);
             if stalled >= limit / RECOVERED_BY + usual(others, of) {
                 return Pace::Slow(StallShare { stalled, of });
@@ -94,6 +108,3 @@ fn usual(disks: &[&Stalls], last: usize) -> usize {
     stalled.sort_unstable();
     stalled.get(stalled.len() / 2).copied().unwrap_or(0)
 }
-
-#[cfg(test)]
-mod tests;
