@@ -1,16 +1,19 @@
 //! Notices a read of the metadata's tables that does not return. The store does its own I/O, so the mirror cannot see it.
 //!
-//! Reads are too frequent for a list. Each read only counts itself in the current *epoch*, and the observer begins the next
-//! epoch once all reads of the one before have ended. So an epoch that lasts has a read that hangs.
+//! One read can take long without any fault, because the engine skips deleted rows without telling its caller. So a read hangs
+//! only if its thread neither completes reads of files nor computes. The kernel counts both.
 
 use std::ops::Bound;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cairn_store::{
     Batch, OldFiles, OrderedStore, Scan, See, StoreError, StoreImage, StoredTable, View,
 };
+use cairn_world::lock;
+use cairn_world::real::ThreadProgress;
+use thread_local::ThreadLocal;
 
 use super::worker_gate::WorkerGate;
 
@@ -20,40 +23,69 @@ static WORKERS: WorkerGate = WorkerGate::new();
 /// The reads in progress on the stores in one directory.
 #[derive(Debug, Default)]
 pub(crate) struct TableReads {
-    epoch: AtomicU64,
-    in_even_epoch: AtomicUsize,
-    in_odd_epoch: AtomicUsize,
+    threads: ThreadLocal<ReadingThread>,
+    looks: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct ReadingThread {
+    /// A new thread takes over the entry of a thread that has ended.
+    id: AtomicI32,
+    /// The reads in progress. The callback of a scan can read further rows.
+    depth: AtomicUsize,
+    /// The reads that have begun, and the rows that scans have found.
+    steps: AtomicU64,
+    seen: Mutex<Option<Sighting>>,
+}
+
+/// How far a thread had come, and the first look that found the thread there.
+#[derive(Debug)]
+struct Sighting {
+    steps: u64,
+    progress: Option<ThreadProgress>,
+    look: u64,
 }
 
 /// A read that is in progress until this is dropped.
-struct Read<'a> {
-    reads: &'a TableReads,
-    epoch: u64,
+struct Read<'a>(&'a ReadingThread);
+
+impl ReadingThread {
+    /// Returns the look since which a read of this thread has made no progress.
+    fn stalled_since(&self, look: u64) -> Option<u64> {
+        if self.depth.load(Ordering::Relaxed) == 0 {
+            return None;
+        }
+        let steps = self.steps.load(Ordering::Relaxed);
+        let progress = ThreadProgress::of(self.id.load(Ordering::Relaxed));
+        let mut seen = lock(&self.seen);
+        seen.take_if(|seen| seen.steps != steps || seen.progress != progress);
+        Some(
+            seen.get_or_insert(Sighting {
+                steps,
+                progress,
+                look,
+            })
+            .look,
+        )
+    }
 }
 
 impl TableReads {
-    fn running(&self, epoch: u64) -> &AtomicUsize {
-        if epoch.is_multiple_of(2) {
-            &self.in_even_epoch
-        } else {
-            &self.in_odd_epoch
-        }
-    }
-
     fn begin(&self) -> Read<'_> {
-        let epoch = self.epoch.load(Ordering::Relaxed);
-        self.running(epoch).fetch_add(1, Ordering::Relaxed);
-        Read { reads: self, epoch }
+        let read = Read(self.threads.get_or_default());
+        read.0.id.store(ThreadProgress::own_id(), Ordering::Relaxed);
+        read.0.depth.fetch_add(1, Ordering::Relaxed);
+        read.renew();
+        read
     }
 
-    /// Returns a number if a read from before the previous call is unfinished. It stays the same until that read ends.
+    /// Returns a number if a read is unfinished. The number stays the same for as long as that read makes no progress.
     pub(crate) fn oldest(&self) -> Option<u64> {
-        let epoch = self.epoch.load(Ordering::Relaxed);
-        if self.running(epoch + 1).load(Ordering::Relaxed) > 0 {
-            return Some(epoch);
-        }
-        self.epoch.store(epoch + 1, Ordering::Relaxed);
-        None
+        let look = self.looks.fetch_add(1, Ordering::Relaxed);
+        self.threads
+            .iter()
+            .filter_map(|thread| thread.stalled_since(look))
+            .min()
     }
 
     /// Counts the reads of the short-lived views of `store`. Saved views are for long reads on threads that may block.
@@ -67,17 +99,14 @@ impl TableReads {
 
 impl Read<'_> {
     /// Notes that the read has made progress.
-    fn renew(&mut self) {
-        if self.reads.epoch.load(Ordering::Relaxed) != self.epoch {
-            *self = self.reads.begin();
-        }
+    fn renew(&self) {
+        self.0.steps.fetch_add(1, Ordering::Relaxed);
     }
 }
 
 impl Drop for Read<'_> {
     fn drop(&mut self) {
-        let running = self.reads.running(self.epoch);
-        running.fetch_sub(1, Ordering::Relaxed);
+        self.0.depth.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -153,7 +182,7 @@ impl View for WatchedView {
         to: Bound<&[u8]>,
         see: &mut See<'_>,
     ) -> Result<(), StoreError> {
-        let mut read = self.reads.begin();
+        let read = self.reads.begin();
         WORKERS.pass(|| {
             self.view.visit(from, to, &mut |key, value| {
                 read.renew();
@@ -174,17 +203,25 @@ mod tests {
     #[test]
     fn only_a_read_without_progress_keeps_its_number() {
         let reads = TableReads::default();
-        let mut long = reads.begin();
-        for _ in 0..5 {
-            assert_eq!(reads.oldest(), None);
-            long.renew();
-        }
-        assert_eq!(reads.oldest(), None);
-        let oldest = reads.oldest();
-        assert!(oldest.is_some());
-        drop(reads.begin());
-        assert_eq!(reads.oldest(), oldest);
+        // The observer reads files itself, so it needs another thread.
+        let look = || std::thread::scope(|scope| scope.spawn(|| reads.oldest()).join().unwrap());
+        let long = reads.begin();
+        let first = look();
+        long.renew();
+        let second = look();
+        assert!(first.is_some() && second > first);
+        let own = || ThreadProgress::of(ThreadProgress::own_id()).unwrap();
+        let before = own();
+        while own() == before {}
+        assert!(
+            look() > second,
+            "a scan over deleted rows finds no row, but makes progress"
+        );
+        assert!((0..3).any(|_| {
+            let earlier = look();
+            look() == earlier
+        }));
         drop(long);
-        assert_eq!([reads.oldest(), reads.oldest()], [None; 2]);
+        assert_eq!(look(), None);
     }
 }

@@ -7,9 +7,11 @@ pub mod clock;
 pub mod disk;
 pub mod entropy;
 mod process;
+mod thread_progress;
 mod time_service;
 
 pub use clock::RealClock;
 pub use disk::RealDisk;
 pub use entropy::OsEntropy;
 pub use process::{ProcessMeter, ProcessUsage};
+pub use thread_progress::ThreadProgress;
