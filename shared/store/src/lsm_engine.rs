@@ -29,6 +29,7 @@ mod readers;
 mod reclaiming;
 mod rewriting;
 mod saved;
+mod slow_scans;
 mod tree_files;
 mod trees;
 mod waste;
@@ -38,12 +39,12 @@ pub use self::import::FormerStore;
 use self::engine::Engine;
 use self::reclaiming::keep_reclaiming;
 use self::saved::SavedView;
+use self::slow_scans::TimedScan;
 use crate::{
     Batch, OldFiles, OrderedStore, Row, Scan, See, StoreError, StoreImage, StoredTable, View,
-    bounds,
 };
 use bytes::Bytes;
-use lsm_tree::{AbstractTree, Guard, IterGuardImpl, SeqNo};
+use lsm_tree::{AbstractTree, KvPair, SeqNo};
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
@@ -273,13 +274,11 @@ impl LsmView {
         &self,
         from: Bound<&[u8]>,
         to: Bound<&[u8]>,
-    ) -> impl DoubleEndedIterator<Item = impl DoubleEndedIterator<Item = IterGuardImpl> + use<>> + use<'_>
-    {
+    ) -> impl DoubleEndedIterator<Item = TimedScan<'_>> + use<'_> {
         let parts = self.open.engine.trees.parts(from, to);
-        let range = |(tree, part): (&trees::Tree, bounds::Span)| {
-            tree.lsm.range::<Vec<u8>, _>(part, self.now, None)
-        };
-        parts.into_iter().map(range)
+        parts
+            .into_iter()
+            .map(|(tree, part)| tree.scan(part, self.now))
     }
 }
 
@@ -302,8 +301,8 @@ impl View for LsmView {
         to: Bound<&[u8]>,
         see: &mut See<'_>,
     ) -> Result<(), StoreError> {
-        for guard in self.ranges(from, to).flatten() {
-            let (key, value) = guard.into_inner()?;
+        for pair in self.ranges(from, to).flatten() {
+            let (key, value) = pair?;
             if see(&key, &value).is_break() {
                 break;
             }
@@ -316,8 +315,8 @@ impl View for LsmView {
     }
 }
 
-fn row(guard: IterGuardImpl) -> Result<Row, StoreError> {
-    let (key, value) = guard.into_inner()?;
+fn row(pair: lsm_tree::Result<KvPair>) -> Result<Row, StoreError> {
+    let (key, value) = pair?;
     Ok(copied(&key, &value))
 }
 

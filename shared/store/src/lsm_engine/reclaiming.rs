@@ -3,13 +3,16 @@
 //! lsm-tree plans merges by bytes alone, and a deletion has few. So a thread estimates the waste of each tree after enough
 //! changes, and merges it if that is worthwhile. It then commits the live values of wasteful or tiny blob files again, which
 //! moves them to a new file. A busy tree tolerates more waste, because much of what it would copy is about to be replaced.
+//!
+//! A tree is also merged when [scans lose time](super::slow_scans) on deleted rows. lsm-tree cannot merge a single range, so
+//! the lost time must be in proportion to the size of the tree.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use cairn_world::is_shortage;
+use cairn_world::{Clock as _, is_shortage};
 use lsm_tree::{AbstractTree, BlobFile};
 
 use super::engine::Engine;
@@ -32,6 +35,10 @@ const MOVED_PER_ROUND: u64 = 256 << 20;
 const MOVED_PER_COMMIT: usize = 64;
 /// Blob files below an eighth of a write buffer are united when there are this many.
 const TINY_FILES_MAX: usize = 64;
+/// Each millisecond that scans have lost justifies a merge of this many bytes.
+const MERGED_PER_LOST_MILLI: u64 = 1 << 20;
+/// The pause after such a merge, as a multiple of its duration.
+const PAUSE_PER_MERGE: u32 = 10;
 
 /// The thresholds of a round, in percent.
 #[derive(Clone, Copy)]
@@ -78,6 +85,9 @@ pub(super) struct TreeReclaimer {
     estimated_at_rest: Option<u64>,
     /// The blob files whose values were moved. They stay until merges have dropped the old pointers.
     emptied: BTreeSet<u64>,
+    /// The time that scans have lost since the last merge for their sake, and when the next such merge may begin.
+    lost_by_scans: Duration,
+    paused_until: Duration,
     has_warned: bool,
 }
 
@@ -106,9 +116,24 @@ impl TreeReclaimer {
     pub(super) fn round(&mut self, engine: &Engine, tree: &Tree) -> Result<(), StoreError> {
         let is_busy = tree.changes.load(Ordering::Relaxed) - self.changes > BUSY_FROM;
         let done = self.merge_if_wasteful(engine, tree, is_busy);
+        let done = done.and_then(|()| self.merge_for_scans(engine, tree));
         let done = done.and_then(|()| self.empty_blob_files(engine, tree, is_busy));
         self.changes = tree.changes.load(Ordering::Relaxed);
         done
+    }
+
+    fn merge_for_scans(&mut self, engine: &Engine, tree: &Tree) -> Result<(), StoreError> {
+        self.lost_by_scans += tree.time_lost_by_scans()?;
+        let clock = &tree.slow_scans.clock;
+        let began = clock.monotonic();
+        let is_worthwhile =
+            self.lost_by_scans > Duration::from_millis(tree.tables_len() / MERGED_PER_LOST_MILLI);
+        if is_worthwhile && began >= self.paused_until && engine.drop_dead_rows(tree, u64::MAX)? {
+            let ended = clock.monotonic();
+            self.paused_until = ended + ended.saturating_sub(began) * PAUSE_PER_MERGE;
+            self.lost_by_scans = Duration::ZERO;
+        }
+        Ok(())
     }
 
     fn merge_if_wasteful(

@@ -154,7 +154,7 @@ fn borrowed((from, to): &Span) -> (Bound<&[u8]>, Bound<&[u8]>) {
     )
 }
 
-fn owned((from, to): &Span) -> (Bound<UserKey>, Bound<UserKey>) {
+pub(super) fn owned((from, to): &Span) -> (Bound<UserKey>, Bound<UserKey>) {
     (
         from.as_ref().map(UserKey::from),
         to.as_ref().map(UserKey::from),
@@ -162,7 +162,7 @@ fn owned((from, to): &Span) -> (Bound<UserKey>, Bound<UserKey>) {
 }
 
 /// The tables of a run that can have rows in `part`.
-fn within<'a>(run: &'a Run, part: &Span) -> Vec<&'a Table> {
+pub(super) fn within<'a>(run: &'a Run, part: &Span) -> Vec<&'a Table> {
     let bounds = borrowed(part);
     let overlaps = |table: &&Table| table.metadata.key_range.overlaps_with_bounds(&bounds);
     run.iter().filter(overlaps).collect()

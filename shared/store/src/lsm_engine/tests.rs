@@ -154,3 +154,30 @@ fn a_saved_view_is_of_one_moment_and_holds_no_buffers() {
     assert!(seen.iter().all(|(_, value)| *value == vec![1; 256]));
     assert_eq!(view.get(&[7, 7]).unwrap().unwrap(), vec![1; 256]);
 }
+
+#[test]
+fn a_scan_over_deleted_rows_has_them_merged_away() {
+    let lsm = Lsm::new();
+    let (store, engine) = (lsm.store(), &lsm.store.as_ref().unwrap().0.engine);
+    let tree = engine.trees.of(&[0]);
+    let (mut written, mut deleted) = (Batch::default(), Batch::default());
+    (0..20_000_u32).for_each(|number| written.put(number.to_be_bytes(), "row"));
+    (0..1_500_u32).for_each(|number| deleted.delete(number.to_be_bytes()));
+    for batch in [written, deleted] {
+        store.commit(&batch).unwrap();
+        store.persist().unwrap();
+    }
+    let mut reclaimer = super::reclaiming::TreeReclaimer::default();
+    for (from, stored) in [(5_000_u32, 21_500), (0, 18_500)] {
+        let slow = &mut |_: &[u8], _: &[u8]| {
+            std::thread::sleep(Duration::from_millis(2));
+            std::ops::ControlFlow::Break(())
+        };
+        store
+            .view()
+            .visit(Bound::Included(&from.to_be_bytes()), Bound::Unbounded, slow)
+            .unwrap();
+        reclaimer.round(engine, tree).unwrap();
+        assert_eq!(tree.lsm.approximate_len(), stored);
+    }
+}

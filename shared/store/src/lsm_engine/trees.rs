@@ -19,6 +19,7 @@ use lsm_tree::{
 
 use super::LsmSettings;
 use super::checkpoint::Checkpoint;
+use super::slow_scans::SlowScans;
 use crate::StoreError;
 use crate::bounds::{self, Span};
 
@@ -60,6 +61,7 @@ pub(super) struct Tree {
     pub(super) merging: Mutex<()>,
     /// The shortage that the last merge has met.
     pub(super) merge_shortage: Mutex<Option<StoreError>>,
+    pub(super) slow_scans: SlowScans,
 }
 
 impl Tree {
@@ -79,6 +81,7 @@ impl Tree {
             is_rewriting: AtomicBool::new(false),
             merging: Mutex::default(),
             merge_shortage: Mutex::default(),
+            slow_scans: SlowScans::default(),
         };
         tree.note_blob_files();
         Ok(tree)
