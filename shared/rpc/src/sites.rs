@@ -61,6 +61,9 @@ pub struct Unreachable(pub String);
 pub trait SiteServer: Send + Sync {
     /// Answers a caller that has proven to have a key. It need not be a member.
     async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse;
+
+    /// Notes that a caller has expected another site at this address.
+    fn note_call_for_other_site(&self) {}
 }
 
 /// The sender of a request.

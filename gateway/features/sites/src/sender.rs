@@ -88,6 +88,10 @@ fn admitted(row: Option<&SharedMember>) -> Result<u32, &'static str> {
 
 #[boxed]
 impl SiteServer for PeerServer {
+    fn note_call_for_other_site(&self) {
+        self.exchange.note_unknown_caller(None);
+    }
+
     async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse {
         let exchange = &self.exchange;
         let now = exchange.service.clock.monotonic();
@@ -120,7 +124,7 @@ impl SiteServer for PeerServer {
             Ok(Some(members)) => members,
             Ok(None) => {
                 if let Call::Pull(request) = &call {
-                    exchange.note_unknown_caller(request.member);
+                    exchange.note_unknown_caller(Some(request.member));
                 }
                 return last(refusal(
                     "the cluster is no site yet, has left, or was restored from before its join",
@@ -137,7 +141,7 @@ impl SiteServer for PeerServer {
             _ => members.with_key(&caller.key.0),
         };
         if let (None, Call::Pull(request)) = (row, &call) {
-            exchange.note_unknown_caller(request.member);
+            exchange.note_unknown_caller(Some(request.member));
         }
         let member = match admitted(row) {
             Ok(member) => member,

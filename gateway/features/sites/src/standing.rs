@@ -26,6 +26,7 @@ const CALLS_AT_LEAST: Duration = Duration::from_secs(10);
 /// How long its last call counts.
 const CALL_VALID: Duration = Duration::from_secs(60);
 
+const CALLED_AS_OTHER: &str = "a site keeps calling this address and expects another store here, so nothing is replicated. Check that the disks are mounted. If the old store is lost, remove it at that site with `cairn site remove`, and run `cairn site join` here with a new token";
 const CATCHES_UP: &str = "this site was down, and may lack changes of the other sites";
 const MERGES: &str = "this site is finishing a merge that was interrupted";
 const JOINS_AGAIN: &str = "this store is joining its sites again, and has not caught up with them";
@@ -60,7 +61,8 @@ pub(crate) struct StandingMemory {
 /// A site that pulls from this cluster, which does not know it. Anybody can pretend that, so it only causes a warning.
 #[derive(Clone, Copy, Debug)]
 struct UnknownCaller {
-    member: u32,
+    /// `None` if the caller has refused the key of this store.
+    member: Option<u32>,
     first: Duration,
     last: Duration,
 }
@@ -91,9 +93,12 @@ impl StandingMemory {
     fn caller_warning(&self, now: Duration) -> Option<String> {
         let caller = self.caller?;
         (caller.last >= caller.first + CALLS_AT_LEAST && now < caller.last + CALL_VALID).then(|| {
+            let Some(member) = caller.member else {
+                return CALLED_AS_OTHER.to_owned();
+            };
             format!(
                 "the site with the ID {} keeps calling this store as its peer, but this store does not know it, so nothing is replicated. This store may have been restored from an older backup. Remove it at that site with `cairn site remove`, and run `cairn site join` here with a new token",
-                members::id(caller.member)
+                members::id(member)
             )
         })
     }
@@ -262,7 +267,7 @@ impl Exchange {
     }
 
     /// Notes that a site which this cluster does not know has asked for its changes.
-    pub(crate) fn note_unknown_caller(&self, member: u32) {
+    pub(crate) fn note_unknown_caller(&self, member: Option<u32>) {
         let now = self.service.clock.monotonic();
         let mut memory = lock(&self.memory);
         let recent = memory

@@ -132,7 +132,15 @@ pub(super) async fn accept(
     clock: Arc<dyn Clock>,
 ) -> Option<()> {
     let deadline = Deadline::after(&clock, HANDSHAKE);
-    let quic = deadline.bound(incoming.into_future()).await?.ok()?;
+    let connected = deadline.bound(incoming.into_future()).await?;
+    // This is the alert with which a caller refuses the key of this end.
+    if let Err(ConnectionError::ConnectionClosed(close)) = &connected
+        && close.error_code
+            == quinn::TransportErrorCode::crypto(rustls::AlertDescription::AccessDenied.into())
+    {
+        server.note_call_for_other_site();
+    }
+    let quic = connected.ok()?;
     let first = deadline.bound(quic.accept_bi()).await?.ok()?;
     let name = "its connection to this site".into();
     QuicConnection { quic, name, clock }
