@@ -23,6 +23,7 @@ mod addresses;
 mod admission;
 pub(crate) mod arrival;
 mod clients;
+mod clones;
 mod cluster_clock;
 pub(crate) mod discovery;
 mod farewell;
@@ -123,6 +124,24 @@ impl World {
     }
 }
 
+fn local_node(
+    node_dir: &NodeDir,
+    members: Arc<Members>,
+    build: Option<BuildName>,
+    world: &World,
+) -> Result<LocalNode, Fatal> {
+    Ok(LocalNode {
+        identity: node_dir.identity()?,
+        members,
+        versions: Versions::HERE,
+        build,
+        clock: Arc::clone(&world.clock),
+        entropy: Arc::clone(&world.entropy),
+        health: Arc::clone(&world.health),
+        resources: Arc::new(Resources::new(world.transport)),
+    })
+}
+
 impl Member {
     /// Connects a process to the network. It listens at `listen` and answers calls with `dispatcher`; without one it
     /// only makes calls. `own` is the metadata replica of this process, and `build` the program that its heartbeats
@@ -143,17 +162,8 @@ impl Member {
             members: Arc::clone(&members),
         });
         world.health.watch(&clock);
-        let resources = Arc::new(Resources::new(world.transport));
-        let party = LocalNode {
-            identity: node_dir.identity()?,
-            members: Arc::clone(&members) as _,
-            versions: Versions::HERE,
-            build,
-            clock: Arc::clone(&world.clock),
-            entropy: Arc::clone(&world.entropy),
-            health: Arc::clone(&world.health),
-            resources: Arc::clone(&resources),
-        };
+        let party = local_node(&node_dir, Arc::clone(&members), build, world)?;
+        let resources = Arc::clone(&party.resources);
         let endpoint = Endpoint::bind(listen, party, dispatcher)
             .map_err(|error| Fatal::new(format!("cannot listen on {listen} (UDP)"), error))?;
         let endpoint = Arc::new(endpoint);

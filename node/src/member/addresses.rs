@@ -29,9 +29,9 @@ use cairn_world::{Fault, FaultKind, FaultSource, lock};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
-use super::Member;
 use super::peers::Peers;
-use crate::files;
+use super::{Member, clones};
+use crate::{Fatal, files};
 
 /// The pause between two rounds of calls.
 const ROUND_EVERY: Duration = Duration::from_secs(2);
@@ -87,6 +87,10 @@ struct Search {
     failed_rounds: u32,
     /// The addresses that members have named in the last round.
     named: BTreeSet<String>,
+    /// The committed address, if the last round has found no other process with this identity there.
+    vacant: Option<String>,
+    /// Whether this process has received its own announcement.
+    has_called_itself: bool,
 }
 
 #[derive(Debug)]
@@ -139,9 +143,15 @@ impl Locator {
         };
         let me = network.peers.members.me();
         let row = members.nodes.iter().find(|row| row.node == me.0);
-        let check = lock(&self.search).check;
+        let reaches_others = network.reaches_others();
+        let search = lock(&self.search);
         match row {
-            Some(row) if !check.allows_move(network.reaches_others()) => &row.address,
+            Some(row)
+                if !search.check.allows_move(reaches_others)
+                    || search.vacant.as_ref() != Some(&row.address) =>
+            {
+                &row.address
+            }
             _ => &self.address,
         }
     }
@@ -154,8 +164,27 @@ impl Locator {
         (committed != self.address).then_some(committed)
     }
 
-    /// Searches whenever that is necessary, for as long as the future is polled.
-    pub(crate) async fn keep(&self) {
+    /// Fails if another process has this identity at the committed address.
+    async fn check_old_address(&self, network: &Network) -> Result<(), Fatal> {
+        let (old, me) = (self.old_address(), network.peers.members.me());
+        if let Some(old) = &old
+            && clones::responds_at(&network.endpoint, me, old, network.peers.clock.as_ref()).await
+        {
+            // The old address may be another name of this process.
+            let peer = network.endpoint.peer(me, &[old]);
+            if peer.announce(&self.address, ANNOUNCE_WITHIN).await.is_err() {
+                return Ok(());
+            }
+            if !std::mem::take(&mut lock(&self.search).has_called_itself) {
+                return Err(clones::refusal(me, old));
+            }
+        }
+        lock(&self.search).vacant = old;
+        Ok(())
+    }
+
+    /// Searches whenever that is necessary. Returns only if this process turns out to be a clone.
+    pub(crate) async fn keep(&self) -> Result<(), Fatal> {
         let Some(network) = self.network.get() else {
             return pending().await;
         };
@@ -163,6 +192,7 @@ impl Locator {
         let mut advised_at = clock.monotonic();
         let mut refused_rounds = 0_u32;
         loop {
+            self.check_old_address(network).await?;
             let now = clock.monotonic();
             if network
                 .peers
@@ -351,8 +381,14 @@ impl AddressSink for Locator {
         let Some(network) = self.network.get() else {
             return Announced::default();
         };
+        if node == network.peers.members.me() {
+            lock(&self.search).has_called_itself |= address == self.address;
+            return Announced::default();
+        }
         let is_reached = !address.is_empty() && network.reaches(node, address).await;
-        if is_reached {
+        // The caller may be a clone of a member that still responds at its usual address.
+        if is_reached && (network.calls(node, address) || !network.peers.network.is_reachable(node))
+        {
             network.note_found(node, address);
         }
         let voters = network.peers.members.voters();

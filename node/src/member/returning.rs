@@ -29,7 +29,7 @@ use futures_util::stream::FuturesUnordered;
 use zeroize::Zeroizing;
 
 use super::node_dir::{NodeDir, State};
-use super::{Member, World, digest, joining};
+use super::{Member, World, clones, digest, joining};
 use crate::{Fatal, files, startup_calls};
 
 /// The pause between two questions to the voters that refuse calls or are offline.
@@ -85,7 +85,7 @@ pub(crate) async fn running_majority(node_dir: &NodeDir, world: &World) -> Optio
     (2 * running.len() > voters).then_some(running)
 }
 
-/// Refuses the start of a superseded voter, and waits until a returning one has its role back. Other nodes pass.
+/// Refuses the start of a clone or a superseded voter, and waits until a returning voter has its role back. Other nodes pass.
 pub(crate) async fn resume(
     node_dir: NodeDir,
     address: &str,
@@ -95,7 +95,11 @@ pub(crate) async fn resume(
     match node_dir.state() {
         State::Returning => {}
         State::Superseded => return Err(superseded(node_dir.data_dir(), "another voter")),
-        State::Founding | State::Asking | State::Joining | State::Member => return Ok(node_dir),
+        State::Founding | State::Asking => return Ok(node_dir),
+        State::Joining | State::Member => {
+            clones::refuse_clone(&node_dir, address, world).await?;
+            return Ok(node_dir);
+        }
     }
     let dir = files::pasteable(node_dir.data_dir());
     let refused = |why: &dyn std::fmt::Display| {

@@ -166,8 +166,7 @@ impl ClusterNode {
     /// Serves the cluster for as long as the future is polled.
     pub(crate) async fn serve(&self, world: &World) -> Result<(), Fatal> {
         let Some(storage) = &self.storage else {
-            tokio::join!(self.member.keep(None, async |_| ()), self.locator.keep());
-            return Ok(());
+            return tokio::join!(self.member.keep(None, async |_| ()), self.locator.keep()).1;
         };
         let own = self.metadata.as_deref();
         let keep = async {
@@ -180,7 +179,7 @@ impl ClusterNode {
         let upkeep = upkeep::keep(storage, metadata, world.clock.as_ref());
         let beside = async {
             let links = self.member.links.watch(async || self.resign().await);
-            tokio::join!(report, upkeep, links, self.locator.keep());
+            tokio::join!(report, upkeep, links);
             Ok(())
         };
         let key = watch_key(own, world);
@@ -190,7 +189,7 @@ impl ClusterNode {
                 None => Ok(()),
             }
         };
-        tokio::try_join!(keep, beside, key, history).map(drop)
+        tokio::try_join!(keep, beside, key, history, self.locator.keep()).map(drop)
     }
 
     /// Registers the address and the disks of this node if `members` do not contain them yet. Records that the node is
