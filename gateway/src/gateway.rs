@@ -266,6 +266,7 @@ impl Gateway {
         self.inner.node.get_or_init(|| node);
         self.inner.exchange.belong_to(node.0);
         board.watch(&self.inner.service.identities.ldap_health);
+        board.watch(&self.inner.service.path);
         board.watch(&self.inner.provider_faults);
         board.watch(&self.inner.import.faults);
         self.inner.service.health.get_or_init(|| board);

@@ -307,7 +307,9 @@ fn ability(inner: &AppState, judged: &Judged) -> Ability {
         Ability::Nothing
     } else if !judged.reads_everything || offset > tuning::READY_CLOCK_DISPUTE {
         Ability::ReadsSome
-    } else if judged.writes.is_err() {
+    } else if judged.writes.is_err()
+        || board.is_some_and(|board| board.is_reported_slow.load(Ordering::Relaxed))
+    {
         Ability::ReadsAll
     } else {
         Ability::Full
@@ -401,7 +403,7 @@ async fn check(inner: &AppState) -> Judged {
     let rule = AckRule::new(Arc::clone(&view), "", limits::CHUNK_LEN_DEFAULT);
     // Uploads count a failed disk as away once they have tried it.
     let is_away = |disk: DiskId| {
-        matches!(rooms.get(&disk), None | Some(Room::Fails)) || path.nodes.is_silent(disk)
+        matches!(rooms.get(&disk), None | Some(Room::Fails)) || path.nodes.counts_as_offline(disk)
     };
     let mut judged = disks::judge(view.table(), coding.data(), &rooms, |row, up| {
         rule.judge(row, up, is_away) != Writable::No

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cairn_maintenance::pace::millis;
 use cairn_model::{NodeId, limits};
 use cairn_wire::metadata::{Health, NodeHealth};
-use cairn_world::{Clock, HealthBoard, lock};
+use cairn_world::{Clock, FaultKind, HealthBoard, lock};
 
 /// The faults of a process that is silent for this long are no longer known.
 const SILENT: Duration = Duration::from_millis(limits::NODE_SILENT_MS);
@@ -65,6 +65,21 @@ impl HealthReports {
             }
         }
         list
+    }
+
+    /// The addresses of the members that are reported as slow, each with the number of processes that report it.
+    pub(crate) fn slow_members(&self, clock: &dyn Clock) -> BTreeMap<String, usize> {
+        let reports = self
+            .list(clock)
+            .into_iter()
+            .filter_map(|process| process.health);
+        let mut slow = BTreeMap::new();
+        for fault in reports.flat_map(|health| health.faults) {
+            if fault.kind == FaultKind::SlowPeer.name() {
+                *slow.entry(fault.part).or_default() += 1;
+            }
+        }
+        slow
     }
 }
 

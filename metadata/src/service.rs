@@ -197,6 +197,12 @@ impl Metadata {
         self
     }
 
+    /// The addresses of the members that are reported as slow, each with the number of processes that report it.
+    #[must_use]
+    pub fn slow_members(&self) -> std::collections::BTreeMap<String, usize> {
+        self.health_reports.slow_members(self.clock.as_ref())
+    }
+
     /// The Raft host of this replica. It changes when the replica rebuilds its metadata, so callers must not keep it.
     #[must_use]
     pub fn host(&self) -> &RaftHost {

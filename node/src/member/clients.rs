@@ -111,6 +111,13 @@ impl ShardRoutes for DiskClients {
         holder.is_some_and(|holder| holder == members.me() || network.is_reachable(holder))
     }
 
+    fn is_slow(&self, disk: DiskId) -> bool {
+        self.peers
+            .members
+            .holder(disk)
+            .is_some_and(|holder| self.peers.network.is_slow(holder))
+    }
+
     fn is_back_since(&self, disk: DiskId, moment: Duration) -> bool {
         // The network does not watch this process, which is never away.
         let holder = self.peers.members.holder(disk);

@@ -106,6 +106,12 @@ impl FaultSource for Links {
         }
         let broken = self.pool.broken_links().into_iter();
         faults.extend(broken.filter(|link| link.age >= FAULT_AFTER).map(relayed));
+        let slow = self
+            .members
+            .addresses()
+            .into_iter()
+            .filter(|(node, _)| self.pool.is_slow(*node));
+        faults.extend(slow.map(|(_, address)| Fault::slow_peer(address)));
         faults
     }
 }

@@ -37,6 +37,11 @@ pub trait PeerNetwork: Debug + Send + Sync {
     /// Whether `node` was away and has answered again since `moment` of the monotonic clock.
     fn is_back_since(&self, node: NodeId, moment: Duration) -> bool;
 
+    /// Whether `node` responds to pings lastingly later than other nodes.
+    fn is_slow(&self, _node: NodeId) -> bool {
+        false
+    }
+
     /// Whether `node` runs on the same machine as this process.
     fn is_on_this_machine(&self, node: NodeId) -> bool;
 

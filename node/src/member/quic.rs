@@ -54,6 +54,10 @@ impl PeerNetwork for QuicNetwork {
         self.pool.is_reachable(node)
     }
 
+    fn is_slow(&self, node: NodeId) -> bool {
+        self.pool.is_slow(node)
+    }
+
     fn is_back_since(&self, node: NodeId, moment: Duration) -> bool {
         self.pool.is_back_since(node, moment)
     }

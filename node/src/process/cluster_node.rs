@@ -1,5 +1,6 @@
 //! A process on the network of its cluster: the calls that each role answers, and its background work.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -31,6 +32,8 @@ use crate::{Fatal, Notice, Notify, data_dirs};
 const LAST_COUNT_WITHIN: Duration = Duration::from_millis(500);
 /// How often a metadata node compares its master key with that of the cluster.
 const KEY_CHECK_EVERY: Duration = Duration::from_secs(5);
+/// How often a voter looks whether other members report it as slow.
+const SLOWNESS_CHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// How a process answers the other members.
 pub(crate) struct NodePort {
@@ -179,7 +182,7 @@ impl ClusterNode {
         let upkeep = upkeep::keep(storage, metadata, world.clock.as_ref());
         let beside = async {
             let links = self.member.links.watch(async || self.resign().await);
-            tokio::join!(report, upkeep, links);
+            tokio::join!(report, upkeep, links, self.give_way_while_slow(world));
             Ok(())
         };
         let key = watch_key(own, world);
@@ -231,6 +234,33 @@ impl ClusterNode {
             .filter(|voter| self.member.pool.is_reachable(NodeId(voter.id)));
         if present.count() > voters.len() / 2 {
             self.step_down().await;
+        }
+    }
+
+    /// Leaves the leadership and the clients to other members while this voter is reported as slow.
+    async fn give_way_while_slow(&self, world: &World) {
+        let Some(metadata) = &self.metadata else {
+            return;
+        };
+        loop {
+            world.clock.sleep(SLOWNESS_CHECK_EVERY).await;
+            let slow = metadata.slow_members();
+            let reports = slow.get(&self.address).copied().unwrap_or(0);
+            // A single report may be about one link, which the clients do not use.
+            world
+                .health
+                .is_reported_slow
+                .store(reports > 1, Ordering::Relaxed);
+            if reports > 0 {
+                let mut quick = self.member.peers.members().addresses();
+                quick.retain(|(node, address)| {
+                    !slow.contains_key(address) && self.member.pool.is_reachable(*node)
+                });
+                metadata
+                    .host()
+                    .step_down(&|voter| quick.iter().any(|(node, _)| node.0 == voter))
+                    .await;
+            }
         }
     }
 

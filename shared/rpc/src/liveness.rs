@@ -63,6 +63,36 @@ impl LastAnswer {
     }
 }
 
+/// Which of the last 32 responses of a member to pings were late.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LatePings(u32);
+
+impl LatePings {
+    const LATE_AFTER: Duration = Duration::from_millis(200);
+
+    /// Records a response.
+    pub fn note(&mut self, took: Duration) {
+        self.0 = self.0 << 1 | u32::from(took >= Self::LATE_AFTER);
+    }
+
+    /// Whether the member is mostly late, while most of the `others` are not. Otherwise the caller itself may be slow.
+    #[must_use]
+    pub fn is_slow_among(self, others: impl Iterator<Item = Self>) -> bool {
+        let late = self.0.count_ones();
+        late >= u32::BITS / 2
+            && others
+                .map(|other| {
+                    if 4 * other.0.count_ones() <= late {
+                        1
+                    } else {
+                        -1
+                    }
+                })
+                .sum::<i32>()
+                > 0
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -100,6 +130,19 @@ mod tests {
         assert_eq!(
             backs(&[(1_020, 1), (1_600, 1), (1_590, 1), (2_050, 1)]),
             [1_020]
+        );
+    }
+
+    #[test]
+    fn a_member_is_slow_only_if_the_others_are_quick() {
+        let (mut late, quick) = (LatePings::default(), LatePings::default());
+        for _ in 0..16 {
+            assert!(!late.is_slow_among([quick].into_iter()));
+            late.note(Duration::from_millis(600));
+        }
+        assert!(late.is_slow_among([quick].into_iter()));
+        assert!(
+            !late.is_slow_among([late, quick].into_iter()) && !late.is_slow_among([].into_iter())
         );
     }
 }

@@ -54,6 +54,11 @@ pub trait ShardRoutes: Send + Sync + std::fmt::Debug {
     /// disk of this process. This is only a hint.
     fn is_back_since(&self, disk: DiskId, moment: Duration) -> bool;
 
+    /// Whether the disk's node responds to pings lastingly later than other nodes. This is only a hint.
+    fn is_slow(&self, _disk: DiskId) -> bool {
+        false
+    }
+
     /// Returns how far the disk is. Readers prefer near disks. This is only a hint.
     fn distance(&self, _disk: DiskId) -> Distance {
         Distance::Far

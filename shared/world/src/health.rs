@@ -7,6 +7,7 @@
 //! Faults are not stored. Each source derives them from its evidence when it is asked, so a fault ends with its cause.
 
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -36,6 +37,8 @@ pub enum FaultKind {
     ShardDisk,
     /// Calls between this process and a running member fail.
     Link,
+    /// Another member responds much more slowly than the rest.
+    SlowPeer,
     /// A move from another store is blocked.
     Import,
 }
@@ -52,6 +55,7 @@ impl FaultKind {
             Self::MetadataDisk => "metadata-disk",
             Self::ShardDisk => "shard-disk",
             Self::Link => "link",
+            Self::SlowPeer => "slow-peer",
             Self::Import => "import",
         }
     }
@@ -68,6 +72,19 @@ pub struct Fault {
     pub problem: String,
     /// What the operator can do, in sentences without the final stop.
     pub remedy: String,
+}
+
+impl Fault {
+    /// The fault of a member that this process finds lastingly slow.
+    #[must_use]
+    pub fn slow_peer(address: String) -> Self {
+        Self {
+            kind: FaultKind::SlowPeer,
+            part: address,
+            problem: "this peer is slow compared with the other machines, so uploads treat it as offline where they can".to_owned(),
+            remedy: "Check the link speed, the load and the swapping of that machine".to_owned(),
+        }
+    }
 }
 
 /// A component that can be faulty.
@@ -117,6 +134,8 @@ pub struct HealthBoard {
     sources: Mutex<Vec<Weak<dyn FaultSource>>>,
     recent: Mutex<Option<(Duration, Vec<Fault>)>>,
     fitness: Mutex<Fitness>,
+    /// Whether several other members report this process as slow. Only voters know that.
+    pub is_reported_slow: AtomicBool,
     /// What the voters have said about the time.
     pub clocks: VoterClocks,
     /// Measures the resources of the process. A simulated process has no meter.

@@ -36,7 +36,11 @@ impl Redundancy {
     /// Judges a chunk by its row and by what the gateway knows of the disks. This does no I/O.
     #[must_use]
     pub fn of(view: &Arc<View>, nodes: &Nodes, row: &wire::Chunk) -> Self {
-        Self::among(view, row, |disk| nodes.is_silent(disk))
+        // An upload leaves out a slow machine if it can, and uses that machine otherwise.
+        match Self::among(view, row, |disk| nodes.is_silent(disk)) {
+            Self::Insufficient => Self::among(view, row, |disk| nodes.counts_as_offline(disk)),
+            enough @ (Self::Sufficient | Self::Unknown) => enough,
+        }
     }
 
     fn among(view: &Arc<View>, row: &wire::Chunk, is_silent: impl Fn(DiskId) -> bool) -> Self {

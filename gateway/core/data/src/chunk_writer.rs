@@ -26,7 +26,7 @@ use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256};
 use cairn_placement::{PartitionRow, Writable};
 use cairn_rpc::{ShardError, ShardHeader, ShardTrailer, ShardUpload};
 use cairn_wire::metadata as wire;
-use cairn_world::buggify;
+use cairn_world::{buggify, lock};
 use futures_util::future::join_all;
 
 use self::sealing::Sealing;
@@ -56,6 +56,8 @@ struct Lane {
     upload: Option<Box<dyn ShardUpload>>,
     /// Whether the disk failed because it is full.
     is_full: bool,
+    /// How long the chunk has waited for the disk to accept cells.
+    waited: Duration,
 }
 
 /// A chunk that is being written.
@@ -142,7 +144,7 @@ impl ChunkWriter {
         loop {
             let coding = rule.placement.coding;
             rule.left_out.clear();
-            let drawn = draw(path, &rule, session);
+            let drawn = draw(path, &rule, session, length);
             let asked = drawn.disks.iter().filter(|(_, ask)| *ask).count();
             let left = deadline.saturating_sub(path.clock.monotonic());
             let patience = tuning::PREPARE_PATIENCE.min(left);
@@ -303,6 +305,7 @@ impl ChunkWriter {
             path: &self.path,
             rule: &self.rule,
             incarnation: self.incarnation,
+            length: self.length,
             begun: self.path.clock.monotonic(),
         };
         let mut present = taking_part(&self.lanes);
@@ -359,7 +362,9 @@ impl Lane {
             self.fail(path, &error, begun);
             return None;
         }
-        Some(path.clock.monotonic())
+        let now = path.clock.monotonic();
+        self.waited += now.saturating_sub(begun);
+        Some(now)
     }
 
     /// Leaves the disk out after a call that began at `begun` has failed.
@@ -376,7 +381,7 @@ impl Lane {
 ///
 /// Disks that are always late are used only if no partition suffices without them. If no partition suffices at all, all
 /// disks of the last incarnation are asked, because the remembered failures may be over.
-fn draw(path: &DataPath, rule: &AckRule, session: &Entered) -> Draw {
+fn draw(path: &DataPath, rule: &AckRule, session: &Entered, length: u64) -> Draw {
     let coding = rule.placement.coding;
     let table = rule.view.table_of(rule.placement);
     let stamp = || session.stamp(rule.view.group).in_pool(rule.placement.pool);
@@ -394,7 +399,7 @@ fn draw(path: &DataPath, rule: &AckRule, session: &Entered) -> Draw {
         let judge = |row: &PartitionRow| {
             let slots = row.slots.iter().take(coding.shards());
             let up: BTreeSet<DiskId> = slots.map(|slot| slot.write_disk()).filter(is_up).collect();
-            rule.judge(row, &up, |disk| path.nodes.is_silent(disk))
+            rule.judge(row, &up, |disk| path.nodes.counts_as_offline(disk))
         };
         let draw = |draws: u32| cairn_placement::draw_by(table, (0..draws).map(|_| stamp()), judge);
         let drawn = draw(tuning::INCARNATION_DRAWS);
@@ -409,7 +414,8 @@ fn draw(path: &DataPath, rule: &AckRule, session: &Entered) -> Draw {
         }
         draw(cairn_placement::draws_by(table, judge)).or(drawn)
     };
-    let drawn = among(false).or_else(|| among(true));
+    let is_trial = lock(&path.nodes.slow_machines).take_trial(length, path.clock.monotonic());
+    let drawn = among(is_trial).or_else(|| among(true));
     let is_up = examined.into_inner();
     let incarnation = drawn.map_or_else(stamp, |(incarnation, _)| incarnation);
     let (_, row) = table.row_of(incarnation);
@@ -470,6 +476,7 @@ async fn prepare(
             disk: *disk,
             upload: None,
             is_full: false,
+            waited: Duration::ZERO,
         };
         match outcome {
             None => away = true,
@@ -505,7 +512,7 @@ async fn note_degraded(session: &Entered, rule: &AckRule, present: &[DiskId]) {
 
 fn note_left_out(path: &DataPath, rule: &mut AckRule, lanes: &[Lane]) {
     for lane in lanes.iter().filter(|lane| lane.upload.is_none()) {
-        if path.nodes.is_silent(lane.disk) && !rule.left_out.contains(&lane.disk) {
+        if path.nodes.counts_as_offline(lane.disk) && !rule.left_out.contains(&lane.disk) {
             rule.left_out.push(lane.disk);
         }
     }
@@ -529,7 +536,7 @@ fn too_few(path: &DataPath, rule: &AckRule, lanes: &[Lane]) -> WriteError {
 fn meets(path: &DataPath, rule: &AckRule, lanes: &[Lane], takes: impl Fn(&Lane) -> bool) -> bool {
     let accepting: Vec<(DiskId, bool)> =
         lanes.iter().map(|lane| (lane.disk, takes(lane))).collect();
-    rule.evaluate(&accepting, |disk| path.nodes.is_silent(disk))
+    rule.evaluate(&accepting, |disk| path.nodes.counts_as_offline(disk))
         .is_some()
 }
 

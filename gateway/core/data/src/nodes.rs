@@ -6,6 +6,7 @@ mod hedge_budget;
 mod latency;
 mod progress;
 mod reads;
+mod slow_machines;
 mod sparse_map;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,13 +15,15 @@ use std::time::Duration;
 
 use cairn_model::DiskId;
 use cairn_rpc::{Distance, ShardError, ShardRoutes, ShardService};
-use cairn_world::{Clock, buggify};
+use cairn_world::{Clock, buggify, lock};
 
 pub(crate) use self::backlog::{Backlog, slow_shards};
 use self::hedge_budget::HedgeBudget;
 pub(crate) use self::progress::Completed;
 use self::progress::Progress;
 use self::reads::DiskReads;
+pub(crate) use self::slow_machines::ShardWait;
+use self::slow_machines::SlowMachines;
 use self::sparse_map::SparseMap;
 use crate::{traced_shards, tuning};
 
@@ -87,6 +90,7 @@ pub struct Nodes {
     unresponsive: SparseMap<()>,
     progress: Mutex<BTreeMap<DiskId, Progress>>,
     reads: Mutex<BTreeMap<DiskId, DiskReads>>,
+    pub(crate) slow_machines: Mutex<SlowMachines>,
     pub(crate) hedges: HedgeBudget,
 }
 
@@ -100,6 +104,7 @@ impl Nodes {
             unresponsive: SparseMap::new(),
             progress: Mutex::default(),
             reads: Mutex::default(),
+            slow_machines: Mutex::default(),
             hedges: HedgeBudget::default(),
         }
     }
@@ -166,6 +171,17 @@ impl Nodes {
         !self.routes.is_reachable(disk) || self.down.get(disk).is_some_and(is_silent)
     }
 
+    /// Returns whether uploads or pings show that the machine of the disk is lastingly slow.
+    pub(crate) fn is_slow(&self, disk: DiskId) -> bool {
+        self.routes.is_slow(disk) || lock(&self.slow_machines).has(disk, self.clock.monotonic())
+    }
+
+    /// Returns whether an upload may do without the disk as if it were offline.
+    #[must_use]
+    pub fn counts_as_offline(&self, disk: DiskId) -> bool {
+        self.is_silent(disk) || self.is_slow(disk)
+    }
+
     /// Returns how far the disk is from this gateway.
     pub(crate) fn distance(&self, disk: DiskId) -> Distance {
         self.routes.distance(disk)
@@ -193,7 +209,7 @@ impl Nodes {
         };
         self.routes.is_reachable(disk)
             && !self.down.get(disk).is_some_and(fails)
-            && (include_late || self.unresponsive.get(disk).is_none())
+            && (include_late || self.unresponsive.get(disk).is_none() && !self.is_slow(disk))
             && !buggify("disk-passed-over")
     }
 

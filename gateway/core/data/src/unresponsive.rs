@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use cairn_boxed::boxed;
 use cairn_model::DiskId;
 use cairn_wire::metadata as wire;
+use cairn_world::{Fault, FaultSource, lock};
 
 use crate::{DataPath, tuning};
 
@@ -26,6 +27,19 @@ impl DataPath {
                 self.nodes.set_unresponsive(unresponsive(&status));
             }
         }
+    }
+}
+
+impl FaultSource for DataPath {
+    fn faults(&self) -> Vec<Fault> {
+        let Some(view) = self.views.cached() else {
+            return Vec::new();
+        };
+        let slow = lock(&self.nodes.slow_machines);
+        slow.nodes(self.clock.monotonic())
+            .filter_map(|node| view.addresses().get(&node).cloned())
+            .map(Fault::slow_peer)
+            .collect()
     }
 }
 

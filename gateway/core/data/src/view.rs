@@ -263,6 +263,17 @@ impl View {
         self.domain_at(self.standard.spread.level, disk)
     }
 
+    pub(crate) fn node_of(&self, disk: DiskId) -> Option<NodeId> {
+        Some(self.disks.get(&disk)?.node)
+    }
+
+    pub(crate) fn disks_of(&self, node: NodeId) -> impl Iterator<Item = DiskId> {
+        self.disks
+            .iter()
+            .filter(move |(_, location)| location.node == node)
+            .map(|(disk, _)| *disk)
+    }
+
     pub(crate) fn domain_at(&self, level: DomainLevel, disk: DiskId) -> Option<Domain<'_>> {
         let location = self.disks.get(&disk)?;
         Some(match level {

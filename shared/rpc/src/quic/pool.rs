@@ -17,7 +17,7 @@ use cairn_world::{Clock, lock, read_lock, write_lock};
 use super::endpoint::Endpoint;
 use super::paths::BrokenLink;
 use super::peer::RemotePeer;
-use crate::liveness::{LastAnswer, PING_EVERY, PING_TIMEOUT};
+use crate::liveness::{LastAnswer, LatePings, PING_EVERY, PING_TIMEOUT};
 
 /// The connections to one member. They are established when they are first used.
 #[derive(Clone, Debug)]
@@ -29,6 +29,7 @@ pub struct Connections {
     /// For Raft.
     pub consensus: Arc<RemotePeer>,
     last_answer: Arc<Mutex<LastAnswer>>,
+    late_pings: Arc<Mutex<LatePings>>,
 }
 
 /// The connections to all members.
@@ -83,6 +84,7 @@ impl Pool {
             commands: peer(Channel::Commands),
             consensus: peer(Channel::Consensus),
             last_answer: Arc::new(Mutex::new(LastAnswer::new(now))),
+            late_pings: Arc::default(),
         }
     }
 
@@ -103,6 +105,26 @@ impl Pool {
             !connections.commands.connector.has_stopped()
                 && connections.last_answer().is_reachable(now)
         })
+    }
+
+    /// Whether a member responds to pings, but lastingly later than the other members.
+    #[must_use]
+    pub fn is_slow(&self, node: NodeId) -> bool {
+        let (members, now) = (read_lock(self.members()), self.clock.monotonic());
+        let pings = |(_, connections): &(String, Connections)| {
+            connections
+                .last_answer()
+                .is_reachable(now)
+                .then(|| *lock(&connections.late_pings))
+        };
+        let others = members
+            .iter()
+            .filter(|(other, _)| **other != node)
+            .filter_map(|(_, member)| pings(member));
+        members
+            .get(&node)
+            .and_then(pings)
+            .is_some_and(|own| own.is_slow_among(others))
     }
 
     /// Whether a member has a connection to this process, which proves that it can call this process.
@@ -172,8 +194,10 @@ impl Connections {
     }
 
     async fn ping(&self, number: u64, clock: &dyn Clock) {
+        let began = clock.monotonic();
         match self.commands.heartbeat(number, PING_TIMEOUT).await {
             Ok(_) => {
+                lock(&self.late_pings).note(clock.monotonic().saturating_sub(began));
                 let connections = self.commands.connections();
                 self.last_answer().note(clock.monotonic(), connections);
             }

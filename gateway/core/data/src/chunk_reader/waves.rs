@@ -114,7 +114,8 @@ impl<'a> Waves<'a> {
             Condition::Missing
         } else if !slot.read_disks().any(|disk| nodes.is_up(disk)) {
             Condition::Down
-        } else if slow.contains(shard) || !nodes.is_up(slot.current) {
+        } else if slow.contains(shard) || nodes.is_slow(slot.current) || !nodes.is_up(slot.current)
+        {
             // The next disk of a lost one may not have the shard yet, and asking it in vain costs a second wave.
             Condition::Slow
         } else {

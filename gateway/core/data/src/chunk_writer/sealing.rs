@@ -5,12 +5,12 @@ use std::time::Duration;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{ShardError, ShardReceipt, ShardTrailer};
-use cairn_world::buggify;
+use cairn_world::{buggify, lock};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use super::Lane;
-use crate::nodes::{Completed, Failure};
+use crate::nodes::{Completed, Failure, ShardWait};
 use crate::tuning;
 use crate::{DataPath, ack};
 
@@ -19,8 +19,26 @@ pub(super) struct Sealing<'a> {
     pub(super) path: &'a DataPath,
     pub(super) rule: &'a ack::AckRule,
     pub(super) incarnation: Incarnation,
+    pub(super) length: u64,
     /// When sealing began.
     pub(super) begun: Duration,
+}
+
+/// The time that a disk has taken for its shard.
+struct LaneTime {
+    disk: DiskId,
+    for_cells: Duration,
+    responded: Option<Duration>,
+}
+
+impl LaneTime {
+    fn of(lane: &Lane) -> Option<Self> {
+        lane.upload.is_some().then_some(Self {
+            disk: lane.disk,
+            for_cells: lane.waited,
+            responded: None,
+        })
+    }
 }
 
 impl Sealing<'_> {
@@ -36,6 +54,7 @@ impl Sealing<'_> {
         let mut failures: Vec<Option<Failure>> = asked
             .map(|asked| asked.then_some(Failure::Unreachable))
             .collect();
+        let mut times: Vec<_> = lanes.iter().map(LaneTime::of).collect();
         let mut sealing: FuturesUnordered<_> = (0_u8..)
             .zip(lanes)
             .filter_map(|(shard, lane)| Some((shard, lane.upload?)))
@@ -45,13 +64,16 @@ impl Sealing<'_> {
             })
             .collect();
         let mut deadline = self.path.clock.sleep(tuning::SHARD_FINISH_STALL);
-        let is_silent = |disk| self.path.nodes.is_silent(disk);
+        let is_silent = |disk| self.path.nodes.counts_as_offline(disk);
         let (mut met_at, mut latest) = (None, Duration::ZERO);
         loop {
             tokio::select! {
                 biased;
                 sealed = sealing.next() => {
                     let Some((shard, outcome)) = sealed else { break };
+                    if let Some(Some(time)) = times.get_mut(usize::from(shard)) {
+                        time.responded = Some(self.path.clock.monotonic());
+                    }
                     let failed = self.note(&mut durable, shard, outcome, met_at);
                     if let Some(failure) = failures.get_mut(usize::from(shard)) {
                         *failure = failed;
@@ -85,9 +107,23 @@ impl Sealing<'_> {
                 met_at = Some(self.path.clock.monotonic());
             }
         }
+        self.compare_machines(&times);
         self.note_failures(&durable, failures);
         // Only now is it known which disks have not answered.
         self.rule.evaluate(&durable, is_silent)
+    }
+
+    fn compare_machines(&self, times: &[Option<LaneTime>]) {
+        let (view, now) = (&self.rule.view, self.path.clock.monotonic());
+        let waits = times.iter().flatten().filter_map(|time| {
+            Some(ShardWait {
+                node: view.node_of(time.disk)?,
+                waited: time.for_cells + time.responded.unwrap_or(now).saturating_sub(self.begun),
+            })
+        });
+        lock(&self.path.nodes.slow_machines).note(waits, self.length, now, |node| {
+            view.disks_of(node).collect()
+        });
     }
 
     fn note_failures(&self, durable: &[(DiskId, bool)], failures: Vec<Option<Failure>>) {
@@ -125,7 +161,8 @@ impl Sealing<'_> {
         };
         let has_stalled =
             |disk| !nodes.has_completed(disk, Completed::Write, tuning::SHARD_FINISH_STALL);
-        let is_away = |disk| nodes.is_silent(disk) || (is_awaited(disk) && has_stalled(disk));
+        let is_away =
+            |disk| nodes.counts_as_offline(disk) || (is_awaited(disk) && has_stalled(disk));
         let waited = self.path.clock.monotonic().saturating_sub(self.begun);
         waited >= tuning::SHARD_FINISH_PATIENCE || self.rule.evaluate(durable, is_away).is_some()
     }
@@ -245,7 +282,7 @@ mod tests {
         writer.push(vec![7; LENGTH].into()).await.unwrap();
         for (index, disk) in (0..).zip(machine) {
             rig.disks.came_back(index, Duration::MAX);
-            assert!(!rig.path.nodes.is_silent(disk));
+            assert!(!rig.path.nodes.counts_as_offline(disk));
         }
         assert_eq!(writer.seal(DIGESTS).await.unwrap().missing.len(), 2);
     }
