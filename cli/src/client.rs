@@ -152,7 +152,7 @@ impl Client {
         }
         // `refusal` would take an inactive key for a sign of a wrong endpoint, and drop the code.
         let Refusal { error } = read(&response.body_mut().read_to_string().unwrap_or_default())?;
-        Err(Fatal::new(error.code, error.message))
+        Err(Fatal::refused(error.code, error.message))
     }
 
     fn response_text(&self, request: http::Request<Vec<u8>>) -> Result<String, Fatal> {
@@ -215,7 +215,7 @@ impl Client {
             Ok(Refusal { error }) if error.code == "InvalidAccessKeyId" => {
                 self.endpoint.unreached(error.message)
             }
-            Ok(Refusal { error }) => Fatal::new(error.code, error.message),
+            Ok(Refusal { error }) => Fatal::refused(error.code, error.message),
             Err(_) => self.endpoint.unreached(status),
         }
     }

@@ -156,7 +156,7 @@ pub struct Applied {
 /// reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("apply: {0}")]
-pub struct ApplyError(pub String);
+pub struct ApplyError(#[source] pub cairn_world::ErrorMessage);
 
 /// A deterministic state machine over an ordered store. It uses no clock, no randomness and no order of hash maps.
 pub trait StateMachine: Send + 'static {

@@ -31,7 +31,7 @@ use cairn_wire::metadata::{
     Answer, BuildName, DiskStatus, Entry, Fitness, GetMembers, Health, MarkStatus, MembersAnswer,
     Query, RaftStatus, Refusal, Reply, StatusAnswer, VoterTime,
 };
-use cairn_world::{Clock, HealthBoard, TaskBoard, buggify, is_shortage, lock};
+use cairn_world::{Clock, ErrorMessage, HealthBoard, TaskBoard, buggify, is_shortage, lock};
 
 use crate::backup::Backups;
 use crate::builds::RunningBuilds;
@@ -72,7 +72,7 @@ impl StateMachine for Machine {
     ) -> Result<Vec<Applied>, ApplyError> {
         let payloads: Vec<Bytes> = entries.iter().map(|entry| entry.payload.clone()).collect();
         let applied =
-            apply::apply(view, &payloads).map_err(|error| ApplyError(error.to_string()))?;
+            apply::apply(view, &payloads).map_err(|error| ApplyError(ErrorMessage::of(&error)))?;
         Ok(applied
             .into_iter()
             .map(|one| Applied {
@@ -90,14 +90,12 @@ impl StateMachine for Machine {
     /// drop.
     fn reset(&mut self, view: &dyn View) -> Result<(), ApplyError> {
         let row = query::cluster_row(view);
-        match row.map_err(|error| ApplyError(error.to_string()))? {
+        match row.map_err(|error| ApplyError(ErrorMessage::of(&error)))? {
             Some(row) if row.layout != LAYOUT => Err(ApplyError(format!(
                 "the metadata here is laid out as {}, but this build reads layout {LAYOUT}: run the build that wrote it",
                 row.layout
-            ))),
-            Some(row) if row.level > FEATURE_LEVEL => Err(ApplyError(
-                apply::ApplyError::Outdated(row.level).to_string(),
-            )),
+            ).into())),
+            Some(row) if row.level > FEATURE_LEVEL => Err(ApplyError(apply::ApplyError::Outdated(row.level).to_string().into())),
             _ => Ok(()),
         }
     }

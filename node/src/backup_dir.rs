@@ -21,7 +21,7 @@ use cairn_metadata::snapshot::{
 };
 use cairn_model::limits::{CHECKPOINT_MANIFEST_LEN_MAX, WIRE_PAYLOAD_MAX};
 use cairn_world::real::{OsEntropy, RealDisk};
-use cairn_world::{Disk, DiskLock, Entropy as _, is_shortage};
+use cairn_world::{Disk, DiskLock, Entropy as _, ErrorMessage, is_shortage};
 
 use crate::backup_file::BackupFile;
 use crate::data_dirs::SHARDS;
@@ -137,7 +137,10 @@ impl BackupDir {
             voter: self.source.map_or(0, |source| source.voter),
         };
         let manifest = match remote.manifest() {
-            Err(error) if is_shortage(&error) => return self.copy_rows(requests),
+            // A server sends only the text of its error.
+            Err(error) if is_shortage(&ErrorMessage::parse(error.to_string())) => {
+                return self.copy_rows(requests);
+            }
             manifest => manifest?,
         };
         let outdated = full_backup_in(&self.path);

@@ -20,8 +20,8 @@ pub enum BackupError {
     #[error("the server has ended the backup: {0}")]
     Failed(String),
     /// The file, or the connection, cannot be read.
-    #[error(transparent)]
-    Io(io::Error),
+    #[error("{0}")]
+    Io(#[source] io::Error),
 }
 
 impl From<io::Error> for BackupError {

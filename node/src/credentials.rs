@@ -80,7 +80,7 @@ impl Origin {
             Self::Generated => {
                 let path = dir.join(FILE);
                 let path = path.display();
-                Fatal(format!(
+                Fatal::from_text(format!(
                     "{error}. The generated root credentials are in {path}"
                 ))
             }

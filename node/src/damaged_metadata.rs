@@ -23,7 +23,7 @@ use cairn_state::keyspace::node::NodeKey;
 use cairn_state::query;
 use cairn_store::{OrderedStore, StoreError, View};
 use cairn_world::real::RealDisk;
-use cairn_world::{Disk, lock};
+use cairn_world::{Disk, ErrorMessage, lock};
 
 use crate::data_dirs::{self, METADATA, StoreGenerations, StoreIn};
 use crate::identity::{self, Directories};
@@ -376,7 +376,7 @@ impl StoreFactory for LinkedStores {
     fn open(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
         self.linked.remove(name)?;
         let linked = links::link_tree(&self.original.join(name), &self.linked.dir.join(name));
-        linked.map_err(|error| StoreError::Inaccessible(error.to_string()))?;
+        linked.map_err(|error| StoreError::Inaccessible(ErrorMessage::of(&error)))?;
         let store = self.linked.open(name)?;
         *lock(&self.found) = read_facts(store.view().as_ref());
         Ok(store)

@@ -262,7 +262,7 @@ impl FastDirs {
             return error;
         }
         let missing: Vec<String> = missing.iter().map(|dir| files::pasteable(dir)).collect();
-        Fatal(format!(
+        Fatal::from_text(format!(
             "{error}. First try to mount --metadata-dir {}, which may have the only copies",
             missing.join(" and ")
         ))

@@ -109,7 +109,7 @@ pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
 pub(crate) fn create_dir(dir: &Path) -> Result<(), Fatal> {
     let mut builder = DirBuilder::new();
     let created = builder.recursive(true).mode(PRIVATE).create(dir);
-    created.map_err(|error| Fatal::new(dir.display(), error))
+    created.map_err(|error| Fatal::caused_by(dir.display(), error))
 }
 
 /// The temporary name of a file while it is written.

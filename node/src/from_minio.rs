@@ -58,7 +58,7 @@ pub struct Takeover {
 
 impl From<Unreadable> for Fatal {
     fn from(error: Unreadable) -> Self {
-        Self(error.to_string())
+        Self::from_text(error.to_string())
     }
 }
 

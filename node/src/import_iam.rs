@@ -128,7 +128,7 @@ impl<'a> Import<'a> {
     fn note(&mut self, kind: &str, name: &str, outcome: Result<Value, Fatal>) -> bool {
         match outcome {
             Ok(_) => self.account.report(Event::Added { kind, name }),
-            Err(error) if error.to_string().starts_with(EXISTS) => {
+            Err(error) if error.has_code(EXISTS) => {
                 self.account.report(Event::Kept { kind, name });
             }
             Err(error) => {
@@ -218,7 +218,7 @@ impl<'a> Import<'a> {
             .account
             .list("ListAccessKeys", &user, "AccessKeyMetadata")
         {
-            Err(error) if error.to_string().starts_with(MISSING) => return Ok(false),
+            Err(error) if error.has_code(MISSING) => return Ok(false),
             keys => keys?,
         };
         let is_own =

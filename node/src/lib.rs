@@ -69,13 +69,52 @@ pub use users::ROOT;
 
 /// An error that ends the process. Its text is a sentence for the operator.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Fatal(String);
+#[error("{text}")]
+pub struct Fatal {
+    text: String,
+    /// The error code, if a server has refused a request.
+    code: Option<String>,
+    source: Option<Box<dyn std::error::Error + Send + Sync>>,
+}
 
 impl Fatal {
+    fn from_text(text: String) -> Self {
+        Self {
+            text,
+            code: None,
+            source: None,
+        }
+    }
+
+    /// Like [`Fatal::new`], for a caller that decides by the cause.
+    pub fn caused_by(
+        what: impl std::fmt::Display,
+        cause: impl std::error::Error + Send + Sync + 'static,
+    ) -> Self {
+        let described = Self::new(what, &cause);
+        Self {
+            source: Some(Box::new(cause)),
+            ..described
+        }
+    }
+
+    /// The refusal of a server.
+    pub fn refused(code: impl std::fmt::Display, message: impl std::fmt::Display) -> Self {
+        Self {
+            code: Some(code.to_string()),
+            ..Self::new(code, message)
+        }
+    }
+
+    /// Whether a server has refused a request with this error code.
+    #[must_use]
+    pub fn has_code(&self, code: &str) -> bool {
+        self.code.as_deref() == Some(code)
+    }
+
     /// An error that names what failed and why.
     pub fn new(what: impl std::fmt::Display, why: impl std::fmt::Display) -> Self {
-        Self(file_permissions::with_sandbox_advice(format!(
+        Self::from_text(file_permissions::with_sandbox_advice(format!(
             "{what}: {why}"
         )))
     }

@@ -55,7 +55,7 @@ pub fn given(file: Option<&Path>) -> Result<Option<MasterKey>, Fatal> {
 pub(crate) fn given_for(file: Option<&Path>, dirs: &[PathBuf]) -> Result<Option<MasterKey>, Fatal> {
     given(file).map_err(|error| {
         if dirs.iter().any(|dir| is_used(dir)) {
-            Fatal(format!("{error}. {}", way_out(dirs)))
+            Fatal::from_text(format!("{error}. {}", way_out(dirs)))
         } else {
             error
         }
@@ -72,7 +72,7 @@ pub(crate) fn refusal(error: KeyError, dirs: &[PathBuf]) -> Fatal {
         }
         (KeyError::Missing, None) => "the master key of this store is missing".to_owned(),
     };
-    Fatal(format!("{what}. {}", way_out(dirs)))
+    Fatal::from_text(format!("{what}. {}", way_out(dirs)))
 }
 
 fn way_out(dirs: &[PathBuf]) -> String {

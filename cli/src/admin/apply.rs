@@ -151,7 +151,7 @@ fn apply_user(account: &Account<'_>, user: &User, secret_key: &str) -> Result<Ou
     let named = json!({ "UserName": user.name });
     let (response, creation) = match account.call("GetUser", &named) {
         Ok(response) => (response, Outcome::Unchanged),
-        Err(why) if why.to_string().starts_with("NoSuchEntity") => {
+        Err(why) if why.has_code("NoSuchEntity") => {
             (account.call("CreateUser", &named)?, Outcome::Created)
         }
         Err(why) => return Err(why),
@@ -203,7 +203,7 @@ fn set_policies(
 fn has_secret(account: &Account<'_>, access_key: &str, secret_key: &str) -> Result<bool, Fatal> {
     match account.client.try_keys(access_key, secret_key) {
         Ok(()) => Ok(true),
-        Err(why) if why.to_string().starts_with("SignatureDoesNotMatch") => Ok(false),
+        Err(why) if why.has_code("SignatureDoesNotMatch") => Ok(false),
         Err(why) => Err(why),
     }
 }

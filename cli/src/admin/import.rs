@@ -15,7 +15,7 @@ use crate::{Fatal, console};
 const MISSING_KEY: &str = "KMS.NotFoundException: ";
 
 /// What the refusals begin with for a bucket that Cairn does not have.
-const NOT_HERE: [&str; 2] = ["NoSuchBucket:", "InvalidBucketName:"];
+const NOT_HERE: [&str; 2] = ["NoSuchBucket", "InvalidBucketName"];
 
 /// The jobs of one command, which read from the same store.
 pub(super) struct Importer<'a> {
@@ -142,11 +142,7 @@ impl Importer<'_> {
                 self.client,
                 self.job(KIND, bucket, MissingKeys::Skip.name()),
             ) {
-                Err(error)
-                    if NOT_HERE
-                        .iter()
-                        .any(|code| error.to_string().starts_with(code)) =>
-                {
+                Err(error) if NOT_HERE.iter().any(|code| error.has_code(code)) => {
                     continue;
                 }
                 totals => totals?,

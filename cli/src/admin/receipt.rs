@@ -108,7 +108,7 @@ fn from_store(
         let wait = left.min(WAIT_AT_ONCE);
         left -= wait;
         match client.download(&format!("/v1/receipts?{query}wait={wait}")) {
-            Err(error) if left != 0 && error.to_string().starts_with("ReceiptPending:") => {}
+            Err(error) if left != 0 && error.has_code("ReceiptPending") => {}
             answer => break answer?,
         }
     };

@@ -37,9 +37,7 @@ pub(super) fn check(client: &Client, id: Option<&str>, waits: bool) -> Result<()
                 reasons
             }
             // An election ends by itself. Other errors, such as a wrong address, do not.
-            Err(error) if waits && error.to_string().starts_with("ServiceUnavailable") => {
-                error.to_string()
-            }
+            Err(error) if waits && error.has_code("ServiceUnavailable") => error.to_string(),
             Err(error) => return Err(error),
         };
         if why != shown {

@@ -58,6 +58,7 @@ pub use survey::{NewLog, Survey};
 
 use bytes::Bytes;
 use cairn_wire::raft::Position;
+use cairn_world::ErrorMessage;
 
 /// Whether a file in the directory of a journal is its identity or a segment.
 #[must_use]
@@ -161,7 +162,7 @@ pub enum JournalError {
     },
     /// A write or sync has failed. The journal must be opened again.
     #[error("the journal failed and stopped: {0}")]
-    Failed(String),
+    Failed(#[source] ErrorMessage),
     /// The journal was closed.
     #[error("the journal is closed")]
     Closed,
@@ -169,6 +170,6 @@ pub enum JournalError {
 
 impl JournalError {
     fn failed(what: &str, error: &std::io::Error) -> Self {
-        Self::Failed(format!("{what}: {error}"))
+        Self::Failed(ErrorMessage::caused_by(error, format!("{what}: {error}")))
     }
 }

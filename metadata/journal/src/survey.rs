@@ -275,9 +275,9 @@ impl Survey {
         };
         let Some(records) = payload.as_ref().and_then(format::decode_records) else {
             let name = segments::name(&self.settings.dir, place.file);
-            return Err(JournalError::Failed(format!(
-                "{name} cannot be read any more"
-            )));
+            return Err(JournalError::Failed(
+                format!("{name} cannot be read any more").into(),
+            ));
         };
         let mut entries = Vec::new();
         for (record, _) in records {

@@ -78,7 +78,7 @@ pub enum MirrorError {
     #[error("another process uses this metadata")]
     Locked,
     /// An operation of the file system failed.
-    #[error(transparent)]
+    #[error("{0}")]
     Io(#[from] io::Error),
 }
 

@@ -66,6 +66,7 @@ pub enum SnapshotError {
         /// The path of the file on the disk.
         name: String,
         /// The error of the disk.
+        #[source]
         error: std::io::Error,
     },
     /// The store failed.

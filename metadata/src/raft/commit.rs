@@ -54,10 +54,9 @@ pub(super) fn commit(
     let mut hashed = Vec::with_capacity(HASHED_LEN);
     for (position, effect) in effects {
         if Some(position.index) <= out.progress.index() {
-            return Err(ApplyError(format!(
-                "entry {} was applied already",
-                position.index
-            )));
+            return Err(ApplyError(
+                format!("entry {} was applied already", position.index).into(),
+            ));
         }
         begin(&mut hashed, &out.progress.hash, &position);
         let mut reply = bytes::Bytes::new();
@@ -122,9 +121,9 @@ fn add_changes(hashed: &mut Vec<u8>, changes: &Batch) {
 fn merge(into: &mut Batch, from: Batch) -> Result<(), ApplyError> {
     let host = |key: &Vec<u8>| key.first().is_none_or(|first| *first == HOST_PREFIX);
     if let Some(key) = from.changes.keys().find(|key| host(key)) {
-        return Err(ApplyError(format!(
-            "the state machine wrote the host's row {key:02x?}"
-        )));
+        return Err(ApplyError(
+            format!("the state machine wrote the host's row {key:02x?}").into(),
+        ));
     }
     into.changes.extend(from.changes);
     Ok(())

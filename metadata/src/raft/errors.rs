@@ -1,5 +1,7 @@
 //! Errors and metrics of the host.
 
+use cairn_world::ErrorMessage;
+
 use super::LogPosition;
 use super::salvage::Damage;
 use super::types::RaftNode;
@@ -42,7 +44,7 @@ pub enum OpenError {
     Unrecoverable(String),
     /// The disk or the store engine failed.
     #[error("cannot open: {0}")]
-    Io(String),
+    Io(#[source] ErrorMessage),
     /// The state machine refused the rows of the store.
     #[error(transparent)]
     Machine(#[from] super::ApplyError),
@@ -57,19 +59,19 @@ pub enum OpenError {
 
 impl From<std::io::Error> for OpenError {
     fn from(error: std::io::Error) -> Self {
-        Self::Io(error.to_string())
+        Self::Io(ErrorMessage::of(&error))
     }
 }
 
 impl From<cairn_store::StoreError> for OpenError {
     fn from(error: cairn_store::StoreError) -> Self {
-        Self::Io(error.to_string())
+        Self::Io(ErrorMessage::of(&error))
     }
 }
 
 impl From<SnapshotError> for OpenError {
     fn from(error: SnapshotError) -> Self {
-        Self::Io(error.to_string())
+        Self::Io(ErrorMessage::of(&error))
     }
 }
 
@@ -191,7 +193,7 @@ pub enum MembershipError {
 /// Why a sync, a snapshot or an orderly stop failed. The next start repairs the damage.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not done: {0}")]
-pub struct UpkeepError(pub(super) String);
+pub struct UpkeepError(#[source] pub(super) ErrorMessage);
 
 /// The state of a member, for operators and dashboards.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@
 
 use bytes::Bytes;
 use cairn_model::limits;
-use cairn_world::{Disk, Entropy};
+use cairn_world::{Disk, Entropy, ErrorMessage};
 use openraft::{EntryPayload, Membership};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
@@ -86,7 +86,7 @@ pub fn become_only_voter(
     let entries = entries_behind(last, voted, alone, payload)?;
     let end = entries.last().map_or(last, |entry| entry.position);
     Record::reset(disk.as_ref(), entropy)
-        .map_err(|error| JournalError::Failed(error.to_string()))?;
+        .map_err(|error| JournalError::Failed(ErrorMessage::of(&error)))?;
     durably(|done| {
         let vote = Vote {
             term: end.term,

@@ -255,7 +255,7 @@ impl Generations {
     /// Removes what an earlier attempt has left of the next generation, and returns its name.
     fn clear_next(&self) -> Result<String, StoreError> {
         if self.is_closed {
-            return Err(StoreError::Inaccessible("it was set aside".to_owned()));
+            return Err(StoreError::Inaccessible("it was set aside".into()));
         }
         let next = name(self.number + 1);
         self.stores.remove(&next)?;

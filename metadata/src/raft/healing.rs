@@ -8,7 +8,7 @@
 //! the other voters of a cluster rebuild the member.
 
 use cairn_store::access::is_damage;
-use cairn_world::{Clock, is_shortage, lock};
+use cairn_world::{Clock, ErrorMessage, is_shortage, lock};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -121,6 +121,7 @@ impl Healer {
                 return;
             }
         };
+        let can_be_repeated = repaired.as_ref().is_err_and(|error| is_shortage(error));
         let damage = match repaired {
             Ok(()) => {
                 self.repairs.fetch_add(1, Ordering::Release);
@@ -135,7 +136,7 @@ impl Healer {
             tracing::error!("{damage}");
             // This must precede the error of an apply, which would otherwise end the process.
             if let Some(host) = self.host.get().and_then(WeakHost::get)
-                && !is_shortage(damage)
+                && !can_be_repeated
                 && !host.is_stopped()
                 && host.others_can_rebuild()
             {
@@ -158,7 +159,9 @@ impl Healer {
         let stores = self.stores.clone();
         let rebuild = move || stores.rebuild(machine.as_mut(), &journal);
         let rebuilt = blocking(self.stores.inline, rebuild).await;
-        rebuilt.map_err(|error| io::Error::other(format!("{what}; {error}")))
+        rebuilt.map_err(|error| {
+            io::Error::other(ErrorMessage::caused_by(&error, format!("{what}; {error}")))
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use cairn_boxed::boxed;
 use cairn_store::{StoreError, View};
-use cairn_world::{Clock, Disk, Entropy, lock};
+use cairn_world::{Clock, Disk, Entropy, ErrorMessage, lock};
 use openraft::errors::{InitializeError as RaftInitializeError, RaftError};
 use openraft::{Config, ServerState, SnapshotPolicy};
 use std::collections::BTreeMap;
@@ -555,9 +555,9 @@ impl RaftHost {
     pub async fn snapshot(&self) -> Result<(), UpkeepError> {
         let stores = self.inner.stores.clone();
         let built = blocking(self.inner.settings.inline, move || stores.prebuild()).await;
-        built.map_err(|error| UpkeepError(error.to_string()))?;
+        built.map_err(|error| UpkeepError(ErrorMessage::of(&error)))?;
         let triggered = self.inner.raft.trigger().snapshot().await;
-        triggered.map_err(|error| UpkeepError(error.to_string()))
+        triggered.map_err(|error| UpkeepError(ErrorMessage::of(&error)))
     }
 
     /// Syncs the store now, as the housekeeper does from time to time.
@@ -569,7 +569,7 @@ impl RaftHost {
         let stores = self.inner.stores.clone();
         let sync = move || stores.sync().map_err(std::io::Error::other);
         let done = blocking(self.inner.settings.inline, sync).await;
-        done.map_err(|error| UpkeepError(error.to_string()))
+        done.map_err(|error| UpkeepError(ErrorMessage::of(&error)))
     }
 
     /// The handle of openraft.
@@ -625,8 +625,8 @@ impl RaftHost {
             synced.and(closed)
         };
         let finished = blocking(self.inner.settings.inline, finish).await;
-        raft.map_err(|error| UpkeepError(error.to_string()))?;
-        finished.map_err(|error| UpkeepError(error.to_string()))
+        raft.map_err(|error| UpkeepError(ErrorMessage::of(&error)))?;
+        finished.map_err(|error| UpkeepError(ErrorMessage::of(&error)))
     }
 }
 

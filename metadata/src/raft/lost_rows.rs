@@ -4,6 +4,7 @@
 //! revoke an access right.
 
 use cairn_boxed::boxed;
+use cairn_world::ErrorMessage;
 
 use super::errors::OpenError;
 use super::healing::Healer;
@@ -21,7 +22,8 @@ pub(super) async fn explain(
 ) -> OpenError {
     match find(stores, healer, settings.node_id).await {
         Some(damage) => OpenError::Damaged(Box::new(damage)),
-        None => OpenError::Io(error.to_string()),
+        // openraft keeps only the text of an error.
+        None => OpenError::Io(ErrorMessage::parse(error.to_string())),
     }
 }
 

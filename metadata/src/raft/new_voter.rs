@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cairn_store::{Batch, OrderedStore};
-use cairn_world::{Disk, Entropy};
+use cairn_world::{Disk, Entropy, ErrorMessage};
 use openraft::Membership;
 
 use super::errors::OpenError;
@@ -89,7 +89,7 @@ impl NewVoter {
         };
         durably(|done| journal.save_vote(vote, done))
             .and_then(|()| durably(|done| journal.purge(position, done)))
-            .map_err(|error| OpenError::Io(error.to_string()))?;
+            .map_err(|error| OpenError::Io(ErrorMessage::of(&error)))?;
         Ok(journal.close()?)
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_store::{OrderedStore, View};
-use cairn_world::{Disk, Entropy, WallMillis};
+use cairn_world::{Disk, Entropy, ErrorMessage, WallMillis};
 
 use super::errors::OpenError;
 use super::generations::{Generations, StoreFactory};
@@ -88,7 +88,7 @@ impl OfflineRows {
     ) -> Result<Self, OpenError> {
         let mut generations = Generations::open(disk, "generation", stores)?;
         let store = rebuild::install(snapshot, &mut generations);
-        let store = store.map_err(|error| OpenError::Io(error.to_string()))?;
+        let store = store.map_err(|error| OpenError::Io(ErrorMessage::of(&error)))?;
         Self::of_store(store.as_ref())
     }
 
@@ -102,7 +102,7 @@ impl OfflineRows {
         let position = rows::applied(view.as_ref())?.position;
         let membership = rows::membership(&rows::membership_bytes(view.as_ref())?)?;
         Ok(Self {
-            position: position.ok_or_else(|| OpenError::Io("the metadata is empty".to_owned()))?,
+            position: position.ok_or_else(|| OpenError::Io("the metadata is empty".into()))?,
             time_ms: checkpoints::time_of(view.as_ref()),
             voters: membership.voter_ids().collect(),
             view,

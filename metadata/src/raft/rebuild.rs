@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
 use cairn_store::{Batch, OrderedStore, StoreError};
+use cairn_world::ErrorMessage;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -219,7 +220,7 @@ pub(super) fn read_through(store: &dyn OrderedStore) -> Result<(), StoreError> {
             Ok(_) => {
                 let key = key.escape_ascii();
                 let differs = format!("the row {key} has another value when it is read by its key");
-                Err(StoreError::Failed(differs))
+                Err(StoreError::Failed(differs.into()))
             }
             Err(error) => Err(error),
         };
@@ -274,7 +275,7 @@ pub(super) fn open_store(
             tracing::error!(%error, "the store cannot be rebuilt, so it stays as it is");
             return damaged.ok_or_else(|| OpenError::Unrecoverable(format!("{error}; {reason}")));
         }
-        Err(error) => return Err(OpenError::Io(error.to_string())),
+        Err(error) => return Err(OpenError::Io(ErrorMessage::of(&error))),
     };
     drop(damaged);
     generations.switch()?;

@@ -107,7 +107,7 @@ impl StateMachine for MovedMachine {
     }
 
     fn reset(&mut self, _: &dyn View) -> Result<(), ApplyError> {
-        Err(ApplyError("the metadata was set aside".to_owned()))
+        Err(ApplyError("the metadata was set aside".into()))
     }
 }
 

@@ -11,6 +11,7 @@
 
 use bytes::Bytes;
 use cairn_store::StoreError;
+use cairn_world::ErrorMessage;
 use std::io;
 
 use super::errors::UpkeepError;
@@ -19,8 +20,8 @@ use super::rows;
 use super::settings::HOUSEKEEPING_EVERY;
 use crate::snapshot::SnapshotHandle;
 
-fn failed(error: impl std::fmt::Display) -> UpkeepError {
-    UpkeepError(error.to_string())
+fn failed(error: impl std::error::Error + 'static) -> UpkeepError {
+    UpkeepError(ErrorMessage::of(&error))
 }
 
 impl RaftHost {
@@ -41,7 +42,9 @@ impl RaftHost {
             .shelf
             .has_room(2 * stores.snapshot_expected().max(stores.shelf.newest_len()))
         {
-            return Err(failed("the disk has no room for another copy of the rows"));
+            return Err(UpkeepError(
+                "the disk has no room for another copy of the rows".into(),
+            ));
         }
         let generation = stores.generation();
         let renew = move || journal.renew().map_err(io::Error::other);
@@ -81,7 +84,7 @@ impl RaftHost {
         if self.blocking(mark).await.map_err(failed)? {
             Ok(())
         } else {
-            Err(failed("the store was replaced by a snapshot"))
+            Err(UpkeepError("the store was replaced by a snapshot".into()))
         }
     }
 
@@ -89,7 +92,7 @@ impl RaftHost {
     async fn pause(&self) -> Result<(), UpkeepError> {
         self.inner.clock.sleep(HOUSEKEEPING_EVERY).await;
         if self.is_stopped() || self.inner.stores.failed() {
-            Err(failed("the member has stopped"))
+            Err(UpkeepError("the member has stopped".into()))
         } else {
             Ok(())
         }

@@ -193,7 +193,7 @@ pub(super) fn diverged(view: &dyn View) -> Result<Option<u64>, StoreError> {
 }
 
 fn broken(what: &str) -> StoreError {
-    StoreError::Failed(format!("the host's row of {what} cannot be decoded"))
+    StoreError::Failed(format!("the host's row of {what} cannot be decoded").into())
 }
 
 fn progress_at(view: &dyn View, key: &[u8], what: &str) -> Result<Option<Progress>, StoreError> {

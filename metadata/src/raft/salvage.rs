@@ -16,7 +16,7 @@ mod loss;
 
 use bytes::Bytes;
 use cairn_store::{OrderedStore, StoreError};
-use cairn_world::{Disk, Entropy, is_shortage};
+use cairn_world::{Disk, Entropy, ErrorMessage, is_shortage};
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -334,7 +334,7 @@ impl Assessment {
         let nothing = || OpenError::Unrecoverable("no state is left".to_owned());
         let last = self.best.end.ok_or_else(nothing)?;
         let appended = forced::entries_behind(last, self.unused_term(), alone, payload);
-        let appended = appended.map_err(|error| OpenError::Io(error.to_string()))?;
+        let appended = appended.map_err(|error| OpenError::Io(ErrorMessage::of(&error)))?;
         let end = appended.last().map_or(last, |entry| entry.position);
         let log = NewLog {
             vote: Some(Vote {
@@ -410,7 +410,8 @@ impl FoundStore {
         let mut check = |name| {
             let store = stores.open(name)?;
             diverged = rows::diverged(store.view().as_ref())?;
-            let proof = rows::prove(store.view().as_ref())?.map_err(StoreError::Failed)?;
+            let proof = rows::prove(store.view().as_ref())?
+                .map_err(|why| StoreError::Failed(why.into()))?;
             opened = Some((store.clone(), proof));
             rebuild::read_through(store.as_ref())
         };

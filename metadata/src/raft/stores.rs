@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_store::{MemoryStore, OldFiles, OrderedStore, StoreError, StoredTable, View};
-use cairn_world::{is_shortage, lock, read_lock, write_lock};
+use cairn_world::{ErrorMessage, is_shortage, lock, read_lock, write_lock};
 use openraft::{EntryPayload, StoredMembership};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -32,7 +32,7 @@ struct Current {
     unsynced: u64,
     generation: u64,
     /// Why the store cannot be used any more. After a failed sync every row since the last good one may be lost.
-    failed: Option<String>,
+    failed: Option<ErrorMessage>,
 }
 
 /// What others ask about [`Current`]. They must not wait for its lock, which an apply holds while it waits for the disk.
@@ -41,7 +41,7 @@ struct Summary {
     applied: Option<LogPosition>,
     synced: Option<LogPosition>,
     unsynced: u64,
-    failed: Option<String>,
+    failed: Option<ErrorMessage>,
 }
 
 impl Current {
@@ -134,8 +134,9 @@ impl Current {
 
     fn usable(&self) -> Result<(), StoreError> {
         match &self.failed {
-            Some(reason) => Err(StoreError::Failed(format!(
-                "the store has failed: {reason}"
+            Some(reason) => Err(StoreError::Failed(ErrorMessage::caused_by(
+                reason,
+                format!("the store has failed: {reason}"),
             ))),
             None => Ok(()),
         }
@@ -243,7 +244,7 @@ impl Stores {
     }
 
     /// Why the store cannot be used any more.
-    pub(super) fn failure(&self) -> Option<String> {
+    pub(super) fn failure(&self) -> Option<ErrorMessage> {
         lock(&self.summary).failed.clone()
     }
 
@@ -297,7 +298,7 @@ impl Stores {
             return persisted;
         }
         if let Err(error) = &persisted {
-            current.failed = Some(error.to_string());
+            current.failed = Some(ErrorMessage::of(error));
             self.publish(&current);
             drop(current);
             // A merge of tables may have found damaged rows, which no entry reads before the next merge.
@@ -337,7 +338,7 @@ impl Stores {
         *write_lock(&self.serving) = empty.clone();
         let mut current = lock(&self.current);
         let store = std::mem::replace(&mut current.store, empty);
-        current.failed = Some("it was closed".to_owned());
+        current.failed = Some("it was closed".into());
         self.publish(&current);
         // Closing the engine waits for its threads.
         drop(current);

@@ -9,7 +9,7 @@
 
 use std::sync::atomic::Ordering;
 
-use cairn_world::is_shortage;
+use cairn_world::{ErrorMessage, errno_of};
 
 use super::host::RaftHost;
 
@@ -21,10 +21,16 @@ impl RaftHost {
         if self.inner.journal.failure().is_some() {
             return Some(failure);
         }
-        // The number of an error survives only in its text.
-        let is_of_disk = |text: &String| text.contains("(os error ") || is_shortage(text);
-        let mut causes = self.inner.stores.failure().into_iter().chain([failure]);
-        causes.find(is_of_disk)
+        // openraft keeps only the text of the error that has stopped it.
+        let mut causes = self
+            .inner
+            .stores
+            .failure()
+            .into_iter()
+            .chain([ErrorMessage::parse(failure)]);
+        causes
+            .find(|cause| errno_of(cause).is_some())
+            .map(|cause| cause.to_string())
     }
 
     /// Whether the last repair of the store has found no intact snapshot to begin with.

@@ -7,6 +7,7 @@ use cairn_metadata::raft::{
     StateMachine, StoreFactory,
 };
 use cairn_store::{Batch, Change, MemoryStore, OrderedStore, Row, Scan, StoreError, View};
+use cairn_world::ErrorMessage;
 use cairn_world::real::RealClock;
 use cairn_world::sim::{SimDisk, SimEntropy};
 use std::collections::BTreeMap;
@@ -54,15 +55,15 @@ impl StateMachine for Counter {
         entries: &[Committed],
     ) -> Result<Vec<Applied>, ApplyError> {
         if self.count != count(view) {
-            return Err(ApplyError("the cache and the store differ".to_owned()));
+            return Err(ApplyError("the cache and the store differ".into()));
         }
         let apply = |entry: &Committed| {
             if entry.payload.as_ref() == b"poison" {
-                return Err(ApplyError("poison".to_owned()));
+                return Err(ApplyError("poison".into()));
             }
             if entry.payload.starts_with(b"rot") {
                 let row = view.get(ROTTEN);
-                row.map_err(|error| ApplyError(error.to_string()))?;
+                row.map_err(|error| ApplyError(ErrorMessage::of(&error)))?;
             }
             self.count += 1;
             let number = Bytes::copy_from_slice(&self.count.to_be_bytes());
@@ -121,7 +122,7 @@ struct Rotten {
 impl View for Rotten {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         if key == ROTTEN || key.starts_with(ROTTEN_USERS) {
-            Err(StoreError::Failed("checksum mismatch".to_owned()))
+            Err(StoreError::Failed("checksum mismatch".into()))
         } else {
             self.view.get(key)
         }
@@ -130,7 +131,7 @@ impl View for Rotten {
     fn scan(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Scan<'_> {
         let rot = |row: Result<Row, StoreError>| match row {
             Ok((key, _)) if key == ROTTEN && !self.only_by_key => {
-                Err(StoreError::Failed("checksum mismatch".to_owned()))
+                Err(StoreError::Failed("checksum mismatch".into()))
             }
             row => row,
         };
@@ -160,7 +161,7 @@ impl OrderedStore for Shaky {
 
     fn persist(&self) -> Result<(), StoreError> {
         if self.fail_syncs.load(Ordering::Relaxed) {
-            return Err(StoreError::Failed("EIO".to_owned()));
+            return Err(StoreError::Failed("EIO".into()));
         }
         self.store.persist()
     }
@@ -295,12 +296,14 @@ impl Machine {
         if !host.is_initialized() {
             host.initialize(vec![me()])
                 .await
-                .map_err(|error| OpenError::Io(error.to_string()))?;
+                .map_err(|error| OpenError::Io(ErrorMessage::of(&error)))?;
         }
         if host.wait_ready(LIMIT).await {
             Ok(host)
         } else {
-            Err(OpenError::Io(format!("not ready: {:?}", host.metrics())))
+            Err(OpenError::Io(
+                format!("not ready: {:?}", host.metrics()).into(),
+            ))
         }
     }
 }

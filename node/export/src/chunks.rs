@@ -11,7 +11,7 @@ use cairn_model::{ChunkId, DomainId, Incarnation, Sha256};
 use cairn_node::Fatal;
 use cairn_rpc::{ShardCells, ShardError, ShardRead};
 use cairn_storage_node::{OfflineDisk, OfflineShards, ScanEvent, ScanScope};
-use cairn_store::{LsmStore, OrderedStore};
+use cairn_store::{LsmStore, OrderedStore, StoreError};
 use cairn_wire::metadata as wire;
 
 use crate::folder::Failure;
@@ -47,7 +47,7 @@ pub(crate) struct DiskChunks {
     /// The folder of each disk.
     folders: Vec<PathBuf>,
     scratch: Scratch,
-    searched: OnceLock<Result<(), String>>,
+    searched: OnceLock<Result<(), StoreError>>,
 }
 
 impl DiskChunks {
@@ -86,7 +86,7 @@ impl DiskChunks {
     }
 
     /// Scans all disks at the same time.
-    fn scan(&self, scope: ScanScope, report: &Report<'_>) -> Result<(), String> {
+    fn scan(&self, scope: ScanScope, report: &Report<'_>) -> Result<(), StoreError> {
         let scan_disk = |disk: usize, folder: &PathBuf| {
             let folder = folder.display();
             self.shards.scan(disk, scope, &|event| {
@@ -110,7 +110,7 @@ impl DiskChunks {
             let start = |(disk, folder)| threads.spawn(move || scan_disk(disk, folder));
             let scans: Vec<_> = folders.map(start).collect();
             scans.into_iter().try_for_each(|scan| match scan.join() {
-                Ok(scanned) => scanned.map_err(|error| error.to_string()),
+                Ok(scanned) => scanned,
                 Err(panic) => std::panic::resume_unwind(panic),
             })
         })

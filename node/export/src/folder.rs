@@ -134,7 +134,7 @@ fn merges_names(folder: &OwnedFd) -> bool {
 }
 
 /// The error for a folder that takes no more files.
-pub(crate) fn unwritable(path: &Path, error: &dyn std::fmt::Display) -> Fatal {
+pub(crate) fn unwritable(path: &Path, error: &(dyn std::error::Error + 'static)) -> Fatal {
     let advice = if cairn_world::is_shortage(error) {
         "Free some space and repeat the command"
     } else {

@@ -113,8 +113,8 @@ pub(crate) fn open(
     let time = |rows: &OfflineRows| Timestamp::from_millis(rows.time_ms).to_iso8601();
     if let Some(path) = &sources.backup {
         let (cluster, rows) = backup::open(path, scratch).map_err(|error| {
-            if is_shortage(&error) {
-                scratch.failure(&error)
+            if is_shortage(error.as_ref()) {
+                scratch.failure(error.as_ref())
             } else {
                 Fatal::new(path.display(), error)
             }
@@ -272,7 +272,7 @@ impl Search<'_> {
                 }
                 Ok(None)
             }
-            Err(error) if is_shortage(&error) => Err(self.scratch.failure(&error)),
+            Err(error) if is_shortage(error.as_ref()) => Err(self.scratch.failure(error.as_ref())),
             Err(error) => Ok(Some(error)),
         }
     }

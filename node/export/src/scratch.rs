@@ -74,7 +74,7 @@ impl Scratch {
     }
 
     /// The error for temporary files that cannot be written.
-    pub(crate) fn failure(&self, error: &dyn std::fmt::Display) -> Fatal {
+    pub(crate) fn failure(&self, error: &(dyn std::error::Error + 'static)) -> Fatal {
         unwritable(&self.dir, error)
     }
 

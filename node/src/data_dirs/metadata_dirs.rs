@@ -349,7 +349,8 @@ fn clear(former: &Path, dirs: &[PathBuf]) {
 /// Opens the folder of the metadata in a directory, which tests that the disk takes writes.
 pub(crate) fn metadata_in(directory: &Path) -> Result<Arc<dyn Disk>, Fatal> {
     let dir = directory.join(METADATA);
-    let disk = RealDisk::open(made(&dir)?).map_err(|error| Fatal::new(dir.display(), error))?;
+    let disk =
+        RealDisk::open(made(&dir)?).map_err(|error| Fatal::caused_by(dir.display(), error))?;
     Ok(Arc::new(disk))
 }
 

@@ -98,9 +98,13 @@ pub(crate) fn storage_node(
     if node.disk_ids().is_empty() {
         let raft = RaftSettings::new(cluster, id.0);
         let has_metadata = has_log(&fast.with_metadata(&responding), &raft);
-        let in_use = OpenError::InUse.to_string();
-        let ends =
-            |error: &Fatal| !has_metadata || is_shortage(error) || error.0.ends_with(&in_use);
+        let is_in_use = |error: &Fatal| {
+            matches!(
+                error.source.as_ref().and_then(|cause| cause.downcast_ref()),
+                Some(OpenError::InUse)
+            )
+        };
+        let ends = |error: &Fatal| !has_metadata || is_shortage(error) || is_in_use(error);
         if let Some(error) = errors.into_iter().find(ends) {
             return Err(error);
         }
@@ -157,7 +161,7 @@ impl ShardDirs {
         let opened = disk.and_then(|(disk, _)| self.add(position, dir, disk));
         if let Err(error) = &opened {
             tracing::error!(%error, "going on without this directory");
-            self.note(position, dir, &error.0);
+            self.note(position, dir, &error.text);
         }
         let is_open = opened.is_ok();
         if attempts.send((position, opened)).is_err() && is_open {
@@ -233,7 +237,7 @@ impl ShardDirs {
                 });
             match opened {
                 Ok(()) => return self.note_arrival(dir),
-                Err(error) => self.note(position, dir, &error.0),
+                Err(error) => self.note(position, dir, &error.text),
             }
         }
     }
@@ -250,11 +254,10 @@ impl ShardDirs {
     }
 
     fn add(&self, position: usize, dir: &Path, disk: RealDisk) -> Result<(), Fatal> {
-        let fail = |why: &dyn std::fmt::Display| Fatal::new(dir.display(), why);
         let node = self
             .node
             .upgrade()
-            .ok_or_else(|| fail(&"the process is stopping"))?;
+            .ok_or_else(|| Fatal::new(dir.display(), "the process is stopping"))?;
         let source = DiskSource {
             disk: Arc::new(disk),
             index: Box::new(SegmentIndex::new(
@@ -265,7 +268,9 @@ impl ShardDirs {
             )),
         };
         let added = node.add_disk(position, source);
-        added.map(drop).map_err(|error| fail(&error))
+        added
+            .map(drop)
+            .map_err(|error| Fatal::caused_by(dir.display(), error))
     }
 
     /// Records why a directory is not open.
@@ -337,9 +342,9 @@ fn device_of(dir: &Path) -> Option<(u64, DiskKind)> {
 
 /// Opens the segments in a data directory. Returns the disk and the size of its file system.
 fn shards_in(dir: &Path) -> Result<(RealDisk, u64), Fatal> {
-    let fail = |error: &dyn std::fmt::Display| Fatal::new(dir.display(), error);
-    let disk = RealDisk::open(made(&dir.join(SHARDS))?).map_err(|error| fail(&error))?;
-    let space = disk.space().map_err(|error| fail(&error))?;
+    let fail = |error| Fatal::caused_by(dir.display(), error);
+    let disk = RealDisk::open(made(&dir.join(SHARDS))?).map_err(fail)?;
+    let space = disk.space().map_err(fail)?;
     Ok((disk, space.total))
 }
 

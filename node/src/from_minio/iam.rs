@@ -76,7 +76,7 @@ fn read<T: DeserializeOwned>(answer: &Answer) -> Result<T, Fatal> {
             .and_then(Value::as_str)
             .unwrap_or_default()
     };
-    Err(Fatal::new(text("/error/code"), text("/error/message")))
+    Err(Fatal::refused(text("/error/code"), text("/error/message")))
 }
 
 impl IamTarget for RootAccount {

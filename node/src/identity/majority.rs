@@ -104,7 +104,7 @@ impl Owners {
             format!("{} of {owner}", dirs.join(", "))
         };
         let groups: Vec<String> = self.0.iter().map(describe).collect();
-        Fatal(format!(
+        Fatal::from_text(format!(
             "some directories belong to another store or node, and they do not tell which one this process is: {}. Nothing was changed. Do not empty any of them: check the mount points, and put each disk back into its machine, or name only the directories of this machine",
             groups.join("; ")
         ))

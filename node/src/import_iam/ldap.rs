@@ -36,6 +36,9 @@ impl Import<'_> {
     /// Reports a record, and remembers it for another try unless it exists now.
     fn note_ldap(&mut self, record: SkippedRecord, outcome: Result<Value, Fatal>) -> Arrival {
         let why = outcome.as_ref().err().map(Fatal::to_string);
+        let lacks_entry = outcome
+            .as_ref()
+            .is_err_and(|error| NO_ENTRY.iter().any(|code| error.has_code(code)));
         let exists = match &record {
             SkippedRecord::Key(access_key) => self.note("access key", access_key, outcome),
             SkippedRecord::LdapPolicy(dn, policy) => {
@@ -49,7 +52,7 @@ impl Import<'_> {
             return Arrival::Existed;
         }
         self.outcome.skipped.insert(record);
-        if NO_ENTRY.iter().any(|code| why.starts_with(code)) {
+        if lacks_entry {
             return Arrival::NoEntry;
         }
         self.outcome.ldap_problem.get_or_insert(why);

@@ -87,5 +87,5 @@ pub fn mc_refusal(body: &[u8]) -> Option<Fatal> {
         "XMinioAdminPolicyChangeAlreadyApplied" => super::EXISTS,
         code => code,
     };
-    Some(Fatal::new(code, refusal.get("Message")?.as_str()?))
+    Some(Fatal::refused(code, refusal.get("Message")?.as_str()?))
 }

@@ -91,7 +91,7 @@ impl PeerList {
             ClusterSecret::parse(&text).map_err(|error| Fatal::new(file.display(), error))
         });
         let secret = secret.map_err(|error| {
-            Fatal(format!(
+            Fatal::from_text(format!(
                 "--cluster-secret-file {error}. All machines need the same secret; `openssl rand -hex 32` creates one"
             ))
         })?;

@@ -151,7 +151,7 @@ pub(crate) fn is_node_dir(first: &Path) -> bool {
 
 /// The error of a server whose metadata belongs to a cluster, and whose data directories `dirs` have no identity.
 pub(crate) fn missing(dirs: &[PathBuf]) -> Fatal {
-    Fatal(format!(
+    Fatal::from_text(format!(
         "the metadata belongs to a cluster, but the identity of the node is missing: name all directories. {}",
         way_out(dirs)
     ))

@@ -103,7 +103,7 @@ pub(crate) async fn resume(
     }
     let dir = files::pasteable(node_dir.data_dir());
     let refused = |why: &dyn std::fmt::Display| {
-        Fatal(format!(
+        Fatal::from_text(format!(
             "{why}. If this node joined after the backup was taken, run `cairn restore --join-again {dir}`, and start it with a new token"
         ))
     };
@@ -206,7 +206,7 @@ fn supersedes(told: History, own: History) -> bool {
 }
 
 fn superseded(dir: &Path, by: &str) -> Fatal {
-    Fatal(format!(
+    Fatal::from_text(format!(
         "the cluster was restored on {by}, so the metadata of this node belongs to an abandoned history and must not serve clients. Run `cairn restore --rejoin {}` and start the node: it keeps its shards, and votes again. If that restore was a mistake, stop all servers and follow \"Recover from one voter\" in docs/runbooks/lost-quorum.md with this node",
         files::pasteable(dir)
     ))

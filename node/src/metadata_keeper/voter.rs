@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use cairn_metadata::journal::JournalError;
 use cairn_metadata::raft::{OpenError, RaftHost, RaftSettings};
 use cairn_wire::metadata::{Node, Role};
-use cairn_world::is_shortage;
+use cairn_world::{Errno, errno_of, is_shortage};
 use tokio::runtime::Handle;
 
 use crate::Fatal;
@@ -88,9 +88,9 @@ impl Voter {
                 Err(error) => error,
             };
             let (refusal, mirror) = (dirs.failed(&error), dirs.mirror());
-            // Other errors would recur on every copy. The number of an error survives only in its text.
-            let is_of_system = error.to_string().contains("(os error ");
-            let is_full = error.to_string().contains("(os error 28)");
+            // Other errors would recur on every copy.
+            let is_of_system = errno_of(&error).is_some();
+            let is_full = errno_of(&error) == Some(Errno::NOSPC);
             if !is_of_disk(&error) || !is_of_system || (is_shortage(&error) && !is_full) {
                 return Err(refusal);
             }

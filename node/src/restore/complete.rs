@@ -149,7 +149,7 @@ async fn check_and_restore(
         destination.finish(&directories).map(|()| restored)
     };
     restored.await.map_err(|error| {
-        Fatal(format!(
+        Fatal::from_text(format!(
             "{error}. The restore is not complete. Correct the cause, and run `{}` again",
             settings.command
         ))

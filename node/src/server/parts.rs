@@ -262,6 +262,6 @@ impl Parts {
             return Err(error);
         };
         let refusal = self.dirs.refusal(&OpenError::Damaged(Box::new(damage)));
-        Err(Fatal(format!("{error}. {refusal}")))
+        Err(Fatal::from_text(format!("{error}. {refusal}")))
     }
 }

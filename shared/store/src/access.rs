@@ -7,6 +7,7 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use cairn_world::ErrorMessage;
 use rustix::io::Errno;
 
 /// The numbers (errno(3)) with which Linux reports that a device or a file system has lost or
@@ -43,7 +44,10 @@ pub fn named(path: &Path, error: &io::Error) -> io::Error {
         _ if is_damage(error) => ErrorKind::InvalidData,
         kind => kind,
     };
-    io::Error::new(kind, format!("{}: {error}", path.display()))
+    io::Error::new(
+        kind,
+        ErrorMessage::caused_by(error, format!("{}: {error}", path.display())),
+    )
 }
 
 /// Creates a hard link, as every checkpoint of a store does.

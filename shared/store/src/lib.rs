@@ -33,6 +33,7 @@ pub use lsm_engine::{LsmSettings, LsmStore};
 pub use memory::MemoryStore;
 
 use bytes::Bytes;
+use cairn_world::ErrorMessage;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -47,11 +48,11 @@ pub const VALUE_LEN_MAX: usize = u32::MAX as usize;
 pub enum StoreError {
     /// The stored data is damaged, or the engine has failed.
     #[error("ordered store: {0}")]
-    Failed(String),
+    Failed(#[source] ErrorMessage),
     /// The files are inaccessible at present. That says nothing about their contents, so the store
     /// must not be discarded because of it.
     #[error("ordered store: {0}")]
-    Inaccessible(String),
+    Inaccessible(#[source] ErrorMessage),
 }
 
 impl From<std::io::Error> for StoreError {
@@ -63,9 +64,9 @@ impl From<std::io::Error> for StoreError {
             std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded
         );
         if is_full || access::is_damage(&error) {
-            Self::Failed(error.to_string())
+            Self::Failed(ErrorMessage::of(&error))
         } else {
-            Self::Inaccessible(error.to_string())
+            Self::Inaccessible(ErrorMessage::of(&error))
         }
     }
 }
@@ -101,10 +102,9 @@ impl Batch {
     fn check(&self) -> Result<(), StoreError> {
         for (key, change) in &self.changes {
             if key.is_empty() || key.len() > KEY_LEN_MAX {
-                return Err(StoreError::Failed(format!(
-                    "a key cannot have {} bytes",
-                    key.len()
-                )));
+                return Err(StoreError::Failed(
+                    format!("a key cannot have {} bytes", key.len()).into(),
+                ));
             }
             if matches!(change, Change::Put(value) if value.len() > VALUE_LEN_MAX) {
                 return Err(StoreError::Failed("a value is longer than 4 GiB".into()));

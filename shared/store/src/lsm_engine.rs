@@ -44,6 +44,7 @@ use crate::{
     Batch, OldFiles, OrderedStore, Row, Scan, See, StoreError, StoreImage, StoredTable, View,
 };
 use bytes::Bytes;
+use cairn_world::ErrorMessage;
 use lsm_tree::{AbstractTree, KvPair, SeqNo};
 use std::ops::Bound;
 use std::path::Path;
@@ -331,9 +332,14 @@ impl From<lsm_tree::Error> for StoreError {
             // lsm-tree reads at offsets that it found in its files, so an invalid offset means
             // damage.
             lsm_tree::Error::Io(error) if error.kind() != std::io::ErrorKind::InvalidInput => {
-                error.into()
+                // lsm-tree creates files through tempfile, whose errors have their number only in their text.
+                let message = ErrorMessage::parse(error.to_string());
+                match error.into() {
+                    Self::Failed(_) => Self::Failed(message),
+                    Self::Inaccessible(_) => Self::Inaccessible(message),
+                }
             }
-            error => Self::Failed(error.to_string()),
+            error => Self::Failed(ErrorMessage::of(&error)),
         }
     }
 }

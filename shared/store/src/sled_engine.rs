@@ -14,7 +14,7 @@
 
 use crate::{Batch, Change, OrderedStore, Row, Scan, StoreError, View, bounds};
 use bytes::Bytes;
-use cairn_world::{read_lock, write_lock};
+use cairn_world::{ErrorMessage, read_lock, write_lock};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::Path;
@@ -290,7 +290,7 @@ fn is_locked(error: &sled::Error) -> bool {
 }
 
 fn engine(error: sled::Error) -> StoreError {
-    StoreError::Failed(error.to_string())
+    StoreError::Failed(ErrorMessage::of(&error))
 }
 
 #[cfg(test)]

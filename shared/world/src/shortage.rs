@@ -1,11 +1,10 @@
 //! Errors that say that the machine lacks something for now: space, file descriptors or memory. They say nothing about
 //! a disk or its data, and the same call can succeed later.
 
-use std::fmt::Display;
-use std::io;
+use std::error::Error;
 use std::time::Duration;
 
-use rustix::io::Errno;
+use crate::{Errno, errno_of};
 
 /// The pause before a call that met a shortage is repeated.
 pub const SHORTAGE_PAUSE: Duration = Duration::from_millis(100);
@@ -19,24 +18,31 @@ const SHORTAGES: [Errno; 5] = [
 ];
 
 /// Whether a shortage has caused an error. A sync that fails has lost data even then, and must not be repeated.
-///
-/// The text decides, because `io::ErrorKind` has no kind for descriptors, and the number of an error is lost wherever a
-/// library adds a path to it.
 #[must_use]
-pub fn is_shortage(error: &dyn Display) -> bool {
-    let text = error.to_string();
-    let of_the_system = SHORTAGES.into_iter().map(io::Error::from);
-    let mut causes = of_the_system.chain([io::ErrorKind::StorageFull.into()]);
-    causes.any(|cause| text.contains(&cause.to_string()))
+pub fn is_shortage(error: &(dyn Error + 'static)) -> bool {
+    errno_of(error).is_some_and(|number| SHORTAGES.contains(&number))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io;
+
     use super::*;
+    use crate::ErrorMessage;
 
     #[test]
     fn a_shortage_is_recognised_inside_other_errors() {
-        let wrapped = |number| format!("index: {} at a path", io::Error::from(number));
+        let wrapped = |number| {
+            io::Error::other(ErrorMessage::caused_by(
+                &io::Error::from(number),
+                "reworded".to_owned(),
+            ))
+        };
+        let text = io::Error::from(Errno::MFILE).to_string();
+        assert!(
+            !is_shortage(&io::Error::other(text.clone()))
+                && is_shortage(&ErrorMessage::parse(text))
+        );
         for number in SHORTAGES {
             assert!(is_shortage(&wrapped(number)), "{number}");
         }

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use cairn_model::Incarnation;
 use cairn_rpc::ShardError;
-use cairn_world::{buggify, is_shortage};
+use cairn_world::{ErrorMessage, buggify, is_shortage};
 
 use super::{BackgroundStep, Progress};
 use crate::format::{Tombstone, tombstone};
@@ -59,7 +59,7 @@ pub(crate) struct Compact {
 enum CompactError {
     /// The segment cannot be read completely, or it contradicts the index. It is left alone until
     /// the next start.
-    Abandoned(String),
+    Abandoned(ErrorMessage),
     /// There is no free space left. What was copied so far is complete.
     Full,
     /// The segment is empty, but the index cannot record that durably during a shortage.
@@ -76,13 +76,13 @@ impl From<ShardError> for CompactError {
 
 impl From<std::io::Error> for CompactError {
     fn from(error: std::io::Error) -> Self {
-        Self::Abandoned(error.to_string())
+        Self::Abandoned(ErrorMessage::of(&error))
     }
 }
 
 impl From<Unreadable> for CompactError {
     fn from(problem: Unreadable) -> Self {
-        Self::Abandoned(problem.to_string())
+        Self::Abandoned(ErrorMessage::of(&problem))
     }
 }
 
@@ -218,7 +218,7 @@ impl Compact {
         scanner.check()?;
         if scanner.unreadable > 0 {
             return Err(CompactError::Abandoned(
-                "it cannot be read completely".to_owned(),
+                "it cannot be read completely".into(),
             ));
         }
         Ok(ended)
@@ -256,7 +256,7 @@ impl Compact {
         // was not found by the scan.
         if live(victim.number) != Some(0) {
             return Err(CompactError::Abandoned(
-                "the index names a record that it does not contain".to_owned(),
+                "the index names a record that it does not contain".into(),
             ));
         }
         let is_saved = volume
@@ -333,7 +333,7 @@ impl BackgroundStep for Compact {
             Err(CompactError::Abandoned(why)) if is_shortage(&why) => Progress::Stopped,
             Err(CompactError::Abandoned(why)) => {
                 tracing::warn!(
-                    disk = %self.volume.id(), segment = number, why, "a segment cannot be compacted"
+                    disk = %self.volume.id(), segment = number, %why, "a segment cannot be compacted"
                 );
                 if let Some(segment) = self.volume.ledger().segments.get_mut(&number) {
                     segment.skip_compaction = true;

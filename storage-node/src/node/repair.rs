@@ -235,7 +235,9 @@ impl Repair {
                     Ok(cells) => Ok(Ok(cells)),
                     Err(Unreadable::Damaged(problem)) => Ok(Err(problem)),
                     // The record may be intact, so it must not be replaced.
-                    Err(Unreadable::Inaccessible(why)) => Err(ShardError::Unavailable(why)),
+                    Err(Unreadable::Inaccessible(why)) => {
+                        Err(ShardError::Unavailable(why.to_string()))
+                    }
                 },
             )
             .await?;

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 
 use cairn_model::{ChunkId, Incarnation};
 use cairn_store::access::is_damage;
-use cairn_world::lock;
+use cairn_world::{ErrorMessage, lock};
 
 use crate::tuning::DAMAGE_KEPT;
 
@@ -19,7 +19,7 @@ pub(crate) enum Unreadable {
     /// The file of the record cannot be accessed now. The record may be intact, so it must not be
     /// replaced.
     #[error("{0}")]
-    Inaccessible(String),
+    Inaccessible(#[source] ErrorMessage),
 }
 
 impl Unreadable {
@@ -29,7 +29,7 @@ impl Unreadable {
         if is_damage(error) {
             Self::Damaged(reason)
         } else {
-            Self::Inaccessible(reason)
+            Self::Inaccessible(ErrorMessage::caused_by(error, reason))
         }
     }
 }

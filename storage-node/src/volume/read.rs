@@ -124,7 +124,9 @@ impl Volume {
                     return Ok(cells);
                 }
                 Err(Unreadable::Damaged(found)) => problem = found,
-                Err(Unreadable::Inaccessible(why)) => return Err(ShardError::Unavailable(why)),
+                Err(Unreadable::Inaccessible(why)) => {
+                    return Err(ShardError::Unavailable(why.to_string()));
+                }
             }
             // Compaction, a delete or a repair may have moved the record since it was located.
             if self.is_live(&entry)? {

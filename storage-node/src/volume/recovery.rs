@@ -144,7 +144,7 @@ pub(super) fn recover(
             let mut found = recovery.with_index().map_err(|distrust| match distrust {
                 IndexProblem::Fatal(error) => error,
                 IndexProblem::Wrong(why) | IndexProblem::Loss(why) => {
-                    OpenError::Index(StoreError::Failed(why.to_owned()))
+                    OpenError::Index(StoreError::Failed(why.into()))
                 }
             })?;
             found.has_lost_records = matches!(problem, IndexProblem::Loss(_));

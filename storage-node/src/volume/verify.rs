@@ -211,7 +211,7 @@ pub(crate) fn record(
 fn broken(problem: Unreadable) -> Result<Verdict, ShardError> {
     match problem {
         Unreadable::Damaged(problem) => Ok(Verdict::broken(problem)),
-        Unreadable::Inaccessible(why) => Err(ShardError::Unavailable(why)),
+        Unreadable::Inaccessible(why) => Err(ShardError::Unavailable(why.to_string())),
     }
 }
 

@@ -47,7 +47,7 @@ pub(in crate::admin) fn list_changes(client: &Client, job: NewJob) -> Result<Pla
 }
 
 fn explain(error: Fatal) -> Fatal {
-    if error.to_string().starts_with("NotFound:") {
+    if error.has_code("NotFound") {
         Fatal::new(
             "--dry-run",
             "the server runs an older release, which has no dry runs of jobs",

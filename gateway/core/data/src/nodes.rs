@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cairn_model::DiskId;
 use cairn_rpc::{Distance, ShardError, ShardRoutes, ShardService};
-use cairn_world::{Clock, buggify, lock};
+use cairn_world::{Clock, Errno, ErrorMessage, buggify, errno_of, lock};
 
 pub(crate) use self::backlog::{Backlog, slow_shards};
 use self::hedge_budget::HedgeBudget;
@@ -239,9 +239,13 @@ impl Nodes {
     /// Records that a write to the disk failed with `error`.
     pub(crate) fn failed_with(&self, disk: DiskId, error: &ShardError, begun: Duration) {
         self.failed(disk, Failure::of(error), begun);
-        // Only the text crosses the network. These are ENFILE and EMFILE, whose wording depends on the C library.
-        let names_limit =
-            |why: &str| why.contains("(os error 23)") || why.contains("(os error 24)");
+        // Only the text crosses the network.
+        let names_limit = |why: &str| {
+            matches!(
+                errno_of(&ErrorMessage::parse(why.to_owned())),
+                Some(Errno::NFILE | Errno::MFILE)
+            )
+        };
         self.down.edit(|all| {
             if let Some(down) = all.get_mut(&disk) {
                 down.lacks_descriptors =

@@ -43,6 +43,15 @@ pub fn describe_error(document: &[u8]) -> String {
     parts.join(": ").chars().take(QUOTED_LEN_MAX).collect()
 }
 
+/// Returns the code in an error document, or an empty text.
+#[must_use]
+pub fn error_code(document: &[u8]) -> String {
+    details::contents(&String::from_utf8_lossy(document), "Code")
+        .next()
+        .unwrap_or_default()
+        .to_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

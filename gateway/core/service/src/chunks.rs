@@ -75,3 +75,6 @@ impl From<S3Error> for ChunkError {
         Self::Other(error)
     }
 }
+
+/// The words by which other sites, also those of earlier releases, recognise the refusal for a deleted chunk or version.
+pub const HAS_BEEN_DELETED: &str = "has been deleted";

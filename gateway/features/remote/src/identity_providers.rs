@@ -21,7 +21,7 @@ use serde::Deserialize;
 
 pub mod fetch;
 
-use self::fetch::{Fetch, Form, Wanted};
+use self::fetch::{Fetch, FetchError, Form, Wanted};
 
 /// How long keys are kept.
 const KEPT_FOR: Duration = Duration::from_secs(3_600);
@@ -130,7 +130,7 @@ impl Issuers {
         discovery: &Discovery,
         endpoint: &str,
         form: Option<Form<'_>>,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, FetchError> {
         let own_servers = [server(&url(provider)), server(&discovery.issuer)];
         let request = Wanted {
             is_foreign: !own_servers.contains(&server(endpoint)),
@@ -285,7 +285,7 @@ mod tests {
     }
 
     impl Fetch for Fake {
-        fn fetch<'a>(&'a self, wanted: Wanted<'a>) -> BoxFuture<'a, Result<Bytes, String>> {
+        fn fetch<'a>(&'a self, wanted: Wanted<'a>) -> BoxFuture<'a, Result<Bytes, FetchError>> {
             let is_own = wanted.url.starts_with("https://id.example.com/");
             assert_eq!(wanted.is_foreign, !is_own, "{}", wanted.url);
             let document = match wanted.url {
@@ -300,7 +300,7 @@ mod tests {
             };
             let outcome = if self.is_down {
                 self.requests.fetch_add(1, Ordering::Relaxed);
-                Err("it is down".to_owned())
+                Err("it is down".to_owned().into())
             } else {
                 Ok(Bytes::from(document.to_string()))
             };

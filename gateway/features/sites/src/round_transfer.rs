@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_data::session::Entered;
 use cairn_objects::Code;
+use cairn_service::chunks::HAS_BEEN_DELETED;
 use cairn_wire::metadata::change_rounds::Step;
 use cairn_wire::metadata::{AttachContent, Content, QueueName, SharedVersion, WantedRow};
 
@@ -56,7 +57,7 @@ enum Absence {
 impl Absence {
     /// Refusals are text, also in older releases.
     fn of(refusal: &str) -> Self {
-        if refusal.contains("has been deleted") {
+        if refusal.contains(HAS_BEEN_DELETED) {
             Self::Deleted
         } else if refusal.contains(Code::DataLost.message()) {
             Self::Lost

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_rpc::sites::{Priority, SiteCaller, SiteResponse, SiteServer};
+use cairn_service::chunks::HAS_BEEN_DELETED;
 use cairn_wire::Codec as _;
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::change_rounds::Step;
@@ -228,7 +229,10 @@ impl PeerServer {
                     .await?
                     .pages
                     .pop();
-                urgent(page.map_or_else(|| refusal("the version has been deleted"), Outcome::Page))
+                urgent(page.map_or_else(
+                    || refusal(&format!("the version {HAS_BEEN_DELETED}")),
+                    Outcome::Page,
+                ))
             }
             Call::Digest(query) => urgent(Outcome::Digest(metadata.digest(query).await?)),
             Call::Scan(query) => urgent(Outcome::Scanned(metadata.scan(query).await?)),

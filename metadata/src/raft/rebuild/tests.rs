@@ -182,7 +182,8 @@ fn a_store_that_finds_another_value_by_key_is_refused() {
             before,
         };
         let refused = read_through(&stale).unwrap_err();
-        let named = matches!(&refused, StoreError::Failed(why) if why.contains("row M has"));
+        let named =
+            matches!(&refused, StoreError::Failed(why) if why.to_string().contains("row M has"));
         assert!(named, "{refused:?}");
     }
 }

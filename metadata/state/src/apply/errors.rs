@@ -3,13 +3,14 @@
 use cairn_keyspace::RowError;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_store::StoreError;
+use cairn_world::ErrorMessage;
 
 /// Why the state machine has to stop. A refused command is not such an error, but has a reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     /// The store failed.
     #[error("{0}")]
-    Store(String),
+    Store(#[source] ErrorMessage),
     /// A row cannot be read.
     #[error(transparent)]
     Row(#[from] RowError),

@@ -55,9 +55,8 @@ fn is_temporary(answer: &Answer) -> bool {
         StatusCode::NOT_IMPLEMENTED | StatusCode::INSUFFICIENT_STORAGE => false,
         StatusCode::REQUEST_TIMEOUT | StatusCode::CONFLICT | StatusCode::TOO_MANY_REQUESTS => true,
         StatusCode::BAD_REQUEST => {
-            let error = client::describe_error(&answer.body);
             let codes = ["RequestTimeout", "BadDigest", "IncompleteBody"];
-            codes.iter().any(|code| error.starts_with(code))
+            codes.contains(&client::error_code(&answer.body).as_str())
         }
         status => status.is_server_error(),
     }
@@ -102,7 +101,9 @@ impl Bucket {
     fn refusal(&self, name: &str, answer: &Answer) -> ArchiveError {
         let why = describe(answer);
         // Stores give a quota different statuses, but their codes for it have the same end.
-        if answer.status == StatusCode::INSUFFICIENT_STORAGE || why.contains("QuotaExceeded") {
+        if answer.status == StatusCode::INSUFFICIENT_STORAGE
+            || client::error_code(&answer.body).ends_with("QuotaExceeded")
+        {
             return self.error(ErrorKind::Full, name, &why);
         }
         let error = self.error(ErrorKind::Refused, name, &why);

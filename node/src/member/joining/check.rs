@@ -161,7 +161,7 @@ fn judge(
             checked.seen_as
         );
         return match if_unreached {
-            IfUnreached::Fail => Opinion::Refuses(Fatal(format!("{why}. {UNCHANGED}"))),
+            IfUnreached::Fail => Opinion::Refuses(Fatal::from_text(format!("{why}. {UNCHANGED}"))),
             IfUnreached::Wait => Opinion::Unreached(why),
         };
     }

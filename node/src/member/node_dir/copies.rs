@@ -54,7 +54,7 @@ impl NodeDir {
             ))
         };
         match (found.into_iter().min_by_key(rank), damage) {
-            (None, Some(error)) => Err(Fatal(format!(
+            (None, Some(error)) => Err(Fatal::from_text(format!(
                 "{error}. No directory has an intact copy of the folder `{DIR}`, which is the identity of this node. {}",
                 super::way_out(dirs)
             ))),

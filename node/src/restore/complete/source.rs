@@ -22,7 +22,7 @@ const SLOW_READ: Duration = Duration::from_secs(30);
 const PROGRESS_EVERY: Duration = Duration::from_millis(200);
 
 fn fatal(error: ArchiveError) -> Fatal {
-    Fatal(match error.kind() {
+    Fatal::from_text(match error.kind() {
         ErrorKind::Damaged => {
             format!("{error}. An older backup may be intact: select it with `--backup ID`")
         }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard};
 
-use cairn_world::{ignore_poison, is_shortage, lock};
+use cairn_world::{ErrorMessage, ignore_poison, is_shortage, lock};
 use lsm_tree::{AbstractTree, InternalValue, SequenceNumberCounter, ValueType};
 
 use super::blobs::StoredBlob;
@@ -71,7 +71,7 @@ pub(super) fn explained(home: &Path, error: impl Into<StoreError>) -> StoreError
     match error.into() {
         StoreError::Inaccessible(why) if !is_shortage(&why) => {
             let file = access::first_refused(home);
-            StoreError::Inaccessible(file.map_or(why, |error| error.to_string()))
+            StoreError::Inaccessible(file.map_or(why, |error| ErrorMessage::of(&error)))
         }
         other => other,
     }
@@ -85,7 +85,7 @@ impl Engine {
         let lock = File::create(&lock).map_err(|error| named(&lock, &error))?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => {
-                StoreError::Inaccessible("the store is open already".to_owned())
+                StoreError::Inaccessible("the store is open already".into())
             }
             TryLockError::Error(error) => error.into(),
         })?;

@@ -49,6 +49,6 @@ impl Engine {
             std::thread::sleep(TICK);
         }
         let why = "an old view is still open".to_owned();
-        Err(StoreError::Inaccessible(why))
+        Err(StoreError::Inaccessible(why.into()))
     }
 }

@@ -160,9 +160,9 @@ pub(super) fn layout(
         .find(|layout| names(settings, *layout) == found)
         .ok_or_else(|| {
             let found = found.join(", ");
-            StoreError::Failed(format!(
-                "the settings do not match the trees of the store: {found}"
-            ))
+            StoreError::Failed(
+                format!("the settings do not match the trees of the store: {found}").into(),
+            )
         })
 }
 

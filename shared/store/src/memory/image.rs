@@ -74,7 +74,7 @@ pub(crate) fn export(view: Box<dyn View>) -> Result<StoreImage, StoreError> {
 /// # Errors
 /// It comes from another engine, a table is damaged, or the store failed.
 pub fn import(store: &dyn OrderedStore, image: &dyn ImageSource) -> Result<(), StoreError> {
-    let foreign = || StoreError::Failed("the image belongs to another engine".to_owned());
+    let foreign = || StoreError::Failed("the image belongs to another engine".into());
     let sums = image.record().strip_prefix(MAGIC).ok_or_else(foreign)?;
     for sum in sums.as_chunks().0 {
         let sum = TableSum(u128::from_le_bytes(*sum));

@@ -119,7 +119,7 @@ impl<'a> CopyBatch<'a> {
         if !are_proven(volume, &self.copies) {
             self.abandon()?;
             return Err(CompactError::Abandoned(
-                "a copy could not be verified".to_owned(),
+                "a copy could not be verified".into(),
             ));
         }
         let effects = volume

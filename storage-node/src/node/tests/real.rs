@@ -13,7 +13,7 @@ use cairn_model::DiskId;
 use cairn_rpc::{ShardError, ShardService};
 use cairn_store::{LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::real::{OsEntropy, RealClock, RealDisk};
-use cairn_world::{Access, AlignedBuf, Clock as _, Disk, Entropy, OpenMode};
+use cairn_world::{Access, AlignedBuf, Clock as _, Disk, Entropy, ErrorMessage, OpenMode};
 
 struct Index(PathBuf);
 
@@ -29,7 +29,8 @@ impl IndexEngine for Index {
     }
 
     fn discard(&self) -> Result<(), StoreError> {
-        std::fs::remove_dir_all(&self.0).map_err(|error| StoreError::Failed(error.to_string()))
+        std::fs::remove_dir_all(&self.0)
+            .map_err(|error| StoreError::Failed(ErrorMessage::of(&error)))
     }
 }
 

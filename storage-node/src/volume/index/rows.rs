@@ -103,7 +103,7 @@ pub(super) fn entry_value(entry: &Entry) -> Bytes {
 
 /// Decodes a live or dead record.
 pub(super) fn entry(key: &[u8], value: &[u8]) -> Result<Entry, StoreError> {
-    read_entry(key, value).ok_or_else(|| StoreError::Failed("an index row is invalid".to_owned()))
+    read_entry(key, value).ok_or_else(|| StoreError::Failed("an index row is invalid".into()))
 }
 
 fn read_entry(key: &[u8], value: &[u8]) -> Option<Entry> {
@@ -188,7 +188,7 @@ pub(super) fn tombstone(key: &[u8], value: &[u8]) -> Result<TombstoneRow, StoreE
             segment: value.u64()?,
         })
     };
-    read().ok_or_else(|| StoreError::Failed("an index row of a tombstone is invalid".to_owned()))
+    read().ok_or_else(|| StoreError::Failed("an index row of a tombstone is invalid".into()))
 }
 
 pub(super) fn state_value(row: &StateRow) -> Bytes {

@@ -30,7 +30,7 @@ use cairn_identity::Identities;
 use cairn_identity::iam::documents::ProviderDocument;
 use cairn_identity::sts::{ConfirmedToken, ConsoleSession, PERSON_DURATION_MAX, Renewal, StsError};
 use cairn_remote::identity_providers::Discovery;
-use cairn_remote::identity_providers::fetch::Form;
+use cairn_remote::identity_providers::fetch::{FetchError, Form};
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{Query, Timestamp, uri, xml};
 use cairn_world::Entropy;
@@ -522,10 +522,10 @@ async fn exchange(
         .call(&registered, &discovery, endpoint, Some(sent))
         .await;
     let document = answer.map_err(|why| {
-        if why.ends_with("401") {
+        if why == FetchError::Status(StatusCode::UNAUTHORIZED) {
             "it does not know the client ID or the client secret of the console".to_owned()
         } else {
-            why
+            why.into()
         }
     })?;
     let tokens = serde_json::from_slice(&document);

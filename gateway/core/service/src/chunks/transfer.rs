@@ -75,8 +75,12 @@ impl Service {
             .as_ref()
             .and_then(ChunkRow::read);
         let row = row.filter(|row| range.end <= row.length);
-        let row =
-            row.ok_or_else(|| S3Error::because(Code::NoSuchKey, "The chunk has been deleted."))?;
+        let row = row.ok_or_else(|| {
+            S3Error::because(
+                Code::NoSuchKey,
+                format!("The chunk {}.", super::HAS_BEEN_DELETED),
+            )
+        })?;
         let (mut reader, mut pieces) = (
             Reader::of_chunk(&self.path, session, row, range),
             Vec::new(),

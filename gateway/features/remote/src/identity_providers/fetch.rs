@@ -61,7 +61,7 @@ impl std::fmt::Debug for Form<'_> {
 /// Reads documents of identity providers.
 pub trait Fetch: std::fmt::Debug + Send + Sync {
     /// Returns a document, or the reason why it cannot be read.
-    fn fetch<'a>(&'a self, wanted: Wanted<'a>) -> BoxFuture<'a, Result<Bytes, String>>;
+    fn fetch<'a>(&'a self, wanted: Wanted<'a>) -> BoxFuture<'a, Result<Bytes, FetchError>>;
 }
 
 /// Reads documents over the network.
@@ -69,11 +69,11 @@ pub trait Fetch: std::fmt::Debug + Send + Sync {
 pub struct Network(pub Arc<dyn Clock>);
 
 impl Fetch for Network {
-    fn fetch<'a>(&'a self, wanted: Wanted<'a>) -> BoxFuture<'a, Result<Bytes, String>> {
+    fn fetch<'a>(&'a self, wanted: Wanted<'a>) -> BoxFuture<'a, Result<Bytes, FetchError>> {
         Box::pin(async move {
             tokio::select! {
                 read = read(wanted) => read,
-                () = self.0.sleep(PATIENCE) => Err("it did not answer in time".to_owned()),
+                () = self.0.sleep(PATIENCE) => Err("it did not answer in time".to_owned().into()),
             }
         })
     }
@@ -133,9 +133,10 @@ fn may_reach(address: IpAddr, is_plain: bool, is_foreign: bool) -> bool {
     }
 }
 
-async fn read(wanted: Wanted<'_>) -> Result<Bytes, String> {
+async fn read(wanted: Wanted<'_>) -> Result<Bytes, FetchError> {
     let place = Place::parse(&wanted)?;
-    let request = request(&place, wanted.form).ok_or("its address is not valid")?;
+    let request =
+        request(&place, wanted.form).ok_or_else(|| "its address is not valid".to_owned())?;
     let Place {
         host,
         port,
@@ -149,7 +150,7 @@ async fn read(wanted: Wanted<'_>) -> Result<Bytes, String> {
     let response = client.send(request).await?;
     let status = response.status();
     if status != StatusCode::OK {
-        return Err(format!("it answered with the status {}", status.as_u16()));
+        return Err(FetchError::Status(status));
     }
     let body = Limited::new(response.into_body(), DOCUMENT_LEN_MAX);
     let body = body.collect().await;
@@ -173,6 +174,32 @@ fn request(place: &Place, form: Option<Form<'_>>) -> Option<Request<Full<Bytes>>
         body = Bytes::copy_from_slice(form.fields.as_bytes());
     }
     request.body(Full::new(body)).ok()
+}
+
+/// Why a provider has returned no document.
+#[derive(Debug, PartialEq, Eq)]
+pub enum FetchError {
+    /// The provider has responded with this status.
+    Status(StatusCode),
+    /// Any other reason, for the operator.
+    Failed(String),
+}
+
+impl From<String> for FetchError {
+    fn from(why: String) -> Self {
+        Self::Failed(why)
+    }
+}
+
+impl From<FetchError> for String {
+    fn from(error: FetchError) -> Self {
+        match error {
+            FetchError::Status(status) => {
+                format!("it answered with the status {}", status.as_u16())
+            }
+            FetchError::Failed(why) => why,
+        }
+    }
 }
 
 #[cfg(test)]

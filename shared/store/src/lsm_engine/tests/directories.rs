@@ -41,7 +41,8 @@ fn a_file_that_cannot_be_accessed_is_named_and_is_no_damage() {
         std::os::unix::fs::symlink(&file, &file).unwrap();
         let refused = LsmStore::open(lsm.dir.path(), SETTINGS).unwrap_err();
         let path = file.to_str().unwrap();
-        let named = matches!(&refused, StoreError::Inaccessible(why) if why.contains(path));
+        let named =
+            matches!(&refused, StoreError::Inaccessible(why) if why.to_string().contains(path));
         assert!(named, "{refused:?}");
         std::fs::rename(&aside, &file).unwrap();
     }
