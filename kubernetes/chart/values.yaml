@@ -15,6 +15,9 @@ fullnameOverride: ""
 replicas: 1
 # An upgrade that would remove servers fails unless this is true. Drain the servers first.
 allowScaleDown: false
+# An upgrade that would restart a healthy server while another one is down fails unless this is true. Set it only for a
+# repair, because the cluster can go offline.
+allowDegradedUpgrade: false
 
 # The chart generates no secrets, because tools such as Argo CD render it again at every sync.
 rootAccessKey: ""

@@ -3,7 +3,11 @@
 import base64
 import json
 import sys
+import threading
 import tomllib
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -174,3 +178,84 @@ def test_a_single_server_uses_the_root_of_an_existing_claim() -> None:
     assert spec["containers"][0]["args"][:2] == ["server", "/data"]
     with pytest.raises(CommandError, match="single server"):
         render(CLUSTER | claim)
+
+
+@contextmanager
+def api_server(resources: Resources) -> Iterator[str]:
+    """Serve the resources by name, with as much of the Kubernetes API as a dry run needs, and yield the URL."""
+    kinds = {"v1": ["Pod", "Secret", "Service"], "apps/v1": ["StatefulSet"], "policy/v1": ["PodDisruptionBudget"]}
+    groups = [
+        {"name": name, "versions": [{"groupVersion": f"{name}/v1", "version": "v1"}]} for name in ["apps", "policy"]
+    ]
+    paths = {"/version": {"gitVersion": "v1.34.0"}, "/api": {"versions": ["v1"]}, "/apis": {"groups": groups}}
+    for version, names in kinds.items():
+        root = "/api/v1" if version == "v1" else f"/apis/{version}"
+        listed = [{"name": f"{kind.lower()}s", "kind": kind, "namespaced": True} for kind in names]
+        paths[root] = {"groupVersion": version, "resources": listed}
+        for name, one in resources.items():
+            if one["apiVersion"] == version:
+                paths[f"{root}/namespaces/storage/{one['kind'].lower()}s/{name}"] = one
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            found = paths.get(self.path.partition("?")[0])
+            self.send_response(200 if found else 404)
+            self.send_header("Content-Type", "application/json")
+            self.end_headers()
+            self.wfile.write(json.dumps(found or {}).encode())
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+NEW_IMAGE = {"image": {"tag": "new"}}
+
+
+@pytest.mark.parametrize(
+    ("states", "applied", "change", "blocker"),
+    [
+        pytest.param("up up up", {}, NEW_IMAGE, None, id="healthy"),
+        pytest.param("down up up", {}, NEW_IMAGE, 0, id="not ready"),
+        pytest.param("up missing up", {}, NEW_IMAGE, 1, id="missing"),
+        pytest.param("up terminating up", {}, NEW_IMAGE, 1, id="terminating"),
+        pytest.param("down up up", {}, NEW_IMAGE | {"allowDegradedUpgrade": True}, None, id="override"),
+        pytest.param("down up up", {}, {"minReadySeconds": 5}, None, id="no restart"),
+        pytest.param("up up down", NEW_IMAGE, NEW_IMAGE, None, id="rollout repeated"),
+        pytest.param("up up down", NEW_IMAGE, {}, None, id="rollout undone"),
+        pytest.param("up up down", NEW_IMAGE, {"extraArgs": ["--encrypt"]}, 2, id="rollout changed"),
+        pytest.param("up up up", {}, {"replicas": 4}, None, id="healthy growth"),
+        pytest.param("down up up", {}, {"replicas": 4}, 0, id="degraded growth"),
+        pytest.param("up up up down", {}, {"replicas": 3, "allowScaleDown": True}, None, id="removal"),
+        pytest.param("down down down", {}, NEW_IMAGE, None, id="all down"),
+        pytest.param("down", {}, NEW_IMAGE, None, id="single server"),
+        pytest.param("up", {}, {"replicas": 3}, None, id="single server grows"),
+        pytest.param("missing missing missing", None, {}, None, id="installation"),
+        pytest.param("down up up", None, NEW_IMAGE, 0, id="adoption"),
+    ],
+)
+def test_an_upgrade_stops_no_second_server(
+    states: str, applied: dict[str, Any] | None, change: dict[str, Any], blocker: int | None, tmp_path: Path
+) -> None:
+    """`applied` has the values that have reached the StatefulSet but not its pods, or is None without a StatefulSet."""
+    values = CLUSTER | {"replicas": len(states.split())}
+    live = {} if applied is None else {"cairn": render(values | applied)["StatefulSet/cairn"]}
+    metadata = pod(render(values))["metadata"]
+    for index, state in enumerate(states.split()):
+        if state != "missing":
+            live[f"cairn-{index}"] = {
+                "apiVersion": "v1",
+                "kind": "Pod",
+                "metadata": metadata
+                | ({"deletionTimestamp": "2026-01-01T00:00:00Z"} if state == "terminating" else {}),
+                "status": {"conditions": [{"type": "Ready", "status": str(state != "down")}]},
+            }
+    (tmp_path / "config").touch(0o600)
+    command = ["env", f"KUBECONFIG={tmp_path}/config", f"KUBECACHEDIR={tmp_path}", HELM, "template", "cairn", CHART]
+    command += ["--namespace=storage", "--dry-run=server", "--take-ownership", "--disable-openapi-validation"]
+    outcome = nullcontext() if blocker is None else pytest.raises(CommandError, match=rf"down \(cairn-{blocker}\)")
+    with api_server(live) as url, outcome:
+        run(*command, f"--kube-apiserver={url}", "--values=-", stdin=json.dumps(values | change))

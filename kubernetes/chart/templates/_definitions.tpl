@@ -45,6 +45,12 @@ http{{ if .Values.tls.existingSecret }}s{{ end }}://{{ include "cairn.host" . }}
 {{- end -}}
 {{- end }}
 
+{{/* Shows which servers an upgrade would restart. Pods cannot be compared directly, because Kubernetes adds defaults. */}}
+{{- define "cairn.podChecksum" -}}
+{{- $context := dict "Values" .Values "Release" .Release "Chart" .Chart "omitChecksum" true -}}
+{{- (include (print .Template.BasePath "/statefulset.yaml") $context | fromYaml).spec.template | toJson | sha256sum -}}
+{{- end }}
+
 {{/* The settings that the pods of the servers and of the job share. */}}
 {{- define "cairn.podSettings" -}}
 automountServiceAccountToken: false

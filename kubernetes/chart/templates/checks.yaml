@@ -28,11 +28,36 @@
 {{- end }}
 
 {{- /* `helm upgrade` returns to the default of one server if the earlier values are not passed again. */ -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "cairn.name" .) }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "cairn.name" .) }}
+{{- with $set }}
   {{- $running := int .spec.replicas }}
   {{- if and (gt $running 1) (eq $replicas 1) }}
     {{- fail (printf "a cluster cannot become a single server: set replicas=%d" $running) }}
   {{- else if and (gt $running $replicas) (not $.Values.allowScaleDown) }}
     {{- fail (printf "this upgrade would remove servers: set replicas=%d, or drain the servers and set allowScaleDown=true" $running) }}
+  {{- end }}
+{{- end }}
+
+{{- /* A rolling update does not wait for pods with lower numbers, and ignores the disruption budget. */ -}}
+{{- $checksum := include "cairn.podChecksum" . }}
+{{- if and (not .Values.allowDegradedUpgrade) (ne $checksum (dig "spec" "template" "metadata" "annotations" "checksum/pod" "" $set)) }}
+  {{- $down := list }}
+  {{- $restarted := list }}
+  {{- /* Added and removed servers do not count. Without a StatefulSet, there may still be pods to adopt. */ -}}
+  {{- range dig "spec" "replicas" $replicas $set | min $replicas | int | until }}
+    {{- $name := printf "%s-%d" (include "cairn.name" $) . }}
+    {{- $pod := lookup "v1" "Pod" $.Release.Namespace $name }}
+    {{- $ready := false }}
+    {{- range dig "status" "conditions" list $pod }}
+      {{- if eq .type "Ready" }}{{ $ready = eq .status "True" }}{{ end }}
+    {{- end }}
+    {{- if or (not $ready) (dig "metadata" "deletionTimestamp" "" $pod) }}
+      {{- $down = append $down $name }}
+    {{- else if ne $checksum (dig "metadata" "annotations" "checksum/pod" "" $pod) }}
+      {{- $restarted = append $restarted $name }}
+    {{- end }}
+  {{- end }}
+  {{- if and $down $restarted }}
+    {{- fail (printf "this upgrade would restart healthy servers (%s) while others are down (%s): wait until all are ready, or set allowDegradedUpgrade=true to risk an outage for a repair" (join ", " $restarted) (join ", " $down)) }}
   {{- end }}
 {{- end }}

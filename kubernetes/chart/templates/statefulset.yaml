@@ -29,6 +29,9 @@ spec:
       annotations:
         # Servers read their credentials only at startup.
         checksum/credentials: {{ pick .Values "rootAccessKey" "rootSecretKey" "clusterSecret" "metricsToken" | toJson | sha256sum | quote }}
+        {{- if not .omitChecksum }}
+        checksum/pod: {{ include "cairn.podChecksum" . | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
