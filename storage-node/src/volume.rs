@@ -32,6 +32,7 @@ mod scanner;
 mod segments;
 mod span;
 mod txn;
+mod unchanged;
 pub(crate) mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,7 +105,7 @@ pub(crate) struct Volume {
     /// Some region could not be read when the disk was opened, so no tombstone may be removed.
     pub(crate) has_unreadable: bool,
     counting: Counting,
-    _lock: Box<dyn DiskLock>,
+    _lock: Option<Box<dyn DiskLock>>,
 }
 
 impl std::fmt::Debug for Volume {

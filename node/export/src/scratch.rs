@@ -1,8 +1,4 @@
 //! The temporary files of an export, and the ordered stores among them.
-//!
-//! An ordered store writes to its directory when it is opened. So a store of the source is opened in a new directory,
-//! with a copy of its small list of tables and symbolic links to the tables. The engine links and removes those links,
-//! and only reads the tables.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -16,17 +12,11 @@ use cairn_metadata::raft::{FormerGeneration, StoreFactory};
 use cairn_node::Fatal;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::object::InlineKey;
-use cairn_store::access::named;
-use cairn_store::lsm_engine::FormerStore;
+use cairn_store::lsm_engine::{FormerStore, link_store};
 use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::{Space, is_shortage, lock};
 
 use crate::folder::unwritable;
-
-/// The file of a store that lists its tables.
-const CHECKPOINT: &str = "checkpoint";
-/// The folder of a store with the tables of that list, in one folder for each tree.
-const KEPT: &str = "kept";
 
 /// The settings of the index of a disk, and of the store of scanned records.
 pub(crate) const SMALL_STORE: LsmSettings = LsmSettings {
@@ -109,33 +99,6 @@ impl Scratch {
         link_store(source, &path)?;
         LsmStore::open(path, settings)
     }
-}
-
-/// Makes `to` a store with the tables of the store in `from`. It stays empty if there is no such store.
-fn link_store(from: &Path, to: &Path) -> io::Result<()> {
-    let checkpoint = from.join(CHECKPOINT);
-    let record = match fs::read(&checkpoint) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        record => record.map_err(|error| named(&checkpoint, &error))?,
-    };
-    fs::create_dir_all(to)?;
-    fs::write(to.join(CHECKPOINT), record)?;
-    let list = |dir: &Path| fs::read_dir(dir).map_err(|error| named(dir, &error));
-    for tree in list(&std::path::absolute(from.join(KEPT))?)? {
-        let tree = tree?;
-        if !tree.path().is_dir() {
-            continue;
-        }
-        let linked = to.join(KEPT).join(tree.file_name());
-        fs::create_dir_all(&linked)?;
-        for table in list(&tree.path())? {
-            let table = table?;
-            if table.path().is_file() {
-                symlink(table.path(), linked.join(table.file_name()))?;
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Reads all tables. A damaged filter or index in a table can hide a row without an error.

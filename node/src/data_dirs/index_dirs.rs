@@ -10,10 +10,13 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use cairn_storage_node::IndexEngine;
+use cairn_store::lsm_engine::link_store;
 use cairn_store::{LsmSettings, LsmStore, OrderedStore, StoreError};
+use cairn_world::lock;
+use tempfile::TempDir;
 
 use super::{INDEX, remove_store};
 use crate::fast_dirs::FastDir;
@@ -34,6 +37,8 @@ pub(super) struct SegmentIndex {
     name: String,
     settings: LsmSettings,
     place: OnceLock<PathBuf>,
+    /// The copy that is used while the data directory is read-only.
+    copy: Mutex<Option<TempDir>>,
 }
 
 impl SegmentIndex {
@@ -44,6 +49,7 @@ impl SegmentIndex {
             name: format!("{:016x}", world.entropy.next_u64()),
             settings,
             place: OnceLock::new(),
+            copy: Mutex::default(),
         }
     }
 
@@ -116,7 +122,20 @@ impl SegmentIndex {
 
 impl IndexEngine for SegmentIndex {
     fn open(&self) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        *lock(&self.copy) = None;
         Ok(Arc::new(LsmStore::open(self.place()?, self.settings)?))
+    }
+
+    fn open_copy(&self) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        let copy = lock(&self.copy)
+            .insert(TempDir::with_prefix("cairn-index-")?)
+            .path()
+            .join(INDEX);
+        files::create_dir(&copy).map_err(io::Error::other)?;
+        if let Some(index) = self.found() {
+            link_store(&index, &copy)?;
+        }
+        Ok(Arc::new(LsmStore::open(copy, self.settings)?))
     }
 
     fn check_writable(&self) -> io::Result<()> {

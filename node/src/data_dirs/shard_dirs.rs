@@ -1,7 +1,7 @@
 //! Opens the shards in the data directories, and takes in the directories that work only later.
 //!
-//! Each directory has a thread until its disk is open. So a directory that hangs, is full, is read-only or is not mounted
-//! costs only its own shards.
+//! Each directory has a thread until its disk is open. So a directory that hangs, is full or is not mounted costs only
+//! its own shards.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
@@ -343,7 +343,7 @@ fn device_of(dir: &Path) -> Option<(u64, DiskKind)> {
 /// Opens the segments in a data directory. Returns the disk and the size of its file system.
 fn shards_in(dir: &Path) -> Result<(RealDisk, u64), Fatal> {
     let fail = |error| Fatal::caused_by(dir.display(), error);
-    let disk = RealDisk::open(made(&dir.join(SHARDS))?).map_err(fail)?;
+    let disk = RealDisk::open_even_read_only(made(&dir.join(SHARDS))?).map_err(fail)?;
     let space = disk.space().map_err(fail)?;
     Ok((disk, space.total))
 }

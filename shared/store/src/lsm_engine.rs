@@ -24,6 +24,7 @@ mod engine;
 mod files;
 mod foreign;
 mod import;
+mod linked;
 mod merges;
 mod readers;
 mod reclaiming;
@@ -35,6 +36,7 @@ mod trees;
 mod waste;
 
 pub use self::import::FormerStore;
+pub use self::linked::link_store;
 
 use self::engine::Engine;
 use self::reclaiming::keep_reclaiming;

@@ -45,6 +45,14 @@ pub trait IndexEngine: Send + Sync {
     /// If the store is damaged or in use.
     fn open(&self) -> Result<Arc<dyn OrderedStore>, StoreError>;
 
+    /// Opens a temporary copy of the store, for a disk that is read-only.
+    ///
+    /// # Errors
+    /// The engine cannot make a copy.
+    fn open_copy(&self) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        Err(std::io::Error::from(std::io::ErrorKind::ReadOnlyFilesystem).into())
+    }
+
     /// Removes the store, so that the next [`IndexEngine::open`] creates an empty one. It is only
     /// called while the disk is locked and the store is closed.
     ///

@@ -16,6 +16,7 @@ use super::identity::Origin;
 use super::index::{Index, IndexEngine};
 use super::recent::Recent;
 use super::recovery::Mixture;
+use super::unchanged::UnchangedDisk;
 use super::{RecordedCounter, Volume, VolumeIdentity, identity, recovery};
 use crate::activity::{Activity, Operation};
 use crate::counting::tracker::Tracker;
@@ -58,7 +59,7 @@ pub enum OpenError {
 }
 
 impl Volume {
-    /// Opens or creates the store of one disk.
+    /// Opens or creates the store of one disk. A read-only disk begins as a failed disk, which still serves reads.
     ///
     /// # Errors
     /// If this disk cannot be used. The other disks of the node are not affected.
@@ -70,29 +71,27 @@ impl Volume {
         activity: &Arc<Activity>,
     ) -> Result<Arc<Self>, OpenError> {
         let (disk, engine) = (Arc::clone(&source.disk), source.index.as_ref());
-        let lock = lock(disk.as_ref())?;
+        let lock = match lock(disk.as_ref()) {
+            Err(OpenError::Io(error)) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem => {
+                Err(error)
+            }
+            locked => Ok(locked?),
+        };
         let indexed = || Some(Index::new(engine.open().ok()?).state().ok()??.disk);
-        let (identity, origin) = identity::open_or_create(&disk, cluster, node, indexed, &entropy)?;
+        let (identity, origin) = match &lock {
+            Ok(_) => identity::open_or_create(&disk, cluster, node, indexed, &entropy)?,
+            Err(error) => (
+                own_identity(disk.as_ref(), (cluster, node), error)?,
+                Origin::Used,
+            ),
+        };
         let fenced = identity::read_fence(disk.as_ref())?;
         let counter = RecordedCounter::read(disk.as_ref(), identity.disk)?;
         let mixture = Mixture::shown_by(counter);
-        disk.create_dir(files::DIR)?;
-        warn_of_fallbacks(disk.as_ref(), &identity);
         let files = Files::new(Arc::clone(&disk)).keeping(settings.open_segments);
-        let recover =
-            |index: &Index| recovery::recover(disk.as_ref(), &files, index, identity.disk, mixture);
-        let opened = open_index(engine, activity).and_then(|index| Ok((recover(&index)?, index)));
-        let (found, index) = match opened {
-            // The index is only a cache, and the lock ensures that no other process uses it, so a
-            // damaged one can be discarded. If it merely cannot be accessed, it is kept: a new one
-            // might not be accessible either.
-            Err(OpenError::Index(error @ StoreError::Failed(_))) => {
-                tracing::warn!(disk = %identity.disk, %error, "the index cannot be used and is rebuilt from the segments");
-                engine.discard()?;
-                let index = open_index(engine, activity)?;
-                (recover(&index)?, index)
-            }
-            opened => opened?,
+        let (found, index) = match &lock {
+            Ok(_) => recover(source, &files, &identity, mixture, activity)?,
+            Err(_) => recover_read_only(source, &identity, mixture)?,
         };
         // The leader checks a disk once for each number. The sequence alone would not do, because two losses
         // can leave the same contents.
@@ -102,7 +101,11 @@ impl Volume {
         } else {
             0
         };
-        Ok(Arc::new(Self {
+        let (lock, refusal) = match lock {
+            Ok(lock) => (Some(lock), None),
+            Err(error) => (None, Some(error)),
+        };
+        let volume = Arc::new(Self {
             identity,
             recent: Recent::new(settings.recent_records),
             settings,
@@ -129,7 +132,11 @@ impl Volume {
             has_unreadable: found.has_unreadable,
             counting: Counting::new(Tracker::new(counter, doubt)),
             _lock: lock,
-        }))
+        });
+        if let Some(error) = refusal {
+            volume.poison("opening the disk for writes", &error);
+        }
+        Ok(volume)
     }
 
     /// Tests whether a disk takes writes, with a new file. No sync that has failed is repeated.
@@ -143,6 +150,60 @@ impl Volume {
         file.write_at(&[1; UNIT], 0)?;
         file.sync()?;
         disk.sync_dir(files::DIR)
+    }
+}
+
+fn recover(
+    source: &DiskSource,
+    files: &Files,
+    identity: &VolumeIdentity,
+    mixture: Mixture,
+    activity: &Arc<Activity>,
+) -> Result<(recovery::Recovered, Index), OpenError> {
+    let (disk, engine) = (source.disk.as_ref(), source.index.as_ref());
+    disk.create_dir(files::DIR)?;
+    warn_of_fallbacks(disk, identity);
+    let recover = |index: &Index| recovery::recover(disk, files, index, identity.disk, mixture);
+    let opened = open_index(engine, activity).and_then(|index| Ok((recover(&index)?, index)));
+    match opened {
+        // The index is only a cache, and the lock ensures that no other process uses it, so a
+        // damaged one can be discarded. If it merely cannot be accessed, it is kept: a new one
+        // might not be accessible either.
+        Err(OpenError::Index(error @ StoreError::Failed(_))) => {
+            tracing::warn!(disk = %identity.disk, %error, "the index cannot be used and is rebuilt from the segments");
+            engine.discard()?;
+            let index = open_index(engine, activity)?;
+            Ok((recover(&index)?, index))
+        }
+        opened => opened,
+    }
+}
+
+fn recover_read_only(
+    source: &DiskSource,
+    identity: &VolumeIdentity,
+    mixture: Mixture,
+) -> Result<(recovery::Recovered, Index), OpenError> {
+    let disk: Arc<dyn Disk> = Arc::new(UnchangedDisk(Arc::clone(&source.disk)));
+    let index = Index::new(source.index.open_copy()?);
+    index.verify()?;
+    let files = Files::new(Arc::clone(&disk)).keeping(1);
+    Ok((
+        recovery::recover(disk.as_ref(), &files, &index, identity.disk, mixture)?,
+        index,
+    ))
+}
+
+/// Reads the identity of a disk on which none can be created, for the reason `unwritable`.
+fn own_identity(
+    disk: &dyn Disk,
+    owner: ([u8; 16], NodeId),
+    unwritable: &std::io::Error,
+) -> Result<VolumeIdentity, OpenError> {
+    match identity::read(disk) {
+        Ok(Some(identity)) if (identity.cluster, identity.node) == owner => Ok(identity),
+        Ok(Some(identity)) => Err(OpenError::Foreign(identity)),
+        Ok(None) | Err(_) => Err(OpenError::Io(unwritable.kind().into())),
     }
 }
 

@@ -28,9 +28,9 @@ use super::tree_files::{BLOBS, FileName, TABLES, TreeVersion};
 use super::trees::{Tree, Trees};
 use crate::{StoredTable, TableSum};
 
-const NAME: &str = "checkpoint";
+pub(super) const NAME: &str = "checkpoint";
 const UNFINISHED: &str = "checkpoint.new";
-const KEPT: &str = "kept";
+pub(super) const KEPT: &str = "kept";
 const CURRENT: &str = "current";
 
 /// The record of a checkpoint.

@@ -51,12 +51,26 @@ impl RealDisk {
     /// `NotFound`, `NotADirectory`, `ReadOnlyFilesystem` or another error of the tests. A full file
     /// system is no error.
     pub fn open(path: impl Into<PathBuf>) -> io::Result<Self> {
-        let root = path.into();
+        Self::open_with(path.into(), probe::probe)
+    }
+
+    /// Like [`RealDisk::open`], but also opens a directory of a read-only file system.
+    ///
+    /// # Errors
+    /// The other errors of [`RealDisk::open`].
+    pub fn open_even_read_only(path: impl Into<PathBuf>) -> io::Result<Self> {
+        Self::open_with(path.into(), |root| match probe::probe(root) {
+            Err(error) if is_read_only(&error) => Ok(probe::unprobed()),
+            probed => probed,
+        })
+    }
+
+    fn open_with(root: PathBuf, probe: fn(&Path) -> io::Result<Capabilities>) -> io::Result<Self> {
         let found = fs::metadata(&root)?;
         if !found.is_dir() {
             return Err(io::ErrorKind::NotADirectory.into());
         }
-        let capabilities = probe::probe(&root)?;
+        let capabilities = probe(&root)?;
         Ok(Self {
             root_handle: File::open(&root)?,
             root,
@@ -91,7 +105,10 @@ impl RealDisk {
 impl Disk for RealDisk {
     fn open(&self, name: &str, mode: OpenMode, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         let path = self.file_path(name)?;
-        let buffered = open_buffered(&path, mode)?;
+        let buffered = match open_buffered(&path, mode) {
+            Err(error) if is_read_only(&error) && mode == OpenMode::Existing => File::open(&path)?,
+            opened => opened?,
+        };
         // The file is first created without `O_DIRECT`, because a file system that refuses the flag
         // may leave the file behind.
         let direct = (access == Access::Direct && self.capabilities.direct)
@@ -199,6 +216,10 @@ struct RealLock {
 
 impl DiskLock for RealLock {}
 
+fn is_read_only(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::ReadOnlyFilesystem
+}
+
 fn open_buffered(path: &Path, mode: OpenMode) -> io::Result<File> {
     OpenOptions::new()
         .read(true)
@@ -220,7 +241,7 @@ fn open_direct(path: &Path) -> io::Result<Option<File>> {
     {
         Ok(file) => Ok(Some(file)),
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(None),
-        Err(error) if is_shortage(&error) => Ok(None),
+        Err(error) if is_shortage(&error) || is_read_only(&error) => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn probe(root: &Path) -> io::Result<Capabilities> {
 
 /// A full file system cannot be tested. If a feature does not work later, the fallback is used
 /// then.
-fn unprobed() -> Capabilities {
+pub(super) fn unprobed() -> Capabilities {
     Capabilities {
         direct: false,
         allocate: true,
