@@ -26,6 +26,7 @@ use cairn_rpc::quic::join::{
 };
 use cairn_wire::control::Unjoined;
 use cairn_wire::control::peer_answer::State;
+use cairn_world::Clock;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
@@ -81,6 +82,7 @@ struct Seeker {
     peers: PeerList,
     contents: Contents,
     own: Unjoined,
+    clock: Arc<dyn Clock>,
 }
 
 impl PeerList {
@@ -145,7 +147,9 @@ impl PeerList {
                 peers_digest: Bytes::copy_from_slice(&Sha256::of(list.as_bytes())),
                 disks: u32::try_from(disks).unwrap_or(u32::MAX),
                 has_store: contents != Contents::Nothing,
+                wall_ms: 0,
             },
+            clock: Arc::clone(&world.clock),
         });
         let key =
             NodeKey::draw(world.entropy.as_ref()).map_err(|error| Fatal::new("key", error))?;
@@ -208,6 +212,7 @@ impl Seeker {
     /// Returns the first token that a peer offers. Without a token, `answers` has an entry for every other peer.
     async fn ask_all<'a>(&'a self, answers: &mut Answers<'a>, world: &World) -> Option<JoinToken> {
         let local = &self.peers.local;
+        let asked_ms = world.clock.wall();
         let mut asking = FuturesUnordered::new();
         for peer in self.peers.others() {
             asking.push(async move { (peer, join::ask_peer(peer, local, &world.clock).await) });
@@ -218,7 +223,9 @@ impl Seeker {
                     Ok(token) => return Some(token),
                     Err(error) => Err(PeerError::Unanswered(error.to_string())),
                 },
-                Ok(State::Unjoined(unjoined)) => Ok(unjoined),
+                Ok(State::Unjoined(unjoined)) => {
+                    verdict::check_clock(unjoined, asked_ms..world.clock.wall())
+                }
                 Ok(State::Unavailable(why)) => Err(PeerError::Unanswered(format!(
                     "its cluster cannot admit a machine now ({why})"
                 ))),
@@ -237,6 +244,9 @@ impl PeerResponder for Seeker {
     }
 
     async fn state_for(&self, _: &str) -> State {
-        State::Unjoined(self.own.clone())
+        State::Unjoined(Unjoined {
+            wall_ms: self.clock.wall(),
+            ..self.own.clone()
+        })
     }
 }

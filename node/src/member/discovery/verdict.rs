@@ -5,7 +5,9 @@
 //! whose address sorts first.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
+use cairn_model::limits;
 use cairn_rpc::quic::join::PeerError;
 use cairn_wire::control::Unjoined;
 
@@ -63,6 +65,20 @@ pub(super) fn decide(address: &str, own: &Unjoined, answers: &Answers<'_>) -> Ve
     }
 }
 
+/// Refuses the response of a peer with another time, because the time of a new cluster could never go back. The peer has read
+/// its clock during `round_trip`.
+pub(super) fn check_clock(peer: Unjoined, round_trip: Range<u64>) -> Result<Unjoined, PeerError> {
+    let offset_ms = round_trip
+        .start
+        .saturating_sub(peer.wall_ms)
+        .max(peer.wall_ms.saturating_sub(round_trip.end));
+    if peer.wall_ms != 0 && offset_ms > limits::CLOCK_SKEW_MAX_MS {
+        let why = "its clock differs from the clock of this machine: synchronise both";
+        return Err(PeerError::Unanswered(why.to_owned()));
+    }
+    Ok(peer)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -78,6 +94,7 @@ mod tests {
                 peers_digest: vec![u8::from(letter == 'l')].into(),
                 disks: 1,
                 has_store: letter == 's',
+                wall_ms: 0,
             }),
         }
     }
@@ -114,5 +131,23 @@ mod tests {
         assert_eq!(verdict_of("m1:9100", "exx"), Some(Verdict::WrongSecret));
         let why = "m2:9100: it has another cluster secret; m3:9100: timed out".to_owned();
         assert_eq!(verdict_of("m1:9100", "ex-"), Some(Verdict::Wait(why)));
+    }
+
+    #[test]
+    fn no_cluster_is_founded_while_the_clocks_differ() {
+        let agrees = |wall_ms| {
+            check_clock(
+                Unjoined {
+                    wall_ms,
+                    ..Unjoined::default()
+                },
+                9_000_000..9_000_100,
+            )
+            .is_ok()
+        };
+        assert_eq!(
+            [0, 9_000_050, 1_800_000, 16_200_000].map(agrees),
+            [true, true, false, false]
+        );
     }
 }
