@@ -110,6 +110,7 @@ pub fn store_in(dirs: &[PathBuf]) -> Option<StoreIn> {
         return Some(StoreIn::Server(store.missing(&named)));
     }
     Some(StoreIn::Nothing(Box::new(Survival {
+        are_missing_replaced: false,
         coding: default_coding(dirs.len()).ok()?,
         codings: Default::default(),
         part: Part::Directory,

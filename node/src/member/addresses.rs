@@ -228,7 +228,7 @@ impl Locator {
             } else if now.saturating_sub(advised_at) >= ADVISE_EVERY {
                 advised_at = now;
                 tracing::warn!(
-                    "no other member answers. If the addresses of the members have changed, restart this process with `--peer HOST:PORT`, the new address of any other member"
+                    "no other member answers. If the addresses of the members have changed, update `--peers`, or restart this process with `--peer HOST:PORT`, the new address of any other member"
                 );
             }
             clock.sleep(ROUND_EVERY).await;
@@ -334,7 +334,7 @@ impl Network {
     /// The row of a lost node is deleted with its last disk, so no member can tell which of the causes it was.
     fn explain_refusal(&self) {
         tracing::error!(
-            "the other members refuse node {:016x}, because it was declared lost or removed. It serves nothing, and the cluster does not use its data. Stop it. To use this machine again, wait until `cairn admin repair` on a member prints no warning, empty the data directories, and join with a new token: see docs/runbooks/failed-machine.md. But if the cluster was restored from a backup that is older than this node, keep the directories, run `cairn restore --join-again {}`, and start the node with a new token",
+            "the other members refuse node {:016x}, because it was declared lost or removed. It serves nothing, and the cluster does not use its data. Stop it. To use this machine again, wait until `cairn admin repair` on a member prints no warning, empty the data directories, and start it with --peers, or join with a new token: see docs/runbooks/failed-machine.md. But if the cluster was restored from a backup that is older than this node, keep the directories, run `cairn restore --join-again {}`, and start the node with a new token",
             self.peers.members.me().0,
             self.dir
         );

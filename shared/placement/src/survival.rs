@@ -118,6 +118,8 @@ pub struct Survival {
     pub incomplete: usize,
     /// The names of the directories, disks and nodes that are missing.
     pub missing: Vec<String>,
+    /// Whether all of them belong to machines that run with new disks already.
+    pub are_missing_replaced: bool,
     /// What has to be rebuilt.
     pub repair: PendingRepair,
     /// What has gone back in time.
@@ -308,6 +310,7 @@ impl Survival {
             Part::Directory => {
                 "Mount or repair them. The server needs a restart only if its command line lacks them"
             }
+            _ if self.are_missing_replaced => "Keep their replacements running",
             _ => "Start them again, or replace them",
         };
         Some(format!("missing: {names}. {advice}. {further}"))
@@ -378,7 +381,7 @@ impl Survival {
         let could_have_more = voters == 2 || (voters == 1 && self.parts > 1);
         could_have_more.then(|| {
             format!(
-                "{} no loss. Add machines until three vote: `cairn token DIR --roles server` admits one. After a restore, run `cairn restore --rejoin DIR` on the former voters",
+                "{} no loss. Add machines until three vote: start them with --peers, or with a token of `cairn token DIR --roles server`. After a restore, run `cairn restore --rejoin DIR` on the former voters",
                 if voters == 1 { "one voter survives" } else { "two voters survive" }
             )
         })
@@ -428,6 +431,7 @@ mod tests {
             parts,
             incomplete: 0,
             missing: Vec::new(),
+            are_missing_replaced: false,
             repair: PendingRepair::default(),
             rollbacks: Default::default(),
             shared: Vec::new(),

@@ -85,6 +85,7 @@ impl ClusterControl<'_> {
         }
         let rule = command.rule.clone().unwrap_or_default();
         let survival = Survival {
+            are_missing_replaced: false,
             coding,
             codings: CodingFacts {
                 per_part: rule.most_shards(),

@@ -29,7 +29,7 @@ pub(super) fn of(
     let has_data = |disk: &&DiskInfo| disk.leaving.is_none() || disk.partitions > 0;
     let disks: Vec<&DiskInfo> = disks.iter().filter(has_data).collect();
     let key = |disk: &&DiskInfo| match part {
-        Part::Node => disk.node.to_be_bytes().to_vec(),
+        Part::Node => machine_of(nodes, disk.node).to_be_bytes().to_vec(),
         Part::Zone => disk.zone.clone().into_bytes(),
         Part::Directory | Part::Disk => disk.id.clone(),
     };
@@ -68,6 +68,7 @@ pub(super) fn of(
         parts: count_parts(&staying).max(count_parts(&disks).min(needed)),
         incomplete: count_parts(&missing),
         missing: places.missing(&disks, &missing, status),
+        are_missing_replaced: are_replaced(nodes, &missing),
         repair: PendingRepair {
             lost_disks: disks.iter().copied().filter(is_lost).count(),
             chunks: repairable(work.owed, repair),
@@ -82,6 +83,24 @@ pub(super) fn of(
         shared: places.shared(&disks),
         voters: (!is_server).then(|| voters(nodes, &missing, status)),
     })
+}
+
+/// The node that runs on the machine of `node` now.
+fn machine_of(nodes: &[NodeInfo], node: u64) -> u64 {
+    let replaced = nodes.iter().find(|old| old.id == node && old.is_replaced);
+    replaced
+        .and_then(|old| {
+            nodes
+                .iter()
+                .find(|new| new.address == old.address && !new.is_replaced)
+        })
+        .map_or(node, |new| new.id)
+}
+
+fn are_replaced(nodes: &[NodeInfo], disks: &[&DiskInfo]) -> bool {
+    disks
+        .iter()
+        .all(|disk| machine_of(nodes, disk.node) != disk.node)
 }
 
 /// The copies of the metadata in a store of one machine. A copy on a failed disk may not have met the error yet.
