@@ -95,8 +95,13 @@ pub(crate) fn try_write(server: &Client, seed: u64) -> Result<(), String> {
         length: PROBE_LENGTH,
     };
     let call = s3::put(&format!("{BUCKET}/probe-{}", seed % 16), piece.bytes());
-    match server.with_patience(PROBE_PATIENCE).send(&call) {
-        Ok(response) if response.status == 200 => Ok(()),
+    attempt(&server.with_patience(PROBE_PATIENCE), &call).map(drop)
+}
+
+/// Sends a request once. Any status but 200 is an error.
+pub(crate) fn attempt(server: &Client, call: &Call) -> Result<Response, String> {
+    match server.send(call) {
+        Ok(response) if response.status == 200 => Ok(response),
         Ok(response) => Err(describe(&response)),
         Err(why) => Err(why.to_string()),
     }

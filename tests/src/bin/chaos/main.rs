@@ -9,6 +9,7 @@
 //!
 //! The exit code is 0 if no rule was broken, 1 if a rule was broken, and 2 if the run itself has failed.
 
+mod crowd;
 mod ledger;
 mod load;
 mod options;

@@ -11,7 +11,7 @@ const USAGE: &str = "usage: cargo xtask chaos [--seed FIRST] [--seeds COUNT] [--
 /// The number of steps of a seed without `--only`.
 const STEPS: usize = 4;
 /// The most steps of a seed. The disks are in memory, and every step adds garbage to them.
-const STEPS_MAX: usize = 30;
+const STEPS_MAX: usize = 35;
 /// The most clusters at a time. Each has twelve loop devices and needs about 2 GB of memory.
 const JOBS_MAX: usize = 16;
 

@@ -29,6 +29,11 @@ pub(crate) enum Kind {
     DiskRollback,
     MachineRollback,
     StalledQuorum,
+    SlowLink,
+    EmptiedMachine,
+    EmptiedInMaintenance,
+    Starvation,
+    MassDeletion,
     RollingRestart,
     ReplaceMachine,
     JoinWrongAddress,
@@ -36,10 +41,11 @@ pub(crate) enum Kind {
     JoinWrongClock,
     ExchangedDisks,
     NewAddresses,
+    Overload,
     Founding,
 }
 
-const KINDS: [(Kind, &str); 29] = [
+const KINDS: [(Kind, &str); 35] = [
     (Kind::Quiet, "quiet"),
     (Kind::FullDisk, "full-disk"),
     (Kind::SlowDisk, "slow-disk"),
@@ -61,6 +67,11 @@ const KINDS: [(Kind, &str); 29] = [
     (Kind::DiskRollback, "disk-rollback"),
     (Kind::MachineRollback, "machine-rollback"),
     (Kind::StalledQuorum, "stalled-quorum"),
+    (Kind::SlowLink, "slow-link"),
+    (Kind::EmptiedMachine, "emptied-machine"),
+    (Kind::EmptiedInMaintenance, "emptied-in-maintenance"),
+    (Kind::Starvation, "starvation"),
+    (Kind::MassDeletion, "mass-deletion"),
     (Kind::RollingRestart, "rolling-restart"),
     (Kind::ReplaceMachine, "replace-machine"),
     (Kind::JoinWrongAddress, "join-wrong-address"),
@@ -68,6 +79,7 @@ const KINDS: [(Kind, &str); 29] = [
     (Kind::JoinWrongClock, "join-wrong-clock"),
     (Kind::ExchangedDisks, "exchanged-disks"),
     (Kind::NewAddresses, "new-addresses"),
+    (Kind::Overload, "overload"),
     (Kind::Founding, "founding"),
 ];
 
@@ -96,6 +108,41 @@ impl Kind {
         }
     }
 
+    pub(crate) fn joining(self) -> Joining {
+        match self {
+            Self::EmptiedMachine | Self::EmptiedInMaintenance => Joining::Peers,
+            _ => Joining::Token,
+        }
+    }
+
+    /// Steps can share a cluster only if they agree in this.
+    pub(crate) fn cluster(self) -> (Mount, Joining) {
+        (self.mount(), self.joining())
+    }
+
+    /// Whether the step makes servers slow, so that requests have no time limit.
+    pub(crate) fn is_strain(self) -> bool {
+        matches!(
+            self,
+            Self::SlowLink | Self::Starvation | Self::MassDeletion | Self::Overload
+        )
+    }
+
+    /// Whether the step rebuilds a whole machine, and has its setback in the middle.
+    pub(crate) fn rebuilds(self) -> bool {
+        self == Self::ReplaceMachine || self.joining() == Joining::Peers
+    }
+
+    fn setbacks(self) -> &'static [Setback] {
+        use Setback::{Emptying, Failure, Nothing, Restart};
+        match self {
+            Self::EmptiedMachine | Self::EmptiedInMaintenance => &[Restart, Failure, Emptying],
+            Self::ReplaceMachine | Self::ExchangedDisks => &[Restart, Failure],
+            _ if (Self::FullDisk..=Self::SlowLink).contains(&self) => &[Restart, Failure],
+            _ => &[Nothing],
+        }
+    }
+
     /// Whether the step concerns one disk.
     fn has_disk(self) -> bool {
         (Self::FullDisk..=Self::DeadDisk).contains(&self)
@@ -119,6 +166,25 @@ pub(crate) enum Mount {
     Direct,
     /// Through FUSE, which can make reads hang, but hides `fallocate` and `O_DIRECT`.
     Forwarded,
+}
+
+/// How the machines become members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Joining {
+    Token,
+    Peers,
+}
+
+/// What happens to a machine while it recovers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Setback {
+    Nothing,
+    /// It is killed, and starts at once.
+    Restart,
+    /// It is killed, and stays away until everything has been read.
+    Failure,
+    /// It is killed, and returns with empty disks.
+    Emptying,
 }
 
 /// A machine, by its place in the metadata group.
@@ -164,6 +230,9 @@ pub(crate) struct Step {
     pub(crate) role: Role,
     pub(crate) disk: DiskRole,
     pub(crate) second: Second,
+    pub(crate) setback: Setback,
+    /// How long the recovery runs before the setback.
+    pub(crate) setback_seconds: u64,
     /// Whether another machine stops after the fault, at the first moment at which `ok-to-stop` allows it.
     pub(crate) is_hasty: bool,
     pub(crate) stop: Stop,
@@ -191,15 +260,30 @@ impl Step {
             &[Second::Nothing][..]
         });
         let is_drawn = random.below(3) == 0;
+        let is_hasty = match kind {
+            Kind::Backlog | Kind::DiskRollback | Kind::MachineRollback => true,
+            _ => is_drawn && (kind.lasts() || kind == Kind::ShortStall),
+        };
+        // A hasty stop is a second event too, and a setback would give the status time to catch up before it.
+        let setback = if is_hasty && random.below(2) == 0 {
+            Setback::Nothing
+        } else {
+            *random.pick(kind.setbacks())
+        };
+        // The longest delay reaches the second round of moves.
+        let delays = if kind.rebuilds() {
+            [5, 30, 135]
+        } else {
+            [0, 2, 6]
+        };
         Self {
             kind,
             role: *random.pick(&[Role::Leader, Role::Follower]),
             disk: *random.pick(&disks),
             second,
-            is_hasty: match kind {
-                Kind::Backlog | Kind::DiskRollback | Kind::MachineRollback => true,
-                _ => is_drawn && (kind.lasts() || kind == Kind::ShortStall),
-            },
+            setback,
+            setback_seconds: *random.pick(&delays),
+            is_hasty,
             stop: *random.pick(&[Stop::Orderly, Stop::Kill]),
             details: random.next_u64(),
         }
@@ -226,6 +310,13 @@ impl fmt::Display for Step {
             Second::StopAnyway => write!(out, "; another machine stops")?,
             Second::LoseDisk(_) => write!(out, "; another disk dies if it may")?,
         }
+        let seconds = self.setback_seconds;
+        match self.setback {
+            Setback::Nothing => {}
+            Setback::Restart => write!(out, "; it restarts {seconds} s into its recovery")?,
+            Setback::Failure => write!(out, "; it fails {seconds} s into its recovery")?,
+            Setback::Emptying => write!(out, "; it is emptied {seconds} s into its recovery")?,
+        }
         if self.is_hasty {
             write!(out, "; then the next machine stops as soon as it may")?;
         }
@@ -242,8 +333,8 @@ pub(crate) fn steps(seed: u64, only: &[Kind], count: usize) -> Vec<Step> {
         kinds.sort_by_cached_key(|_| random.next_u64());
     }
     let mut kinds: Vec<Kind> = kinds.into_iter().cycle().take(count).collect();
-    // A founding needs a new cluster, and the first step has one anyway. So does a change of the mounts.
-    kinds.sort_by_key(|kind| (*kind != Kind::Founding, kind.mount()));
+    // A founding needs a new cluster, and the first step has one anyway. So does a change of the mounts or the joining.
+    kinds.sort_by_key(|kind| (*kind != Kind::Founding, kind.cluster()));
     let draw = |kind| Step::draw(kind, &mut random);
     kinds.into_iter().map(draw).collect()
 }
@@ -266,10 +357,10 @@ mod tests {
     }
 
     #[test]
-    fn seeds_reach_every_disk_of_every_role_with_every_second_fault() {
-        let all = (0..400).flat_map(|seed| steps(seed, &[Kind::HungDisk], 1));
+    fn seeds_reach_every_disk_of_every_role_with_every_second_fault_and_setback() {
+        let all = (0..20_000).flat_map(|seed| steps(seed, &[Kind::HungDisk], 1));
         let texts: BTreeSet<String> = all.map(|step| step.to_string()).collect();
-        assert_eq!(texts.len(), 2 * 3 * 4 * 2);
+        assert_eq!(texts.len(), 2 * 3 * 4 * (6 + 7));
     }
 
     #[test]
@@ -277,7 +368,7 @@ mod tests {
         for seed in 0..100 {
             let steps = steps(seed, &[], KINDS.len());
             assert_eq!(steps[0].kind, Kind::Founding);
-            assert!(steps.is_sorted_by_key(|step| step.kind.mount()));
+            assert!(steps.is_sorted_by_key(|step| step.kind.cluster()));
             let mut passing = steps.iter().filter(|step| !step.kind.lasts());
             assert!(passing.all(|step| step.second == Second::Nothing));
         }

@@ -93,8 +93,15 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
 
 /// Writes a master key that consists of one repeated digit, and returns the name of its file.
 pub(crate) fn master_key(digit: char) -> Result<String, String> {
-    let path = format!("{HOME}/master-key-{digit}");
-    write(Path::new(&path), &digit.to_string().repeat(64))?;
+    private_file(
+        &format!("master-key-{digit}"),
+        &digit.to_string().repeat(64),
+    )
+}
+
+fn private_file(name: &str, text: &str) -> Result<String, String> {
+    let path = format!("{HOME}/{name}");
+    write(Path::new(&path), text)?;
     let private = std::fs::Permissions::from_mode(0o600);
     std::fs::set_permissions(&path, private).map_err(|why| format!("{path}: {why}"))?;
     Ok(path)
@@ -129,6 +136,28 @@ impl Rig {
             logs: assignment.logs.clone(),
             built: 0,
         })
+    }
+
+    /// Lets new machines find each other with `--peers`.
+    pub(crate) fn use_peers(&mut self) -> Result<(), String> {
+        let address = |host| format!("{}:9100", self.network.address(host));
+        let peers = Vec::from_iter((0..).take(MACHINES).map(address)).join(",");
+        let secret = private_file("secret", "q7Lw2Zr9Xc4Vb1Nm8Kj5Hg3Fd6Sa0PoIuYtEeRxTzCk")?;
+        self.options.push(format!("--peers={peers}"));
+        self.options.push(format!("--cluster-secret-file={secret}"));
+        Ok(())
+    }
+
+    /// Runs `tc qdisc` at both ends of the link between a machine and the switch.
+    pub(crate) fn shape_port(&self, index: usize, verb: &str, qdisc: &str) -> Result<(), String> {
+        let host = self.machine(index).host;
+        let own = self.network.namespace_file(host);
+        let switch = format!("{}switch", own.trim_end_matches(char::is_numeric));
+        for (namespace, device) in [(own, "eth0"), (switch, &format!("p{host}"))] {
+            let line = format!("--net={namespace} tc qdisc {verb} dev {device} {qdisc}");
+            output(Command::new("nsenter").args(line.split(' ')))?;
+        }
+        Ok(())
     }
 
     /// Builds a machine with empty disks. Its server does not run yet.

@@ -19,6 +19,8 @@ pub(crate) enum Rule {
     Diagnosis,
     Operator,
     RollingRestart,
+    SlowLink,
+    Blame,
 }
 
 impl fmt::Display for Rule {
@@ -30,6 +32,8 @@ impl fmt::Display for Rule {
             Self::Diagnosis => "rule 4 (faults are named, and clear)",
             Self::Operator => "rule 5 (operators have a way out)",
             Self::RollingRestart => "rule 6 (clients do not notice a rolling restart)",
+            Self::SlowLink => "rule 7 (a slow machine does no more harm than a dead one)",
+            Self::Blame => "rule 8 (no healthy disk is blamed)",
         })
     }
 }
@@ -165,6 +169,33 @@ pub(crate) fn rolling_restart(
     }
 }
 
+/// Compares the numbers of uploads. Returns the figures, as an error if they break the rule.
+pub(crate) fn slow_link(slow: u64, dead: u64) -> Result<String, String> {
+    /// Uploads that end just outside the measured time.
+    const SLACK: u64 = 4;
+    let figures = format!("{slow} uploads succeeded with the slow machine, and {dead} without it");
+    if 3 * (slow + SLACK) >= 2 * dead {
+        Ok(figures)
+    } else {
+        Err(figures)
+    }
+}
+
+/// Finds the line of a log in which a server gives up a disk.
+pub(crate) fn blamed_disk(log: &str) -> Option<&str> {
+    let signs = [
+        "the disk is isolated",
+        "the disk failed",
+        "its file system does not respond",
+        "stops using its metadata",
+        "gets no copy of the metadata",
+        "no complete copy of the metadata works",
+        "going on without this directory",
+    ];
+    log.lines()
+        .find(|line| signs.iter().any(|sign| line.contains(sign)))
+}
+
 #[cfg(test)]
 mod tests {
     use std::ops::Range;
@@ -204,6 +235,13 @@ mod tests {
             write: if works { Ok(()) } else { Err("503".into()) },
         };
         seconds.map(probe).collect()
+    }
+
+    #[test]
+    fn a_slow_machine_may_cost_a_third_of_the_uploads() {
+        assert!(slow_link(40, 60).is_ok());
+        assert!(slow_link(2, 6).is_ok());
+        assert!(slow_link(22, 60).is_err());
     }
 
     #[test]

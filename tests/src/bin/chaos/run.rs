@@ -4,11 +4,15 @@
 //!   checks     asks the status, and holds it to the rules
 //!   faults     steps in which a part fails and recovers
 //!   operator   steps in which an operator acts
+//!   recovery   emptied machines, and setbacks during a recovery
+//!   strain     slow links, and steps without a fault
 //! ```
 
 mod checks;
 mod faults;
 mod operator;
+mod recovery;
+mod strain;
 
 use std::fs::File;
 use std::io::Write as _;
@@ -23,7 +27,7 @@ use cairn_world::real::RealClock;
 
 use crate::load::Load;
 use crate::outcome::Outcome;
-use crate::plan::{Kind, Role, Step, Stop};
+use crate::plan::{Joining, Kind, Role, Step, Stop};
 use crate::rig::machine::Clock;
 use crate::rig::services::{self, Monitor};
 use crate::rig::{self, MACHINES, Rig};
@@ -115,6 +119,9 @@ impl<'a> Run<'a> {
         if has(Kind::JoinWrongKey) {
             rig.options = vec!["--master-key-file".to_owned(), rig::master_key('1')?];
         }
+        if step.kind.joining() == Joining::Peers {
+            rig.use_peers()?;
+        }
         let (balancer, client) = services::start_balancer(&rig)?;
         Ok(Self {
             assignment,
@@ -137,8 +144,10 @@ impl<'a> Run<'a> {
         let Assignment { seed, steps, .. } = self.assignment;
         for (index, step) in steps.iter().enumerate().skip(self.assignment.first_step) {
             let is_first = index == self.assignment.first_step;
-            // Another founding and other mounts need another cluster.
-            if (step.kind == Kind::Founding && !is_first) || step.kind.mount() != self.rig.mount {
+            // Another founding, other mounts and another way of joining need another cluster.
+            if (step.kind == Kind::Founding && !is_first)
+                || step.kind.cluster() != self.step.kind.cluster()
+            {
                 return;
             }
             self.outcome.next_step = index + 1;
@@ -184,12 +193,23 @@ impl<'a> Run<'a> {
             Kind::Backlog => self.backlog(machine),
             Kind::DiskRollback | Kind::MachineRollback => self.rollback(machine),
             Kind::StalledQuorum => self.stalled_quorum(machine),
+            Kind::SlowLink => self.slow_link(machine),
+            Kind::EmptiedMachine | Kind::EmptiedInMaintenance => self.emptied_machine(machine),
+            Kind::Starvation => self.strain(|run| run.starve(machine)),
+            Kind::MassDeletion => self.strain(|run| run.mass_deletion(machine)),
+            Kind::Overload => self.strain(Self::overload),
             Kind::RollingRestart => self.rolling_restart(machine),
             Kind::ReplaceMachine => self.replace_machine(machine),
             Kind::JoinWrongAddress | Kind::JoinWrongKey | Kind::JoinWrongClock => self.wrong_join(),
             Kind::ExchangedDisks => self.exchanged_disks(machine),
             Kind::NewAddresses => self.new_addresses(),
         }?;
+        if !self.outcome.violations.is_empty() {
+            return Ok(());
+        }
+        if !self.step.kind.rebuilds() {
+            self.set_back(machine)?;
+        }
         if self.step.is_hasty {
             self.stop_next_machine(machine)?;
         }
@@ -261,7 +281,10 @@ impl<'a> Run<'a> {
             self.reported_changes = self.changes.len();
             self.violate(Rule::Service, &outage);
         }
-        if let Some(lie) = rules::false_write_health(&self.changes, &seen.probes) {
+        // Under strain, the speed of the test machine decides whether a probe ends in time.
+        if let Some(lie) = rules::false_write_health(&self.changes, &seen.probes)
+            && !self.step.kind.is_strain()
+        {
             self.violate(Rule::Truth, &lie);
         }
         seen

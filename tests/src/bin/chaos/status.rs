@@ -20,6 +20,15 @@ pub(crate) struct Status {
     pub(crate) nodes: Vec<Node>,
     pub(crate) disks: Vec<Disk>,
     survival: Option<Survival>,
+    #[serde(default)]
+    faults: Vec<Fault>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Fault {
+    kind: String,
+    part: String,
+    problem: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -38,6 +47,7 @@ pub(crate) struct Disk {
     /// Unknown while its node is silent.
     ready: Option<bool>,
     directory: Option<String>,
+    partitions: u64,
 }
 
 #[derive(Debug, Deserialize)]
@@ -68,6 +78,22 @@ impl Status {
             disk.ready == Some(true) && reported.starts_with(directory)
         };
         self.disks.iter().find(is_there).map(|disk| &*disk.id)
+    }
+
+    /// Describes a disk that is called faulty.
+    pub(crate) fn disk_fault(&self) -> Option<String> {
+        let Fault {
+            kind,
+            part,
+            problem,
+        } = self.faults.iter().find(|one| one.kind.ends_with("disk"))?;
+        Some(format!("{kind} {part}: {problem}"))
+    }
+
+    /// The slots of the disks that are not ready, or `None` if there is no such disk.
+    pub(crate) fn slots_away(&self) -> Option<u64> {
+        let away = self.disks.iter().filter(|disk| disk.ready != Some(true));
+        away.map(|disk| disk.partitions).reduce(u64::saturating_add)
     }
 
     /// Whether every node is heard and every disk is ready.
@@ -134,10 +160,16 @@ mod tests {
     fn status(ready: Option<bool>, losses_now: u64, data: &str, text: &str) -> Status {
         let json = json!({
             "nodes": [{"id": "0a", "address": "m1:9100", "votes": true, "leads": true, "silent_ms": 5}],
-            "disks": [{"id": "d15c", "node": "0a", "ready": ready, "directory": "/m1/d1/shards"}],
+            "disks": [{"id": "d15c", "node": "0a", "partitions": 7, "ready": ready, "directory": "/m1/d1/shards"}],
             "survival": {"data": data, "losses_now": losses_now},
         });
         Status::new(json.to_string().as_bytes(), text.to_owned()).unwrap()
+    }
+
+    #[test]
+    fn only_absent_disks_have_slots_to_rebuild() {
+        assert_eq!(status(None, 0, WHOLE, "").slots_away(), Some(7));
+        assert_eq!(status(Some(true), 1, WHOLE, "").slots_away(), None);
     }
 
     #[test]

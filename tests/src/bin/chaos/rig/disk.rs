@@ -222,10 +222,14 @@ impl Disk {
         std::fs::remove_file(&self.image).map_err(|why| self.error(&why))
     }
 
+    pub(crate) fn wipe(&self) -> Result<(), String> {
+        self.discard()?;
+        self.format()
+    }
+
     /// Puts an empty disk in its place, and marks it as new.
     pub(crate) fn replace(&self) -> Result<(), String> {
-        self.discard()?;
-        self.format()?;
+        self.wipe()?;
         super::write(&Path::new(&self.ext4).join("cairn-new-disk"), "")
     }
 

@@ -125,6 +125,13 @@ impl Machine {
         matches!(self.process, Process::Stopped)
     }
 
+    pub(crate) fn pid(&self) -> Option<Pid> {
+        let Process::Running(child) = &self.process else {
+            return None;
+        };
+        Pid::from_raw(child.pid().cast_signed())
+    }
+
     fn clock_file(&self) -> String {
         format!("{HOME}/{}/clock", self.name)
     }
@@ -139,12 +146,11 @@ impl Machine {
     /// Lets the server open further files and sockets, or not. The limit also holds after a restart.
     pub(crate) fn allow_descriptors(&mut self, has_descriptors: bool) -> Result<(), String> {
         self.has_descriptors = has_descriptors;
-        let Process::Running(child) = &self.process else {
+        let Some(pid) = self.pid() else {
             return Ok(());
         };
         let maximum = getrlimit(Resource::Nofile).maximum;
         let current = if has_descriptors { maximum } else { Some(3) };
-        let pid = Pid::from_raw(child.pid().cast_signed()).ok_or("the server has no process ID")?;
         let set = prlimit(Some(pid), Resource::Nofile, Rlimit { current, maximum });
         set.map(drop).map_err(|why| format!("prlimit: {why}"))
     }

@@ -32,7 +32,7 @@ impl Target {
 }
 
 impl Run<'_> {
-    fn suspect(&mut self, machine: usize) -> Done {
+    pub(super) fn suspect(&mut self, machine: usize) -> Done {
         self.until_spare(machine)?;
         self.suspects.push(machine);
         Ok(())

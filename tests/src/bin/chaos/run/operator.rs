@@ -8,7 +8,7 @@ use cairn_tests::patience::HANG_LIMIT;
 use super::faults::CLOCK_ERROR_SECONDS;
 use super::{Done, Halt, Look, Run};
 use crate::load::{self, BUCKET};
-use crate::plan::{Kind, Stop};
+use crate::plan::{Joining, Kind, Stop};
 use crate::rig::disk::Disk;
 use crate::rig::machine::{Clock, DISKS, Machine};
 use crate::rig::{self, MACHINES, STRANGER_HOST};
@@ -40,10 +40,12 @@ fn complains(printed: &str, about: &str) -> bool {
 impl Run<'_> {
     /// Sets the cluster up as the manual does, and starts the clients.
     pub(super) fn found(&mut self) -> Done {
-        let has_coding = self.step.kind == Kind::Founding;
+        let has_peers = self.step.kind.joining() == Joining::Peers;
+        let has_coding = has_peers || self.step.kind == Kind::Founding;
         for host in (0..).take(MACHINES) {
             let mut machine = self.rig.build(host)?;
             machine.options = match host {
+                _ if has_peers => words("--coding 5+4"),
                 0 if has_coding => words("--coding 5+4 --failure-domain node"),
                 0 => Vec::new(),
                 _ => self.token()?,
@@ -159,6 +161,7 @@ impl Run<'_> {
                 voters => Err(format!("there are {voters} voters")),
             }
         })?;
+        self.set_back(lost)?;
         self.set_repair_rate("unlimited")?;
         let leaves_by_itself = self.rig.has_node_command("lost");
         self.require(
