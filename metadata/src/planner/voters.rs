@@ -152,7 +152,12 @@ fn next_step_despite(
     let step = next_step(members, nodes, me, stuck);
     let is_odd = members.voters.len() % 2 == 1;
     let promotes = matches!(step, Some(Step::Promote(_)));
-    if lagging.is_empty() || matches!(step, Some(Step::Add(_))) || promotes && !is_odd {
+    // A quick replacement can catch up before its predecessor is seen to lag, and their machine must not have two votes.
+    let must_wait =
+        matches!(step, Some(Step::Promote(id)) if shares_address_with_voter(id, members, nodes));
+    if !must_wait
+        && (lagging.is_empty() || matches!(step, Some(Step::Add(_))) || promotes && !is_odd)
+    {
         return step;
     }
     for (id, _) in lagging.iter().filter(|(_, time)| **time >= FAILED_AFTER) {
@@ -173,6 +178,21 @@ fn next_step_despite(
         }
     }
     step.filter(|_| !promotes)
+}
+
+fn shares_address_with_voter(learner: u64, members: &Members, nodes: &[Node]) -> bool {
+    let address = |id| {
+        nodes
+            .iter()
+            .find(|node| node.node == id && !node.address.is_empty())
+            .map(|node| &node.address)
+    };
+    address(learner).is_some_and(|own| {
+        members
+            .voters
+            .iter()
+            .any(|voter| address(voter.id) == Some(own))
+    })
 }
 
 /// Keeps the members up to date while this replica leads, until `stop` turns true.
@@ -474,5 +494,13 @@ mod tests {
         for voters in [&[1, 2][..], &[1, 2, 3], &[1, 2, 3, 4, 5]] {
             assert!(of(voters).is_empty(), "{voters:?}");
         }
+    }
+
+    #[test]
+    fn a_machine_that_returns_empty_never_has_two_votes() {
+        let (joined, mut all) = (members(&[1, 2, 3], &[4]), nodes(&[1, 2, 3, 4], &[]));
+        all[3].address = all[2].address.clone();
+        assert!(history(joined.clone(), &all, &[], 0).is_empty());
+        assert_eq!(history(joined, &all, &[3], 10), [vec![1, 2], vec![1, 2, 4]]);
     }
 }
