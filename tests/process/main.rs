@@ -27,6 +27,7 @@ mod flush_before_answer;
 mod flush_fails;
 mod from_minio;
 mod growth;
+mod healing;
 mod import;
 mod import_iam;
 mod import_minio;

@@ -77,3 +77,24 @@ fn a_rate_and_a_deadline_replace_each_other() {
     }
     assert_eq!(settings(&state).rate, rate);
 }
+
+#[test]
+fn a_move_between_two_absent_disks_can_be_redirected_and_keeps_both_as_sources() {
+    let mut state = wide().raised();
+    state.done(begin_move(&state, 0, 0, 5));
+    for name in [5, 1] {
+        assert_eq!(
+            state.run(begin_move(&state, 0, 0, 6)).refusal(),
+            Refusal::Malformed
+        );
+        state.done(mark(name, false));
+    }
+    state.done(begin_move(&state, 0, 0, 6));
+    let moved = row(&state, 0);
+    assert_eq!(
+        (&moved.current[0], moved.next_of(0)),
+        (&disk(1), Some(&disk(6)))
+    );
+    assert_eq!(moved.releases[0].disk, disk(5));
+    audit::check(&state);
+}

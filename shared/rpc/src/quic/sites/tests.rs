@@ -182,3 +182,31 @@ async fn calls_flow_both_ways_over_udp_and_through_a_tunnel_that_cannot_read_the
     let seen = lock(&proxy.0);
     assert!(seen.len() > 2 << 20 && !seen.windows(32).any(|bytes| bytes == expected.0));
 }
+
+struct Emptied(mpsc::UnboundedSender<()>);
+
+#[boxed]
+impl SiteServer for Emptied {
+    async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse {
+        Mirror.answer(caller, request).await
+    }
+
+    fn note_call_for_other_site(&self) {
+        self.0.send(()).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_site_learns_that_its_caller_expects_another_key() {
+    let (server, caller, (sender, mut noted)) = (port(), port(), mpsc::unbounded_channel());
+    let to = SiteAddress {
+        addresses: vec![server.local_addr().unwrap().to_string()],
+        key: key(3).public(),
+    };
+    tokio::spawn(async move { server.serve(&key(1), Arc::new(Emptied(sender))).await });
+    caller.call(&key(2), &to, vec![1].into()).await.unwrap_err();
+    assert_eq!(
+        tokio::time::timeout(6 * HANDSHAKE, noted.recv()).await,
+        Ok(Some(()))
+    );
+}
