@@ -122,7 +122,7 @@ catalog! {
         NODE_SILENT_SECONDS: Gauge "cairn_node_silent_seconds" ["node"]
             "Time since the metadata service last heard from the node.";
         FAULT: Gauge "cairn_fault" ["node", "address", "kind", "part"]
-            "1 while a process reports a faulty part, and absent otherwise. `kind` is `shard-disk`, `metadata-disk`, `link`, \
+            "1 while a process reports a faulty part, and absent otherwise. `kind` is `shard-disk`, `metadata-disk`, `link`, `slow-peer`, \
             `clock`, `resource`, `ldap`, `openid` or `import`, and `part` is the directory, the peer or the resource. While the metadata is \
             unavailable, a gateway shows only the faults of its own process.";
         NODE_CLOCK_OFFSET_MILLISECONDS: Gauge "cairn_node_clock_offset_milliseconds" ["node", "address"]
