@@ -14,7 +14,7 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{DiskId, limits};
 use cairn_placement::PartitionTable;
-use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Disk, Node, Remedy};
+use cairn_wire::metadata::{AnnounceMaintenance, AwayDisk, ClusterAnswer, Disk, Node, Remedy};
 
 use super::moves::{self, StoreFill};
 use super::orders::Seats;
@@ -88,6 +88,25 @@ impl<'a> AbsenceFacts<'a> {
             .collect()
     }
 
+    /// Ends the maintenance of the nodes that were replaced, which would delay their rebuild.
+    pub(super) fn end_maintenance_of_replaced(&self) -> Vec<AnnounceMaintenance> {
+        let (replaced, members) = (self.replaced_disks(), placement::members(self.cluster));
+        let nodes: BTreeSet<u64> = replaced
+            .iter()
+            .filter_map(|disk| Some(members.get(disk)?.node))
+            .collect();
+        self.cluster
+            .maintenance
+            .iter()
+            .filter(|one| one.until_ms > self.now_ms && nodes.contains(&one.node))
+            .map(|one| AnnounceMaintenance {
+                node: one.node,
+                duration_ms: 0,
+                origin: None,
+            })
+            .collect()
+    }
+
     fn away_for(&self, disk: DiskId) -> Option<Duration> {
         self.health.get(&disk)?.away_for()
     }
@@ -127,7 +146,7 @@ impl<'a> AbsenceFacts<'a> {
             Remedy::OldLevel
         } else if wait_ms == u64::MAX {
             Remedy::SwitchedOff
-        } else if is_announced && !replaced.contains(&disk) {
+        } else if is_announced {
             Remedy::Maintenance
         } else if self.cluster.frozen_since != 0 {
             Remedy::Restore

@@ -51,13 +51,6 @@ fn a_disk_does_not_wait_once_another_node_works_at_its_address() {
             ..Node::default()
         };
         cluster.nodes = vec![row(1, "m1:9100"), row(4, address)];
-        if address == "m1:9100" && matches!(health, DiskHealth::Ready { .. }) {
-            // The replacement also ends an announced maintenance.
-            cluster.maintenance = vec![NodeMaintenance {
-                node: 1,
-                until_ms: u64::MAX,
-            }];
-        }
         let away = first(&cluster, &[(1, SILENT), (4, health)], 0);
         assert_eq!(away.remedy(), Remedy::Waiting);
         away.begins_in_ms

@@ -118,11 +118,15 @@ impl History {
             lacking: 0,
             now_ms: 0,
         };
+        let ended = facts.end_maintenance_of_replaced();
         let due = facts
             .away_disks()
             .into_iter()
             .filter(|away| away.remedy() == Remedy::Waiting && away.begins_in_ms == 0);
         self.cluster.absent.extend(due.map(|away| away.disk));
+        self.cluster
+            .maintenance
+            .retain(|one| ended.iter().all(|end| end.node != one.node));
     }
 
     /// Does a step of the leader, and ends some of the moves that can copy.

@@ -153,6 +153,13 @@ impl Repair {
             lacking: lock(&self.notes).lacking,
             now_ms: self.clock.wall(),
         };
+        let ended = facts.end_maintenance_of_replaced();
+        if !ended.is_empty() {
+            return Ok(ended
+                .into_iter()
+                .map(Command::AnnounceMaintenance)
+                .collect());
+        }
         let away = facts.away_disks().into_iter();
         let due = away.filter(|one| one.remedy() == Remedy::Waiting && one.begins_in_ms == 0);
         let due = due.filter_map(|one| disk_id(&one.disk)).collect();
