@@ -17,7 +17,7 @@ use cairn_service::access::{BucketAction, BucketPermit, BucketRequest};
 use cairn_service::buckets::CreateBucket;
 use cairn_wire::metadata::Versioning;
 
-use crate::record::SourceId;
+use crate::record::{ImportRecord, SourceId};
 use crate::settings::{FOR_CLIENTS, SettingKind, SourceBucket};
 use crate::{Cursor, Import, Specification, may_pass, uploads};
 
@@ -312,6 +312,12 @@ impl Bucket<'_> {
             service
                 .delete_setting(&self.access().await?, Kind::ImportSource)
                 .await?;
+        }
+        if let Some(bucket) = service.bucket(self.to).await? {
+            ImportRecord::update(service, &bucket, |record| {
+                drop(record.filling_job.take_if(|job| job == self.job))
+            })
+            .await?;
         }
         Ok(failures)
     }

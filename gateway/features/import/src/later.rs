@@ -190,7 +190,7 @@ impl Transfer<'_> {
                 put.await?;
             }
         }
-        Ok(())
+        self.check_lock(access, version, headers).await
     }
 
     /// Returns the tags of a version in the other store. Nothing is read if neither store has any.

@@ -539,19 +539,30 @@ impl Transfer<'_> {
         })
     }
 
+    /// See [`SourceBucket::check_lock_of`].
+    pub(super) async fn check_lock(
+        &self,
+        access: &BucketAccess,
+        version: &StoredVersion,
+        answer: &HeaderMap,
+    ) -> Result<(), S3Error> {
+        if !access.bucket().object_lock {
+            return Ok(());
+        }
+        let source = SourceBucket {
+            store: self.store,
+            name: self.from,
+        };
+        source.check_lock_of(version, answer).await
+    }
+
     /// Returns the headers of an object that the other store has described.
     pub(super) async fn headers(
         &self,
         answer: &HeaderMap,
         next: Next<'_>,
     ) -> Result<ObjectHeaders, S3Error> {
-        if next.access.bucket().object_lock {
-            let source = SourceBucket {
-                store: self.store,
-                name: self.from,
-            };
-            source.check_lock_of(next.version, answer).await?;
-        }
+        self.check_lock(next.access, next.version, answer).await?;
         let mut headers = ObjectHeaders::from_head(&plan::request(answer, 0)?)?;
         headers.imported = Some(Imported {
             written: plan::written(next.version, answer),

@@ -79,8 +79,8 @@ pub(crate) struct ImportRecord {
     /// A later bucket with the same name has another ID, and so has no record.
     bucket_id: u64,
     pub(crate) sources: BTreeSet<SourceId>,
-    /// Whether clients had written objects to the bucket before its first import.
-    pub(crate) had_own_objects: bool,
+    /// The unfinished job that has found the bucket empty.
+    pub(crate) filling_job: Option<String>,
     /// The digests of the imported settings, by their query parameters.
     pub(crate) settings: BTreeMap<String, String>,
     /// See [`SourceId::digest_with`].

@@ -70,7 +70,7 @@ impl Bucket<'_> {
             (None, Some(value)) => {
                 let record = ImportRecord::read(service, access.bucket()).await?;
                 if !record.has_copied(kind, value) {
-                    self.check_other_objects(value, &record)?;
+                    self.check_other_objects(value, &record).await?;
                     self.put(&access, value).await?;
                     self.record(&access, kind, Some(value)).await?;
                 }

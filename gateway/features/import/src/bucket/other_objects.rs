@@ -11,14 +11,23 @@ use crate::may_pass;
 use crate::record::ImportRecord;
 use crate::settings::{SettingKind, SettingValue};
 
+/// The pages of versions that are searched for an object of a client, because the search cannot be resumed.
+const PAGES_MAX: usize = 1_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum BucketContents {
+    Empty,
+    OnlyImported,
+    OfClients,
+    /// The bucket is too large for the search, or the submitter may not list it.
+    Unknown,
+}
+
 impl Bucket<'_> {
-    /// Records a new source, unless its objects would come under a policy or lifecycle rules that only another source has.
+    /// Records the source, unless its objects would come under a policy or lifecycle rules that only another source has.
     pub(super) async fn admit_source(&self, access: &BucketPermit) -> Result<(), S3Error> {
         let service = self.service;
         let record = ImportRecord::read(service, access.bucket()).await?;
-        if record.sources.contains(self.source_id) {
-            return Ok(());
-        }
         if record.has_other_sources(self.source_id) {
             for kind in [Kind::BucketPolicy, Kind::Lifecycle].map(SettingKind::Document) {
                 if let Some(here) = kind.here(service, access).await?
@@ -28,10 +37,12 @@ impl Bucket<'_> {
                 }
             }
         }
-        let had_own_objects = record.sources.is_empty() && self.has_own_objects().await?;
+        let is_empty = self.contents(1).await? == BucketContents::Empty;
         ImportRecord::update(service, access.bucket(), |record| {
             record.add_source(self.source_id);
-            record.had_own_objects |= had_own_objects;
+            if is_empty {
+                record.filling_job = Some(self.job.to_owned());
+            }
         })
         .await
     }
@@ -51,34 +62,65 @@ impl Bucket<'_> {
         Err(S3Error::because(Code::InvalidBucketState, message))
     }
 
-    /// Looks only at the first page. A bucket without a record has imported versions only if release 0.3.0 has filled it.
-    async fn has_own_objects(&self) -> Result<bool, S3Error> {
+    async fn contents(&self, pages: usize) -> Result<BucketContents, S3Error> {
         let request = self
             .source_id
             .request(self.service, self.origin, self.to)
             .await?;
         let access = self.service.open_bucket(&request).await?;
-        let list = ListObjects {
-            prefix: "",
-            delimiter: None,
-            after: "",
-            limit: LIST_KEYS_MAX,
-            as_of: None,
-            sent: ListParameters::All,
-        };
-        match self.service.list_object_versions(&access, list, None).await {
-            Ok(page) => Ok(page
-                .versions
-                .decode()?
-                .iter()
-                .any(|version| !version.is_imported && !version.is_delete_marker)),
-            Err(error) if may_pass(&error) => Err(error),
-            Err(_) => Ok(true),
+        let (mut found, mut after, mut version) =
+            (BucketContents::Empty, String::new(), None::<String>);
+        for _ in 0..pages {
+            let list = ListObjects {
+                prefix: "",
+                delimiter: None,
+                after: &after,
+                limit: LIST_KEYS_MAX,
+                as_of: None,
+                sent: ListParameters::All,
+            };
+            let page = match self
+                .service
+                .list_object_versions(&access, list, version.as_deref())
+                .await
+            {
+                Err(error) if !may_pass(&error) => break,
+                page => page?,
+            };
+            for listed in page.versions.decode()? {
+                if !listed.is_imported && !listed.is_delete_marker {
+                    return Ok(BucketContents::OfClients);
+                }
+                found = BucketContents::OnlyImported;
+            }
+            let Some(next) = page.next else {
+                return Ok(found);
+            };
+            (after, version) = (next.key, next.version_id.map(|id| id.to_string()));
         }
+        Ok(BucketContents::Unknown)
+    }
+
+    async fn may_have_other_objects(&self, record: &ImportRecord) -> Result<bool, S3Error> {
+        if record.has_other_sources(self.source_id) {
+            return Ok(true);
+        }
+        // A job of release 0.3.0 has no record, and finishes as it would have.
+        let fills_bucket =
+            record.filling_job.as_deref() == Some(self.job) || record.sources.is_empty();
+        // During a live import, clients expect the settings of the source for their objects.
+        if fills_bucket && self.is_live {
+            return Ok(false);
+        }
+        Ok(match self.contents(PAGES_MAX).await? {
+            BucketContents::Empty | BucketContents::OnlyImported => false,
+            BucketContents::OfClients => true,
+            BucketContents::Unknown => !fills_bucket,
+        })
     }
 
     /// Refuses a policy or lifecycle rules for a bucket that also has other objects.
-    pub(super) fn check_other_objects(
+    pub(super) async fn check_other_objects(
         &self,
         value: &SettingValue,
         record: &ImportRecord,
@@ -86,9 +128,9 @@ impl Bucket<'_> {
         if matches!(
             value.document(),
             Some(Setting::BucketPolicy(_) | Setting::Lifecycle(_))
-        ) && (record.had_own_objects || record.has_other_sources(self.source_id))
+        ) && self.may_have_other_objects(record).await?
         {
-            let message = "The bucket also has objects of clients, or of another URL or bucket. Copy this setting yourself if it should apply to those objects too.";
+            let message = "The bucket may also have objects of clients, or of another URL or bucket. Copy this setting yourself if it should apply to those objects too.";
             return Err(S3Error::because(Code::InvalidBucketState, message));
         }
         Ok(())

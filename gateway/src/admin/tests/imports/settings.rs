@@ -259,15 +259,15 @@ async fn a_lock_that_is_hidden_for_one_key_fails_its_import_and_its_comparison()
     let (site, old) = (site(), OldBucket::start(&["a", "b"], true).await);
     old.set("object-lock", LOCK);
     let working = work(&site);
-    for kind in ["import", "compare"] {
+    for (round, kind) in ["import", "import", "compare"].into_iter().enumerate() {
         old.refuse("/photos/b?legal-hold", 403, usize::MAX);
-        let (failures, report) = report_of(&site, &old, kind, &format!("hidden-{kind}")).await;
+        let (failures, report) = report_of(&site, &old, kind, &format!("hidden-{round}")).await;
         assert!(
             failures == 1 && report.contains("s3:GetObjectLegalHold"),
             "{report}"
         );
         old.recover();
-        import(&site, &old, &format!("after-{kind}")).await;
+        import(&site, &old, &format!("after-{round}")).await;
     }
     working.abort();
 }
@@ -289,4 +289,19 @@ async fn a_public_source_publishes_neither_earlier_objects_nor_a_later_source() 
     wait_for(&new, "failed").await;
     assert_eq!(status(&new, Method::GET, "/photos/b").await, 404);
     working.iter().for_each(JoinHandle::abort);
+}
+
+#[tokio::test]
+async fn a_repeated_import_publishes_no_object_that_a_client_has_added() {
+    let (site, old) = (site(), OldBucket::start(&["a"], false).await);
+    let working = work(&site);
+    import(&site, &old, "first").await;
+    call(&site, Method::PUT, "/photos/own", "private").await;
+    old.set("policy", &policy("Allow", &["s3:GetObject"]));
+    assert_eq!(report_of(&site, &old, "import", "second").await.0, 1);
+    assert_eq!(status(&site, Method::GET, "/photos?policy").await, 404);
+    call(&site, Method::DELETE, "/photos/own", "").await;
+    import(&site, &old, "third").await;
+    assert_eq!(status(&site, Method::GET, "/photos?policy").await, 200);
+    working.abort();
 }
