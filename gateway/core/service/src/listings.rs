@@ -10,7 +10,7 @@ use cairn_objects::digest::{Algorithm, ChecksumType};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
-pub use versions::{ListedVersion, ListedVersions, VersionMarker, VersionPage};
+pub use versions::{ListedVersion, ListedVersions, VersionMarker, VersionPage, is_imported};
 
 use crate::access::{Intent, ListParameters, Listed, Purpose};
 use crate::{BucketAccess, Service, attributes, storage_classes};

@@ -17,6 +17,7 @@ use cairn_service::access::{BucketAction, BucketPermit, BucketRequest};
 use cairn_service::buckets::CreateBucket;
 use cairn_wire::metadata::Versioning;
 
+pub(crate) use self::other_objects::{ClientObjectSearch, ClientObjects};
 use crate::record::{ImportRecord, SourceId};
 use crate::settings::{FOR_CLIENTS, SettingKind, SourceBucket};
 use crate::{Cursor, Import, Specification, may_pass, uploads};
@@ -44,6 +45,8 @@ pub(super) struct Bucket<'a> {
     pub(super) notifications: &'a Notifications,
     /// Whether requests read the uncopied objects from the source.
     pub(super) is_live: bool,
+    /// The result of [`Bucket::search`], which precedes the last settings.
+    pub(super) client_objects: ClientObjects,
 }
 
 /// Removes the link of a cancelled live import, so that the bucket knows its past from now on.

@@ -60,7 +60,7 @@ use cairn_world::{CheckedFaults, Clock, lock};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use self::bucket::Bucket;
+use self::bucket::{Bucket, ClientObjectSearch, ClientObjects};
 pub use self::compare::Compare;
 use self::encryption::MissingKeys;
 pub use self::iam::record_imported_iam;
@@ -210,6 +210,8 @@ struct Cursor {
     /// Whether the source of a live import had objects at the start.
     #[serde(default)]
     had_objects: bool,
+    #[serde(default)]
+    search: ClientObjectSearch,
 }
 
 impl Cursor {
@@ -223,6 +225,7 @@ impl Cursor {
             kept_versions: !has_versions,
             applied: Vec::new(),
             had_objects: false,
+            search: ClientObjectSearch::default(),
         }
     }
 
@@ -429,9 +432,10 @@ impl Import {
             serves_websites: self.settings.serves_websites,
             notifications: &self.notifications,
             is_live: specification.live,
+            client_objects: ClientObjects::Unknown,
         };
         let prefix = &specification.prefix;
-        let mut cursor = match cursor {
+        let cursor = match cursor {
             Some(cursor) => cursor.sorted(),
             None if work.dry_run.is_some()
                 || specification.takeover && !specification.recreates_bucket() =>
@@ -459,6 +463,17 @@ impl Import {
             refuse_if_replaced(work, specification).await?;
             bucket.link_old_store(cursor.has_versions).await?;
         }
+        self.transfer_and_finish(work, step, bucket, cursor).await
+    }
+
+    async fn transfer_and_finish(
+        &self,
+        work: &Work<'_>,
+        step: &Arc<ImportStep>,
+        bucket: Bucket<'_>,
+        mut cursor: Cursor,
+    ) -> Result<Step, S3Error> {
+        let (specification, prefix) = (&step.specification, &step.specification.prefix);
         let (mut tally, begun) = (Tally::default(), cursor.place());
         let ended = match self.objects(step, bucket, &mut cursor, &mut tally).await {
             Ok(false) => return Step::onward(&cursor, tally),
@@ -468,6 +483,18 @@ impl Import {
                 let again = self.clock.wall().saturating_add(AGAIN_AFTER_MS);
                 return Step::rest(&cursor, Timestamp::from_millis(again), tally);
             }
+            Ok(true) if prefix.is_empty() => match bucket.search(work, &mut cursor.search).await {
+                Ok(ClientObjects::Unknown) => return Step::onward(&cursor, tally),
+                Ok(client_objects) => {
+                    Bucket {
+                        client_objects,
+                        ..bucket
+                    }
+                    .finish(prefix, &cursor)
+                    .await
+                }
+                Err(error) => Err(error),
+            },
             Ok(true) => bucket.finish(prefix, &cursor).await,
             Err(error) => Err(error),
         };

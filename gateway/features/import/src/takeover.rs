@@ -15,7 +15,7 @@ use cairn_s3::{BucketName, Code, S3Error};
 use serde_json::json;
 
 use super::Import;
-use super::bucket::Bucket;
+use super::bucket::{Bucket, ClientObjects};
 use super::record::SourceId;
 use super::settings::SourceBucket;
 
@@ -78,6 +78,7 @@ impl Import {
             serves_websites: self.settings.serves_websites,
             notifications: &self.notifications,
             is_live,
+            client_objects: ClientObjects::Unknown,
         };
         bucket.prepare_for_clients().await?;
         if bucket.source.contains("replication", "<Rule>").await? {

@@ -99,11 +99,10 @@ impl ListedVersions {
             storage_class: storage_classes::shown(&row.storage_class),
             owner: self.owner(row),
         };
-        let written_ms = row.modified_ms.max(row.renamed_ms);
-        let commit = RowVersion::from_bytes(&row.version).and_then(RowVersion::timed);
+
         Ok(ListedVersion {
-            written: Timestamp::from_millis(written_ms),
-            is_imported: commit.is_some_and(|commit| commit.time_ms > written_ms),
+            written: Timestamp::from_millis(written_ms(row)),
+            is_imported: is_imported(row),
             object,
             version_id: VersionId::of_row(row.versioned, &row.version),
             is_latest: row.latest,
@@ -232,4 +231,14 @@ fn null_versions(page: ObjectPage) -> Result<VersionPage, S3Error> {
         common_prefixes: page.common_prefixes,
         next,
     })
+}
+
+fn written_ms(row: &wire::ListedVersion) -> u64 {
+    row.modified_ms.max(row.renamed_ms)
+}
+
+/// Whether a version has its date from another store.
+pub fn is_imported(row: &wire::ListedVersion) -> bool {
+    let commit = RowVersion::from_bytes(&row.version).and_then(RowVersion::timed);
+    commit.is_some_and(|commit| commit.time_ms > written_ms(row))
 }

@@ -1,26 +1,64 @@
 //! Keeps the settings of one source from exposing or deleting the objects of clients and of other sources.
 
-use cairn_model::limits::LIST_KEYS_MAX;
+use cairn_data::error;
+use cairn_job_runner::Work;
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
-use cairn_service::access::{BucketPermit, ListParameters};
-use cairn_service::listings::ListObjects;
+use cairn_service::access::BucketPermit;
+use cairn_service::version_scan::{ScanStart, VersionScan};
+use cairn_service::{Service, listings};
+use serde::{Deserialize, Serialize};
 
 use super::Bucket;
-use crate::may_pass;
 use crate::record::ImportRecord;
 use crate::settings::{SettingKind, SettingValue};
 
-/// The pages of versions that are searched for an object of a client, because the search cannot be resumed.
-const PAGES_MAX: usize = 1_000;
+const PAGE_LEN: u32 = 1_000;
+/// The pages that are searched while clients wait for the start of a live import.
+const URGENT_PAGES_MAX: usize = 1_000;
 
+/// Whether a bucket has objects that were not imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum BucketContents {
-    Empty,
-    OnlyImported,
-    OfClients,
-    /// The bucket is too large for the search, or the submitter may not list it.
+pub(crate) enum ClientObjects {
+    Absent,
+    Present,
     Unknown,
+}
+
+/// The version up to which a bucket has only imported objects.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct ClientObjectSearch {
+    key: String,
+    version: String,
+}
+
+impl ClientObjectSearch {
+    async fn next_page(
+        &mut self,
+        service: &Service,
+        bucket: u64,
+    ) -> Result<ClientObjects, S3Error> {
+        let start = ScanStart::stored(self.key.clone().into(), &self.version);
+        let page = VersionScan::new(bucket, start)
+            .next_page(service, PAGE_LEN)
+            .await
+            .map_err(error::of_query)?;
+        if page
+            .versions
+            .iter()
+            .any(|row| !row.delete_marker && !listings::is_imported(row))
+        {
+            return Ok(ClientObjects::Present);
+        }
+        if !page.truncated {
+            return Ok(ClientObjects::Absent);
+        }
+        if let Some(last) = page.versions.last() {
+            self.key = String::from_utf8_lossy(&last.key).into_owned();
+            self.version = hex::encode(&last.version);
+        }
+        Ok(ClientObjects::Unknown)
+    }
 }
 
 impl Bucket<'_> {
@@ -37,10 +75,13 @@ impl Bucket<'_> {
                 }
             }
         }
-        let is_empty = self.contents(1).await? == BucketContents::Empty;
+        let first = VersionScan::new(access.bucket().id, ScanStart::First)
+            .next_page(service, 1)
+            .await
+            .map_err(error::of_query)?;
         ImportRecord::update(service, access.bucket(), |record| {
             record.add_source(self.source_id);
-            if is_empty {
+            if first.versions.is_empty() {
                 record.filling_job = Some(self.job.to_owned());
             }
         })
@@ -62,43 +103,19 @@ impl Bucket<'_> {
         Err(S3Error::because(Code::InvalidBucketState, message))
     }
 
-    async fn contents(&self, pages: usize) -> Result<BucketContents, S3Error> {
-        let request = self
-            .source_id
-            .request(self.service, self.origin, self.to)
-            .await?;
-        let access = self.service.open_bucket(&request).await?;
-        let (mut found, mut after, mut version) =
-            (BucketContents::Empty, String::new(), None::<String>);
-        for _ in 0..pages {
-            let list = ListObjects {
-                prefix: "",
-                delimiter: None,
-                after: &after,
-                limit: LIST_KEYS_MAX,
-                as_of: None,
-                sent: ListParameters::All,
-            };
-            let page = match self
-                .service
-                .list_object_versions(&access, list, version.as_deref())
-                .await
-            {
-                Err(error) if !may_pass(&error) => break,
-                page => page?,
-            };
-            for listed in page.versions.decode()? {
-                if !listed.is_imported && !listed.is_delete_marker {
-                    return Ok(BucketContents::OfClients);
-                }
-                found = BucketContents::OnlyImported;
-            }
-            let Some(next) = page.next else {
+    /// Continues the search for objects of clients until there is a result or the step is over.
+    pub(crate) async fn search(
+        &self,
+        work: &Work<'_>,
+        search: &mut ClientObjectSearch,
+    ) -> Result<ClientObjects, S3Error> {
+        let bucket = self.access().await?.bucket().id;
+        loop {
+            let found = search.next_page(self.service, bucket).await?;
+            if found != ClientObjects::Unknown || !work.goes_on().await {
                 return Ok(found);
-            };
-            (after, version) = (next.key, next.version_id.map(|id| id.to_string()));
+            }
         }
-        Ok(BucketContents::Unknown)
     }
 
     async fn may_have_other_objects(&self, record: &ImportRecord) -> Result<bool, S3Error> {
@@ -112,11 +129,15 @@ impl Bucket<'_> {
         if fills_bucket && self.is_live {
             return Ok(false);
         }
-        Ok(match self.contents(PAGES_MAX).await? {
-            BucketContents::Empty | BucketContents::OnlyImported => false,
-            BucketContents::OfClients => true,
-            BucketContents::Unknown => !fills_bucket,
-        })
+        let bucket = self.access().await?.bucket().id;
+        let (mut found, mut search) = (self.client_objects, ClientObjectSearch::default());
+        for _ in 0..URGENT_PAGES_MAX {
+            if found != ClientObjects::Unknown {
+                break;
+            }
+            found = search.next_page(self.service, bucket).await?;
+        }
+        Ok(found != ClientObjects::Absent)
     }
 
     /// Refuses a policy or lifecycle rules for a bucket that also has other objects.

@@ -305,3 +305,39 @@ async fn a_repeated_import_publishes_no_object_that_a_client_has_added() {
     assert_eq!(status(&site, Method::GET, "/photos?policy").await, 200);
     working.abort();
 }
+
+#[tokio::test]
+#[ignore = "full check: slow"]
+async fn the_search_for_objects_of_clients_continues_behind_its_first_page() {
+    let (site, old) = (site(), OldBucket::start(&["a"], true).await);
+    let working = work(&site);
+    import(&site, &old, "first").await;
+    let markers: String = (0..1_000)
+        .map(|number| format!("<Object><Key>deleted-{number}</Key></Object>"))
+        .collect();
+    let body = format!("<Delete>{markers}</Delete>");
+    let digest = base64::Engine::encode(
+        &base64::prelude::BASE64_STANDARD,
+        cairn_digest::Sha256::of(&body),
+    );
+    let deleted = site
+        .call_as(
+            "root",
+            Method::POST,
+            "/photos?delete",
+            &[("x-amz-checksum-sha256", &digest)],
+            body,
+        )
+        .await
+        .text();
+    assert_eq!(
+        deleted.matches("<DeleteMarker>").count(),
+        1_000,
+        "{deleted}"
+    );
+    call(&site, Method::PUT, "/photos/own", "private").await;
+    old.set("policy", &policy("Allow", &["s3:GetObject"]));
+    assert_eq!(report_of(&site, &old, "import", "second").await.0, 1);
+    assert_eq!(status(&site, Method::GET, "/photos?policy").await, 404);
+    working.abort();
+}
