@@ -158,6 +158,7 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
         };
         let condition = match (&report.state, report.filled_with) {
             (DiskState::Unresponsive(_), _) => DiskCondition::Unresponsive,
+            (DiskState::Failed(_), _) if report.is_read_only => DiskCondition::ReadOnly,
             (DiskState::Ready, Some(_)) => DiskCondition::Filled,
             (DiskState::Ready, None) if report.slowness.is_some() => DiskCondition::Unresponsive,
             _ => DiskCondition::Normal,

@@ -158,7 +158,10 @@ impl<'a> AbsenceFacts<'a> {
             away.lacking = self.lacking;
             Remedy::NoRoom
         } else {
-            let has_failed = matches!(self.health.get(&disk), Some(DiskHealth::Failed(_)));
+            let has_failed = matches!(
+                self.health.get(&disk),
+                Some(DiskHealth::Failed(_) | DiskHealth::ReadOnly(_))
+            );
             if !has_failed && !replaced.contains(&disk) {
                 away.begins_in_ms = wait_ms.saturating_sub(away.away_ms);
             }

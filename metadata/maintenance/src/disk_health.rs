@@ -26,13 +26,15 @@ pub enum DiskHealth {
     Silent(Duration),
     /// Its node reports that it does not work. It last did this long ago.
     Failed(Duration),
+    /// Like `Failed`, but the disk serves reads.
+    ReadOnly(Duration),
 }
 
 impl DiskHealth {
     /// How long the disk has been away. `None` if it is not known to be.
     pub fn away_for(self) -> Option<Duration> {
         match self {
-            Self::Silent(time) | Self::Failed(time) => Some(time),
+            Self::Silent(time) | Self::Failed(time) | Self::ReadOnly(time) => Some(time),
             Self::Ready { .. } | Self::Unheard(_) => None,
         }
     }
@@ -125,6 +127,8 @@ impl HeardDisks {
             } else if seen.condition == DiskCondition::Unresponsive {
                 // A stall often passes, so the disk is not drained at once.
                 DiskHealth::Silent(away)
+            } else if seen.condition == DiskCondition::ReadOnly {
+                DiskHealth::ReadOnly(away)
             } else {
                 DiskHealth::Failed(away)
             };

@@ -130,6 +130,7 @@ fn assess(facts: &PlanFacts, away: &[u8]) -> Assessed {
         seats: &seats(&facts.cluster),
         away: &away.iter().copied().map(id).collect(),
         emptying: &BTreeSet::new(),
+        read_only: &BTreeSet::new(),
         copied: &BTreeMap::new(),
         sizes: &SlotSizes::new(&facts.totals),
         rollbacks: &Default::default(),

@@ -31,6 +31,8 @@ pub(super) struct ProtectionFacts<'a> {
     pub(super) away: &'a BTreeSet<DiskId>,
     /// Those of them whose slots are rebuilt on other disks.
     pub(super) emptying: &'a BTreeSet<DiskId>,
+    /// Those of them that serve reads.
+    pub(super) read_only: &'a BTreeSet<DiskId>,
     /// For each moving slot, by partition and number, how much is on its next disk.
     pub(super) copied: &'a BTreeMap<(u32, u8), SlotCopied>,
     pub(super) sizes: &'a SlotSizes,
@@ -110,7 +112,7 @@ impl ProtectionFacts<'_> {
         let mut state = DataState::default();
         let mut classes: BTreeMap<(i32, i32, u32, bool), Protection> = BTreeMap::new();
         for total in totals {
-            let mut shares = self.lacking_shares(total, &mut state);
+            let (mut shares, read_only) = self.lacking_shares(total, &mut state);
             let unproven = self.unproven_shards(&total.key);
             shares.sort_unstable();
             shares.push(WHOLE);
@@ -124,7 +126,14 @@ impl ProtectionFacts<'_> {
                 if chunks == 0 && bytes == 0 {
                     continue;
                 }
-                let disks = spare(&total.key, lacking, unproven);
+                let readable = i32::try_from(
+                    read_only
+                        .iter()
+                        .filter(|lacking| **lacking >= share)
+                        .count(),
+                )
+                .unwrap_or(0);
+                let disks = spare(&total.key, lacking, unproven, readable);
                 state.least_spare_disks = Some(state.least_spare_disks.unwrap_or(disks).min(disks));
                 let spare = self.in_domains(total.key.pool, disks);
                 let parity = self
@@ -202,10 +211,13 @@ impl ProtectionFacts<'_> {
         count().unwrap_or(disks)
     }
 
-    /// For each shard, the share of the chunks that lack it. Adds the work on these shards to `state`.
-    fn lacking_shares(&self, total: &ChunkTotal, state: &mut DataState) -> Vec<u64> {
+    /// For each shard, the share of the chunks that lack it, and again the shares that read-only disks still serve. Adds the
+    /// work on these shards to `state`.
+    fn lacking_shares(&self, total: &ChunkTotal, state: &mut DataState) -> (Vec<u64>, Vec<u64>) {
         let ChunkTotal { key, row } = total;
-        let mut shares = Vec::new();
+        let (mut shares, mut read_only) = (Vec::new(), Vec::new());
+        let is_readable =
+            |disk: DiskId| self.read_only.contains(&disk) || !self.away.contains(&disk);
         for shard in 0..key.data.saturating_add(key.parity) {
             let Some(slot) = self.seats.slot(key.partition, shard) else {
                 continue;
@@ -234,8 +246,11 @@ impl ProtectionFacts<'_> {
             if slot.next.is_none() || !planted(Bug::ProtectionClaimedEarly) {
                 shares.push(share);
             }
+            if !is_listed && slot.read_disks().all(is_readable) {
+                read_only.push(share);
+            }
         }
-        shares
+        (shares, read_only)
     }
 
     /// The share of a moving slot that is not on its next disk. Deletions can make the slot smaller than what was copied,
@@ -253,14 +268,15 @@ impl ProtectionFacts<'_> {
 }
 
 /// The disks that chunks can still lose if they lack so many shards, and may lack the `unproven` ones.
-fn spare(key: &TotalKey, lacking: usize, unproven: i32) -> i32 {
+fn spare(key: &TotalKey, lacking: usize, unproven: i32, read_only: i32) -> i32 {
     // A suspect chunk has a damaged shard, unless the missing ones are the reason.
     let damaged = i32::from(key.suspect && key.missing == 0);
     let spare = i32::from(key.parity) - i32::try_from(lacking).unwrap_or(i32::MAX) - damaged;
     // An unproven shard is no protection, but no reason to call the chunk unreadable either. It may be the damaged one.
     let spare = (spare - (unproven - damaged).max(0)).max(spare.min(0));
-    // Shards on other disks than their own can be read, but they may share a failure domain.
-    spare.max((spare + i32::from(key.elsewhere)).min(0))
+    // Shards on other disks than their own can be read, but they may share a failure domain. Shards on read-only
+    // disks can be read too, but such disks are probably failing.
+    spare.max((spare + i32::from(key.elsewhere) + read_only).min(0))
 }
 
 #[cfg(test)]

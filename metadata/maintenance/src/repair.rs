@@ -155,7 +155,12 @@ impl Repair {
             return Err(UNEXPECTED_ANSWER);
         };
         let health = self.metadata.health(&cluster.disks);
-        let has_failed = |disk: &DiskId| matches!(health.get(disk), Some(DiskHealth::Failed(_)));
+        let has_failed = |disk: &DiskId| {
+            matches!(
+                health.get(disk),
+                Some(DiskHealth::Failed(_) | DiskHealth::ReadOnly(_))
+            )
+        };
         let reachable = self.sender.reachable().filter(|disk| !has_failed(disk));
         let reachable: BTreeSet<DiskId> = reachable.collect();
         let Some(seats) = Seats::read(&cluster, reachable) else {

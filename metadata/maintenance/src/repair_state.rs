@@ -192,10 +192,15 @@ impl RepairFacts<'_> {
         let mut rollbacks = RolledBack::of(self.cluster);
         rollbacks.stale.extend(&self.losses.unchecked);
         rollbacks.rechecked.extend(&self.losses.checked);
+        let read_only = away
+            .difference(&seats.lost)
+            .copied()
+            .filter(|disk| matches!(self.health.get(disk), Some(DiskHealth::ReadOnly(_))));
         let facts = ProtectionFacts {
             seats,
             away,
             emptying: &disks_of(&answer.away, |one| one.remedy() == Remedy::Emptying),
+            read_only: &read_only.collect(),
             copied: &copied.collect(),
             sizes: &sizes,
             rollbacks: &rollbacks,

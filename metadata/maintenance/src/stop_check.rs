@@ -287,6 +287,7 @@ impl<'a> StopFacts<'a> {
             seats,
             away: &named.difference(&disks.ready).copied().collect(),
             emptying: &BTreeSet::new(),
+            read_only: &BTreeSet::new(),
             copied: &BTreeMap::new(),
             sizes: &SlotSizes::new(&[]),
             rollbacks: &RolledBack::default(),

@@ -177,7 +177,7 @@ impl Metadata {
             match state {
                 DiskHealth::Unheard(waited) => *state = DiskHealth::Silent(*waited),
                 DiskHealth::Ready { free } => *free = writable.get(disk).copied().min(*free),
-                DiskHealth::Silent(_) | DiskHealth::Failed(_) => {}
+                DiskHealth::Silent(_) | DiskHealth::Failed(_) | DiskHealth::ReadOnly(_) => {}
             }
         }
         health

@@ -328,7 +328,12 @@ fn usable_copies(named: &[PathBuf], settings: &RaftSettings) -> Result<FoundCopi
     }
     // The directory that failed may have the only journal, so no new one may be created.
     match failed.into_iter().next() {
-        Some(error) if !has_log(&found.dirs, settings) => Err(error),
+        Some(error) if !has_log(&found.dirs, settings) => {
+            tracing::error!(
+                "the server needs a writable directory with the metadata: repair or remount a disk. `cairn export` can copy the objects from read-only directories"
+            );
+            Err(error)
+        }
         _ => Ok(found),
     }
 }

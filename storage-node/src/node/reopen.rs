@@ -8,6 +8,7 @@
 //! A closed disk is reported as failed. Its reads are `Unavailable`, so none of its shards counts as missing.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 
@@ -48,6 +49,8 @@ pub(super) struct DiskSlot {
     pub(super) activity: Arc<Activity>,
     pub(super) isolation: Mutex<Isolation>,
     pub(super) clock: Arc<dyn Clock>,
+    /// Whether the last test of the failed disk has found a read-only file system that can be read.
+    pub(super) is_read_only: AtomicBool,
     source: DiskSource,
     identity: VolumeIdentity,
     settings: Settings,
@@ -81,6 +84,7 @@ impl DiskSlot {
             directory: disk.volume.directory(),
             activity,
             isolation: Mutex::default(),
+            is_read_only: AtomicBool::new(false),
             source,
             identity: disk.volume.identity,
             settings: disk.volume.settings.clone(),
@@ -148,7 +152,10 @@ impl DiskSlot {
             self.clock.sleep(USERS_POLL).await;
         }
         // A read-only disk still serves reads, so it is closed only if it can be opened again.
-        self.blocking(Self::check_present).await?;
+        let present = self.blocking(Self::check_present).await;
+        let is_read_only = matches!(&present, Err(OpenError::Io(error)) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem);
+        self.is_read_only.store(is_read_only, Ordering::Relaxed);
+        present?;
         if let Some(disk) = self.take_out(format!("{why}, so the disk is being opened again")) {
             self.close(disk).await?;
         }

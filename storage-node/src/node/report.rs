@@ -1,6 +1,8 @@
 //! The state of a node's disks, for heartbeats and administration. Nothing here waits for a disk:
 //! one that hangs must not delay the heartbeats of its node.
 
+use std::sync::atomic::Ordering;
+
 use cairn_model::DiskId;
 use cairn_world::lock;
 
@@ -53,6 +55,8 @@ pub struct DiskReport {
     pub filled_with: Option<u64>,
     /// The state of the disk.
     pub state: DiskState,
+    /// Whether a failed disk only refuses writes.
+    pub is_read_only: bool,
     /// How a ready disk stalls, if it is slow but has no other disks to be compared with.
     pub slowness: Option<String>,
     /// The disk durably refuses writes of generations before this one.
@@ -97,6 +101,7 @@ impl OpenDisk {
             used: room.live,
             filled_with: volume.filled_with(device),
             state,
+            is_read_only: false,
             slowness: None,
             fenced: volume.fenced(),
             // This comes before the doubt, which the comparison may raise.
@@ -154,6 +159,7 @@ impl StorageNode {
                     let report = disk.report(slot.disk_state(&state), &self.device_of(disk));
                     let warning = lock(&slot.isolation).warning;
                     DiskReport {
+                        is_read_only: slot.is_read_only.load(Ordering::Relaxed),
                         slowness: warning.map(Delay::describe),
                         ..report
                     }

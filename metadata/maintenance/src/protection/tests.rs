@@ -36,6 +36,7 @@ fn assess(
         seats: &seats(cluster),
         away: &away.iter().copied().map(id).collect(),
         emptying: &BTreeSet::from([id(1)]),
+        read_only: &BTreeSet::new(),
         copied: &copied.collect(),
         sizes: &SlotSizes::new(totals),
         rollbacks: &RolledBack::of(cluster),
@@ -136,6 +137,28 @@ fn shards_on_disks_that_went_back_in_time_are_no_protection_but_may_be_readable(
         suspect: true,
         ..total(0, 1, 10).key
     };
-    let left = [0, 1, 3].map(|unproven| super::spare(&key, 0, unproven));
+    let left = [0, 1, 3].map(|unproven| super::spare(&key, 0, unproven, 0));
     assert_eq!(left, [3, 3, 1]);
+}
+
+#[test]
+fn shards_on_read_only_disks_can_be_read_but_are_no_protection() {
+    let (cluster, totals) = (cluster(1, 3), [total(0, 9, 90)]);
+    let disks = |count: u8| (1..=count).map(id).collect::<BTreeSet<_>>();
+    for (away, read_only, spare) in [(1, 1, 0), (2, 0, -1), (2, 1, 0), (3, 1, -1), (3, 3, 0)] {
+        let facts = ProtectionFacts {
+            seats: &seats(&cluster),
+            away: &disks(away),
+            emptying: &BTreeSet::new(),
+            read_only: &disks(read_only),
+            copied: &BTreeMap::new(),
+            sizes: &SlotSizes::new(&totals),
+            rollbacks: &RolledBack::default(),
+        };
+        assert_eq!(
+            facts.assess(&totals).least_spare,
+            Some(spare),
+            "{read_only} of {away}"
+        );
+    }
 }

@@ -211,7 +211,7 @@ fn render_disk(disk: &DiskInfo) -> Disk {
             DiskCondition::Unresponsive => Some("unresponsive".to_owned()),
             DiskCondition::Filled => Some("filled".to_owned()),
             DiskCondition::LeftOut => Some("left-out".to_owned()),
-            DiskCondition::Normal => None,
+            DiskCondition::Normal | DiskCondition::ReadOnly => None,
         }),
         rollback: match disk.rollback {
             Rollback::Stale => Some("stale".to_owned()),
