@@ -65,31 +65,37 @@ impl LastAnswer {
 
 /// Which of the last 32 responses of a member to pings were late.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct LatePings(u32);
+pub struct LatePings {
+    late: u32,
+    is_slow: bool,
+}
 
 impl LatePings {
     const LATE_AFTER: Duration = Duration::from_millis(200);
 
-    /// Records a response.
+    /// Records a response, or a timeout of a member that is still reachable.
     pub fn note(&mut self, took: Duration) {
-        self.0 = self.0 << 1 | u32::from(took >= Self::LATE_AFTER);
+        self.late = self.late << 1 | u32::from(took >= Self::LATE_AFTER);
     }
 
-    /// Whether the member is mostly late, while most of the `others` are not. Otherwise the caller itself may be slow.
-    #[must_use]
-    pub fn is_slow_among(self, others: impl Iterator<Item = Self>) -> bool {
-        let late = self.0.count_ones();
-        late >= u32::BITS / 2
-            && others
-                .map(|other| {
-                    if 4 * other.0.count_ones() <= late {
-                        1
-                    } else {
-                        -1
-                    }
-                })
-                .sum::<i32>()
-                > 0
+    /// Compares the member with the `others` that are reachable. If most of them are late too, the caller itself may be slow.
+    /// Without any others, a slow member stays slow until it recovers.
+    pub fn judge(&mut self, others: impl Iterator<Item = Self>) {
+        let late = self.late.count_ones();
+        if late < u32::BITS / 2 {
+            self.is_slow = false;
+            return;
+        }
+        let (quick, also_late): (Vec<_>, Vec<_>) =
+            others.partition(|other| 4 * other.late.count_ones() <= late);
+        if !quick.is_empty() || !also_late.is_empty() {
+            self.is_slow = quick.len() > also_late.len();
+        }
+    }
+
+    /// The result of the last comparison.
+    pub fn is_slow(self) -> bool {
+        self.is_slow
     }
 }
 
@@ -134,15 +140,22 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_slow_only_if_the_others_are_quick() {
+    fn a_member_is_slow_only_if_the_others_are_quick_and_stays_slow_without_them() {
         let (mut late, quick) = (LatePings::default(), LatePings::default());
+        let is_slow_among = |member: &mut LatePings, others: &[LatePings]| {
+            member.judge(others.iter().copied());
+            member.is_slow()
+        };
         for _ in 0..16 {
-            assert!(!late.is_slow_among([quick].into_iter()));
+            assert!(!is_slow_among(&mut late, &[quick]));
             late.note(Duration::from_millis(600));
         }
-        assert!(late.is_slow_among([quick].into_iter()));
-        assert!(
-            !late.is_slow_among([late, quick].into_iter()) && !late.is_slow_among([].into_iter())
-        );
+        let also_late = late;
+        assert!(!is_slow_among(&mut late, &[]));
+        assert!(!is_slow_among(&mut late, &[also_late, quick]));
+        assert!(is_slow_among(&mut late, &[quick]));
+        assert!(is_slow_among(&mut late, &[]));
+        (0..17).for_each(|_| late.note(Duration::ZERO));
+        assert!(!is_slow_among(&mut late, &[]));
     }
 }

@@ -110,21 +110,30 @@ impl Pool {
     /// Whether a member responds to pings, but lastingly later than the other members.
     #[must_use]
     pub fn is_slow(&self, node: NodeId) -> bool {
-        let (members, now) = (read_lock(self.members()), self.clock.monotonic());
-        let pings = |(_, connections): &(String, Connections)| {
-            connections
-                .last_answer()
-                .is_reachable(now)
-                .then(|| *lock(&connections.late_pings))
-        };
-        let others = members
-            .iter()
-            .filter(|(other, _)| **other != node)
-            .filter_map(|(_, member)| pings(member));
-        members
+        read_lock(self.members())
             .get(&node)
-            .and_then(pings)
-            .is_some_and(|own| own.is_slow_among(others))
+            .is_some_and(|(_, connections)| {
+                let is_slow = lock(&connections.late_pings).is_slow();
+                is_slow
+                    && connections
+                        .last_answer()
+                        .is_reachable(self.clock.monotonic())
+            })
+    }
+
+    fn compare_pings(&self, watched: &[Connections]) {
+        let now = self.clock.monotonic();
+        let reachable: Vec<_> = watched
+            .iter()
+            .filter(|member| member.last_answer().is_reachable(now))
+            .map(|member| (&member.late_pings, *lock(&member.late_pings)))
+            .collect();
+        for (own, _) in &reachable {
+            let others = reachable
+                .iter()
+                .filter(|(other, _)| !Arc::ptr_eq(own, other));
+            lock(own).judge(others.map(|(_, pings)| *pings));
+        }
     }
 
     /// Whether a member has a connection to this process, which proves that it can call this process.
@@ -167,6 +176,7 @@ impl Pool {
                     .map(|(_, (_, connections))| connections.clone())
                     .collect()
             };
+            self.compare_pings(&all);
             for connections in all {
                 let clock = Arc::clone(&self.clock);
                 tokio::spawn(async move { connections.ping(number, clock.as_ref()).await });
@@ -202,7 +212,12 @@ impl Connections {
                 self.last_answer().note(clock.monotonic(), connections);
             }
             Err(error) => {
-                tracing::debug!(node = self.commands.node().0, %error, "a heartbeat was not answered")
+                let now = clock.monotonic();
+                // A saturated link loses pings, while a member that is offline must not return as a slow one.
+                if self.last_answer().is_reachable(now) {
+                    lock(&self.late_pings).note(now.saturating_sub(began));
+                }
+                tracing::debug!(node = self.commands.node().0, %error, "a heartbeat was not answered");
             }
         }
     }

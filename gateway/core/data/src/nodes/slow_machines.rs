@@ -65,12 +65,17 @@ impl SlowMachines {
             let least = machines.entry(node).or_insert(waited);
             *least = waited.min(*least);
         }
-        // One of two machines may be that of the gateway, which needs no network.
-        if machines.len() < 3 {
-            return;
-        }
         let mut sorted: Vec<Duration> = machines.values().copied().collect();
-        let (_, &mut usual, _) = sorted.select_nth_unstable(machines.len() / 2);
+        sorted.sort_unstable();
+        let usual = match sorted.as_slice() {
+            [] | [_] => return,
+            // One of two machines may be that of the gateway, which needs no network. So only known cases are followed up.
+            [quicker, _] => {
+                machines.retain(|node, _| self.0.get(node).is_some_and(|late| late.is_slow(now)));
+                *quicker
+            }
+            all => all.get(all.len() / 2).copied().unwrap_or_default(),
+        };
         for (node, waited) in machines {
             if waited >= (usual * SLOWER_BY).max(usual + LATE_BY) {
                 let late = self.0.entry(node).or_insert_with(|| LateChunks {
@@ -127,7 +132,7 @@ mod tests {
         slow: &mut SlowMachines,
         seconds: std::ops::Range<u64>,
         length: u64,
-        millis: [u64; 6],
+        millis: impl IntoIterator<Item = u64> + Copy,
     ) -> Vec<u64> {
         let end = Duration::from_secs(seconds.end);
         for second in seconds {
@@ -164,5 +169,14 @@ mod tests {
         ] {
             assert!(write(&mut SlowMachines::default(), 0..60, LONG, millis).is_empty());
         }
+    }
+
+    #[test]
+    fn a_slow_machine_stays_slow_when_only_one_other_is_left() {
+        let slow = &mut SlowMachines::default();
+        assert!(write(slow, 0..20, LONG, [5, 5, 2_000, 2_000]).is_empty());
+        assert_eq!(write(slow, 20..40, LONG, [5, 5, 2_000, 2_000, 5, 5]), [1]);
+        assert_eq!(write(slow, 40..200, LONG, [5, 5, 2_000, 2_000]), [1]);
+        assert!(write(slow, 200..201, LONG, [5, 5, 40, 40]).is_empty());
     }
 }
