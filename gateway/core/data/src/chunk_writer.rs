@@ -160,7 +160,8 @@ impl ChunkWriter {
             let accepted = lanes.iter().filter(|lane| lane.upload.is_some()).count();
             let left = deadline.saturating_sub(path.clock.monotonic());
             // The next draw avoids a disk that has turned out to be full, and other partitions may have room.
-            if !(drawn.is_promising && lanes.iter().any(|lane| lane.is_full)) {
+            let may_find_space = drawn.is_promising && lanes.iter().any(|lane| lane.is_full);
+            if !may_find_space {
                 rounds += 1;
             }
             let last = rounds >= tuning::PREPARE_ROUNDS || left.is_zero();
@@ -185,7 +186,12 @@ impl ChunkWriter {
                 }
                 continue;
             }
-            let refusal = too_few(path, &rule, &lanes);
+            // If only the time has run out, the client must retry instead of being told that the store is full.
+            let refusal = if may_find_space {
+                path.not_enough_disks()
+            } else {
+                too_few(path, &rule, &lanes)
+            };
             if prepared.away && pause < left {
                 path.clock.sleep(pause).await;
                 pause = (pause * 2).min(tuning::PREPARE_PAUSE_MAX);
