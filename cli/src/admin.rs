@@ -91,7 +91,12 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
 fn clock(client: &Client, method: &str, path: &str) -> Result<(), Fatal> {
     let clock: Clock = crate::client::read(&client.call(method, path, Vec::new())?)?;
     console::report(&clock, |clock| {
-        let state = if clock.suspended { "suspended" } else { "runs" };
+        console::columns(&["time", "time-based deletion"]);
+        let state = if clock.suspended {
+            "suspended"
+        } else {
+            console::either("running", "runs")
+        };
         console::line(format_args!("{}\t{state}", clock.time));
         clock.notice.iter().for_each(console::line);
     });

@@ -202,6 +202,7 @@ impl Client {
         request: http::Request<Vec<u8>>,
         whole: Option<Duration>,
     ) -> Result<http::Response<ureq::Body>, Fatal> {
+        crate::console::show_rows();
         let (head, body) = request.into_parts();
         let request = http::Request::from_parts(head, body.as_slice());
         let response = self.connection.send(request, whole);

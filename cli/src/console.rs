@@ -1,16 +1,22 @@
 //! Prints to the terminal: results to standard output, logs and errors to standard error. No other module prints.
+//!
+//! A report is written once, as [`line`]s with tabs after a call of [`table`]. Programs get these lines, and people a table.
+
+mod table;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::borrow::Cow;
 use std::io::{IsTerminal as _, Write};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use cairn_model::typed;
+use cairn_world::lock;
 use rustix::fs::{FileType, fstat};
 use serde::Serialize;
 
+pub(crate) use self::table::{Palette, TableRenderer, Tone, standard_term};
 use crate::log_lines::LogLines;
 use crate::output_queue::OutputQueue;
 use crate::{Fatal, advice, log_filter};
@@ -20,6 +26,9 @@ static QUEUES: OnceLock<Queues> = OnceLock::new();
 
 /// Whether standard output is reserved for JSON.
 static IS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Present if a person reads standard output.
+static RENDERER: OnceLock<Mutex<TableRenderer>> = OnceLock::new();
 
 struct Queues {
     output: Arc<OutputQueue>,
@@ -142,6 +151,67 @@ fn harmless(text: &str) -> Cow<'_, str> {
     Cow::Owned(text.replace("\r\n", "\n").chars().map(escaped).collect())
 }
 
+/// Selects the form of reports: `CAIRN_OUTPUT` decides, and otherwise whether standard output is a terminal.
+///
+/// # Errors
+/// A form that does not exist.
+pub(crate) fn init_output() -> Result<(), Fatal> {
+    let variable = |name| std::env::var(name).unwrap_or_default();
+    let is_terminal = std::io::stdout().is_terminal();
+    let is_for_people = match typed::unquoted(&variable("CAIRN_OUTPUT"))
+        .to_ascii_lowercase()
+        .as_str()
+    {
+        "" => is_terminal,
+        "table" => true,
+        "plain" => false,
+        _ => return Err(Fatal::new("CAIRN_OUTPUT", "the forms are table and plain")),
+    };
+    if is_for_people {
+        select_tables();
+    }
+    Ok(())
+}
+
+/// Selects the form for people, even if standard output is not a terminal.
+pub(crate) fn select_tables() {
+    let variable = |name| std::env::var(name).unwrap_or_default();
+    let has_colour = std::io::stdout().is_terminal()
+        && variable("NO_COLOR").is_empty()
+        && variable("TERM") != "dumb";
+    let palette = if has_colour {
+        Palette::Colour
+    } else {
+        Palette::Monochrome
+    };
+    RENDERER.get_or_init(|| Mutex::new(TableRenderer::new(palette)));
+}
+
+/// Returns whether reports are made for a person instead of a program.
+pub(crate) fn is_for_people() -> bool {
+    RENDERER.get().is_some() && !is_json()
+}
+
+/// Chooses between the text for people and the text that programs rely on.
+pub(crate) fn either<T>(for_people: T, for_programs: T) -> T {
+    if is_for_people() {
+        for_people
+    } else {
+        for_programs
+    }
+}
+
+fn render(step: impl FnOnce(&mut TableRenderer) -> String) {
+    if let Some(renderer) = RENDERER.get()
+        && !is_json()
+    {
+        let text = step(&mut lock(renderer));
+        if !text.is_empty() {
+            write(&text);
+        }
+    }
+}
+
 /// Reserves standard output for JSON. Lines of text go to standard error from now on.
 pub(crate) fn select_json() {
     IS_JSON.store(true, Ordering::Relaxed);
@@ -173,32 +243,73 @@ pub(crate) fn json(document: &(impl Serialize + ?Sized)) {
 
 /// Prints a line of text to standard output, unless that is reserved for JSON.
 pub(crate) fn line(text: impl std::fmt::Display) {
+    coloured_line(Tone::Plain, text);
+}
+
+/// Like [`line`], in a colour if the terminal shows colours.
+pub(crate) fn coloured_line(tone: Tone, text: impl std::fmt::Display) {
     if is_json() {
-        notice(text);
+        return notice(text);
+    }
+    let text = text.to_string();
+    advice::observe(&text);
+    if is_for_people() {
+        render(|renderer| {
+            harmless(&text)
+                .split('\n')
+                .map(|line| renderer.line(tone, line))
+                .collect()
+        });
     } else {
-        let text = text.to_string();
-        advice::observe(&text);
         write_line(&text);
     }
 }
 
-/// A closed pipe, as with `| head`, is not an error.
 fn write_line(text: &str) {
-    let text = harmless(text);
+    write(&format!("{}\n", harmless(text)));
+}
+
+/// A closed pipe, as with `| head`, is not an error.
+fn write(text: &str) {
     let Some(queues) = QUEUES.get() else {
-        let _ = writeln!(std::io::stdout().lock(), "{text}");
+        let _ = std::io::stdout().write_all(text.as_bytes());
         return;
     };
     // Both outputs often have one reader, who should get the lines in their order.
     queues.errors.flush();
-    queues.output.push(format!("{text}\n").as_bytes());
+    queues.output.push(text.as_bytes());
     queues.output.flush();
 }
 
-/// Prints the names of the columns that follow, if a person reads them. Programs get the lines alone.
-pub(crate) fn columns(names: &[&str]) {
-    if std::io::stdout().is_terminal() && !is_json() {
-        line(names.join("\t").to_uppercase());
+/// Begins a table with these headings, and with a sentence in case no row follows. Programs get the rows alone.
+pub(crate) fn table(headings: &[&str], if_empty: &str) {
+    render(|renderer| renderer.begin(headings, Some(if_empty)));
+}
+
+/// Begins a table that is left out if no row follows.
+pub(crate) fn columns(headings: &[&str]) {
+    render(|renderer| renderer.begin(headings, None));
+}
+
+/// Shows the rows that have been collected, before the command waits for something.
+pub(crate) fn show_rows() {
+    render(TableRenderer::take_rows);
+}
+
+/// Ends the last table of a command that has succeeded. After an error, a table without rows need not be empty.
+pub(crate) fn end_table() {
+    render(TableRenderer::end);
+}
+
+/// Clears the terminal, or separates two reports in any other output.
+pub(crate) fn next_screen() {
+    end_table();
+    if !is_json() {
+        write(if std::io::stdout().is_terminal() {
+            "\x1b[H\x1b[J"
+        } else {
+            "\n"
+        });
     }
 }
 
@@ -209,6 +320,7 @@ pub(crate) fn output() -> std::io::StdoutLock<'static> {
 
 /// Prints what the user should know besides the results.
 pub(crate) fn notice(text: impl std::fmt::Display) {
+    show_rows();
     let text = format!("{text}\n");
     advice::observe(&text);
     let _ = Errors.write_all(harmless(&text).as_bytes());
@@ -217,6 +329,7 @@ pub(crate) fn notice(text: impl std::fmt::Display) {
 
 /// Replaces the last line of the terminal, if standard error is one.
 pub(crate) fn status(text: impl std::fmt::Display) {
+    show_rows();
     if std::io::stderr().is_terminal() {
         let text = text.to_string();
         let _ = write!(std::io::stderr().lock(), "\r\x1b[K{}", harmless(&text));
@@ -242,6 +355,7 @@ fn ask(question: impl std::fmt::Display, answers: &str) -> Option<String> {
     if !is_attended() {
         return None;
     }
+    show_rows();
     let mut output = std::io::stdout();
     write!(output, "{question} [{answers}] ").ok()?;
     output.flush().ok()?;

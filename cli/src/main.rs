@@ -105,6 +105,9 @@ fn main() -> ExitCode {
             block_on(witness::run(arguments.settings(), notices::witness))
         }
     };
+    if outcome.is_ok() {
+        console::end_table();
+    }
     notices::release();
     console::flush();
     if let Err(error) = &outcome {
@@ -118,6 +121,7 @@ fn main() -> ExitCode {
 
 /// Prepares the outputs of the process, and ties it to a parent that asks for that.
 fn prepare(command: &Command) -> Result<(), Fatal> {
+    console::init_output()?;
     if let Command::Server(_)
     | Command::StorageNode(_)
     | Command::Gateway(_)

@@ -8,7 +8,7 @@ use clap::CommandFactory as _;
 use crate::args::Args;
 
 /// The variables that no option has: those of the log and the clock, and secrets, which other users would see on a command line.
-const WITHOUT_OPTION: [&str; 21] = [
+const WITHOUT_OPTION: [&str; 22] = [
     "CAIRN_CONSOLE_OIDC_SECRET",
     "CAIRN_CLOCK_SYNCHRONISED",
     "CAIRN_LDAP_BIND_PASSWORD",
@@ -20,6 +20,7 @@ const WITHOUT_OPTION: [&str; 21] = [
     "CAIRN_MINIO_POLICY_PREFIX",
     "CAIRN_MINIO_VARIABLES",
     "CAIRN_NOTIFY_CREDENTIALS",
+    "CAIRN_OUTPUT",
     "CAIRN_PARENT_PID",
     "CAIRN_ROOT_ACCESS_KEY",
     "CAIRN_ROOT_ACCESS_KEY_FILE",

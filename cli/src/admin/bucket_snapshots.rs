@@ -89,7 +89,10 @@ fn list(client: &Client, bucket: &str) -> Result<(), Fatal> {
         return Ok(());
     }
     let listing: BucketSnapshots = client.fetch(&path_of_all(bucket))?;
-    console::columns(&["name", "created", "objects", "state", "alias"]);
+    console::table(
+        &["name", "created", "objects", "state", "alias"],
+        "The bucket has no snapshots.",
+    );
     for one in &listing.snapshots {
         console::line(format_args!(
             "{}\t{}\t{}\t{}\ts3://{}",
@@ -119,6 +122,7 @@ fn diff(
         .map(|name| format!("&to={}", escaped(name)))
         .unwrap_or_default();
     let path = format!("{}/diff?prefix={}{other}", path(snapshot), escaped(prefix));
+    console::table(&["change", "key"], "There are no differences.");
     let mut next = Some(String::new());
     while let Some(after) = next {
         let page: BucketSnapshotDiff =

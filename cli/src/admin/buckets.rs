@@ -61,6 +61,7 @@ fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
         return jobs::attend(client, &client.submit("POST", "/v1/jobs", &job)?, false);
     }
     jobs::warn(part.warning.as_deref());
+    console::columns(&["change", "key"]);
     let mut tally = Tally::default();
     loop {
         for key in &part.keys {

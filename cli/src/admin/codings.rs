@@ -11,6 +11,7 @@ use crate::args::{CodingCommand, SetCodingArgs};
 use crate::{Fatal, console};
 
 pub(super) fn run(client: &Client, command: &CodingCommand) -> Result<(), Fatal> {
+    console::columns(&["storage class", "scheme", "placement", "disk type"]);
     match command {
         CodingCommand::Set(args) => return set(client, args),
         CodingCommand::List => console::report(&client.fetch("/v1/codings")?, print_codings),
@@ -21,7 +22,11 @@ pub(super) fn run(client: &Client, command: &CodingCommand) -> Result<(), Fatal>
 fn print_codings(found: &Codings) {
     found.codings.iter().map(line).for_each(console::line);
     for old in &found.given_up {
-        console::line(format_args!("{}\tbeing given up", line(old)));
+        console::line(format_args!(
+            "{}\t{}",
+            line(old),
+            console::either("being phased out", "being given up")
+        ));
     }
 }
 
@@ -58,7 +63,7 @@ fn line(coding: &Coding) -> String {
 
 fn plan_lines(plan: &CodingPlan) -> Vec<String> {
     let writes = if plan.writes_during_loss {
-        "go on"
+        console::either("continue", "go on")
     } else if plan.coding.shards_per_domain > 1 {
         "can STOP for a single missing disk, and STOP"
     } else {
@@ -67,14 +72,18 @@ fn plan_lines(plan: &CodingPlan) -> Vec<String> {
     let end = if plan.dry_run {
         "Nothing was changed."
     } else {
-        "New data gets this coding. `cairn admin repair` shows the recoding of the rest."
+        console::either(
+            "New data gets this scheme. `cairn status` shows the re-encoding of existing data.",
+            "New data gets this coding. `cairn admin repair` shows the recoding of the rest.",
+        )
     };
     vec![
         line(&plan.coding),
         plan.survives.clone(),
         format!(
-            "writes\t{writes} while one {} is away",
-            plan.coding.failure_domain
+            "writes\t{writes} while one {} is {}",
+            plan.coding.failure_domain,
+            console::either("offline", "away")
         ),
         format!(
             "capacity\t{} for objects, {} free",
@@ -82,7 +91,8 @@ fn plan_lines(plan: &CodingPlan) -> Vec<String> {
             size(plan.free_bytes)
         ),
         format!(
-            "recoding\t{} to read, {} to write",
+            "{}\t{} to read, {} to write",
+            console::either("re-encoding", "recoding"),
             size(plan.recoded_bytes),
             size(plan.written_bytes)
         ),

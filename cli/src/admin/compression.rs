@@ -32,6 +32,7 @@ pub(super) fn of_bucket(
             })
         })?;
     }
+    console::columns(&["bucket", "compression", "savings"]);
     console::report(&state, |state| console::line(line(state)));
     Ok(())
 }
@@ -49,6 +50,7 @@ fn print_savings(savings: &Savings) {
         size(savings.saved_by_deduplication),
         size(savings.saved_by_compression)
     ));
+    console::columns(&["bucket", "compression", "savings"]);
     for bucket in &savings.buckets {
         console::line(line(bucket));
     }

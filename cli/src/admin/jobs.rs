@@ -5,8 +5,6 @@ mod report;
 mod text;
 mod waiting;
 
-use std::io::IsTerminal as _;
-
 use cairn_api::jobs::{Job, JobList, NewJob, ReportDestination};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
@@ -57,7 +55,10 @@ fn list_system(client: &Client) -> Result<(), Fatal> {
 }
 
 fn print_list(list: &JobList) {
-    console::columns(&["name", "kind", "status", "progress"]);
+    console::table(
+        &["name", "kind", "status", "progress"],
+        "There are no jobs.",
+    );
     list.jobs.iter().map(text::line).for_each(console::line);
     list.tasks
         .iter()
@@ -85,7 +86,7 @@ fn show(client: &Client, name: &str, failures: bool, waiting: WaitArgs) -> Resul
 
 /// Returns whether a script may read the text in standard output, whose form must stay.
 fn is_piped() -> bool {
-    !std::io::stdout().is_terminal() && !console::is_json()
+    !console::is_for_people() && !console::is_json()
 }
 
 fn path(name: &str, rest: &str) -> String {

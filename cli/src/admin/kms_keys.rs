@@ -7,6 +7,7 @@ use crate::args::{KmsKeyCommand, KmsKeysCommand};
 use crate::{Fatal, console};
 
 const KEYS: &str = "/v1/keys";
+const HEADINGS: [&str; 4] = ["key", "status", "version", "rotated"];
 
 pub(super) fn run(client: &Client, command: &KmsKeysCommand) -> Result<(), Fatal> {
     match command {
@@ -43,13 +44,14 @@ pub(super) fn run_one(client: &Client, command: &KmsKeyCommand) -> Result<(), Fa
             change(id, KmsKeyAction::Delete, Some(args.days))
         }
     };
+    console::columns(&HEADINGS);
     console::report(&key?, print);
     Ok(())
 }
 
 pub(super) fn list(client: &Client) -> Result<(), Fatal> {
     console::report(&client.fetch(KEYS)?, |all: &KmsKeys| {
-        console::columns(&["key", "status", "version", "rotated"]);
+        console::table(&HEADINGS, "There are no KMS keys.");
         all.keys.iter().for_each(print);
     });
     Ok(())

@@ -8,11 +8,15 @@ use crate::args::{LimitCommand, SizeArgs};
 use crate::{Fatal, console};
 
 pub(super) fn run(client: &Client, command: LimitCommand) -> Result<(), Fatal> {
+    console::columns(&["applies to", "requests", "bandwidth"]);
     match command {
         LimitCommand::Show { account, sizes } => {
             console::report(&client.fetch(&path(&account))?, |found: &RateLimits| {
                 if found.limits.is_empty() {
-                    console::line("no limits");
+                    console::line(console::either(
+                        "The account has no rate limits.",
+                        "no limits",
+                    ));
                 }
                 found.limits.iter().for_each(|limit| print(limit, sizes));
             });

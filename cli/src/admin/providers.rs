@@ -180,15 +180,18 @@ fn print_mappings(found: &ClaimMappings) {
 }
 
 fn print_keys(keys: &[PersonalKey]) {
-    console::columns(&[
-        "access key",
-        "status",
-        "expires",
-        "name",
-        "subject",
-        "provider",
-        "policies",
-    ]);
+    console::table(
+        &[
+            "access key",
+            "status",
+            "expires",
+            "name",
+            "subject",
+            "provider",
+            "policies",
+        ],
+        "There are no personal access keys.",
+    );
     for key in keys {
         let Person {
             source,

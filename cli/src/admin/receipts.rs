@@ -69,7 +69,10 @@ pub(super) fn run(client: &Client, command: ReceiptsCommand) -> Result<(), Fatal
 }
 
 fn list(all: &AllReceiptLogs) {
-    console::columns(&["bucket", "state", "entries", "files", "key", "problems"]);
+    console::table(
+        &["bucket", "state", "entries", "files", "key", "problems"],
+        "No bucket has a transparency log.",
+    );
     for one in &all.logs {
         let problems = printable(&one.problems.join("; "));
         console::line(format_args!(

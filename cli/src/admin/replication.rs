@@ -126,18 +126,21 @@ fn wait(
 
 fn print(all: &RuleReports, sizes: SizeArgs) {
     console::report(all, |all| {
-        console::columns(&[
-            "bucket",
-            "rule",
-            "destination",
-            "pending",
-            "pending bytes",
-            "lag",
-            "failures",
-            "copied",
-            "bytes/s",
-            "state",
-        ]);
+        console::table(
+            &[
+                "bucket",
+                "rule",
+                "destination",
+                "pending",
+                "pending bytes",
+                "lag",
+                "failures",
+                "copied",
+                "bytes/s",
+                "state",
+            ],
+            "There are no replication rules.",
+        );
         for rule in &all.rules {
             console::line(line(rule, sizes));
         }
@@ -207,7 +210,10 @@ pub(crate) fn printable(key: &str) -> String {
 }
 
 fn failures(client: &Client, bucket: &str) -> Result<(), Fatal> {
-    console::columns(&["destination", "key", "version", "time", "code", "message"]);
+    console::table(
+        &["destination", "key", "version", "time", "code", "message"],
+        "No object has failed to replicate.",
+    );
     let mut rest = "/failures".to_owned();
     loop {
         let page: FailurePage = client.fetch(&path(bucket, &rest))?;

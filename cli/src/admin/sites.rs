@@ -16,7 +16,9 @@ use cairn_placement::amounts::size;
 use super::replication::printable;
 use super::usage::{encoded, read};
 use super::{Client, jobs};
-use crate::args::{AdminArgs, ConflictPolicy, SiteCommand, SiteOptionsArgs, WaitArgs, Waiting};
+use crate::args::{
+    AdminArgs, ConflictPolicy, SiteCommand, SiteOptionsArgs, SizeArgs, WaitArgs, Waiting,
+};
 use crate::{Fatal, console};
 
 fn of_bucket(bucket: &str, rest: &str) -> String {
@@ -180,11 +182,11 @@ fn print_sites(report: &Report) {
         "site",
         "id",
         "addresses",
-        "lacks changes",
-        "lacks bytes",
+        "pending",
+        "pending data",
         "lag",
         "clock",
-        "received bytes",
+        "received",
         "state",
     ]);
     let state = match report.state {
@@ -298,10 +300,13 @@ fn line_of(peer: &PeerReport) -> String {
         peer.site.id.clone(),
         addresses_of(&peer.site.addresses),
         number(peer.pending_changes),
-        number(peer.pending_bytes),
+        known(
+            peer.pending_bytes
+                .map(|bytes| SizeArgs::default().format(bytes)),
+        ),
         known(peer.lag_seconds.map(|seconds| format!("{seconds}s"))),
         known(peer.clock_offset_ms.map(|millis| format!("{millis:+}ms"))),
-        peer.received_bytes.to_string(),
+        SizeArgs::default().format(peer.received_bytes),
         state,
     ];
     fields.join("\t")
@@ -313,14 +318,17 @@ fn conflicts(client: &Client, bucket: &str) -> Result<(), Fatal> {
         let page: ConflictPage =
             client.fetch(&of_bucket(bucket, &format!("conflicts?after={after}")))?;
         if after.is_empty() {
-            console::columns(&[
-                "key",
-                "older version",
-                "its site",
-                "current version",
-                "its site",
-                "state",
-            ]);
+            console::table(
+                &[
+                    "key",
+                    "older version",
+                    "its site",
+                    "current version",
+                    "its site",
+                    "state",
+                ],
+                "The bucket has no conflicts.",
+            );
         }
         for conflict in &page.conflicts {
             console::report(conflict, print_conflict);

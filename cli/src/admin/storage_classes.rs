@@ -9,6 +9,7 @@ use crate::client::read;
 use crate::{Fatal, console};
 
 pub(super) fn run(client: &Client, command: StorageClassCommand) -> Result<(), Fatal> {
+    console::columns(&["storage class", "erasure coding"]);
     let (class, waiting) = match command {
         StorageClassCommand::List => {
             let found: StorageClasses = client.fetch("/v1/storage-classes")?;

@@ -36,14 +36,17 @@ pub(super) fn run(client: &Client, command: &TargetCommand) -> Result<(), Fatal>
 }
 
 fn print(targets: &[ReplicationTarget], sizes: SizeArgs) {
-    console::columns(&[
-        "name",
-        "url",
-        "access key",
-        "bytes/s",
-        "accounts",
-        "destinations",
-    ]);
+    console::table(
+        &[
+            "name",
+            "url",
+            "access key",
+            "bytes/s",
+            "accounts",
+            "destinations",
+        ],
+        "There are no replication targets.",
+    );
     for target in targets {
         let bandwidth = target
             .bandwidth
@@ -92,7 +95,10 @@ pub(super) fn keys(client: &Client, command: &ReplicatingKeyCommand) -> Result<(
         }
     };
     console::report(&marked, |marked| {
-        console::columns(&["access key", "account", "from"]);
+        console::table(
+            &["access key", "account", "from"],
+            "No access key is marked for replication.",
+        );
         for key in &marked.keys {
             let from = key.from.as_deref().unwrap_or("-");
             console::line(format_args!("{}\t{}\t{from}", key.access_key, key.account));

@@ -8,6 +8,16 @@ use crate::args::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs, SizeArgs};
 pub(super) use crate::client::read;
 use crate::{Fatal, console};
 
+const HEADINGS: [&str; 7] = [
+    "name",
+    "account",
+    "objects",
+    "versions",
+    "delete markers",
+    "size",
+    "quota",
+];
+
 /// Shows the usage of a bucket, or of all buckets.
 pub(super) fn buckets(client: &Client, bucket: Option<&str>, sizes: SizeArgs) -> Result<(), Fatal> {
     show(client, "buckets", bucket, sizes)
@@ -44,6 +54,7 @@ pub(super) fn encoded(name: &str) -> String {
 }
 
 fn show(client: &Client, holders: &str, name: Option<&str>, sizes: SizeArgs) -> Result<(), Fatal> {
+    console::table(&HEADINGS, &format!("There are no {holders}."));
     if let Some(name) = name {
         let path = format!("/v1/{holders}/{}/usage", encoded(name));
         print(&client.fetch(&path)?, sizes);
@@ -77,6 +88,7 @@ fn limit(client: &Client, holders: &str, name: &str, args: QuotaArgs) -> Result<
         versions: args.versions,
     };
     let path = format!("/v1/{holders}/{}/quota", encoded(name));
+    console::columns(&HEADINGS);
     print(&client.submit("PUT", &path, &quota)?, SizeArgs::default());
     Ok(())
 }
@@ -118,6 +130,19 @@ fn line(usage: &Usage, sizes: SizeArgs) -> String {
         Some((count, bytes)) => format!("\t{} in {count} open uploads", sizes.with_unit(bytes)),
     };
     let counting = if *counting { "\tstill counting" } else { "" };
+    if console::is_for_people() {
+        let quota = [
+            usage.quota.bytes.map(|most| sizes.with_unit(most)),
+            usage.quota.versions.map(|most| format!("{most} versions")),
+        ]
+        .into_iter()
+        .flatten()
+        .reduce(|size, versions| format!("{size}, {versions}"));
+        let quota = quota.as_deref().unwrap_or("-");
+        return format!(
+            "{name}\t{account}\t{objects}\t{versions}\t{delete_markers}\t{bytes}\t{quota}{leased}{open}{counting}"
+        );
+    }
     format!(
         "{name}\t{account}\t{objects} objects\t{versions} versions\t{delete_markers} delete markers\t{bytes}\tquota {quota}{leased}{open}{counting}"
     )

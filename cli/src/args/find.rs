@@ -96,7 +96,7 @@ pub(crate) struct SearchArgs {
     pub(crate) sha256: Option<String>,
     /// Include noncurrent versions and delete markers
     #[arg(long, conflicts_with = "as_of")]
-    versions: bool,
+    pub(crate) versions: bool,
     #[command(flatten)]
     pub(crate) access: AccessArgs,
 }

@@ -33,7 +33,7 @@ impl SizeArgs {
 
     /// Writes a size for a column: `1536` or `1.5 KiB`.
     pub(crate) fn format(self, bytes: u64) -> String {
-        if self.human_readable {
+        if self.human_readable || crate::console::is_for_people() {
             amounts::size(bytes)
         } else {
             bytes.to_string()
@@ -42,7 +42,7 @@ impl SizeArgs {
 
     /// Writes a size for a sentence: `1536 bytes` or `1.5 KiB`.
     pub(crate) fn with_unit(self, bytes: u64) -> String {
-        if self.human_readable {
+        if self.human_readable || crate::console::is_for_people() {
             amounts::size(bytes)
         } else {
             format!("{bytes} bytes")

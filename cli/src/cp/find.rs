@@ -11,9 +11,9 @@ use super::connection::SignedLine;
 use super::ls::print;
 use super::output::TerminalOutput;
 use super::{fatal, store_options};
-use crate::Fatal;
 use crate::admin::printable;
-use crate::args::{DuArgs, FindArgs, SearchArgs, SizeArgs};
+use crate::args::{DuArgs, FindArgs, FormatArgs, SearchArgs, SizeArgs};
+use crate::{Fatal, console};
 
 /// What a search is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -107,6 +107,12 @@ fn surprise_in_prefix(store: &RemoteStore<'_>, prefix: &ObjectName) -> Option<St
 
 /// Prints the objects that match.
 pub(crate) fn find(args: &FindArgs) -> Result<(), Fatal> {
+    FormatArgs { json: args.json }.select();
+    let mut headings = vec!["modified", "size", "object"];
+    if args.search.versions {
+        headings.push("version");
+    }
+    console::table(&headings, "No object matches.");
     let query = args.search.query().with("details", [args.json]);
     if args.limit.is_none() && (args.reverse || args.sort != "name") {
         return sort_here(args, &query);
@@ -176,6 +182,8 @@ fn entry_line(entry: &CatalogEntry, args: &FindArgs) -> String {
 
 /// Prints the sums of the folders directly below a prefix, and then the total.
 pub(crate) fn show_sizes(args: &DuArgs) -> Result<(), Fatal> {
+    FormatArgs { json: args.json }.select();
+    console::table(&["size", "count", "folder"], "No object matches.");
     let query = if args.summarize {
         args.search.query().with("limit", [0])
     } else {
@@ -207,7 +215,11 @@ fn folder_line(folder: &CatalogFolder, args: &DuArgs) -> String {
     let slash = if folder.bucket.is_empty() { "" } else { "/" };
     format!(
         "{:>10}\t{}\ts3://{}{slash}{}\n",
-        SizeArgs::new(args.human_readable || !args.bytes).format(folder.bytes),
+        if args.bytes && !args.human_readable {
+            folder.bytes.to_string()
+        } else {
+            SizeArgs::new(true).format(folder.bytes)
+        },
         folder.count,
         folder.bucket,
         printable(&folder.prefix)

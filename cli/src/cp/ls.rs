@@ -9,17 +9,19 @@ use super::connection::SignedLine;
 use super::output::TerminalOutput;
 use super::{fatal, store_options};
 use crate::admin::printable;
-use crate::args::{LsArgs, SizeArgs};
+use crate::args::{FormatArgs, LsArgs, SizeArgs};
 use crate::{Fatal, console};
 
 /// Prints the buckets, or the objects with a prefix.
 pub(crate) fn list(args: &LsArgs) -> Result<(), Fatal> {
+    FormatArgs { json: args.json }.select();
     let line = SignedLine::new(&args.access)?;
     let output = TerminalOutput::default();
     let store = RemoteStore::new(&line, &output, store_options(&args.access, &line, None));
     if args.prefix.bucket.is_empty() {
         return buckets(&store, args);
     }
+    console::table(&["modified", "size", "key"], "The bucket has no objects.");
     let mut token = None;
     let mut is_empty = true;
     loop {
@@ -43,6 +45,10 @@ fn buckets(store: &RemoteStore<'_>, args: &LsArgs) -> Result<(), Fatal> {
     if args.recursive || args.access.as_of.is_some() {
         return Err(Fatal::new("ls", "--recursive and --as-of need a bucket"));
     }
+    console::table(
+        &["created", "bucket"],
+        "There are no buckets. `cairn mb s3://NAME` creates one.",
+    );
     let mut lines = String::new();
     for bucket in store.buckets().map_err(|error| fatal(&error))? {
         lines += &if args.json {
@@ -87,6 +93,11 @@ fn lines_of(page: &ListingPage, args: &LsArgs) -> String {
 
 /// Returns whether anybody is still reading.
 pub(super) fn print(lines: &str) -> Result<bool, Fatal> {
+    if console::is_for_people() {
+        lines.lines().for_each(console::line);
+        console::show_rows();
+        return Ok(true);
+    }
     match console::output().write_all(lines.as_bytes()) {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),

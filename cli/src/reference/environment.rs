@@ -88,6 +88,10 @@ const GROUPS: [Group; 6] = [
                 "CAIRN_LOG",
                 "Log filter: `error`, `warn`, `info` (the default), `debug`, `trace` or `off`. Levels can be set per module, as in `info,cairn_gateway=debug`.",
             ),
+            (
+                "CAIRN_OUTPUT",
+                "The form of reports: `table` for people, or `plain` for the tab-separated lines that scripts read. By default, only a terminal gets tables. Set NO_COLOR to turn off their colours.",
+            ),
             ("CAIRN_LOG_FORMAT", "`text` (the default) or `json`."),
             (
                 "CAIRN_CLOCK_SYNCHRONISED",

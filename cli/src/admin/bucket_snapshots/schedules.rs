@@ -78,7 +78,10 @@ fn show(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
     schedules.retain(|one| args.name.as_ref().is_none_or(|name| *name == one.name));
     console::report(&json!({ "schedules": schedules }), |_| {
         if schedules.is_empty() {
-            console::line("no schedule");
+            console::line(console::either(
+                "The bucket has no snapshot schedule.",
+                "no schedule",
+            ));
         }
         schedules.iter().for_each(print);
     });

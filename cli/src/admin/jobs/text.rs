@@ -5,6 +5,8 @@ use cairn_placement::amounts::{duration, rate, size};
 use serde_json::Value;
 
 use crate::admin::printable;
+use crate::args::SizeArgs;
+use crate::console;
 
 pub(super) fn task_line(task: &Task) -> String {
     let Task {
@@ -35,7 +37,11 @@ pub(super) fn task_line(task: &Task) -> String {
 /// Returns how far the job is.
 pub(crate) fn progress(job: &Job) -> String {
     if let Some(bytes) = job.bytes_left {
-        let mut parts = vec![format!("{} to go", size(bytes))];
+        let mut parts = vec![format!(
+            "{} {}",
+            size(bytes),
+            console::either("remaining", "to go")
+        )];
         if job.status == "running" && bytes > 0 {
             parts.push(rate(job.bytes_per_second as u64));
         }
@@ -152,13 +158,20 @@ pub(super) fn lines(job: &Job, reader: Reader) -> Vec<String> {
     let is_stalled = job.problem.is_some() && job.objects_per_second + job.bytes_per_second <= 0.0;
     let rate = (job.status == "running" && !is_stalled).then(|| {
         format!(
-            "rate\t{} objects/s, {} bytes/s",
-            job.objects_per_second, job.bytes_per_second
+            "rate\t{} objects/s, {}",
+            job.objects_per_second,
+            console::either(
+                rate(job.bytes_per_second as u64),
+                format!("{} bytes/s", job.bytes_per_second)
+            )
         )
     });
     let done = format!(
-        "objects\t{} done, {} bytes, {} skipped, {} failures",
-        job.objects, job.bytes, job.skipped, job.failures
+        "objects\t{} done, {}, {} skipped, {} failures",
+        job.objects,
+        SizeArgs::default().with_unit(job.bytes),
+        job.skipped,
+        job.failures
     );
     let healed = (job.healed > 0).then(|| {
         let list = if job.reports.is_empty() {
@@ -178,12 +191,18 @@ pub(super) fn lines(job: &Job, reader: Reader) -> Vec<String> {
     let lines = [
         Some(format!("name\t{}", job.name)),
         Some(format!("kind\t{}", job.kind)),
-        Some(format!("status\t{}", job.status)),
+        Some(format!(
+            "status\t{}",
+            console::either(console::standard_term(&job.status), &job.status)
+        )),
         text("gateway", &job.gateway),
         text("submitter", &job.submitter),
         text("submitted", &job.submitted),
         text("last step", &job.changed),
-        text("rests until", &job.rests_until),
+        text(
+            console::either("idle until", "rests until"),
+            &job.rests_until,
+        ),
         text("ended", &job.ended),
         Some(format!("progress\t{}", progress(job))),
         Some(done),
