@@ -22,6 +22,7 @@ pub mod imports;
 pub mod jobs;
 pub mod kms_keys;
 pub mod notifications;
+pub mod objects;
 pub mod providers;
 pub mod receipts;
 pub mod repair;

@@ -1,12 +1,12 @@
 // The details of an object: what it is, a preview, its versions, tags, and links to it.
 
-import { link, s3, store, writeHeaders, written, xml } from './api.js'
+import { json, link, s3, store, xml } from './api.js'
 import { button, check, copy, empty, field, h, select, show, sure, tabs, tell } from './dom.js'
 import { deleteVersion } from './deletions.js'
 import { bytes, exactTime, time } from './format.js'
 import { history } from './listing.js'
 import { pairs, readPairs } from './pairs.js'
-import { COPY_MAX, restoreVersion, source } from './past.js'
+import { restoreVersion } from './past.js'
 import { protection } from './protection.js'
 import { all, one, text, write } from './xml.js'
 
@@ -98,35 +98,24 @@ const tags = async ({ bucket, key, version }, may) => {
 }
 
 const OWN = 'x-amz-meta-'
-// What an object has besides its own metadata. A copy gets it only if the request repeats it.
-const REPEATED = [
-  'cache-control', 'content-disposition', 'content-encoding', 'content-language', 'expires', 'x-amz-server-side-encryption',
-  'x-amz-server-side-encryption-aws-kms-key-id', 'x-amz-website-redirect-location',
-]
 
 // The metadata of an object. A change writes the object again, because S3 cannot change it in place.
 const metadata = ({ bucket, key, version }, headers, { may, changed }) => {
   const type = h('input', { value: headers.get('content-type'), spellcheck: 'false' })
   const found = [...headers].filter(([name]) => name.startsWith(OWN)).map(([name, value]) => [name.slice(OWN.length), value])
-  const isShort = Number(headers.get('content-length')) <= COPY_MAX
-  const canWrite = !version && isShort && may.has('s3:PutObject')
+  const canWrite = !version && may.has('s3:PutObject')
   const lines = pairs(found, { placeholder: 'camera = X100', readonly: !canWrite })
   type.readOnly = !canWrite
   const save = async () => {
-    // See above for `no-store`.
-    const kept = REPEATED.filter((name) => headers.get(name) && headers.get(name) !== 'no-store').map((name) => [name, headers.get(name)])
-    const demanded = await writeHeaders(bucket, key)
-    await written(demanded, s3('PUT', bucket, key, { headers: {
-      ...demanded,
-      ...Object.fromEntries(kept),
-      ...Object.fromEntries(readPairs(lines).map(([name, value]) => [OWN + name, value])),
-      'content-type': type.value.trim() || 'application/octet-stream',
-      'x-amz-copy-source': source(bucket, key),
-      // The object may have been replaced meanwhile.
-      'x-amz-copy-source-if-match': headers.get('etag'),
-      'x-amz-metadata-directive': 'REPLACE',
-      'x-amz-storage-class': headers.get('x-amz-storage-class') ?? 'STANDARD',
-    } }))
+    // Only changes are sent, because a response header is not always the stored text.
+    const [before, after] = [new Map(found), new Map(readPairs(lines))]
+    await json('POST', `/v1/buckets/${encodeURIComponent(bucket)}/metadata`, {
+      key,
+      if_match: headers.get('etag'),
+      content_type: type.value === headers.get('content-type') ? undefined : type.value,
+      set: Object.fromEntries([...after].filter(([name, value]) => before.get(name) !== value)),
+      remove: [...before.keys()].filter((name) => !after.has(name)),
+    })
     tell('Metadata saved')
     await changed()
   }
@@ -137,8 +126,8 @@ const metadata = ({ bucket, key, version }, headers, { may, changed }) => {
 
 const versions = async ({ bucket, key }, { may, changed, inspect }) => {
   const found = await history(bucket, key)
-  const restore = async (version) => {
-    await restoreVersion(bucket, key, version)
+  const restore = async ({ version }) => {
+    await restoreVersion(bucket, key, version, found.find(({ latest }) => latest)?.version)
     tell('Restored')
     await changed()
   }

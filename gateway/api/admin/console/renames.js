@@ -5,7 +5,6 @@ import { askWithCounts, counts, mayRunJobs, Outcome } from './bulk.js'
 import { ask, check, fail, field, h, sure, tell } from './dom.js'
 import { number, plural } from './format.js'
 import { count, pages } from './listing.js'
-import { source } from './past.js'
 
 // Renames that are sent at the same time.
 const AT_ONCE = 6
@@ -37,7 +36,8 @@ export const renameObject = async (bucket, from) => {
   const newKey = () => input.value + (input.value.endsWith('/') ? from.split('/').pop() : '')
   const rename = async (conditions) => {
     checkName(bucket, from, newKey())
-    const headers = { 'x-amz-rename-source': `/${source(bucket, from)}`, 'x-amz-client-token': newToken(), ...conditions }
+    const source = [bucket, ...from.split('/')].map(encodeURIComponent).join('/')
+    const headers = { 'x-amz-rename-source': `/${source}`, 'x-amz-client-token': newToken(), ...conditions }
     await s3('PUT', bucket, newKey(), { query: { renameObject: true }, headers })
     tell(`Renamed to ${newKey()}`)
     return 'renamed'

@@ -32,14 +32,14 @@ export const restoreObjects = (bucket, objects) => {
       // A snapshot can hold a delete marker. A copy brings the object back too.
       const newest = (await history(bucket, key)).find(({ gone }) => !gone)
       if (!newest) throw error
-      if (!newest.latest) await restoreVersion(bucket, key, newest)
+      if (!newest.latest) await restoreVersion(bucket, key, newest.version, version)
     }
   })
 }
 
 export const restoreObjectsAt = (bucket, objects, asOf) => {
   const question = `${objects.length === 1 ? 'The object is' : 'The objects are'} replaced by the state of ${exactTime(asOf)}. Existing versions are kept.`
-  return restoreEach(objects, question, async ({ key, size }) => restoreVersion(bucket, key, { version: await versionAt(bucket, key, asOf), size }))
+  return restoreEach(objects, question, async ({ key }) => restoreVersion(bucket, key, await versionAt(bucket, key, asOf)))
 }
 
 const describe = ({ created, replaced, deleted, kept, failed }, reasons, warning) => [

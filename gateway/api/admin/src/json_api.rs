@@ -31,6 +31,7 @@ mod limits;
 mod load;
 mod lost;
 mod nodes;
+mod objects;
 mod personal_keys;
 mod receipts;
 mod release;

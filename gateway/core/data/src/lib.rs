@@ -44,6 +44,7 @@ pub mod recoding;
 #[cfg(test)]
 mod rig;
 pub mod session;
+pub mod shard_census;
 pub mod stored_chunk;
 pub mod stored_form;
 mod table_cache;

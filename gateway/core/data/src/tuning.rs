@@ -160,3 +160,6 @@ pub(crate) const TAIL_LEN: u64 = 4 << 20;
 pub(crate) const TAIL_RUNS: usize = 32;
 /// The places inside of chunks up to which a gateway remembers the checksum.
 pub(crate) const CUTS_KNOWN: usize = 1_024;
+
+/// The number of chunks of one object whose disks are looked up for an operator.
+pub(crate) const CENSUS_CHUNKS_MAX: usize = 20_000;

@@ -13,7 +13,9 @@ mod versioning;
 
 pub use create::{CreateBucket, plain_bucket};
 pub use list::{BucketPage, ListBuckets, ListedBucket};
-pub use restore::{RestoreBucket, RestoreCursor, RestorePoint, Restored, RestoredPage};
+pub use restore::{
+    EditMetadata, RestoreBucket, RestoreCursor, RestorePoint, Restored, RestoredPage,
+};
 
 #[cfg(test)]
 mod tests;

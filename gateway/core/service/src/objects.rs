@@ -5,6 +5,7 @@ mod delete;
 mod find;
 mod get;
 mod inherited_md5;
+mod placement;
 mod put;
 mod text;
 

@@ -3,7 +3,7 @@
 import { allowed, json, s3, unless } from '../api.js'
 import { button, empty, field, h, select, show, table, tell } from '../dom.js'
 import { bytes, exactTime } from '../format.js'
-import { COPY_MAX, restoreVersion } from '../past.js'
+import { restoreVersion } from '../past.js'
 
 const POLICIES = [
   ['last-writer', 'The newer version wins'],
@@ -55,9 +55,6 @@ const page = async (bucket, after, signal) => {
 
 // Writes a version of a conflict once more, which settles it. `after` is the position of its page.
 const keep = async (bucket, { key, older, current }, kept, after) => {
-  if (kept.size > COPY_MAX) {
-    throw new Error('A version larger than 5 GiB cannot be copied here. Delete the other version in the details of the object.')
-  }
   // A decision about an old list would replace what somebody has written since.
   const isUnchanged = (now) =>
     now.open && now.key === key && now.older.version_id === older.version_id && now.current.version_id === current.version_id &&
@@ -65,7 +62,7 @@ const keep = async (bucket, { key, older, current }, kept, after) => {
   if (!(await page(bucket, after)).conflicts.some(isUnchanged)) throw new Error('The conflict has changed since this page was loaded, so nothing was written.')
   // A delete marker cannot be copied.
   if (kept.delete_marker) await s3('DELETE', bucket, key)
-  else await restoreVersion(bucket, key, { version: kept.version_id, size: kept.size })
+  else await restoreVersion(bucket, key, kept.version_id)
 }
 
 const state = ({ open, same_content: isSame }) => (open ? 'open' : isSame ? 'same content' : 'superseded')

@@ -1,6 +1,6 @@
 //! `/v1/buckets/{bucket}/commit`: changes several objects at once.
 
-mod document;
+pub(super) mod document;
 
 use std::sync::Arc;
 

@@ -52,6 +52,7 @@ const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     super::compression::Description::openapi,
     super::cors::Description::openapi,
     super::jobs::Description::openapi,
+    super::objects::Description::openapi,
     super::restore::Description::openapi,
     super::disks::Description::openapi,
     super::imports::Description::openapi,

@@ -10,9 +10,9 @@ use http::Request;
 use super::{
     accounts, archive, backup, bucket_snapshots, caller, catalog, change_log, claim_mappings,
     clock, cluster, codings, commit, complete_backups, compression, cors, description, disks,
-    imports, jobs, keys, limits, load, lost, nodes, personal_keys, receipts, release, repair,
-    replication, replication_targets, restore, sites, storage_classes, targets, usage, users,
-    witness,
+    imports, jobs, keys, limits, load, lost, nodes, objects, personal_keys, receipts, release,
+    repair, replication, replication_targets, restore, sites, storage_classes, targets, usage,
+    users, witness,
 };
 use crate::gzip;
 use crate::state::AdminState;
@@ -121,6 +121,10 @@ routes! {
     get "/v1/buckets/{bucket}/usage" [PoliciesOr(ReadUsage)] usage::bucket;
     get "/v1/buckets/{bucket}/notification-targets" [Policies] targets::list;
     post "/v1/buckets/{bucket}/commit" [Policies] commit::commit;
+    post "/v1/buckets/{bucket}/restore-version" [Policies] objects::restore_version;
+    post "/v1/buckets/{bucket}/metadata" [Policies] objects::edit_metadata;
+    // `ReadCluster` would let the tokens of monitoring systems find out which keys exist.
+    get "/v1/buckets/{bucket}/placement" [Operator(ManageCluster)] objects::placement;
     post "/v1/buckets/{bucket}/archive" [Policies] archive::download;
     get "/v1/buckets/{bucket}/compression" [Operator(ReadUsage)] compression::show;
     put "/v1/buckets/{bucket}/compression" [Operator(ManageBuckets)] compression::set;

@@ -15,6 +15,7 @@
 
 mod encryption;
 mod history;
+mod object;
 mod step;
 
 use std::collections::BTreeSet;
@@ -28,6 +29,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use self::history::History;
+pub use self::object::EditMetadata;
 use self::step::Step;
 use crate::access::ListParameters;
 use crate::listings::{ListObjects, ObjectPage, to_text};

@@ -69,7 +69,7 @@ fn operation(mut members: Map<String, Value>) -> Result<CommitOperation, S3Error
     })
 }
 
-fn object_key(text: String) -> Result<ObjectKey, S3Error> {
+pub(crate) fn object_key(text: String) -> Result<ObjectKey, S3Error> {
     ObjectKey::parse(text).map_err(|error| match error.code() {
         Code::InvalidURI => invalid("A key cannot be empty or contain NUL."),
         _ => error,
@@ -114,7 +114,7 @@ fn put_action(put: &CommitPut) -> Result<CommitAction, S3Error> {
     let content_type = put.content_type.as_deref().map(header_value).transpose()?;
     let headers = ObjectHeaders {
         content_type: content_type.filter(|text| !text.is_empty()),
-        metadata: user_metadata(put)?,
+        metadata: user_metadata(put.metadata.iter().flatten())?,
         tags: ObjectTags::new(tags.map(|(key, value)| Tag { key, value }).collect())?,
         ..ObjectHeaders::default()
     };
@@ -124,9 +124,11 @@ fn put_action(put: &CommitPut) -> Result<CommitAction, S3Error> {
     })
 }
 
-fn user_metadata(put: &CommitPut) -> Result<Vec<(String, String)>, S3Error> {
+pub(crate) fn user_metadata<'a>(
+    pairs: impl IntoIterator<Item = (&'a String, &'a String)>,
+) -> Result<Vec<(String, String)>, S3Error> {
     let mut metadata = BTreeMap::new();
-    for (name, value) in put.metadata.iter().flatten() {
+    for (name, value) in pairs {
         let Ok(lower) = HeaderName::try_from(name) else {
             return Err(invalid(format!("{name:?} cannot be the name of a header.")));
         };
@@ -141,7 +143,7 @@ fn user_metadata(put: &CommitPut) -> Result<Vec<(String, String)>, S3Error> {
 }
 
 /// Checks a text that reads of the object return in a header.
-fn header_value(text: &str) -> Result<String, S3Error> {
+pub(crate) fn header_value(text: &str) -> Result<String, S3Error> {
     if HeaderValue::from_bytes(text.as_bytes()).is_ok() {
         Ok(text.trim_ascii().to_owned())
     } else {

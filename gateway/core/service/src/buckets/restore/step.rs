@@ -6,6 +6,7 @@ use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::readability::Readability;
 use cairn_objects::conditions::{EtagMatch, WriteConditions};
+use cairn_objects::encryption::RequestedEncryption;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
@@ -13,7 +14,7 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::find_version::Which;
 
 use super::{Phase, RestoreBucket, Restored, encryption};
-use crate::access::{Encrypted, Existing, Facet, Intent, NewAcl, Purpose, Writing};
+use crate::access::{Directives, Encrypted, Existing, Facet, Intent, NewAcl, Purpose, Writing};
 use crate::objects::{Version, check_time, to_bytes};
 use crate::{BucketAccess, Service, attributes};
 
@@ -23,6 +24,17 @@ pub(super) enum Step {
     Leave(Restored),
     Delete(wire::Conditions),
     Copy(Box<wire::Object>, wire::Conditions),
+}
+
+/// A copy of a version onto its own key, which keeps the owner and the annotations.
+pub(super) struct InPlaceCopy<'a> {
+    pub(super) source: &'a wire::Object,
+    /// The attributes of the copy.
+    pub(super) row: wire::Attributes,
+    /// Another encryption. Only a copy with the [unedited attributes](copied) can have one.
+    pub(super) stronger: Option<RequestedEncryption>,
+    pub(super) directives: Directives,
+    pub(super) conditions: wire::Conditions,
 }
 
 const NOTHING: Step = Step::Leave(Restored::Unchanged);
@@ -134,52 +146,74 @@ impl Service {
         then: &wire::Object,
         conditions: &wire::Conditions,
     ) -> Result<Restored, S3Error> {
-        let (row, has_annotations) = (copied(then), then.annotations.is_some());
-        let facets = [
-            Some(Facet::Content),
-            (!row.tags.is_empty()).then_some(Facet::Tags),
-            has_annotations.then_some(Facet::Annotation),
-        ];
         // The caller has not named the version, whether a time or a snapshot selects it.
         let version = Version::AsOf(Timestamp::from_millis(then.modified_ms));
-        for facet in facets.into_iter().flatten() {
+        for facet in [Facet::Content].into_iter().chain(kept_facets(then)) {
             let read = Intent::read(key, version, facet, Existing::InPlace(then));
             self.decide(access, &read, restore.purpose()).await?;
         }
         self.check_readable(access, then).await?;
-        let stronger = self.stronger_encryption(access, key, then).await?;
-        let etags = etags(conditions);
+        let copy = InPlaceCopy {
+            source: then,
+            row: copied(then),
+            stronger: self.stronger_encryption(access, key, then).await?,
+            directives: Directives::default(),
+            conditions: conditions.clone(),
+        };
+        self.copy_in_place(access, key, &copy, restore.purpose())
+            .await?;
+        Ok(if conditions.if_match.is_empty() {
+            Restored::Created
+        } else {
+            Restored::Replaced
+        })
+    }
+
+    /// Decides on writing a copy, and makes it unless this is only a check. The caller has decided on the read.
+    pub(super) async fn copy_in_place(
+        &self,
+        access: &BucketAccess,
+        key: &ObjectKey,
+        planned: &InPlaceCopy<'_>,
+        purpose: Purpose,
+    ) -> Result<(), S3Error> {
+        let (then, row, stronger) = (planned.source, &planned.row, &planned.stronger);
+        let etags = etags(&planned.conditions);
         let mut writing = Writing {
             source: Some((&access.bucket().name, key.as_str())),
-            acl: NewAcl::kept(&then.owner, &row),
-            has_annotations,
-            ..Writing::new(key).keeping(&row).only_if(&etags)
+            directives: planned.directives,
+            acl: NewAcl::kept(&then.owner, row),
+            lock: attributes::lock(row),
+            has_annotations: then.annotations.is_some(),
+            ..Writing::new(key).keeping(row).only_if(&etags)
         };
         if stronger.is_some() {
             writing.encryption = Encrypted::asked(stronger.as_ref());
         }
-        if restore.dry_run {
+        if purpose == Purpose::Precheck {
             self.check(access, Intent::Write(writing)).await?;
-            if let Some(stronger) = &stronger {
+            if let Some(stronger) = stronger {
                 self.check_key_change(access, row.encryption.as_ref(), stronger)
                     .await?;
             }
         } else {
             let permit = self.permit_write(access, key, writing).await?;
-            if let Some(stronger) = &stronger {
+            if let Some(stronger) = stronger {
                 self.copy_encrypted(&permit, &then.version, stronger, &etags)
                     .await?;
             } else {
                 let (bucket, key) = (access.bucket().id, to_bytes(key));
-                let command = copy(bucket, key, then.clone(), row.clone(), conditions.clone());
+                let command = copy(
+                    bucket,
+                    key,
+                    then.clone(),
+                    row.clone(),
+                    planned.conditions.clone(),
+                );
                 self.commit_step(command).await?;
             }
         }
-        Ok(if etags.if_match.is_some() {
-            Restored::Replaced
-        } else {
-            Restored::Created
-        })
+        Ok(())
     }
 
     async fn commit_step(&self, command: Command) -> Result<(), S3Error> {
@@ -228,6 +262,19 @@ impl Service {
         check_time(access.bucket(), answer.earliest_ms)?;
         Ok(answer.object.map(|object| *object))
     }
+}
+
+/// Returns what a copy reads of a version besides its content.
+pub(super) fn kept_facets(object: &wire::Object) -> Vec<Facet<'static>> {
+    let has_tags = object
+        .attributes
+        .as_ref()
+        .is_some_and(|row| !row.tags.is_empty());
+    let facets = [
+        has_tags.then_some(Facet::Tags),
+        object.annotations.is_some().then_some(Facet::Annotation),
+    ];
+    facets.into_iter().flatten().collect()
 }
 
 /// Returns the conditions of a step as policies see them.
@@ -283,7 +330,7 @@ pub(super) fn copied(object: &wire::Object) -> wire::Attributes {
 }
 
 /// Returns the conditions under which the object is still the one that was read.
-fn unchanged(now: Option<&wire::Object>) -> wire::Conditions {
+pub(super) fn unchanged(now: Option<&wire::Object>) -> wire::Conditions {
     match now {
         None => wire::Conditions {
             if_none_match: vec!["*".to_owned()],
