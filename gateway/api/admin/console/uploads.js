@@ -1,5 +1,6 @@
 // Uploads files, large ones in parts. A lost connection is waited for. An upload that was interrupted in another way
-// continues when the same file is chosen again, also after the page was closed.
+// continues when the same file is chosen again, also after the page was closed. A file replaces an object only after the
+// user has agreed; until then it waits in the state `exists`, and the other files continue.
 
 import { errorOf, local, path, renew, s3, ServerError, storageName, unless, writeHeaders, written, xml } from './api.js'
 import { button, h, icon, show, sure } from './dom.js'
@@ -101,6 +102,7 @@ class Upload {
     const rate = (this.loaded - this.before) / seconds
     const rest = rate > 0 && seconds > 1 ? `, ${duration((this.file.size - this.loaded) / rate)} left` : ''
     const texts = {
+      exists: `Already exists in ${this.bucket}`,
       waiting: 'Waiting', done: bytes(this.file.size), paused: `Paused at ${bytes(this.loaded)}`, failed: this.problem,
       running: this.obstacle ? `${this.obstacle} Retrying…` : `${bytes(this.loaded)} of ${bytes(this.file.size)}${rest}`,
     }
@@ -115,7 +117,8 @@ class Upload {
     show(this.buttons,
       state === 'running' && button('', () => this.control.abort(), { kind: 'plain', picture: 'pause', title: `Pause ${this.key}` }),
       go && button('', () => { this.enter('waiting'); queue.work() }, { kind: 'plain', picture: 'play', title: `${go}: ${this.key}` }),
-      state !== 'done' && button('', () => this.cancel(), { kind: 'plain', picture: 'close', title: `Cancel ${this.key}` }))
+      state === 'exists' && button('Replace', () => queue.replace([this]), { kind: 'plain danger', title: `Replace ${this.key}` }),
+      state !== 'done' && button('', () => queue.cancel([this]), { kind: 'plain', picture: 'close', title: `Cancel ${this.key}` }))
     this.draw()
   }
 
@@ -125,11 +128,15 @@ class Upload {
     this.before = this.loaded
     this.obstacle = undefined
     this.enter('running')
+    let demanded = {}
     try {
-      const demanded = await this.persist(() => writeHeaders(this.bucket, this.key))
-      const headers = { ...demanded, ...(this.file.type && { 'content-type': this.file.type }) }
+      demanded = await this.persist(() => writeHeaders(this.bucket, this.key))
+      if (!this.mayReplace && !demanded['if-none-match'] && await this.findsObject()) {
+        throw new ServerError(412, 'PreconditionFailed')
+      }
+      const headers = { ...(!this.mayReplace && { 'if-none-match': '*' }), ...demanded, ...(this.file.type && { 'content-type': this.file.type }) }
       const isSingle = this.file.size <= SINGLE
-      await written(headers, isSingle ? this.sendPart(0, path(this.bucket, this.key), this.file, headers) : this.sendParts(headers))
+      await written(demanded, isSingle ? this.sendPart(0, path(this.bucket, this.key), this.file, headers) : this.sendParts(headers))
       this.enter('done')
     } catch (error) {
       if (this.state === 'cancelled') return
@@ -137,8 +144,15 @@ class Upload {
       // The other parts stop too.
       this.control.abort()
       this.problem = error.message
-      this.enter(isPause ? 'paused' : 'failed')
+      // If a policy forbids replacing the object, there is nothing to ask.
+      const exists = error.code === 'PreconditionFailed' && !demanded['if-none-match']
+      this.enter(isPause ? 'paused' : exists ? 'exists' : 'failed')
     }
+  }
+
+  // Avoids sending a large file in vain. The condition of the write decides, also for users who may not read.
+  async findsObject() {
+    return this.file.size > MIB && s3('HEAD', this.bucket, this.key, { signal: this.control.signal }).then(() => true, () => false)
   }
 
   // Repeats a request while the connection is lost or the server is busy.
@@ -196,7 +210,7 @@ class Upload {
     // A checksum in this request would be that of the whole object.
     const answer = await this.persist(() => xml('POST', this.bucket, this.key, { query, body, headers }))
     // A long completion answers before it is known whether it succeeds.
-    if (answer.localName === 'Error') throw new Error(text(answer, 'Message'))
+    if (answer.localName === 'Error') throw new ServerError(200, text(answer, 'Code'), text(answer, 'Message'))
     this.forget()
   }
 
@@ -239,8 +253,7 @@ class Upload {
   async cancel() {
     this.state = 'cancelled'
     this.control?.abort()
-    queue.remove(this)
-    queue.work()
+    this.row?.remove()
     if (!this.id) return
     this.forget()
     await unless(['NoSuchUpload'], s3('DELETE', this.bucket, this.key, { query: { uploadId: this.id } }))
@@ -263,22 +276,42 @@ const queue = {
   // The number of bytes that were sent, now and at times of the last seconds.
   moved: 0,
   samples: [[0, 0]],
+  existing: h('strong'),
   list: h('ul', { tabindex: '0', 'aria-label': 'Files' }),
 
   add(uploads) {
     // A pause before does not count.
     if (!this.uploads.some((upload) => upload.isOpen)) this.samples = [[Date.now(), this.moved]]
     this.uploads.push(...uploads)
+    this.question ??= h('div', { class: 'note warn stack tight', role: 'alert' },
+      h('p', {}, this.existing, ' Replaced content is lost unless the bucket has versioning enabled.'),
+      h('div', { class: 'actions' }, button('Skip', () => this.cancel(this.inState('exists'))),
+        button('Replace', () => this.replace(this.inState('exists')), { kind: 'danger' })))
     this.panel ??= h('section', { class: 'card transfers', 'aria-label': 'Uploads' },
-      h('header', {}, icon('upload'), h('div', { class: 'grow' }, this.title, this.rate), button('', () => this.close(), { kind: 'plain', picture: 'close', title: 'Close' })), this.list)
+      h('header', {}, icon('upload'), h('div', { class: 'grow' }, this.title, this.rate), button('', () => this.close(), { kind: 'plain', picture: 'close', title: 'Close' })),
+      this.question, this.list)
     document.body.append(this.panel)
     this.work()
   },
 
-  remove(upload) {
-    this.uploads = this.uploads.filter((other) => other !== upload)
-    upload.row?.remove()
+  inState(state) {
+    return this.uploads.filter((upload) => upload.state === state)
+  },
+
+  replace(uploads) {
+    for (const upload of uploads) {
+      upload.mayReplace = true
+      upload.enter('waiting')
+    }
+    this.work()
+  },
+
+  cancel(uploads) {
+    const aborted = uploads.map((upload) => upload.cancel())
+    this.uploads = this.uploads.filter((upload) => upload.state !== 'cancelled')
     if (!this.uploads.length) this.clear()
+    this.work()
+    return Promise.all(aborted)
   },
 
   clear() {
@@ -291,19 +324,21 @@ const queue = {
 
   // Uploads continue without the list. The panel goes when there is nothing left to do.
   close() {
-    if (this.uploads.some((upload) => upload.isOpen)) this.list.hidden = !this.list.hidden
+    if (this.uploads.some((upload) => upload.isOpen || upload.state === 'exists')) this.list.hidden = !this.list.hidden
     else this.clear()
   },
 
   draw() {
-    const count = (state) => this.uploads.filter((upload) => upload.state === state).length
-    const [done, failed] = [count('done'), count('failed')]
+    const count = (state) => this.inState(state).length
+    const [done, failed, existing] = ['done', 'failed', 'exists'].map(count)
+    this.question.hidden = !existing
+    this.existing.textContent = `Replace ${plural(existing, 'existing object')}?`
     const all = plural(this.uploads.length, 'file')
     this.title.textContent = `${done === this.uploads.length ? all : `${done} of ${all}`} uploaded${failed ? `, ${failed} failed` : ''}`
     for (const upload of this.uploads) {
       // What is done makes room for the next files.
       if (upload.state === 'done') upload.row?.remove()
-      else if (upload.state !== 'waiting' || this.list.children.length < SHOWN_MAX) {
+      else if (!['waiting', 'exists'].includes(upload.state) || this.list.children.length < SHOWN_MAX) {
         if (!upload.element.isConnected) this.list.append(upload.element)
       }
     }
@@ -325,8 +360,8 @@ const queue = {
   },
 
   work() {
-    const running = this.uploads.filter((upload) => upload.state === 'running').length
-    const waiting = this.uploads.filter((upload) => upload.state === 'waiting')
+    const running = this.inState('running').length
+    const waiting = this.inState('waiting')
     for (const upload of waiting.slice(0, FILES_AT_ONCE - running)) {
       upload.run().then(() => {
         this.work()
@@ -338,7 +373,7 @@ const queue = {
 }
 
 window.addEventListener('beforeunload', (event) => {
-  if (queue.uploads.some((upload) => upload.isOpen)) event.preventDefault()
+  if (queue.uploads.some((upload) => upload.isOpen || upload.state === 'exists')) event.preventDefault()
 })
 
 // When the session has ended, uploads wait until the same user signs in again.
