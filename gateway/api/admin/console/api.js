@@ -13,6 +13,9 @@ const HOME = new URL('.', import.meta.url).pathname
 // Returns the name under which the browser stores something for this console. Consoles on one host share the storage.
 export const storageName = (name) => (HOME === '/' ? name : `${name} ${HOME}`)
 
+// What the server has said about itself at the sign-in: `s3_url`, `region` and `access_levels`.
+export const server = {}
+
 export class ServerError extends Error {
   constructor(status, code, message, details = {}) {
     super(message || code || `The server responded with status ${status}.`)

@@ -1,6 +1,6 @@
 // The frame around all pages: signing in, the menu, and the page that the address names.
 
-import { allowed, endSession, json, operates, storageName } from './api.js'
+import { allowed, endSession, json, operates, server, storageName } from './api.js'
 import { button, field, h, icon, show, tell } from './dom.js'
 
 const THEMES = ['', 'dark', 'light']
@@ -55,15 +55,16 @@ const route = async () => {
   }
   showMenu(false)
   // A page that takes long to open must not replace the next one, so each has a place of its own.
-  const place = h('div', { class: 'page' })
+  const place = h('div', { class: 'page', 'aria-busy': 'true' })
+  show(main, place)
   const parameters = new URLSearchParams(query)
   try {
     // A policy can allow a page for a single bucket.
     if (!isAllowed(page) && !parameters.has('bucket')) throw new Error('You do not have access to this page.')
     const { open } = await page.load()
     if (signal.aborted) return
-    show(main, place)
     await open({ main: place, session, signal, parameters })
+    place.removeAttribute('aria-busy')
   } catch (error) {
     if (signal.aborted) return
     show(main, h('p', { class: 'note bad', role: 'alert' }, error.message))
@@ -187,7 +188,8 @@ const signIn = ({ problem, done, withPassword = session.ldap } = {}) => {
   key.focus()
 }
 
-const enterWith = async ({ caller }) => {
+const enterWith = async ({ caller, s3_url, region, access_levels }) => {
+  Object.assign(server, { s3_url, region, access_levels })
   const place = sessionStorage.getItem(PLACE)
   sessionStorage.removeItem(PLACE)
   if (place && !location.hash) history.replaceState(null, '', place)

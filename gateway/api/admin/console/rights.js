@@ -1,12 +1,17 @@
 // Rights of a user or a group on buckets, as a form. They are stored as a policy.
 
+import { server } from './api.js'
 import { button, check, h, select } from './dom.js'
 
 // The name of the policy.
 export const NAME = 'buckets'
 
-const READ = ['s3:GetObject', 's3:GetObjectVersion', 's3:GetBucketLocation', 's3:GetBucketVersioning', 's3:ListBucket', 's3:ListBucketVersions']
-const WRITE = ['s3:PutObject', 's3:DeleteObject', 's3:AbortMultipartUpload', 's3:ListMultipartUploadParts', 's3:ListBucketMultipartUploads']
+// The actions that releases up to 0.3.0 stored. A policy keeps them until somebody asks for the current ones.
+const OLD_READ = ['s3:GetObject', 's3:GetObjectVersion', 's3:GetBucketLocation', 's3:GetBucketVersioning', 's3:ListBucket', 's3:ListBucketVersions']
+const OLD_ACTIONS = {
+  read: OLD_READ,
+  write: [...OLD_READ, 's3:PutObject', 's3:DeleteObject', 's3:AbortMultipartUpload', 's3:ListMultipartUploadParts', 's3:ListBucketMultipartUploads'],
+}
 const KEYS = ['iam:ListAccessKeys', 'iam:CreateAccessKey', 'iam:UpdateAccessKey', 'iam:DeleteAccessKey']
 const ARN = 'arn:aws:s3:::'
 
@@ -14,12 +19,13 @@ const ARN = 'arn:aws:s3:::'
 export const USUAL = { buckets: [], names: true, keys: true }
 
 // Returns the policy, or undefined if nothing is allowed. `buckets` has pairs of a name and `read` or `write`.
-export const policyOf = ({ buckets, names, keys }) => {
+export const policyOf = ({ buckets, names, keys, isOld }) => {
+  const actions = (right) => (isOld ? OLD_ACTIONS[right] : [...server.access_levels[right].objects, ...server.access_levels[right].bucket])
   const on = (right) => buckets.filter(([, one]) => one === right).flatMap(([name]) => [`${ARN}${name}`, `${ARN}${name}/*`])
   const statement = (Sid, Action, Resource) => ({ Sid, Effect: 'Allow', Action, Resource })
   const Statement = [
-    on('read').length && statement('Read', READ, on('read')),
-    on('write').length && statement('Write', [...READ, ...WRITE], on('write')),
+    on('read').length && statement('Read', actions('read'), on('read')),
+    on('write').length && statement('Write', actions('write'), on('write')),
     names && statement('Names', 's3:ListAllMyBuckets', '*'),
     keys && statement('Keys', KEYS, 'arn:aws:iam::*:user/${aws:username}'),
     // IAM asks for this permission on the whole account.
@@ -28,13 +34,17 @@ export const policyOf = ({ buckets, names, keys }) => {
   return Statement.length ? JSON.stringify({ Version: '2012-10-17', Statement }) : undefined
 }
 
+// The command line writes the members of a policy in another order.
+const canonical = (policy) => JSON.stringify(policy, (_, value) =>
+  (value?.constructor === Object ? Object.fromEntries(Object.keys(value).sort().map((name) => [name, value[name]])) : value))
+
 // Returns what the form shows of a policy, or undefined if somebody has changed it in another way.
 export const rightsOf = (policy) => {
   const statements = [policy.Statement].flat()
   const of = (Sid) => statements.find((statement) => statement.Sid === Sid)
   const on = (Sid, right) => [of(Sid)?.Resource ?? []].flat().filter((arn) => !arn.endsWith('/*')).map((arn) => [arn.slice(ARN.length), right])
   const rights = { buckets: [...on('Read', 'read'), ...on('Write', 'write')], names: Boolean(of('Names')), keys: Boolean(of('Keys')) }
-  return policyOf(rights) === JSON.stringify(policy) ? rights : undefined
+  return [rights, { ...rights, isOld: true }].find((one) => canonical(JSON.parse(policyOf(one) ?? 'null')) === canonical(policy))
 }
 
 // Creates the form. `known` has the names of the buckets.
@@ -52,13 +62,14 @@ export const rightsForm = (rights, known) => {
   if (!rights.buckets.length) add()
   const names = check('List all buckets in the account', { checked: rights.names })
   const keys = check('Rotate their own access keys', { checked: rights.keys })
+  const update = rights.isOld && check('Include the tags, annotations and attributes of objects. Copying and renaming can fail without them.')
   const isChecked = (box) => box.querySelector('input').checked
   const element = h('fieldset', { class: 'stack tight' }, h('legend', {}, 'Bucket permissions'), options, list,
-    h('div', {}, button('Add a bucket', () => add().focus(), { kind: 'link' })), names, keys,
+    h('div', {}, button('Add a bucket', () => add().focus(), { kind: 'link' })), update, names, keys,
     h('p', { class: 'quiet small' }, 'With or without this permission, users can create service accounts, unless a policy denies iam:CreateAccessKey.'))
   const read = () => {
     const rows = [...list.children].map((row) => [row.querySelector('input').value.trim(), row.querySelector('select').value])
-    return { buckets: rows.filter(([name]) => name), names: isChecked(names), keys: isChecked(keys) }
+    return { buckets: rows.filter(([name]) => name), names: isChecked(names), keys: isChecked(keys), isOld: rights.isOld && !isChecked(update) }
   }
   return { element, read }
 }

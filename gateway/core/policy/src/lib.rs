@@ -20,6 +20,7 @@
 //!   bounds             what a policy allows at most, whatever the request
 //!   actions::operator  OperatorAction: the administration of the cluster, which no wildcard grants
 //!   simulation         which statements apply to a request, for tests of policies
+//!   access_level       AccessLevel: the actions of "read" and of "read and write"
 //!   minio              policies of MinIO, converted
 //!
 //!   statements         the statements of a policy, found by the action of a request
@@ -27,6 +28,7 @@
 //!   pattern, arn, bytes                                       matching text
 //! ```
 
+mod access_level;
 mod account;
 mod acl;
 mod actions;
@@ -58,6 +60,7 @@ mod simulation;
 mod statement;
 mod statements;
 
+pub use access_level::AccessLevel;
 pub use account::Account;
 pub use acl::{
     Acl, CannedAcl, Grant, Grantee, Permission, RequestedAcl, RequestedGrant, RequestedGrantee,

@@ -1,13 +1,15 @@
-import { s3, store, unless, xml } from '../api.js'
+import { s3, server, store, unless, xml } from '../api.js'
 import { ask, button, field, h, select, show } from '../dom.js'
 import { explain, parsePolicy, statements } from '../policy_text.js'
 import { text } from '../xml.js'
 
+// Each has a label, and the actions on objects and on the bucket. A named principal gets the access level at the end instead,
+// which would show old versions and the uploads of others to anonymous clients.
 const RIGHTS = {
-  read: ['Read and list objects', ['s3:GetObject'], ['s3:ListBucket']],
+  read: ['Read and list objects', ['s3:GetObject'], ['s3:ListBucket'], 'read'],
   get: ['Read objects, but not list them', ['s3:GetObject'], []],
   write: ['Write objects', ['s3:PutObject'], []],
-  all: ['Read, write, list and delete objects', ['s3:GetObject', 's3:PutObject', 's3:DeleteObject'], ['s3:ListBucket']],
+  all: ['Read, write, list and delete objects', ['s3:GetObject', 's3:PutObject', 's3:DeleteObject'], ['s3:ListBucket'], 'write'],
 }
 
 const source = (policy) => (statements(policy).length ? JSON.stringify(policy, null, 2) : '')
@@ -27,7 +29,9 @@ const create = (bucket) => {
     submit: () => {
       const principal = who.value === '*' ? '*' : { AWS: name.value.trim() }
       if (who.value !== '*' && !name.value.trim()) throw new Error('Enter an account, a user or a role.')
-      const [, objects, buckets] = RIGHTS[right.value]
+      const [, onObjects, onBucket, level] = RIGHTS[right.value]
+      const isPublic = who.value === '*' || name.value.includes('*')
+      const { objects, bucket: buckets } = level && !isPublic ? server.access_levels[level] : { objects: onObjects, bucket: onBucket }
       const arn = `arn:aws:s3:::${bucket}`
       const begins = prefix.value && { Condition: { StringLike: { 's3:prefix': `${prefix.value}*` } } }
       return [

@@ -2,6 +2,7 @@
 
 use axum::body::Body;
 use cairn_identity::sts::{ConsoleSession, Renewal};
+use cairn_policy::AccessLevel;
 use cairn_requests::json::{self, JsonError};
 use cairn_requests::trail::{self, SignIn};
 use cairn_s3::sigv4::{Credentials, SecretKey};
@@ -207,7 +208,11 @@ async fn caller(response: Response<Body>) -> Result<Option<Value>, JsonError> {
 }
 
 fn describe(console: &Console, gateway: &OwnGateway, visit: &Visit, caller: &Value) -> Value {
+    let [read, write] = [AccessLevel::Read, AccessLevel::ReadWrite].map(
+        |level| json!({ "objects": level.object_actions(), "bucket": level.bucket_actions() }),
+    );
     json!({
+        "access_levels": { "read": read, "write": write },
         "caller": caller,
         "ldap": gateway.state.service.identities.ldap().is_some(),
         "provider": console.settings.provider.is_some(),
