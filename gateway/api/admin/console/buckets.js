@@ -49,7 +49,7 @@ const create = (buckets) => {
   const name = h('input', { name: 'name', required: true, minlength: 3, maxlength: 63, pattern: '[a-z0-9][a-z0-9.\\-]*[a-z0-9]', spellcheck: 'false', autocapitalize: 'off' })
   const content = [
     field('Name', name, '3 to 63 lower-case letters, digits, dots and hyphens'),
-    check('Versioning: keep objects that are overwritten or deleted', { name: 'versions', checked: true }),
+    check('Versioning: keep objects that are overwritten or deleted', { name: 'versions' }),
     check('Object Lock: allow versions to be protected from deletion', { name: 'locks' }),
   ]
   return ask({

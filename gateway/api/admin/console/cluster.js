@@ -52,7 +52,7 @@ const tiles = (cluster, load) => {
     room(cluster),
     tile('Disks', `${ready} of ${all}`, 'online', ready < all ? 'bad' : undefined),
     tile('Erasure coding', cluster.coding ?? '–', cluster.failure_domain && `across ${cluster.failure_domain}s`),
-    parity === 0 && !(cluster.repair?.least_spare < 0) ? tile('Degraded data', 'none', 'stored without redundancy') : repair(cluster, load))
+    parity === 0 && !(cluster.repair?.least_spare < 0) ? tile('Redundancy', 'none', 'a failed disk loses data', 'warn') : repair(cluster, load))
 }
 
 // Says what the store survives, and what is missing for it. The lack of parity is among the warnings above it.

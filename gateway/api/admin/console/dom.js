@@ -62,6 +62,7 @@ const ICONS = {
   file: 'M5 3h7l3 3v11H5z M12 3v3h3',
   upload: 'M10 13V4 M6 8l4-4 4 4 M4 16h12',
   download: 'M10 4v9 M6 9l4 4 4-4 M4 16h12',
+  refresh: 'M16 10a6 6 0 1 1-2-4.5L16 7.5 M16 3.5v4h-4',
   search: 'M9 14A5 5 0 1 0 9 4a5 5 0 0 0 0 10z M13 13l4 4',
   close: 'M5 5l10 10M15 5L5 15',
   menu: 'M3 6h14M3 10h14M3 14h14',

@@ -1,6 +1,6 @@
 // Operations of IAM, and new access keys.
 
-import { json, operates } from './api.js'
+import { json, operates, server } from './api.js'
 import { ask, command, field, h } from './dom.js'
 import { time } from './format.js'
 
@@ -48,7 +48,8 @@ export const showKey = ({ AccessKeyId, SecretAccessKey }) => {
   return ask({
     title: 'New access key',
     confirm: '',
-    content: [h('p', { class: 'note warn' }, 'Save the secret key now. It cannot be shown again.'), line('Access key', AccessKeyId), line('Secret key', SecretAccessKey)],
+    content: [h('p', { class: 'note warn' }, 'Save the secret key now. It cannot be shown again.'),
+      line('Access key', AccessKeyId), line('Secret key', SecretAccessKey), line('S3 endpoint', server.s3_url), line('Region', server.region)],
   })
 }
 

@@ -2,7 +2,7 @@
 
 import { json, operates } from './api.js'
 import { ENDED, jobReport, REASONS_MAX, reasonTable } from './bulk.js'
-import { ask, button, empty, h, refresh, show, sure, table, tell } from './dom.js'
+import { ask, button, check, empty, fail, h, refresh, show, sure, table, tell } from './dom.js'
 import { snapshotOf } from './folders.js'
 import { bytes, duration, exactTime, number, plural, time } from './format.js'
 
@@ -31,8 +31,11 @@ const times = ({ submitted, ended }) => {
 // Tells the state of a job. One that is done can have failed for some objects.
 const state = ({ status, failures }) => {
   const hasFailures = status === 'done' && failures > 0
-  return h('span', { class: `badge ${hasFailures ? 'bad' : KINDS[status] ?? ''}` }, hasFailures ? 'done with failures' : status)
+  return h('span', { class: `badge ${hasFailures ? 'bad' : KINDS[status] ?? ''}` }, hasFailures ? 'done with failures' : status.replace('resting', 'idle'))
 }
+
+// Whether this is a task of the store itself that has nothing to do and nothing to report.
+const isIdleTask = (job) => job.status === 'resting' && !job.submitter && !job.bucket && !job.problem && !job.failures && !job.bytes_left
 
 const wait = (signal) => new Promise((resolve) => {
   const timer = setTimeout(resolve, EVERY)
@@ -111,16 +114,19 @@ export const open = async ({ main, session, signal }) => {
     ['Progress', progress],
     ['Actions', actions, 'number'],
   ]
+  const idle = check('Show idle background tasks', { onchange: () => draw().catch(fail) })
   let last
   const draw = async () => {
-    const { jobs } = await json('GET', '/v1/jobs', undefined, signal)
+    const { jobs: all } = await json('GET', '/v1/jobs', undefined, signal)
+    const jobs = all.filter((job) => idle.control.checked || !isIdleTask(job))
+    idle.hidden = !all.some(isIdleTask)
     const state = JSON.stringify(jobs)
     if (state === last) return
     last = state
     refresh(place, jobs.length ? table('Jobs', columns, jobs) : h('div', { class: 'card' }, empty('There are no jobs.')))
   }
   show(main, h('div', { class: 'head' }, h('div', {}, h('h1', {}, 'Jobs'),
-    h('p', { class: 'quiet' }, 'Batch operations and background work. Jobs keep running when you close this page.'))), place)
+    h('p', { class: 'quiet' }, 'Batch operations and background work. Jobs keep running when you close this page.')), idle), place)
   await draw()
   const follow = async () => {
     for (await wait(signal); !signal.aborted; await wait(signal)) {

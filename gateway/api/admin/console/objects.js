@@ -380,6 +380,7 @@ class Browser {
     if (isBucket && may.has('s3:GetBucketPolicyStatus')) accessBadge(bucket, signal).then((badge) => place.append(badge), () => undefined)
     const goTo = (page, title) => h('a', { class: 'button plain', href: `#/${page}?${new URLSearchParams({ bucket })}` }, icon(page), title)
     return h('div', { class: 'head' }, place, h('div', { class: 'actions' },
+      button('Refresh', () => this.reload(), { kind: 'plain', picture: 'refresh' }),
       isBucket && may.has('s3:ListBucketVersions') && goTo('snapshots', 'Snapshots'),
       // Other users find the changes in the menu.
       may.has('cairn:ReadChanges') && !session.allowed.changes && goTo('changes', 'Changes'),

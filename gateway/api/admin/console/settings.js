@@ -13,6 +13,7 @@ import policy from './settings/policy.js'
 import quota from './settings/quota.js'
 import replication from './settings/replication.js'
 import { conflicts, isSite, siteOptions } from './settings/sites.js'
+import { withSummary } from './settings/summary.js'
 import tags from './settings/tags.js'
 import versioning from './settings/versioning.js'
 
@@ -132,9 +133,9 @@ export const open = async ({ main, session, signal, parameters }) => {
   const may = await allowed([...new Set([...actions, ...ENDING])], { bucket })
   const has = (action, operatorAction) => may.has(action) || Boolean(operatorAction && operates(session, operatorAction))
   const hasSites = await isSite(bucket, may)
-  const sections = SECTIONS.filter((section) => has(section.read, section.operatorRead) && (hasSites || !section.needsSite))
-  const section = sections.find(({ name }) => name === parameters.get('part')) ?? sections[0]
   const address = (part) => `#/settings?${new URLSearchParams({ bucket, part })}`
+  const sections = withSummary(SECTIONS.filter((section) => has(section.read, section.operatorRead) && (hasSites || !section.needsSite)), address)
+  const section = sections.find(({ name }) => name === parameters.get('part')) ?? sections[0]
   const links = sections.map(({ name, title }) =>
     h('a', { href: address(name), 'aria-current': name === section.name && 'page' }, title))
   show(main,

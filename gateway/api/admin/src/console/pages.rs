@@ -92,6 +92,7 @@ files! {
     "/settings/replication.js"
     "/settings/rules.js"
     "/settings/sites.js"
+    "/settings/summary.js"
     "/settings/tags.js"
     "/settings/versioning.js"
     "/sites.js" "/snapshots.js"
