@@ -177,7 +177,10 @@ fn route<'a>(
         return answer;
     }
     match protocol {
-        Protocol::S3 => Box::pin(s3(State(Arc::clone(inner)), request)),
+        Protocol::S3 => match landing_page(inner, &request) {
+            Some(page) => Box::pin(std::future::ready(page)),
+            None => Box::pin(s3(State(Arc::clone(inner)), request)),
+        },
         Protocol::S3Control => control::answer(inner, request),
         Protocol::MinioAdmin => Box::pin(admin::answer_minio(inner, request)),
         Protocol::Website => website::answer(inner, request),
@@ -254,6 +257,15 @@ fn stamp(inner: &AppState, id: RequestId, response: &mut Response<Body>) {
     if let Ok(date) = HeaderValue::from_bytes(&date) {
         headers.insert(DATE, date);
     }
+}
+
+/// Returns the page that names the console, if a browser has opened the bare address of this port.
+fn landing_page(inner: &AppState, request: &Request<Body>) -> Option<Response<Body>> {
+    let is_root = request.uri().path_and_query()?.as_str() == "/";
+    if !is_root || request.method() != Method::GET || is_below_virtual_host(inner, request) {
+        return None;
+    }
+    inner.console.get()?.landing_page(request)
 }
 
 /// Returns whether a request belongs to S3.

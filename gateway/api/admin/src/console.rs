@@ -29,9 +29,10 @@ mod provider;
 mod service_accounts;
 mod settings;
 mod sign_in;
-mod unknown_host;
 mod visit;
+mod wrong_address;
 
+use std::net::SocketAddr;
 use std::sync::Mutex;
 
 use axum::body::Body;
@@ -57,6 +58,7 @@ pub use self::settings::{BaseUrl, ConsoleSettings, ProviderSettings};
 #[derive(Debug)]
 pub struct Console {
     settings: ConsoleSettings,
+    address: Option<SocketAddr>,
     /// The port, until the gateway serves it.
     listener: Mutex<Option<TcpListener>>,
 }
@@ -66,6 +68,7 @@ impl Console {
     pub fn new(settings: ConsoleSettings, listener: Option<TcpListener>) -> Self {
         Self {
             settings,
+            address: listener.as_ref().and_then(|port| port.local_addr().ok()),
             listener: Mutex::new(listener),
         }
     }
@@ -91,6 +94,11 @@ impl Console {
             || (path == sign_in::PATH && request.method() == Method::POST)
     }
 
+    /// Returns a page that leads to the console, if this request for the root of the S3 port comes from a browser.
+    pub fn landing_page(&self, request: &Request<Body>) -> Option<Response<Body>> {
+        wrong_address::browser_on_s3_port(self, request)
+    }
+
     /// Answers a request of a browser.
     #[boxed]
     pub async fn respond(&self, gateway: &OwnGateway, request: Request<Body>) -> Response<Body> {
@@ -106,8 +114,11 @@ impl Console {
         mut request: Request<Body>,
     ) -> Result<Response<Body>, JsonError> {
         let visit = Visit::of(&request, &self.settings);
+        if let Some(refusal) = wrong_address::client_on_console_port(self, &visit, &request) {
+            return Ok(refusal);
+        }
         if let Err(refused) = visit.check_host() {
-            let page = unknown_host::page(&visit, request.headers());
+            let page = wrong_address::unknown_host(&visit, request.headers());
             return page.ok_or(refused);
         }
         let base = self.settings.url.as_ref().map_or("", BaseUrl::path);

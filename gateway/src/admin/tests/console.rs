@@ -3,6 +3,7 @@
 mod archive;
 mod audit;
 mod gzip;
+mod ports;
 mod provider;
 mod service_accounts;
 

@@ -20,7 +20,7 @@ use http::{Request, Response, StatusCode};
 use super::settings::{BaseUrl, ConsoleSettings};
 
 /// The header that the scripts of the console send.
-const OWN: &str = "x-cairn-console";
+pub(super) const OWN: &str = "x-cairn-console";
 /// The header with which browsers say where a request comes from.
 const FETCH_SITE: &str = "sec-fetch-site";
 

@@ -1,0 +1,59 @@
+//! Each port names the other.
+
+use axum::body::Body;
+use cairn_admin::ConsoleSettings;
+use http::Request;
+use http_body_util::BodyExt as _;
+use tokio::net::TcpListener;
+
+use super::Browser;
+use crate::fakes::Site;
+
+#[tokio::test]
+async fn the_console_names_the_s3_endpoint_to_signed_requests() {
+    let mut browser = Browser::open().await;
+    for (target, begin) in [("/", "<?xml"), ("/bucket/key", "<?xml"), ("/v1/users", "{")] {
+        let signed = Request::get(target).header("authorization", "AWS4-HMAC-SHA256 Credential=a");
+        let got = browser.request(signed, "").await;
+        let text = got.text();
+        assert_eq!(got.status, 400);
+        assert!(
+            text.starts_with(begin) && text.contains("http://127.0.0.1:9000"),
+            "{text}"
+        );
+    }
+    let behind_proxy = Request::get("/").header("authorization", "Basic YTpi");
+    assert_eq!(browser.request(behind_proxy, "").await.status, 200);
+}
+
+#[tokio::test]
+async fn the_s3_port_names_the_console_only_to_browsers() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let link = format!("href=\"http://{}/\"", listener.local_addr().unwrap());
+    site.gateway
+        .open_console(listener, ConsoleSettings::default());
+    let (browser, denied) = (
+        "text/html,application/xhtml+xml",
+        "<Code>AccessDenied</Code>",
+    );
+    for (target, accepted, expected) in [
+        ("/", browser, link.as_str()),
+        ("/", "text/html, image/gif, */*", denied),
+        ("/bucket", browser, denied),
+    ] {
+        let request = Request::get(target)
+            .header("host", "127.0.0.1:9000")
+            .header("accept", accepted);
+        let response = site
+            .gateway
+            .respond(request.body(Body::empty()).unwrap())
+            .await;
+        assert_eq!(response.status(), 403);
+        let body = response.into_body().collect().await.unwrap().to_bytes();
+        assert!(
+            String::from_utf8_lossy(&body).contains(expected),
+            "{body:?}"
+        );
+    }
+}
