@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use cairn_node::import_iam::IamTarget as _;
-use cairn_node::text;
+use cairn_node::{ROOT, text};
 use cairn_objects::Timestamp;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::usage::encoded;
-use super::{Client, kms_keys};
+use super::{Client, apply, kms_keys};
 use crate::args::{
     AccountArgs, GroupCommand, Holder, HolderArgs, KeyArgs, KeyCommand, PolicyCommand, RoleCommand,
 };
@@ -78,9 +78,25 @@ fn document(path: &Path) -> Result<String, Fatal> {
     text::read(path)
 }
 
+/// Returns the word for a field or a list of IAM.
+fn heading(field: &str) -> &str {
+    match field {
+        "AccessKeyId" => "access key",
+        "AccessKeyMetadata" => "access keys",
+        "CreateDate" => "created",
+        "DefaultVersionId" => "version",
+        "Expiration" => "expires",
+        _ => field.trim_end_matches("Name"),
+    }
+}
+
 fn print_list(name: &str, items: &[Value], fields: &[&str]) {
     console::report(&json!({ name: items }), |_| {
-        console::columns(fields);
+        let headings: Vec<&str> = fields.iter().map(|field| heading(field)).collect();
+        console::table(
+            &headings,
+            &format!("There are no {}.", heading(name).to_lowercase()),
+        );
         for item in items {
             let fields: Vec<&str> = fields.iter().map(|field| text_of(item, field)).collect();
             console::line(fields.join("\t"));
@@ -96,18 +112,33 @@ pub(super) fn done(action: &str, name: &str) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// Creates a user of an account, with an access key.
-pub(super) fn add_user(client: &Client, id: &str, name: &str) -> Result<(), Fatal> {
+/// Creates a user of an account, with an access key and optionally a policy for its bucket.
+pub(super) fn add_user(
+    client: &Client,
+    id: &str,
+    name: &str,
+    policy: Option<&Value>,
+) -> Result<(), Fatal> {
     let account = Account { client, id };
     let user = json!({ "UserName": name });
     account.call("CreateUser", &user)?;
+    if let Some(policy) = policy {
+        // The console shows the policy with this name as a form.
+        let inline = json!({ "UserName": name, "PolicyName": "buckets", "PolicyDocument": policy.to_string() });
+        account.call("PutUserPolicy", &inline).map_err(|why| {
+            let what = format!(
+                "the user {name} was created without permissions or a key; `cairn admin user remove {name} --account {id}` removes it"
+            );
+            Fatal::new(what, why)
+        })?;
+    }
     let created = account.call("CreateAccessKey", &user).map_err(|why| {
         let what = format!(
             "the user {name} was created without an access key; `cairn admin key add --user {name} --account {id}` adds one"
         );
         Fatal::new(what, why)
     })?;
-    show_key(name, &created);
+    show_key(&account, Some(name), &created);
     Ok(())
 }
 
@@ -209,28 +240,46 @@ pub(super) struct CreatedKey<'a> {
 }
 
 impl CreatedKey<'_> {
-    pub(super) fn print(&self) {
+    /// Without a user, the key is that of the account's root user.
+    pub(super) fn print(&self, account: &Account<'_>, user: Option<&str>) {
         console::report(self, |key| {
-            console::line(format_args!(
-                "user {}\naccess key {}\nsecret key {}",
-                key.user, key.access_key, key.secret_key
-            ));
-            if let Some(expires) = key.expires {
-                console::line(format_args!("expires {expires}"));
+            let separator = console::either('\t', ' ');
+            let row =
+                |name: &str, value: &str| console::line(format_args!("{name}{separator}{value}"));
+            if console::is_for_people() {
+                row("endpoint", &account.client.endpoint.url);
+                row("account", account.id);
             }
+            row(
+                "user",
+                console::either(user.unwrap_or("the account's root user"), key.user),
+            );
+            row("access key", key.access_key);
+            row("secret key", key.secret_key);
+            if let Some(expires) = key.expires {
+                row("expires", expires);
+            }
+            explain("\nSave the secret key now. It cannot be shown again.");
         });
     }
 }
 
-fn show_key(user: &str, created: &Value) {
+/// Prints a sentence that only people get.
+pub(super) fn explain(text: impl std::fmt::Display) {
+    if console::is_for_people() {
+        console::line(text);
+    }
+}
+
+fn show_key(account: &Account<'_>, user: Option<&str>, created: &Value) {
     let key = created.get("AccessKey").unwrap_or(&Value::Null);
     CreatedKey {
-        user,
+        user: user.unwrap_or(account.id),
         access_key: text_of(key, "AccessKeyId"),
         secret_key: text_of(key, "SecretAccessKey"),
         expires: key.get("Expiration").and_then(Value::as_str),
     }
-    .print();
+    .print(account, user);
 }
 
 /// Returns the parameters that name the owner of an access key.
@@ -260,16 +309,15 @@ pub(super) fn key(client: &Client, command: &KeyCommand) -> Result<(), Fatal> {
                 set(&mut parameters, "Expiration", json!(expires));
             }
             let created = of(client, &args.account).call("CreateAccessKey", &parameters)?;
-            show_key(
-                args.user.as_deref().unwrap_or(&args.account.account),
-                &created,
-            );
+            show_key(&of(client, &args.account), args.user.as_deref(), &created);
             Ok(())
         }
-        KeyCommand::List(args) => match &args.account {
-            None => kms_keys::list(client),
-            Some(id) => list_keys(&Account { client, id }, &owner(args.user.as_deref())),
-        },
+        KeyCommand::List(args) => {
+            match args.account.as_deref().or(args.user.as_ref().map(|_| ROOT)) {
+                None => kms_keys::list(client),
+                Some(id) => list_keys(&Account { client, id }, &owner(args.user.as_deref())),
+            }
+        }
         KeyCommand::Deactivate(args) => change(
             args,
             "UpdateAccessKey",
@@ -359,22 +407,36 @@ pub(super) fn policy(client: &Client, command: &PolicyCommand) -> Result<(), Fat
             account.call("DeletePolicy", &policy)?;
             done("removed", &args.name)
         }
-        PolicyCommand::Attach(args) => attach(client, args, "Attach", "attached"),
-        PolicyCommand::Detach(args) => attach(client, args, "Detach", "detached"),
+        PolicyCommand::Attach(args) => {
+            let (account, name) = (of(client, &args.policy.account), &args.policy.name);
+            let arn = account
+                .policy(name)
+                .or_else(|_| apply::policy_arn(&account, name))?;
+            attach(client, args, &arn, "Attach", "attached")
+        }
+        PolicyCommand::Detach(args) => {
+            let arn = of(client, &args.policy.account).policy(&args.policy.name)?;
+            attach(client, args, &arn, "Detach", "detached")
+        }
     }
 }
 
-fn attach(client: &Client, args: &HolderArgs, verb: &str, what: &str) -> Result<(), Fatal> {
+fn attach(
+    client: &Client,
+    args: &HolderArgs,
+    arn: &str,
+    verb: &str,
+    what: &str,
+) -> Result<(), Fatal> {
     let account = of(client, &args.policy.account);
     let Holder { user, group, role } = &args.holder;
     let holders = [("User", user), ("Group", group), ("Role", role)];
     let named = holders
         .iter()
         .filter_map(|(kind, name)| name.as_ref().map(|name| (kind, name)));
-    let arn = account.policy(&args.policy.name)?;
     for (kind, name) in named {
         let parameters = json!({ format!("{kind}Name"): name, "PolicyArn": arn });
         account.call(&format!("{verb}{kind}Policy"), &parameters)?;
     }
-    done(what, &arn)
+    done(what, arn)
 }

@@ -135,7 +135,7 @@ fn apply_policy(account: &Account<'_>, policy: &Policy) -> Result<Outcome, Fatal
 
 /// A policy of the account hides a built-in policy of the same name. MinIO's standard policies are created at their first
 /// use, as with `mc admin`.
-fn policy_arn(account: &Account<'_>, name: &str) -> Result<String, Fatal> {
+pub(super) fn policy_arn(account: &Account<'_>, name: &str) -> Result<String, Fatal> {
     if let Some(own) = own_policy(account, name)? {
         return Ok(text_of(&own, "Arn").to_owned());
     }

@@ -3,9 +3,11 @@
 use cairn_api::accounts::{NewUser, User, Users};
 use cairn_node::ROOT;
 use cairn_node::credentials::Credentials;
+use cairn_policy::AccessLevel;
 use cairn_world::real::OsEntropy;
+use serde_json::Value;
 
-use super::accounts::CreatedKey;
+use super::accounts::{Account, CreatedKey, explain};
 use super::{Client, accounts, usage};
 use crate::args::{NewUserArgs, UserCommand};
 use crate::{Fatal, console};
@@ -26,11 +28,41 @@ pub(super) fn run(client: &Client, command: UserCommand) -> Result<(), Fatal> {
             access_key: name,
             account: None,
         } => remove(client, &name),
-        UserCommand::Add(args) => match &args.account {
-            Some(account) => accounts::add_user(client, account, &args.id),
-            None => add(client, args),
-        },
+        UserCommand::Add(args) if args.account.is_some() || args.bucket.is_some() => {
+            add_user(client, &args)
+        }
+        UserCommand::Add(args) => add_account(client, args),
     }
+}
+
+fn add_user(client: &Client, args: &NewUserArgs) -> Result<(), Fatal> {
+    let (name, account) = (&args.id, args.account.as_deref().unwrap_or(ROOT));
+    let Some(bucket) = &args.bucket else {
+        accounts::add_user(client, account, name, None)?;
+        explain(format_args!(
+            "The user has no permissions yet. To allow all buckets of the account, run\n`cairn admin policy attach readwrite --user {name} --account {account}`."
+        ));
+        return Ok(());
+    };
+    let (level, verbs) = if args.read_only {
+        (AccessLevel::Read, "read")
+    } else {
+        (AccessLevel::ReadWrite, "read and write")
+    };
+    accounts::add_user(client, account, name, Some(&level.policy(bucket)))?;
+    match client.fetch::<Value>(&format!("/v1/buckets/{bucket}/usage")) {
+        Err(why) if why.has_code("NoSuchBucket") => console::notice(format_args!(
+            "The bucket {bucket} does not exist yet, and this user cannot create it."
+        )),
+        Ok(usage) if accounts::text_of(&usage, "account") != account => {
+            console::notice(format_args!(
+                "The bucket {bucket} belongs to another account, so its bucket policy must allow this user too."
+            ))
+        }
+        // An administrator of users need not have the permission to read usage.
+        Ok(_) | Err(_) => explain(format_args!("The user can {verbs} the bucket {bucket}.")),
+    }
+    Ok(())
 }
 
 /// Removes the account with this access key or this id.
@@ -40,11 +72,15 @@ fn remove(client: &Client, name: &str) -> Result<(), Fatal> {
     let named = known.iter().find(|user| !is_key && user.id == name);
     let access_key = named.map_or(name, |user| &user.access_key);
     let path = format!("{USERS}/{}", usage::encoded(access_key));
-    client.call("DELETE", &path, Vec::new())?;
+    client.call("DELETE", &path, Vec::new()).inspect_err(|why| {
+        if why.has_code("NoSuchUser") {
+            console::notice("No account has this name. To remove a user, name its account, such as --account root.");
+        }
+    })?;
     accounts::done("removed", name)
 }
 
-fn add(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
+fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
     let keys = match (args.access_key, args.secret_key) {
         (Some(access_key), Some(secret_key)) => Credentials {
             access_key,
@@ -73,9 +109,19 @@ fn add(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
         secret_key: &keys.secret_key,
         expires: None,
     }
-    .print();
+    .print(
+        &Account {
+            client,
+            id: &args.id,
+        },
+        None,
+    );
     if args.replace_keys {
         console::line("keys that this user had before no longer work");
+    } else if args.id != ROOT {
+        explain(
+            "This is a separate account, which cannot see the buckets of other accounts.\nTo create a user for an existing bucket, use --bucket.",
+        );
     }
     if args.id == ROOT {
         console::line(
@@ -109,14 +155,24 @@ fn users(client: &Client) -> Result<Vec<User>, Fatal> {
 
 fn list(client: &Client) -> Result<(), Fatal> {
     console::report(&client.fetch(USERS)?, |all: &Users| {
-        console::columns(&["access key", "account", "name", "e-mail", "operator"]);
+        explain("Accounts, each with the key of its root user:");
+        console::columns(&["access key", "account", "name", "email", "operator"]);
         for user in &all.users {
-            let root = if user.root { "root" } else { "-" };
+            let root = if user.root {
+                console::either("yes", "root")
+            } else {
+                "-"
+            };
             console::line(format_args!(
                 "{}\t{}\t{}\t{}\t{root}",
                 user.access_key, user.id, user.display_name, user.email
             ));
         }
     });
+    if console::is_for_people() {
+        console::line("\nUsers of the account root (--account selects another account):");
+        // The exit code does not depend on the form of the output.
+        accounts::list_users(client, ROOT).unwrap_or_else(console::notice);
+    }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use cairn_node::ROOT;
 use clap::{Args, Parser, Subcommand};
 
 use super::parse;
@@ -10,7 +11,7 @@ use super::parse;
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AccountArgs {
     /// Account ID, as shown by `cairn admin user list`
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", default_value = ROOT)]
     pub(crate) account: String,
 }
 
@@ -18,7 +19,7 @@ pub(crate) struct AccountArgs {
 pub(crate) enum KeyCommand {
     /// Create an additional access key. The secret key is shown only once
     Add(NewKeyArgs),
-    /// List a user's access keys, without secret keys. Without --account, list the KMS keys
+    /// List a user's access keys, without secret keys. Without --user or --account, list the KMS keys
     List(ListKeysArgs),
     /// Deactivate an access key
     Deactivate(KeyArgs),
@@ -63,8 +64,8 @@ pub(crate) struct ListKeysArgs {
     /// Account to list access keys for, by the ID shown by `cairn admin user list`
     #[arg(long, value_name = "ID")]
     pub(crate) account: Option<String>,
-    /// User name. Defaults to the account's root user
-    #[arg(long, value_name = "NAME", requires = "account")]
+    /// User name, by default in the account root. With only --account, the account's root user
+    #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
 }
 
@@ -87,8 +88,8 @@ pub(crate) struct DeleteKeyArgs {
 pub(crate) struct KeyOwnerArgs {
     #[command(flatten)]
     pub(crate) account: AccountArgs,
-    /// User name. Defaults to the account's root user
-    #[arg(long, value_name = "NAME")]
+    /// User name. With only --account, the account's root user
+    #[arg(long, value_name = "NAME", required_unless_present = "account")]
     pub(crate) user: Option<String>,
 }
 
@@ -175,7 +176,7 @@ pub(crate) enum PolicyCommand {
     List(AccountArgs),
     /// Delete a managed policy that is not attached
     Remove(NameArgs),
-    /// Attach a managed policy to a user, a group or a role
+    /// Attach a managed policy to a user, a group or a role. MinIO's readonly, readwrite and writeonly work too
     Attach(HolderArgs),
     /// Detach a managed policy
     Detach(HolderArgs),

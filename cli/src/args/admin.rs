@@ -325,10 +325,10 @@ pub(crate) enum ClockCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// Create an account with its root user, or add a user to an account. Unless you supply keys, they are generated
-    /// and shown only once. Rerunning the command with the same keys changes nothing
+    /// Create a user (with --bucket or --account), or else a separate account with its root user. Unless you supply
+    /// keys, they are generated and shown only once. Rerunning the command with the same keys changes nothing
     Add(NewUserArgs),
-    /// List all accounts with their root users, or the users of one account. Secret keys are not shown
+    /// List the accounts, or the users of one account. A terminal also shows the users of the account root
     List {
         /// List the users of this account
         #[arg(long, value_name = "ID")]
@@ -354,17 +354,23 @@ pub(crate) enum UserCommand {
     },
 }
 
+/// The options of `user add` that apply only to a new account.
+const ACCOUNT_OPTIONS: [&str; 4] = ["display_name", "email", "access_key", "replace_keys"];
+
 #[derive(Debug, Parser)]
 pub(crate) struct NewUserArgs {
-    /// ID of the new account, which owns the buckets and objects that its users create. With --account, a user name
+    /// ID of the new account, which owns the buckets and objects that its users create. With --bucket or
+    /// --account, a user name
     pub(crate) id: String,
-    /// Add a user to this account. The user has no permissions until a policy is attached
-    #[arg(
-        long,
-        value_name = "ID",
-        conflicts_with_all = ["display_name", "email", "access_key", "replace_keys"]
-    )]
+    /// Add a user to this account. Without --bucket, the user has no permissions until a policy is attached
+    #[arg(long, value_name = "ID", conflicts_with_all = ACCOUNT_OPTIONS)]
     pub(crate) account: Option<String>,
+    /// Create a user that can read and write only this bucket. The account defaults to root
+    #[arg(long, value_parser = parse::granted_bucket, conflicts_with_all = ACCOUNT_OPTIONS)]
+    pub(crate) bucket: Option<String>,
+    /// Allow only listing and reading the bucket
+    #[arg(long, requires = "bucket", conflicts_with_all = ACCOUNT_OPTIONS)]
+    pub(crate) read_only: bool,
     /// Display name in listings. Defaults to the ID
     #[arg(long)]
     pub(crate) display_name: Option<String>,
@@ -383,7 +389,7 @@ pub(crate) struct NewUserArgs {
         hide_env_values = true
     )]
     pub(crate) secret_key: Option<String>,
-    /// Rotate the keys of an existing user. The old keys stop working
+    /// Rotate the keys of an existing account's root user. The old keys stop working
     #[arg(long)]
     pub(crate) replace_keys: bool,
 }

@@ -201,6 +201,17 @@ pub(super) fn domain(text: &str) -> Result<String, String> {
     Ok(name)
 }
 
+/// Parses the bucket for a policy, in which a wildcard or a slash would change the meaning.
+pub(super) fn granted_bucket(text: &str) -> Result<String, String> {
+    let name = text
+        .strip_prefix("s3://")
+        .unwrap_or(text)
+        .trim_end_matches('/');
+    cairn_objects::BucketName::parse(name)
+        .map(|_| name.to_owned())
+        .map_err(|_| "the name of one bucket, without a prefix or a wildcard".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::PathBuf;
