@@ -53,7 +53,7 @@ impl Authenticator {
 
     fn claim<'h>(&'h self, head: &'h Head) -> Result<Claim<'h>, S3Error> {
         let now = Timestamp::from_millis(self.service.clock.wall());
-        self.verifier.claim(head, now)
+        self.verifier.claim(head, now).inspect_err(trail::diagnose)
     }
 
     /// Verifies the signature of a head and returns its user.
@@ -93,8 +93,8 @@ impl Authenticator {
         body_sha256: &[u8; 32],
     ) -> Result<Arc<User>, S3Error> {
         let now = Timestamp::from_millis(self.service.clock.wall());
-        let claim = self.verifier.claim_call(head, service, body_sha256, now)?;
-        Ok(self.identify(claim).await?.1)
+        let claim = self.verifier.claim_call(head, service, body_sha256, now);
+        Ok(self.identify(claim.inspect_err(trail::diagnose)?).await?.1)
     }
 
     /// Verifies a signature, and admits the request of its user.
@@ -106,7 +106,7 @@ impl Authenticator {
         trail::access_key(credentials.access_key);
         let identities = &self.service.identities;
         let found = identities.authenticate(credentials, |secret| claim.verify(secret));
-        let (authenticated, user) = found.await?;
+        let (authenticated, user) = found.await.inspect_err(trail::diagnose)?;
         trail::user(&user);
         identities.admit(&user)?;
         Ok((authenticated, user))

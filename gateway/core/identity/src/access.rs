@@ -7,7 +7,7 @@ mod trust;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_policy::{Decision, Policies, Reason, Request, Resource, UnknownClaims, evaluate};
 
-use crate::{Identities, LimitedKind, Origin, User};
+use crate::{Identities, LimitedKind, Origin, User, trail};
 
 pub use circumstances::Circumstances;
 pub(crate) use trust::{TrustedRole, check_trust};
@@ -54,9 +54,11 @@ impl Denied {
     /// Explains why a request was denied.
     #[must_use]
     pub fn new(reason: Reason<'_>, request: &Request<'_>) -> Self {
+        let message = reason.explain(request);
+        trail::denial(&message, || reason.describe(request));
         Self {
             is_explicit: matches!(reason, Reason::ExplicitDeny { .. }),
-            error: S3Error::because(Code::AccessDenied, reason.explain(request)),
+            error: S3Error::because(Code::AccessDenied, message),
         }
     }
 }

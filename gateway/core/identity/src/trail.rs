@@ -1,13 +1,14 @@
-//! What the audit log has to know about a request, noted where it becomes known.
+//! What the audit log and the live trace have to know about a request, noted where it becomes known.
 //!
 //! The trail belongs to the task that handles the request, so that functions need not pass it on.
-//! Without an audit log there is no trail, and nothing is noted.
+//! Without either of them there is no trail, and nothing is noted.
 
 mod actor;
 
 use std::sync::{Arc, Mutex};
 
 use cairn_data::metadata::CommitError;
+use cairn_objects::S3Error;
 use cairn_world::lock;
 use serde::Serialize;
 
@@ -17,6 +18,8 @@ use crate::User;
 const TARGETS_MAX: usize = 20_000;
 /// The maximum number of characters of a name.
 const NAME_LEN_MAX: usize = 512;
+/// The maximum number of denials of one request.
+const DENIALS_MAX: usize = 8;
 
 /// What was noted about a request.
 #[derive(Debug, Default)]
@@ -45,6 +48,26 @@ pub struct Trail {
     pub issued: Option<String>,
     /// Why the request has failed.
     pub failure: Option<Failure>,
+    /// The details of the failure, if the request is traced.
+    pub diagnosis: Option<Diagnosis>,
+}
+
+/// What the live trace needs to explain a failure. It can contain secrets.
+#[derive(Debug, Default)]
+pub struct Diagnosis {
+    /// The error, before an API has converted it.
+    pub error: Option<S3Error>,
+    /// The actions that policies have denied.
+    pub denials: Vec<PolicyDenial>,
+}
+
+/// An action that policies have denied.
+#[derive(Debug, PartialEq, Eq)]
+pub struct PolicyDenial {
+    /// What the client may know.
+    pub message: String,
+    /// What the operator may know.
+    pub reason: String,
 }
 
 /// A person as an identity provider or a directory names them.
@@ -160,6 +183,19 @@ tokio::task_local! {
 pub struct Follower(Arc<Mutex<Trail>>);
 
 impl Follower {
+    /// Creates the trail of a traced request.
+    #[must_use]
+    pub fn with_diagnosis() -> Self {
+        let follower = Self::default();
+        lock(&follower.0).diagnosis = Some(Diagnosis::default());
+        follower
+    }
+
+    /// Notes the error of a request that is not handled at all.
+    pub fn note_failure(&self, error: &S3Error) {
+        TRAIL.sync_scope(Arc::clone(&self.0), || s3_failure(error));
+    }
+
     /// Handles the request.
     pub fn follow<F: Future>(&self, request: F) -> impl Future<Output = F::Output> + use<F> {
         TRAIL.scope(Arc::clone(&self.0), request)
@@ -279,6 +315,36 @@ pub fn failure(code: &'static str, message: &str) {
     note(|trail| {
         let message = message.to_owned();
         trail.failure = Some(Failure { code, message });
+    });
+}
+
+/// Notes the error that the client gets, with its details.
+pub fn s3_failure(error: &S3Error) {
+    failure(error.code().as_str(), error.message());
+    diagnose(error);
+}
+
+/// Notes the details of an error for the live trace.
+pub fn diagnose(error: &S3Error) {
+    note(|trail| {
+        if let Some(diagnosis) = &mut trail.diagnosis {
+            diagnosis.error = Some(error.clone());
+        }
+    });
+}
+
+/// Notes for the live trace why policies have denied an action.
+pub(crate) fn denial(message: &str, reason: impl FnOnce() -> String) {
+    note(|trail| {
+        if let Some(Diagnosis { denials, .. }) = &mut trail.diagnosis
+            && denials.len() < DENIALS_MAX
+        {
+            let (message, reason) = (message.to_owned(), reason());
+            let denial = PolicyDenial { message, reason };
+            if !denials.contains(&denial) {
+                denials.push(denial);
+            }
+        }
     });
 }
 

@@ -125,6 +125,12 @@ impl S3Error {
         &self.message
     }
 
+    /// Returns the message if it is a constant, which cannot quote a request.
+    #[must_use]
+    pub fn constant_message(&self) -> Option<&str> {
+        matches!(self.message, Cow::Borrowed(_)).then(|| self.message())
+    }
+
     /// Returns the text of an extra element.
     #[must_use]
     pub fn field(&self, element: &str) -> Option<&str> {

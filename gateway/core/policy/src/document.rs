@@ -21,6 +21,7 @@ pub struct Policy {
     pub(crate) is_trust: bool,
     pub(crate) statements: Statements,
     is_public: bool,
+    pub(crate) name: Option<String>,
 }
 
 impl Policy {
@@ -68,8 +69,16 @@ impl Policy {
         Ok(Self {
             is_trust: place == Place::Trust,
             is_public,
+            name: None,
             statements,
         })
+    }
+
+    /// Sets the name by which operators learn that this policy has denied a request.
+    #[must_use]
+    pub fn named(mut self, name: &str) -> Self {
+        self.name = Some(name.to_owned());
+        self
     }
 
     /// Returns whether a statement denies an action to anyone, on any resource and under any condition.

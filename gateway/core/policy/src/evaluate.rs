@@ -206,6 +206,7 @@ fn refuse_by_claims<'p>(policies: &Policies<'p>, case: &Case<'_>) -> Result<(), 
         {
             return Err(Reason::ExplicitDeny {
                 policy: kind,
+                name: policy.name.as_deref(),
                 sid: statement.sid.as_deref(),
                 number: statement.number,
             });
@@ -220,6 +221,7 @@ fn refuse_by<'p>(policy: &'p Policy, case: &Case<'_>, kind: PolicyType) -> Resul
         None => Ok(()),
         Some(statement) => Err(Reason::ExplicitDeny {
             policy: kind,
+            name: policy.name.as_deref(),
             sid: statement.sid.as_deref(),
             number: statement.number,
         }),

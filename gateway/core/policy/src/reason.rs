@@ -12,6 +12,8 @@ pub enum Reason<'p> {
     ExplicitDeny {
         /// The policy with the statement.
         policy: PolicyType,
+        /// The name of the policy, if it has one.
+        name: Option<&'p str>,
         /// The `Sid` of the statement.
         sid: Option<&'p str>,
         /// The position of the statement in its policy, starting at 1.
@@ -55,7 +57,7 @@ impl Reason<'_> {
     pub fn explain(&self, request: &Request<'_>) -> Cow<'static, str> {
         match request.caller {
             Caller::Member(member) if member.account == request.owner => {
-                Cow::Owned(self.describe(request))
+                Cow::Owned(self.sentence(request))
             }
             _ => Cow::Borrowed("Access Denied"),
         }
@@ -64,6 +66,16 @@ impl Reason<'_> {
     /// Returns the reason for the operator, whatever account the caller belongs to.
     #[must_use]
     pub fn describe(&self, request: &Request<'_>) -> String {
+        let sentence = self.sentence(request);
+        match self {
+            Self::ExplicitDeny {
+                name: Some(name), ..
+            } => format!("{sentence} of the policy \"{name}\""),
+            Self::ExplicitDeny { .. } | Self::NotAllowed { .. } => sentence,
+        }
+    }
+
+    fn sentence(&self, request: &Request<'_>) -> String {
         let Request {
             caller,
             action,
@@ -75,6 +87,7 @@ impl Reason<'_> {
                 policy,
                 sid,
                 number,
+                ..
             } => {
                 let article = if *policy == PolicyType::Identity {
                     "an"

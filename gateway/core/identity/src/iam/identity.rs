@@ -50,11 +50,14 @@ pub(super) fn unreadable(what: &str, error: &dyn std::fmt::Display) -> S3Error {
 
 /// Parses a stored policy. `instead` replaces one that cannot be read.
 pub(super) fn parse(text: &str, place: Place<'_>, instead: &str) -> Result<Arc<Policy>, S3Error> {
-    let parsed = Policy::parse(text, place).or_else(|fault: Fault| {
+    parse_or(text, place, instead).map(Arc::new)
+}
+
+fn parse_or(text: &str, place: Place<'_>, instead: &str) -> Result<Policy, S3Error> {
+    Policy::parse(text, place).or_else(|fault: Fault| {
         let refused = unreadable("policy", &fault);
         Policy::parse(instead, place).map_err(|_| refused)
-    });
-    parsed.map(Arc::new)
+    })
 }
 
 /// Returns whether an access key belongs to the root user of its account.
@@ -65,11 +68,13 @@ fn is_root(row: &wire::User) -> bool {
 impl Directory {
     /// Returns the prepared policies of a record. `instead` replaces those that cannot be read.
     fn prepared(&self, policies: &PolicySet, instead: &str) -> Result<Vec<Arc<Policy>>, S3Error> {
-        let parse = |text: &str| parse(text, Place::Identity, instead);
+        let parse = |name: &str, text: &str| {
+            parse_or(text, Place::Identity, instead).map(|policy| Arc::new(policy.named(name)))
+        };
         let attached = self.attached(policies);
-        let inline = policies.named().map(|(_, text)| parse(text));
+        let inline = policies.named().map(|(name, text)| parse(name, text));
         inline
-            .chain(attached.iter().map(|policy| parse(policy.document())))
+            .chain(attached.iter().map(|one| parse(one.name(), one.document())))
             .collect()
     }
 

@@ -115,7 +115,7 @@ impl Identities {
                 tracing::error!(policy = name, %fault, "the policy of a person cannot be read");
                 parse(DENY_ALL)
             });
-            policies.push(Arc::new(parsed.ok()?));
+            policies.push(Arc::new(parsed.ok()?.named(&name)));
         }
         let address = person.address();
         Some(Limited {

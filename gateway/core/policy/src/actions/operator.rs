@@ -78,6 +78,8 @@ actions! {
     ControlReplication,
     /// Adds and removes sites, and chooses the buckets that they get.
     ControlSites,
+    /// Watches the requests of all accounts live. It has a verb of its own, so that `Read*` does not include it.
+    TraceRequests,
     /// Assumes a role that has operator actions, if its trust policy allows that too.
     AssumeRole,
 }
