@@ -26,6 +26,7 @@ pub(crate) mod sites;
 mod stopping;
 mod storage_classes;
 mod targets;
+mod trace;
 mod usage;
 mod users;
 
@@ -73,6 +74,7 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         } => backup::update(&client, &file),
         AdminCommand::Cluster => cluster::show(&client),
         AdminCommand::Repair(args) => repair::run(&client, &args),
+        AdminCommand::Trace(args) => trace::run(&client, &args),
         AdminCommand::Lost(args) => lost::run(&client, &args),
         AdminCommand::Disk(command) => cluster::disk(&client, &command),
         AdminCommand::Node(NodeCommand::Maintenance(args)) => repair::maintenance(&client, &args),

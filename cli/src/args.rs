@@ -58,8 +58,8 @@ pub(crate) use accounts::{
 };
 pub(crate) use admin::{
     AdminArgs, AdminCommand, BucketCommand, ChangeLogCommand, ClockCommand, CorsCommand,
-    DiskCommand, LimitCommand, NewUserArgs, NodeCommand, RestoreBucketArgs, StorageClassCommand,
-    UserCommand,
+    DiskCommand, LimitCommand, LiveTraceArgs, NewUserArgs, NodeCommand, RestoreBucketArgs,
+    StorageClassCommand, UserCommand,
 };
 pub(crate) use backup::{
     BackupCommand, BucketArgs, ListBackupsArgs, OpenTargetArgs, ReadBackupsArgs, VerifyBackupArgs,

@@ -20,7 +20,7 @@ const OF_PROGRAM: Groups = &[
 const OF_ADMIN: Groups = &[
     (
         "Access",
-        "user key group role policy apply provider limit kms-key",
+        "user key group role policy apply provider limit kms-key trace",
     ),
     (
         "Bucket",

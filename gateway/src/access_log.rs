@@ -31,6 +31,7 @@ use tokio::sync::Notify;
 
 pub(crate) use self::lines::{Deletions, Lines};
 pub(crate) use self::pending::{Pending, follow};
+pub(crate) use self::secrets::SECRET_ENDINGS;
 
 use crate::tuning;
 

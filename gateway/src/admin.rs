@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use http::{Request, Response};
 
 use crate::gateway::Gateway;
-use crate::request_log::Asked;
+use crate::observers::ObservedRequest;
 use crate::state::AppState;
 use crate::{app, backoff, traces};
 
@@ -35,25 +35,23 @@ pub(crate) async fn answer_minio(inner: &Arc<AppState>, request: Request<Body>) 
 }
 
 impl Gateway {
-    /// Answers a request to the console. Of these, only sign-ins have a line of their own in the audit log.
+    /// Answers a request to the console. Of these, only sign-ins have a line of their own in the audit log and the trace.
     pub(crate) async fn answer_console(
         &self,
         console: &Console,
         request: Request<Body>,
     ) -> Response<Body> {
         let own = self.for_console();
-        let mut response = match self.inner.audit.get() {
-            Some(audit) if console.is_sign_in(&request) => {
-                let asked = Asked::of(&request);
-                let answered = async {
-                    trail::sign_in(SignIn::Attempted);
-                    console.respond(&own, request).await
-                };
-                audit
-                    .follow(&asked, None, &self.inner.hosts, answered)
-                    .await
-            }
-            _ => console.respond(&own, request).await,
+        let mut response = if console.is_sign_in(&request) {
+            let audit = self.inner.audit.get();
+            let observed = ObservedRequest::new(&self.inner, audit, None, "console", &request);
+            let answered = async {
+                trail::sign_in(SignIn::Attempted);
+                console.respond(&own, request).await
+            };
+            observed.follow(answered).await
+        } else {
+            console.respond(&own, request).await
         };
         backoff::add_retry_after(&mut response, self.inner.ids.draw());
         response

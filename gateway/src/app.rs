@@ -41,6 +41,7 @@ use crate::access_log::{self, Lines, Pending};
 use crate::audit::Audit;
 use crate::cors::{self, CrossOrigin};
 use crate::gateway::Gateway;
+use crate::observers::ObservedRequest;
 use crate::request_log::{self, Asked};
 use crate::state::AppState;
 use crate::{
@@ -107,17 +108,17 @@ pub(crate) fn respond<'a>(
     let is_visit = matches!(protocol, Protocol::Website);
     // A read can make changes too, if it fetches an object that is being imported.
     let is_write = !request.method().is_safe();
-    let handled = match inner.audit.get().filter(|_| !is_visit) {
-        None => Either::Left(origin::follow(
+    let audit = inner.audit.get().filter(|_| !is_visit);
+    let handled = if audit.is_some() || inner.admin.trace_listeners.is_active() {
+        let cause = Arc::clone(&cause);
+        Either::Right(Box::pin(observed(
+            inner, audit, cause, router, protocol, request,
+        )))
+    } else {
+        Either::Left(origin::follow(
             &cause,
             route(inner, router, protocol, request),
-        )),
-        Some(audit) => {
-            let cause = Arc::clone(&cause);
-            Either::Right(Box::pin(audited(
-                inner, audit, cause, router, protocol, request,
-            )))
-        }
+        ))
     };
     let handled = trace::respond(context, name, handled.map(traces::answered));
     handled.map(move |mut response| {
@@ -204,20 +205,25 @@ fn route<'a>(
     }
 }
 
-/// Routes a request, and records it in the audit log if it belongs there.
-async fn audited(
+/// Routes a request, and records it for the audit log and the live trace.
+async fn observed(
     inner: &Arc<AppState>,
-    audit: &Audit,
+    audit: Option<&Audit>,
     cause: Arc<Cause>,
     router: &Router,
     protocol: Protocol,
     request: Request<Body>,
 ) -> Response<Body> {
-    let asked = Asked::of(&request);
+    let api = match (&protocol, query_api::Api::of(&request)) {
+        (Protocol::Website, _) => "web",
+        (_, Some(api)) => api.name(),
+        (Protocol::S3 | Protocol::S3Control, None) => "s3",
+        (Protocol::MinioAdmin, None) => "admin",
+        (Protocol::Other, None) => "cairn",
+    };
+    let observed = ObservedRequest::new(inner, audit, Some(&cause), api, &request);
     let routed = origin::follow(&cause, route(inner, router, protocol, request));
-    audit
-        .follow(&asked, Some(&cause), &inner.hosts, routed)
-        .await
+    observed.follow(routed).await
 }
 
 /// Creates the response to a request that is refused before it is routed.
@@ -239,6 +245,9 @@ pub(crate) fn refuse<B>(
         cross_origin.add_known_headers(inner, response.headers_mut());
     }
     stamp(inner, id, &mut response);
+    if inner.admin.trace_listeners.is_active() {
+        ObservedRequest::new(inner, None, None, "http", request).refuse(refused, &response);
+    }
     response
 }
 
@@ -347,7 +356,7 @@ pub(crate) async fn s3(
         Ok(response) => response,
         Err(refused) => {
             asked.refused(&inner.hosts, operation, &refused);
-            trail::failure(refused.code().as_str(), refused.message());
+            trail::s3_failure(&refused);
             let context = error::Context {
                 request_id: &asked.id(),
                 host_id: Some(&inner.settings.name),

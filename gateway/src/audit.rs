@@ -19,18 +19,15 @@ use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use cairn_data::origin::Cause;
-use cairn_requests::trail::Follower;
-use cairn_s3::{Hosts, Timestamp};
-use cairn_service::accesses::{self, Accesses};
+use cairn_s3::Timestamp;
+use cairn_service::accesses::Accesses;
 use cairn_telemetry::{Counter, Registry, catalog};
 use cairn_world::{Clock, StepOutcome, TaskBoard, lock};
-use http::{Response, StatusCode};
 use tokio::sync::Notify;
 
-use self::event::{Answered, Event, Kind};
+use self::event::Event;
+pub(crate) use self::event::{Answered, Kind};
 use self::repeats::Repeats;
-use crate::request_log::Asked;
 use crate::tuning;
 
 type File = Arc<Mutex<Box<dyn Write + Send>>>;
@@ -53,30 +50,6 @@ struct Waiting {
     repeats: Repeats,
     /// The number of lines that were dropped since the last line was written.
     dropped: u64,
-}
-
-/// A request that is being handled. It is recorded when this is dropped, so that a client cannot hide a change by
-/// disconnecting.
-struct Followed<'a> {
-    audit: &'a Audit,
-    asked: &'a Asked,
-    cause: Option<&'a Cause>,
-    hosts: &'a Hosts,
-    trail: Follower,
-    status: Option<StatusCode>,
-}
-
-impl Drop for Followed<'_> {
-    fn drop(&mut self) {
-        let observer = self.cause.and_then(Cause::observer);
-        self.audit.record(Answered {
-            asked: self.asked,
-            hosts: self.hosts,
-            trail: self.trail.finish(),
-            accesses: observer.map(accesses::of_request).unwrap_or_default(),
-            status: self.status,
-        });
-    }
 }
 
 impl std::fmt::Debug for Audit {
@@ -109,29 +82,8 @@ impl Audit {
         Timestamp::from_millis(self.clock.wall()).to_iso8601()
     }
 
-    /// Handles a request, and records it if it belongs in the log.
-    pub(crate) async fn follow<B>(
-        &self,
-        asked: &Asked,
-        cause: Option<&Cause>,
-        hosts: &Hosts,
-        request: impl Future<Output = Response<B>>,
-    ) -> Response<B> {
-        let mut followed = Followed {
-            audit: self,
-            asked,
-            cause,
-            hosts,
-            trail: Follower::default(),
-            status: None,
-        };
-        let response = followed.trail.follow(request).await;
-        followed.status = Some(response.status());
-        drop(followed);
-        response
-    }
-
-    fn record(&self, request: Answered<'_>) {
+    /// Records a request if it belongs in the log.
+    pub(crate) fn record(&self, request: Answered<'_>) {
         for event in Event::of_request(request) {
             self.add(event);
         }

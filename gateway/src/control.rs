@@ -38,7 +38,7 @@ async fn respond(gateway: &Arc<AppState>, request: Request<Body>) -> Response<Bo
     let (operation, outcome) = carry_out(gateway, request).await;
     let response = outcome.unwrap_or_else(|refused| {
         asked.refused(&gateway.hosts, operation, &refused);
-        trail::failure(refused.code().as_str(), refused.message());
+        trail::s3_failure(&refused);
         let context = error::Context {
             request_id: &asked.id(),
             host_id: Some(&gateway.settings.name),

@@ -168,6 +168,7 @@ fn admin_state(
         exchange: Arc::new(exchange(settings, service)),
         receipts,
         history: Arc::clone(&metrics.history),
+        trace_listeners: cairn_admin::TraceListeners::default(),
     }
 }
 

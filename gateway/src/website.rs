@@ -16,6 +16,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use axum::body::Body;
+use cairn_requests::trail;
 use cairn_s3::settings::Settings;
 use cairn_s3::{BucketName, Code, Kind, S3Error, cors, error, website};
 use http::header::HOST;
@@ -71,10 +72,11 @@ pub(crate) fn answer(
 
 async fn visit(gateway: &Arc<AppState>, request: Request<Body>) -> Response<Body> {
     let begun = gateway.clock.monotonic();
-    cairn_data::origin::note_operation(OPERATION);
+    trail::operation(OPERATION);
     let asked = Asked::of(&request);
     let bucket = bucket_of(gateway, &request);
     let bucket = bucket.unwrap_or_else(|| Err(S3Error::new(Code::NoSuchBucket)));
+    trail::bucket(bucket.as_ref().ok().map(BucketName::as_str));
     let (parts, _body) = request.into_parts();
     let answered = match &bucket {
         Ok(bucket) => enter(gateway, &parts, bucket, &asked).await,
@@ -141,6 +143,7 @@ async fn serve(
 /// Renders the page of an error, and logs an error that is not the fault of the visitor.
 fn page(gateway: &AppState, asked: &Asked, failure: &Failure) -> Response<Body> {
     let Failure { error, document } = failure;
+    trail::s3_failure(error);
     if error.status() >= 500 || error.code() == Code::DataLost {
         let id = asked.id();
         let (id, method, path) = (id.as_str(), asked.method().as_str(), asked.path());

@@ -55,6 +55,8 @@ pub(crate) enum AdminCommand {
     /// Map the claims of identity providers to policies, and manage personal access keys
     #[command(subcommand)]
     Provider(ProviderCommand),
+    /// Show the requests to one server live, with the cause of each refusal
+    Trace(LiveTraceArgs),
     /// Manage rate limits for accounts and access keys
     #[command(subcommand)]
     Limit(LimitCommand),
@@ -115,6 +117,16 @@ pub(crate) enum AdminCommand {
     /// Put nodes into maintenance mode or remove them
     #[command(subcommand)]
     Node(NodeCommand),
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct LiveTraceArgs {
+    /// Show only failed requests
+    #[arg(long)]
+    pub(crate) errors: bool,
+    /// Show only requests to this bucket
+    #[arg(long, value_name = "BUCKET")]
+    pub(crate) bucket: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -77,7 +77,7 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
     ),
     ("site", "compare share", JOB),
     ("site", "join", BULK_JOB),
-    ("admin", "import-iam backup cluster repair lost", CALL),
+    ("admin", "import-iam backup cluster repair lost trace", CALL),
     ("admin", "import", JOB),
     ("admin", "apply", CALL),
     ("admin user", "add list usage quota remove", CALL),

@@ -4,7 +4,7 @@ use percent_encoding::percent_decode_str;
 
 /// A query parameter is secret if its name ends in one of these. This also covers the parameters of STS, which reach S3 if
 /// a client has a bucket in its endpoint, and those of other services in a referer.
-const SECRET_ENDINGS: [&str; 9] = [
+pub(crate) const SECRET_ENDINGS: [&str; 9] = [
     "assertion",
     "customer-key",
     // People sometimes type their password there.

@@ -41,13 +41,13 @@ pub(super) const SIGN_IN: &str = "ConsoleSignIn";
 const INTERRUPTED: &str = "Interrupted";
 
 /// A request that has ended.
-pub(super) struct Answered<'a> {
-    pub(super) asked: &'a Asked,
-    pub(super) hosts: &'a Hosts,
-    pub(super) trail: Trail,
-    pub(super) accesses: Accesses,
+pub(crate) struct Answered<'a> {
+    pub(crate) asked: &'a Asked,
+    pub(crate) hosts: &'a Hosts,
+    pub(crate) trail: Trail,
+    pub(crate) accesses: Accesses,
     /// `None` if the client has disconnected before the response.
-    pub(super) status: Option<StatusCode>,
+    pub(crate) status: Option<StatusCode>,
 }
 
 /// An object that was refused.
@@ -62,7 +62,7 @@ pub(super) struct RefusedObject {
 /// What a line reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// An administrative change, or an attempt at one.
     Change,
     /// A refused request.
@@ -75,11 +75,11 @@ pub(super) enum Kind {
 
 /// The fields of a line, in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Event {
+pub(crate) struct Event {
     pub(super) time: String,
     pub(super) event: Kind,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) request_id: Option<String>,
+    pub(crate) request_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) client: Option<IpAddr>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -87,7 +87,7 @@ pub(super) struct Event {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) account_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) identity: Option<String>,
+    pub(crate) identity: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) access_key: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -95,17 +95,17 @@ pub(super) struct Event {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) issued: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) bucket: Option<String>,
+    pub(crate) bucket: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) key: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) version: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) status: Option<u16>,
+    pub(crate) status: Option<u16>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) error: Option<&'static str>,
+    pub(crate) error: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) reason: Option<String>,
+    pub(crate) reason: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) count: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -305,7 +305,7 @@ impl Answered<'_> {
     }
 
     /// Describes the request, with the targets in its path.
-    fn describe(&self, kind: Kind) -> Event {
+    pub(crate) fn describe(&self, kind: Kind) -> Event {
         let Self { asked, trail, .. } = self;
         let shown = asked.shown(self.hosts);
         let shown_path = shown.path.as_deref().unwrap_or_default();

@@ -8,11 +8,13 @@ mod targets;
 use std::io;
 
 use cairn_requests::trail::Trail;
-use http::{Method, Request};
+use cairn_s3::Hosts;
+use http::{Method, Request, StatusCode};
 use serde_json::Value;
 
 use super::*;
 use crate::fakes::{HandClock, Site};
+use crate::request_log::Asked;
 
 /// A file in memory, which can fail.
 #[derive(Clone, Debug, Default)]

@@ -57,7 +57,7 @@ const OF_A_FEATURE: &str = "
 /// They need an operator action, as the routes do that are marked so.
 const OF_THE_OPERATOR: &str = "
     ListenNotification, job backup, job backup-prune, job import, job import-delete, job compare, mc info, mc datausageinfo,
-    mc set-bucket-quota, mc get-bucket-quota";
+    mc set-bucket-quota, mc get-bucket-quota, mc trace";
 
 /// The store runs them by itself, for no caller.
 const OF_THE_STORE: &str = "

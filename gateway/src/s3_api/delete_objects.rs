@@ -1,5 +1,6 @@
 //! `POST /bucket?delete`
 
+use cairn_requests::trail;
 use cairn_s3::api::Response;
 use cairn_s3::api::delete_objects::{
     DeleteObjects, DeleteObjectsOutput, Deleted, Deletion, ObjectToDelete,
@@ -22,6 +23,11 @@ pub(super) async fn delete(call: &Call, document: Document) -> Result<Response, 
         }
     }
     let outcomes = service.delete_objects(access, &named).await?;
+    // The status is 200 even so, but the trace should show the refusal.
+    let mut errors = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
+    if let Some(denied) = errors.find(|error| error.code() == Code::AccessDenied) {
+        trail::s3_failure(denied);
+    }
     let mut outcomes = outcomes.into_iter();
     let mut next = || {
         let outcome = outcomes.next();

@@ -29,5 +29,6 @@ pub mod repair;
 pub mod replication;
 pub mod restore;
 pub mod sites;
+pub mod trace;
 pub mod typed;
 pub mod usage;

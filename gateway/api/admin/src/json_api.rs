@@ -44,6 +44,7 @@ mod sites;
 mod storage_classes;
 mod targets;
 mod tasks;
+mod trace;
 mod usage;
 mod users;
 mod witness;

@@ -18,8 +18,10 @@ pub mod json_api;
 pub mod minio_admin;
 mod own_gateway;
 mod state;
+mod trace_listeners;
 
 pub use cairn_api::typed;
 pub use console::{BaseUrl, Console, ConsoleSettings, ProviderSettings};
 pub use own_gateway::{OwnGateway, RequestHandler};
 pub use state::AdminState;
+pub use trace_listeners::TraceListeners;

@@ -1,5 +1,5 @@
 //! MinIO's admin API, `/minio/admin/v3/OPERATION`, as far as `mc admin` needs it for users, groups, policies, access keys,
-//! quotas and an overview.
+//! quotas, an overview and the trace.
 //!
 //! ```text
 //!   request ── signature ── Ask ── operation ─┬─ Directory, with the permissions that IAM demands ──> Reply
@@ -27,6 +27,7 @@ mod ldap;
 mod policies;
 mod quotas;
 mod sealed;
+mod trace;
 mod users;
 
 use std::sync::Arc;
@@ -47,6 +48,7 @@ pub use self::access_keys::DISABLED_TAG;
 use self::ask::{Ask, Reply};
 use self::error::AdminError;
 use crate::state::AdminState;
+use crate::trace_listeners::TraceStream;
 
 /// The beginning of all paths.
 const PATH: &str = "/minio/admin/";
@@ -76,6 +78,7 @@ macro_rules! operations {
 operations! {
     GET "info" info::show;
     GET "datausageinfo" info::usage;
+    GET "trace" trace::follow;
     PUT "add-user" users::add;
     GET "list-users" users::list;
     GET "user-info" users::info;
@@ -249,7 +252,7 @@ async fn carry_out(
         Reply::Sealed(document) if ask.is_from_console => Reply::Plain(document),
         reply => reply,
     };
-    render(gateway, &secret, reply).await
+    render(gateway, &ask, reply).await
 }
 
 /// Returns the secret key with which the client has signed, because it also encrypts documents with it. The root user can have
@@ -268,12 +271,16 @@ fn secret(gateway: &AdminState, caller: &Caller) -> Result<SecretKey, AdminError
 }
 
 async fn render(
-    gateway: &AdminState,
-    secret: &SecretKey,
+    gateway: &Arc<AdminState>,
+    ask: &Ask<'_>,
     reply: Reply,
 ) -> Result<Response<Body>, AdminError> {
     match reply {
         Reply::Plain(document) => Ok(json::answer(StatusCode::OK, &document)),
+        Reply::Trace(filter) => {
+            let stream = TraceStream::open(gateway, ask.origin, ask.head, filter).await?;
+            Ok(stream.respond(trace::render))
+        }
         Reply::Done(status) => {
             let mut response = Response::new(Body::empty());
             *response.status_mut() = status;
@@ -282,7 +289,7 @@ async fn render(
         Reply::Sealed(document) => {
             let entropy = gateway.service.entropy.as_ref();
             let document = document.to_string().into_bytes();
-            let sealed = sealed::seal(secret, entropy, document).await;
+            let sealed = sealed::seal(ask.secret, entropy, document).await;
             let message = "The answer cannot be encrypted.";
             let status = StatusCode::INTERNAL_SERVER_ERROR;
             let sealed = sealed.ok_or_else(|| AdminError::new(status, "InternalError", message))?;

@@ -17,6 +17,7 @@ use cairn_service::Service;
 use cairn_world::Clock;
 
 use crate::history::History;
+use crate::trace_listeners::TraceListeners;
 
 /// The parts of a gateway that the admin APIs show and control. The gateway creates and runs them.
 #[derive(Debug)]
@@ -55,4 +56,6 @@ pub struct AdminState {
     pub receipts: Arc<Receipts>,
     /// The load of the last hour.
     pub history: Arc<History>,
+    /// Who watches the requests live.
+    pub trace_listeners: TraceListeners,
 }

@@ -70,6 +70,7 @@ const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     super::sites::Description::openapi,
     super::storage_classes::Description::openapi,
     super::targets::Description::openapi,
+    super::trace::Description::openapi,
     super::usage::Description::openapi,
     super::users::Description::openapi,
     super::witness::Description::openapi,

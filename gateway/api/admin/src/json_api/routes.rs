@@ -11,8 +11,8 @@ use super::{
     accounts, archive, backup, bucket_snapshots, caller, catalog, change_log, claim_mappings,
     clock, cluster, codings, commit, complete_backups, compression, cors, description, disks,
     imports, jobs, keys, limits, load, lost, nodes, objects, personal_keys, receipts, release,
-    repair, replication, replication_targets, restore, sites, storage_classes, targets, usage,
-    users, witness,
+    repair, replication, replication_targets, restore, sites, storage_classes, targets, trace,
+    usage, users, witness,
 };
 use crate::gzip;
 use crate::state::AdminState;
@@ -205,6 +205,7 @@ routes! {
     get "/v1/site/tunnel" [Public];
     get "/v1/cluster" [Operator(ReadCluster)] cluster::show;
     get "/v1/load" [Operator(ReadCluster)] load::show;
+    get "/v1/trace" [Operator(TraceRequests)] trace::follow;
     get "/v1/backup" [Operator(ControlBackups)] backup::read;
     get "/v1/backup/checkpoint" [Operator(ControlBackups)] backup::read_checkpoint;
     get "/v1/backups" [Operator(ReadCluster)] complete_backups::show;

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::error::AdminError;
 use super::sealed;
+use crate::trace_listeners::TraceFilter;
 
 /// An authenticated request.
 pub(super) struct Ask<'a> {
@@ -36,6 +37,8 @@ pub(super) enum Reply {
     Plain(Value),
     /// A document that the client expects to be encrypted.
     Sealed(Value),
+    /// The live trace, which checks the permission itself.
+    Trace(TraceFilter),
 }
 
 /// A permission that an operation needs.

@@ -3,7 +3,7 @@
 use super::error::{AdminError, short};
 
 /// The beginnings of operations, with what does the same. The first one that fits counts.
-const INSTEAD: [(&[&str], &str); 25] = [
+const INSTEAD: [(&[&str], &str); 24] = [
     (
         &["heal", "background-heal"],
         "damaged and missing data is repaired by itself. cairn admin cluster shows the disks, and cairn admin job submit \
@@ -25,10 +25,6 @@ const INSTEAD: [(&[&str], &str); 25] = [
     (
         &["service", "update"],
         "systemd or Kubernetes restarts and updates the servers",
-    ),
-    (
-        &["trace"],
-        "the audit log and traces describe the requests. The options --audit-log and --traces switch them on",
     ),
     (
         &["log"],
