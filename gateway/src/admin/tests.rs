@@ -17,6 +17,7 @@ mod replication;
 mod restore;
 mod status_tokens;
 mod storage_classes;
+mod trace;
 mod usage;
 
 use cairn_wire::metadata::{Node, Role};

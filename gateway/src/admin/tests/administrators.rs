@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 
 use crate::fakes::{Got, Signer, Site};
 
-const FULL: &str = "arn:aws:iam::aws:policy/CairnAdministrator";
+pub(super) const FULL: &str = "arn:aws:iam::aws:policy/CairnAdministrator";
 const READ_ONLY: &str = "arn:aws:iam::aws:policy/CairnReadOnlyAdministrator";
 const EVERYTHING: &str = "arn:aws:iam::aws:policy/AdministratorAccess";
 const IN_ROOT: &str = "arn:aws:iam::000000000001";
 const MC: (&str, &str) = ("user-agent", "madmin-go/3.0.70");
 
-fn policy(effect: &str, actions: &[&str]) -> String {
+pub(super) fn policy(effect: &str, actions: &[&str]) -> String {
     json!({ "Statement": { "Effect": effect, "Action": actions, "Resource": "*" } }).to_string()
 }
 
@@ -33,7 +33,7 @@ async fn post(site: &Site, name: &str, target: &str, body: &Value) -> Got {
         .await
 }
 
-async fn get(site: &Site, name: &str, target: &str) -> Got {
+pub(super) async fn get(site: &Site, name: &str, target: &str) -> Got {
     site.call_as(name, Method::GET, target, &[], "").await
 }
 
@@ -42,13 +42,13 @@ async fn iam(site: &Site, name: &str, operation: &str, parameters: Value) -> Got
 }
 
 /// Carries out an operation of IAM as the root user of the cluster.
-async fn set_up(site: &Site, account: &str, operation: &str, parameters: Value) {
+pub(super) async fn set_up(site: &Site, account: &str, operation: &str, parameters: Value) {
     let target = format!("/v1/accounts/{account}/{operation}");
     document(&post(site, "root", &target, &parameters).await);
 }
 
 /// Creates a user that [`Site::call_as`] can sign for.
-async fn add_user(site: &Site, account: &str, name: &str, policies: &[&str]) {
+pub(super) async fn add_user(site: &Site, account: &str, name: &str, policies: &[&str]) {
     set_up(site, account, "CreateUser", json!({ "UserName": name })).await;
     let (key, secret) = (format!("{name}key"), format!("{name}secret"));
     let key = json!({ "UserName": name, "AccessKeyId": key, "SecretAccessKey": secret });
@@ -59,12 +59,12 @@ async fn add_user(site: &Site, account: &str, name: &str, policies: &[&str]) {
     }
 }
 
-async fn put_policy(site: &Site, user: &str, name: &str, text: String) {
+pub(super) async fn put_policy(site: &Site, user: &str, name: &str, text: String) {
     let inline = json!({ "UserName": user, "PolicyName": name, "PolicyDocument": text });
     set_up(site, "root", "PutUserPolicy", inline).await;
 }
 
-async fn sts(site: &Site, name: &str, form: &str) -> Got {
+pub(super) async fn sts(site: &Site, name: &str, form: &str) -> Got {
     let body = Bytes::from(format!("Version=2011-06-15&{form}"));
     let request = site.signer(name).sign_for("sts", &Method::POST, "/", &body);
     site.send(request, body).await
