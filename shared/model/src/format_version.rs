@@ -121,6 +121,8 @@ pub const LEVEL_OF_SAFE_RESTORES: u32 = 24;
 pub const LEVEL_OF_SAFE_IMPORTS: u32 = 25;
 /// From this level on, a move between two absent disks can get another destination.
 pub const LEVEL_OF_REDIRECTED_MOVES: u32 = 26;
+/// From this level on, objects and uploads can have SHA-512, MD5 and XXHash checksums.
+pub const LEVEL_OF_EXTENDED_CHECKSUMS: u32 = 26;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

@@ -15,16 +15,17 @@
 mod algorithm;
 mod etag;
 mod expect;
+mod hasher;
 mod multipart;
 
 use cairn_digest::{Crc64, Md5, Sha256};
-use sha1::{Digest as _, Sha1};
 
 pub use algorithm::{Algorithm, Checksum, ChecksumType, ObjectChecksum};
 pub use etag::{EtagKind, etag_digest, multipart_etag, of_crc64nvme as crc64nvme_etag};
 pub use expect::{Declared, Expect, invalid_checksum};
 pub use multipart::MultipartChecksum;
 
+use self::hasher::Hasher;
 use crate::error::{Code, S3Error};
 
 /// Bytes that all digests add before the next ones. They stay in the cache of the processor, so
@@ -51,13 +52,6 @@ pub struct Hashes {
     pub md5: Option<Md5>,
     /// The SHA-256, if the signature or a checksum requires it.
     pub sha256: Option<Sha256>,
-}
-
-#[derive(Clone, Debug)]
-enum Hasher {
-    Crc(Algorithm, crc_fast::Digest),
-    Sha1(Sha1),
-    Sha256(Sha256),
 }
 
 /// The digests of a body, and the proof that they match what the client declared.
@@ -189,32 +183,6 @@ impl Digests {
             stored: stored.ok_or_else(|| S3Error::new(Code::InternalError))?,
             declared,
         })
-    }
-}
-
-impl Hasher {
-    fn new(algorithm: Algorithm) -> Self {
-        match algorithm.crc() {
-            Some(crc) => Self::Crc(algorithm, crc_fast::Digest::new(crc)),
-            None if algorithm == Algorithm::Sha1 => Self::Sha1(Sha1::new()),
-            None => Self::Sha256(Sha256::new()),
-        }
-    }
-
-    fn update(&mut self, bytes: &[u8]) {
-        match self {
-            Self::Crc(_, digest) => digest.update(bytes),
-            Self::Sha1(digest) => digest.update(bytes),
-            Self::Sha256(digest) => digest.update(bytes),
-        }
-    }
-
-    fn finish(self) -> Checksum {
-        match self {
-            Self::Crc(algorithm, digest) => Checksum::from_crc(algorithm, digest.finalize()),
-            Self::Sha1(digest) => Checksum::from_digest(Algorithm::Sha1, &digest.finalize()),
-            Self::Sha256(digest) => Checksum::from_digest(Algorithm::Sha256, &digest.finish()),
-        }
     }
 }
 

@@ -7,6 +7,7 @@ use http::header::{
 use http::{Method, Uri};
 
 use crate::decimal::decimal;
+use crate::digest::Algorithm;
 use crate::error::{Code, S3Error};
 use crate::query::{self, Query};
 use crate::signature_parameters::{has_version_2, is_of_signature};
@@ -241,15 +242,8 @@ fn is_entity_header(name: &str) -> bool {
 /// URLs of Version 4 ("Working with presigned URLs"). The body does not exist yet when the URL is
 /// created, and the JavaScript SDK adds the CRC-32 of an empty body.
 fn is_checksum(name: &str) -> bool {
-    const NAMES: [&str; 6] = [
-        "x-amz-checksum-crc32",
-        "x-amz-checksum-crc32c",
-        "x-amz-checksum-crc64nvme",
-        "x-amz-checksum-sha1",
-        "x-amz-checksum-sha256",
-        "x-amz-sdk-checksum-algorithm",
-    ];
-    NAMES.iter().any(|known| known.eq_ignore_ascii_case(name))
+    Algorithm::from_header(name).is_some()
+        || name.eq_ignore_ascii_case("x-amz-sdk-checksum-algorithm")
 }
 
 /// Returns the value of a header, which must not be repeated. The name must be in lower case.

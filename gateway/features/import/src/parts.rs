@@ -105,7 +105,9 @@ impl Transfer<'_> {
     ) -> Result<Written, S3Error> {
         let service = self.service;
         // The checksums of other parts have another digest.
-        let told = plan::checksum(described)
+        let told = self
+            .checksum(described)
+            .await?
             .filter(|told| is_original || told.kind == ChecksumType::FullObject);
         let rule = told.map(|told| MultipartChecksum::new(Some(told.algorithm), Some(told.kind)));
         let (checksum, rule) = match rule {

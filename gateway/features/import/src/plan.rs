@@ -133,11 +133,12 @@ pub(super) fn request(headers: &HeaderMap, length: u64) -> Result<Head, S3Error>
 /// As [`request`].
 pub(super) fn verified_request(
     headers: &HeaderMap,
+    checksum: Option<Told<'_>>,
     etag: &str,
     length: u64,
 ) -> Result<Head, S3Error> {
     let mut head = request(headers, length)?.headers().clone();
-    let whole = checksum(headers).filter(|told| told.kind == ChecksumType::FullObject);
+    let whole = checksum.filter(|told| told.kind == ChecksumType::FullObject);
     if let Some(told) = whole {
         let value = HeaderValue::try_from(told.text);
         let value = value.map_err(|_| S3Error::new(Code::InternalError))?;
@@ -225,7 +226,7 @@ mod tests {
         ] {
             answer.insert(name, HeaderValue::from_static(value));
         }
-        let head = verified_request(&answer, OLD, 5).unwrap();
+        let head = verified_request(&answer, checksum(&answer), OLD, 5).unwrap();
         let value = |name| head.header(name).unwrap();
         assert_eq!(value("content-type"), Some("text/plain"));
         assert_eq!(value("content-length"), Some("5"));
@@ -238,7 +239,7 @@ mod tests {
         assert_eq!((told.algorithm, told.kind), expected);
         let by_kms = HeaderValue::from_static("aws:kms");
         answer.insert("x-amz-server-side-encryption", by_kms);
-        let head = verified_request(&answer, OLD, 5).unwrap();
+        let head = verified_request(&answer, checksum(&answer), OLD, 5).unwrap();
         assert_eq!(head.header("content-md5").unwrap(), None);
     }
 }

@@ -1,3 +1,4 @@
+use crate::fakes::keyspace::cluster::ClusterKey;
 use bytes::Bytes;
 use cairn_s3::digest::{Algorithm, Checksum, Digests, Expect};
 use cairn_wire::metadata::Refusal;
@@ -415,6 +416,46 @@ async fn every_write_of_a_part_is_in_the_session_that_wrote_its_chunks() {
         1,
         "a stamp of another session would be refused"
     );
+}
+
+#[tokio::test]
+async fn extended_checksums_need_their_feature_level() {
+    let site = Site::new(1, 0);
+    site.metadata.change_row(&ClusterKey, |row| row.level = 25);
+    let site = site.with_bucket().await;
+    site.call(Method::PUT, "/bucket/old", "hello").await;
+    let part = format!(
+        "/bucket/key?partNumber=1&uploadId={}",
+        create(&site, &[]).await
+    );
+    let value = ("x-amz-checksum-xxhash3", "lVXoVVxi3P0=");
+    let algorithm = ("x-amz-checksum-algorithm", "XXHASH3");
+    let source = ("x-amz-copy-source", "/bucket/old");
+    for (level, status) in [(25, 501), (26, 200)] {
+        site.metadata
+            .change_row(&ClusterKey, |row| row.level = level);
+        for (method, target, headers, body) in [
+            (Method::PUT, "/bucket/key", vec![value], "hello"),
+            (Method::PUT, part.as_str(), vec![value], "hello"),
+            (Method::PUT, "/bucket/copy", vec![algorithm, source], ""),
+            (Method::POST, "/bucket/key?uploads", vec![algorithm], ""),
+        ] {
+            let got = site.call_with(method, target, &headers, body).await;
+            assert_eq!(got.status, status, "{target}: {}", got.text());
+        }
+    }
+    let id = create(&site, &[algorithm]).await;
+    let etag = upload(&site, &id, 1, "hello").await;
+    let list = format!(
+        "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{etag}</ETag>\
+         <ChecksumXXHASH3>{}</ChecksumXXHASH3></Part></CompleteMultipartUpload>",
+        value.1
+    );
+    let done = site
+        .call(Method::POST, &format!("/bucket/key?uploadId={id}"), list)
+        .await;
+    // Computed with awscrt.
+    assert_eq!(done.element("ChecksumXXHASH3"), "TgHCJrIzOAk=-1");
 }
 
 #[tokio::test]

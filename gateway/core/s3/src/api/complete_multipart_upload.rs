@@ -103,6 +103,16 @@ struct Part {
     sha1: Option<String>,
     #[serde(rename = "ChecksumSHA256")]
     sha256: Option<String>,
+    #[serde(rename = "ChecksumSHA512")]
+    sha512: Option<String>,
+    #[serde(rename = "ChecksumMD5")]
+    md5: Option<String>,
+    #[serde(rename = "ChecksumXXHASH64")]
+    xxhash64: Option<String>,
+    #[serde(rename = "ChecksumXXHASH3")]
+    xxhash3: Option<String>,
+    #[serde(rename = "ChecksumXXHASH128")]
+    xxhash128: Option<String>,
 }
 
 /// Parses the document of a `CompleteMultipartUpload`.
@@ -153,6 +163,11 @@ impl Part {
             (Algorithm::Crc64Nvme, self.crc64nvme),
             (Algorithm::Sha1, self.sha1),
             (Algorithm::Sha256, self.sha256),
+            (Algorithm::Sha512, self.sha512),
+            (Algorithm::Md5, self.md5),
+            (Algorithm::XxHash64, self.xxhash64),
+            (Algorithm::XxHash3, self.xxhash3),
+            (Algorithm::XxHash128, self.xxhash128),
         ];
         let mut checksums = given
             .into_iter()

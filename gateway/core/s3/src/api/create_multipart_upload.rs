@@ -21,8 +21,7 @@ impl CreateMultipartUpload {
     /// Parses the request head.
     ///
     /// # Errors
-    /// `InvalidRequest` for checksum settings that AWS refuses, `NotImplemented` for an unsupported
-    /// algorithm, and `MetadataTooLarge`.
+    /// `InvalidRequest` for checksum settings that AWS refuses, and `MetadataTooLarge`.
     pub fn from_head(head: &Head) -> Result<Self, S3Error> {
         let algorithm = head
             .header("x-amz-checksum-algorithm")?
@@ -39,20 +38,11 @@ impl CreateMultipartUpload {
     }
 }
 
-/// The checksum algorithms of S3 that this server does not support.
-const MISSING: [&str; 5] = ["SHA512", "MD5", "XXHASH64", "XXHASH3", "XXHASH128"];
-
 /// Parses the name of a checksum algorithm.
 pub(super) fn checksum_algorithm(name: &str) -> Result<Algorithm, S3Error> {
     Algorithm::from_name(name).ok_or_else(|| {
-        if MISSING
-            .iter()
-            .any(|missing| missing.eq_ignore_ascii_case(name))
-        {
-            return S3Error::not_implemented(format!("The checksum algorithm {name}"));
-        }
-        let message = "Checksum algorithm provided is unsupported. Please try again with any of \
-                       the valid types: [CRC32, CRC32C, CRC64NVME, SHA1, SHA256]";
+let names = Algorithm::ALL.map(Algorithm::name).join(", ");
+let message = format!("Checksum algorithm provided is unsupported. Please try again with any of the valid types: [{names}]");
         S3Error::because(Code::InvalidRequest, message)
     })
 }

@@ -28,7 +28,7 @@ fn refusal(headers: &[(&str, &str)]) -> Code {
 }
 
 /// The checksums of `hello`, computed with other implementations (botocore and coreutils).
-const HELLO: [(Algorithm, &str); 5] = [
+const HELLO: [(Algorithm, &str); 10] = [
     (Algorithm::Crc32, "NhCmhg=="),
     (Algorithm::Crc32c, "mnG7TA=="),
     (Algorithm::Crc64Nvme, "M3eFcAZSQlc="),
@@ -37,6 +37,14 @@ const HELLO: [(Algorithm, &str); 5] = [
         Algorithm::Sha256,
         "LPJNul+wow4m6DsqxbninhsWHlwfp0JecwQzYpOLmCQ=",
     ),
+    (
+        Algorithm::Sha512,
+        "m3HSJL1i83hdltRq0+o9czGb+8KJDKra4t/3JRlnPKcjI8PZm6XBHXx6zG4UuMXaDEZjR1wuXDre9G9zvN7AQw==",
+    ),
+    (Algorithm::Md5, "XUFAKrxLKna5cZ2REBfFkg=="),
+    (Algorithm::XxHash64, "JseCfYifbaM="),
+    (Algorithm::XxHash3, "lVXoVVxi3P0="),
+    (Algorithm::XxHash128, "tenBrQcbPn/Hec+qXlI4GA=="),
 ];
 
 /// MD5 and SHA-256 can be computed by the caller. If they do not cover the whole body, it is not
@@ -165,7 +173,7 @@ fn a_trailer_is_announced_only_where_one_follows() {
             .unwrap()
             .is_declared()
     );
-    for name in ["x-amz-meta-a", "x-amz-checksum-xxhash3", "content-md5", ""] {
+    for name in ["x-amz-meta-a", "x-amz-checksum-xxhash32", "content-md5", ""] {
         let error = super::expect(&put(&[("x-amz-trailer", name)]), &streaming).unwrap_err();
         assert_eq!(error.code(), Code::InvalidRequest, "{name}");
     }

@@ -51,7 +51,6 @@ fn headers_that_only_responses_have_are_ignored() {
 fn a_missing_effect_is_not_implemented_and_named() {
     for (name, value) in [
         ("x-amz-object-lock-event-hold", "ON"),
-        ("x-amz-checksum-xxhash3", "v"),
         ("x-amz-if-match-size", "1"),
         ("x-amz-if-match-last-modified-time", "1"),
         ("x-amz-write-offset-bytes", "5"),

@@ -99,6 +99,9 @@ impl Service {
             let access = permit.access();
             self.fetch_replaced(access, copy.key, !copy.conditions.is_empty())
                 .await?;
+            if let Some(algorithm) = copy.checksum {
+                self.require_algorithm(algorithm).await?;
+            }
             let has_tags = copy.tags.is_some_and(|tags| !tags.is_empty());
             self.check_additions(access, has_tags, copy.lock).await?;
             let new = self.new_object(&permit, copy.acl).await?;

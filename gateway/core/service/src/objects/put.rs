@@ -5,8 +5,9 @@ use cairn_data::content_digest::DigestFormat;
 use cairn_data::session::Entered;
 use cairn_data::writer::{self, Source, Written};
 use cairn_data::{WriteError, error, manifest};
+use cairn_model::format_version::LEVEL_OF_EXTENDED_CHECKSUMS;
 use cairn_objects::conditions::WriteConditions;
-use cairn_objects::digest::{ObjectChecksum, Verified};
+use cairn_objects::digest::{Algorithm, ObjectChecksum, Verified};
 use cairn_objects::encryption::{RequestedEncryption, ShownEncryption};
 use cairn_objects::lifecycle::Expiry;
 use cairn_objects::object_headers::ObjectHeaders;
@@ -201,10 +202,24 @@ impl Service {
         let form = crypto::stored_form(encryption, self.entropy.as_ref())?;
         let stored = writer::write(&self.path, session, access.bucket(), class, form, body).await;
         let (session, written, verified) = stored.map_err(error::of_write)?;
+        let checksum = verified.declared().unwrap_or(verified.checksum());
+        self.require_algorithm(checksum.algorithm()).await?;
         #[cfg(debug_assertions)]
         let session = self.simulate_commit_in_another_session(session).await?;
         self.traffic.received.add_object(access, written.length);
         Ok((session, written, verified))
+    }
+
+    /// Checks that all gateways of the cluster know a checksum algorithm.
+    pub(crate) async fn require_algorithm(&self, algorithm: Algorithm) -> Result<(), S3Error> {
+        if !algorithm.is_extended() {
+            return Ok(());
+        }
+        let what = "SHA-512, MD5 and XXHash checksums";
+        let views = &self.path.views;
+        views
+            .require_level(LEVEL_OF_EXTENDED_CHECKSUMS, what, "storing them")
+            .await
     }
 
     /// Returns the form in which the cluster stores the digests of new contents.

@@ -69,6 +69,7 @@ impl Service {
             .permit_write(access, create.key, create.writing())
             .await?;
         let access = permit.access();
+        self.require_algorithm(create.checksum.algorithm()).await?;
         let has_tags = !create.headers.tags.is_empty();
         self.check_additions(access, has_tags, create.headers.lock)
             .await?;

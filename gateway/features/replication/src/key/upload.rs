@@ -130,7 +130,7 @@ impl KeyTask<'_> {
         if self.link.line().omits_tags {
             headers.remove("x-amz-tagging");
         }
-        let mut sent = self.upload_with(source, headers.clone()).await;
+        let mut sent = self.upload_with_any_checksum(source, headers.clone()).await;
         let lacks_class = sent
             .as_ref()
             .is_err_and(|fault| fault.code == "InvalidStorageClass");
@@ -138,7 +138,7 @@ impl KeyTask<'_> {
             && source.rule.storage_class().is_none()
             && headers.remove(STORAGE_CLASS).is_some()
         {
-            sent = self.upload_with(source, headers).await;
+            sent = self.upload_with_any_checksum(source, headers).await;
         }
         match sent {
             Ok(answer) => self.replica_id(source, &answer).await.map(Some),
@@ -167,6 +167,28 @@ impl KeyTask<'_> {
         Err(CopyFault::not_versioned(
             "The destination has given the replica no version ID.",
         ))
+    }
+
+    /// Sends a version with its checksum, or with `Content-MD5` if the destination does not know the algorithm.
+    async fn upload_with_any_checksum(
+        &mut self,
+        source: &mut SourceVersion<'_>,
+        headers: HeaderMap,
+    ) -> Result<Answer, CopyFault> {
+        if checksum(source).is_some_and(|one| one.checksum.algorithm().is_extended()) {
+            // Stores use different codes for an unknown algorithm, but none of these.
+            let unrelated = ["BadDigest", "InvalidStorageClass", "RequestTimeout"];
+            match self.upload_with(source, headers.clone()).await {
+                Err(fault)
+                    if matches!(fault.status, 400 | 501)
+                        && unrelated.iter().all(|code| fault.code != *code) => {}
+                sent => return sent,
+            }
+            if let Some(row) = &mut source.row.attributes {
+                row.checksums.clear();
+            }
+        }
+        self.upload_with(source, headers).await
     }
 
     async fn upload_with(
@@ -281,8 +303,11 @@ impl KeyTask<'_> {
         let unread = |why: std::io::Error| {
             CopyFault::new(FaultKind::Passing, "InternalError", &why.to_string())
         };
-        let is_digest =
-            |name: &str| name == "content-md5" || Algorithm::from_header(name).is_some();
+        // MinIO ignores the extended checksums.
+        let is_digest = |name: &str| {
+            name == "content-md5"
+                || Algorithm::from_header(name).is_some_and(|one| !one.is_extended())
+        };
         // Each body gets a digest: the signature does not protect a long one, and stores demand one for locked objects.
         if !call.headers.keys().any(|name| is_digest(name.as_str())) {
             let mut body = self.read(source, None, &range).await?;
@@ -334,7 +359,7 @@ impl KeyTask<'_> {
                 parts.push(Part {
                     number: part.number,
                     range: begin..begin + part.size,
-                    checksum: part.checksum,
+                    checksum: part.checksum.filter(|_| checksum(source).is_some()),
                 });
             }
             if !page.is_truncated {

@@ -217,7 +217,7 @@ fn create_multipart_upload_reads_its_checksum_rule() {
     ]);
     assert_eq!(chosen.unwrap().checksum.kind(), ChecksumType::FullObject);
     for (name, value, code) in [
-        ("x-amz-checksum-algorithm", "XXHASH3", Code::NotImplemented),
+        ("x-amz-checksum-algorithm", "XXHASH32", Code::InvalidRequest),
         ("x-amz-checksum-algorithm", "CRC16", Code::InvalidRequest),
         ("x-amz-checksum-type", "FULL_OBJECT", Code::InvalidRequest),
         ("x-amz-checksum-type", "HALF_OBJECT", Code::InvalidRequest),
