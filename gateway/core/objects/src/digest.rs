@@ -91,7 +91,7 @@ impl Digests {
     #[must_use]
     pub fn with_etag(mut self, etag: EtagKind) -> Self {
         self.etag = etag;
-        if etag == EtagKind::Crc64Nvme && !self.expect.has_md5() {
+        if etag == EtagKind::Crc64Nvme && !self.expect.needs_md5() {
             self.hashes.md5 = None;
         }
         self
@@ -211,6 +211,12 @@ impl Verified {
             Some(md5) => hex_digits(md5),
             None => etag::of_crc64nvme(self.crc64nvme, self.length),
         }
+    }
+
+    /// Returns the MD5 of the body, if it was computed.
+    #[must_use]
+    pub fn md5(&self) -> Option<[u8; 16]> {
+        self.md5
     }
 
     /// Returns the SHA-256 of the body, if it was computed.

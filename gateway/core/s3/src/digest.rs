@@ -20,7 +20,12 @@ use crate::sigv4::PayloadSigning;
 /// two checksums, or for headers that name different algorithms.
 pub fn expect(head: &Head, payload: &PayloadSigning) -> Result<Expect, S3Error> {
     let checksum = declared(head, payload)?;
-    Ok(Expect::new(signed(payload), content_md5(head)?, checksum))
+    let mut expect = Expect::new(signed(payload), content_md5(head)?, checksum);
+    // This entry is stored only if it is the MD5 of the body.
+    if head.headers().contains_key("x-amz-meta-md5chksum") {
+        expect.require_md5();
+    }
+    Ok(expect)
 }
 
 /// Parses the declared digests of a document, but ignores `x-amz-checksum-*`. In a

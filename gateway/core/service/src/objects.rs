@@ -4,7 +4,7 @@ mod attributes;
 mod delete;
 mod find;
 mod get;
-mod inherited_md5;
+pub(crate) mod inherited_md5;
 mod placement;
 mod put;
 mod text;

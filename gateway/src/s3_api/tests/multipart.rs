@@ -461,12 +461,15 @@ async fn extended_checksums_need_their_feature_level() {
 #[tokio::test]
 async fn the_md5_for_rclone_does_not_outlive_its_content() {
     let site = Site::new(1, 0).with_bucket().await;
+    let (old, new) = ("FJYD5sA1FjYqjaI/Yk25RQ==", "Iq9kXRhZy1ym2gxITx836g==");
     for is_multipart in [false, true] {
         for (body, md5, shown) in [
-            ("old", "of-old", "of-old"),
-            ("old", "of-old", "of-old"),
-            ("new", "of-old", ""),
-            ("new", "of-new", "of-new"),
+            ("old", old, old),
+            ("old", old, old),
+            ("new", old, ""),
+            ("newer", old, ""),
+            ("old", old, old),
+            ("new", new, new),
         ] {
             let headers = [("x-amz-meta-md5chksum", md5)];
             if is_multipart {
@@ -483,5 +486,16 @@ async fn the_md5_for_rclone_does_not_outlive_its_content() {
                 (body, shown)
             );
         }
+    }
+    for (md5, shown) in [(new, new), (old, ""), (old, ""), (new, new)] {
+        let headers = [
+            ("x-amz-copy-source", "/bucket/key"),
+            ("x-amz-metadata-directive", "REPLACE"),
+            ("x-amz-meta-md5chksum", md5),
+        ];
+        site.call_with(Method::PUT, "/bucket/key", &headers, "")
+            .await;
+        let got = site.call(Method::HEAD, "/bucket/key", "").await;
+        assert_eq!(got.header("x-amz-meta-md5chksum"), shown);
     }
 }

@@ -12,6 +12,7 @@ use crate::error::{Code, S3Error};
 pub struct Expect {
     sha256: Option<[u8; 32]>,
     md5: Option<[u8; 16]>,
+    needs_md5: bool,
     checksum: Declared,
     stored: Algorithm,
 }
@@ -46,6 +47,7 @@ impl Expect {
         Self {
             sha256,
             md5,
+            needs_md5: md5.is_some(),
             stored: checksum.algorithm().unwrap_or(Algorithm::Crc64Nvme),
             checksum,
         }
@@ -58,6 +60,7 @@ impl Expect {
         Self {
             sha256: None,
             md5: None,
+            needs_md5: false,
             checksum: Declared::Nowhere,
             stored,
         }
@@ -90,9 +93,13 @@ impl Expect {
         self.md5.is_some() || self.checksum != Declared::Nowhere
     }
 
-    /// Returns whether the client sent a `Content-MD5`.
-    pub(super) fn has_md5(&self) -> bool {
-        self.md5.is_some()
+    /// Requires that the MD5 is computed, even if the ETag would not need it.
+    pub fn require_md5(&mut self) {
+        self.needs_md5 = true;
+    }
+
+    pub(super) fn needs_md5(&self) -> bool {
+        self.needs_md5
     }
 
     pub(super) fn stored(&self) -> Algorithm {

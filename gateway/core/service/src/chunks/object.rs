@@ -25,6 +25,7 @@ use super::ChunkError;
 use super::rows::{self, Rows};
 use crate::access::{BucketRequest, Intent, Requested, Stage, Writing};
 use crate::acls::NewObject;
+use crate::objects::inherited_md5::{self, Md5Doubt};
 use crate::objects::{PutObject, PutOutput, StoredObject};
 use crate::usage::NewBytes;
 use crate::{BucketAccess, Service, attributes};
@@ -103,6 +104,11 @@ impl Service {
             storage_class: Some(self.class_of_new(access, None).await?),
             ..put.headers
         };
+        let mut attributes = output.attributes(headers, written.crc64nvme);
+        // Reading the chunks would defeat the purpose of sending only the changed ones.
+        if self.md5_doubt(access, put.key, &attributes).await? == Some(Md5Doubt::Repeated) {
+            inherited_md5::remove(&mut attributes);
+        }
         let session = self.enter().await?;
         let object = StoredObject {
             requested: Requested {
@@ -114,7 +120,7 @@ impl Service {
             is_form: false,
             // The caller owns the bucket.
             decided: NewObject::default(),
-            attributes: output.attributes(headers, written.crc64nvme),
+            attributes,
             written,
         };
         match self.commit(&permit, &session, object).await {

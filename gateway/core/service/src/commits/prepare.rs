@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_data::session::Entered;
+use cairn_digest::Md5;
 use cairn_objects::S3Error;
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::parts::CompletedPart;
@@ -10,7 +11,7 @@ use cairn_wire::metadata::commit_operation::Operation;
 
 use super::{CommitAction, CommitOperation};
 use crate::access::{Existing, Facet, Intent, Writing};
-use crate::objects::{Version, to_bytes};
+use crate::objects::{Version, inherited_md5, to_bytes};
 use crate::uploads::CompleteUpload;
 use crate::{BucketAccess, Service, attributes, crypto};
 
@@ -100,12 +101,15 @@ impl Service {
             body,
         );
         let (session, written, verified) = stored.await?;
-        let attributes = wire::Attributes {
+        let mut attributes = wire::Attributes {
             etag: crypto::etag(encryption.as_deref(), &written.body, verified.etag()),
             checksums: attributes::of_one_piece(verified.checksum(), written.crc64nvme),
             encryption: encryption.map(|known| known.row),
             ..planned
         };
+        if inherited_md5::claimed(&attributes).is_some() {
+            inherited_md5::verify(&mut attributes, &Md5::of(bytes));
+        }
         Ok(Operation::Put(Box::new(wire::PutObject {
             key: to_bytes(permit.key()),
             attributes: Some(attributes),

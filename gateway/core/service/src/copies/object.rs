@@ -39,7 +39,7 @@ use crate::access::{
 };
 use crate::acls::NewObject;
 use crate::crypto::{self, ObjectEncryption};
-use crate::objects::{Version, to_bytes, written_id};
+use crate::objects::{Version, inherited_md5, to_bytes, written_id};
 use crate::{BucketAccess, Service, attributes, lifecycle, tuning};
 
 /// An object to be copied.
@@ -296,7 +296,7 @@ impl Service {
                 (session, attributes::with_shown(&row.checksums, &checksum))
             }
         };
-        let copied = wire::Attributes {
+        let mut copied = wire::Attributes {
             etag: match (&source.encryption, &make.encryption) {
                 (Some(from), Some(to)) => {
                     crypto::copied_etag(from, to, &source.object.body, &row.etag)
@@ -307,6 +307,7 @@ impl Service {
             checksums,
             ..make.attributes(row)
         };
+        let session = self.verify_copied_md5(session, source, &mut copied).await?;
         let command = wire::CopyObject {
             source_bucket: source.access.bucket().id,
             source_key: source.object.key.clone(),
@@ -322,6 +323,22 @@ impl Service {
         };
         let reply = session.propose(Command::CopyObject(command)).await?;
         Ok(make.output(access, source, copied, &reply))
+    }
+
+    /// Verifies the metadata `md5chksum` of a copy, unless its source has the same. Returns the session to continue in.
+    async fn verify_copied_md5(
+        &self,
+        session: Entered,
+        source: &Source<'_>,
+        copied: &mut wire::Attributes,
+    ) -> Result<Entered, Failure> {
+        let claimed = inherited_md5::claimed(copied);
+        if claimed.is_none() || claimed == inherited_md5::claimed(&source.attributes()) {
+            return Ok(session);
+        }
+        let md5 = Box::pin(self.source_checksum(session, source, Algorithm::Md5)).await?;
+        inherited_md5::verify(copied, md5.bytes());
+        Ok(self.enter().await?)
     }
 
     /// Returns the checksum of the whole source. Its bytes are read only if the checksum is not
@@ -356,6 +373,10 @@ impl Service {
         let row = source.attributes();
         let shown = attributes::shown(&row).map(|shown| shown.checksum.algorithm());
         let algorithm = make.copy.checksum.or(shown).unwrap_or(Algorithm::Crc64Nvme);
+        let mut planned = make.attributes(row);
+        let session = self
+            .verify_copied_md5(session, source, &mut planned)
+            .await?;
         let length = source.object.length;
         let (_place, body) = self.read_source(source, &session, 0..length, algorithm)?;
         let form = crypto::stored_form(encryption, self.entropy.as_ref())?;
@@ -366,7 +387,7 @@ impl Service {
         let copied = wire::Attributes {
             etag: crypto::etag(encryption, &written.body, verified.etag()),
             checksums: attributes::of_one_piece(verified.checksum(), written.crc64nvme),
-            ..make.attributes(row)
+            ..planned
         };
         let command = wire::PutObject {
             bucket: access.bucket().id,

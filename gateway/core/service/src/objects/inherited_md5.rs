@@ -2,7 +2,11 @@
 //!
 //! rclone reads the entry `md5chksum`, and Cairn's clients write it. s3fs changes a file and sends all of its old metadata
 //! again, so rclone would take the new content for the old content, or for a corrupt download.
+//!
+//! The entry is compared with the content wherever its MD5 is known. The content of a multipart upload or a copy has to be
+//! read for that, so it is compared only if the entry can be inherited.
 
+use cairn_objects::digest::{Algorithm, Checksum};
 use cairn_objects::{ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 
@@ -11,32 +15,59 @@ use crate::{BucketAccess, Service};
 
 const NAME: &str = "md5chksum";
 
-fn md5_of(attributes: &wire::Attributes) -> Option<&wire::Header> {
+/// Returns the MD5 that the metadata claims.
+pub(crate) fn claimed(attributes: &wire::Attributes) -> Option<Checksum> {
     let mut metadata = attributes.user_metadata.iter();
-    metadata.find(|entry| entry.name == NAME)
+    let entry = metadata.find(|entry| entry.name == NAME)?;
+    Checksum::from_base64(Algorithm::Md5, &entry.value)
+}
+
+/// An import keeps the metadata of its source, or the two stores would never compare as equal.
+fn to_verify(new: &wire::Attributes) -> Option<Checksum> {
+    claimed(new).filter(|_| new.original_ms == 0)
+}
+
+pub(crate) fn remove(new: &mut wire::Attributes) {
+    new.user_metadata.retain(|entry| entry.name != NAME);
+}
+
+/// Removes the entry if it differs from `md5`, the MD5 of the content.
+pub(crate) fn verify(new: &mut wire::Attributes, md5: &[u8]) {
+    if to_verify(new).is_some_and(|claimed| claimed.bytes() != md5) {
+        remove(new);
+    }
+}
+
+/// Why the entry of a new object may describe an earlier content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Md5Doubt {
+    /// The replaced object has the same entry, and is not known to have the same content.
+    Repeated,
+    /// The replaced object has no entry, perhaps because this one was removed from it.
+    Reappeared,
 }
 
 impl Service {
-    /// Removes the entry from a new object if the object that it replaces has the same entry, and is not known to have the
-    /// same content. The checksums of encrypted objects cannot be compared, and Cairn's clients give those no such entry.
-    pub(crate) async fn drop_inherited_md5(
+    /// Compares the entry of a new object with that of the object that it replaces.
+    pub(crate) async fn md5_doubt(
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
-        new: &mut wire::Attributes,
-    ) -> Result<(), S3Error> {
-        if md5_of(new).is_none() || new.encryption.is_some() {
-            return Ok(());
-        }
+        new: &wire::Attributes,
+    ) -> Result<Option<Md5Doubt>, S3Error> {
+        let Some(md5) = to_verify(new) else {
+            return Ok(None);
+        };
         // Few writes get here, so the others do not carry this future.
         let replaced = Box::pin(self.object_row(access, to_bytes(key))).await?;
-        if let Some(old) = replaced.and_then(|object| object.attributes)
-            && md5_of(&old) == md5_of(new)
-            && old.etag != new.etag
-            && !old.checksums.iter().any(|sum| new.checksums.contains(sum))
-        {
-            new.user_metadata.retain(|entry| entry.name != NAME);
-        }
-        Ok(())
+        let Some(old) = replaced.and_then(|object| object.attributes) else {
+            return Ok(None);
+        };
+        let is_same_content =
+            old.etag == new.etag || old.checksums.iter().any(|sum| new.checksums.contains(sum));
+        Ok(match claimed(&old) {
+            None => Some(Md5Doubt::Reappeared),
+            Some(old) => (old == md5 && !is_same_content).then_some(Md5Doubt::Repeated),
+        })
     }
 }

@@ -17,6 +17,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use super::find::{to_bytes, written_id};
+use super::inherited_md5;
 use crate::access::{Requested, WritePermit, Writing};
 use crate::acls::NewObject;
 use crate::crypto::{self, ObjectEncryption};
@@ -158,7 +159,7 @@ impl Service {
             expiry: None,
             encryption: encryption.as_ref().map(|known| known.shown.clone()),
         };
-        let object = StoredObject {
+        let mut object = StoredObject {
             requested: Requested {
                 conditions: &conditions,
                 acl: acl.as_ref(),
@@ -173,6 +174,9 @@ impl Service {
             },
             written,
         };
+        if let Some(md5) = verified.md5() {
+            inherited_md5::verify(&mut object.attributes, &md5);
+        }
         match self.commit(permit, &session, object).await {
             Ok(committed) => Ok(PutOutput {
                 version_id: committed.version_id,
@@ -272,12 +276,10 @@ impl Service {
             .await
             .map_err(WriteError::Body)?;
         let (length, digest) = (object.written.length, object.written.digest.clone());
-        let mut attributes = wire::Attributes {
+        let attributes = wire::Attributes {
             acl: object.decided.acl,
             ..object.attributes
         };
-        let checked = self.drop_inherited_md5(access, key, &mut attributes);
-        checked.await.map_err(WriteError::Body)?;
         let mut conditions = conditions;
         let prepared = self.prepare_imported_commit(access, key, &attributes, &mut conditions);
         prepared.await.map_err(WriteError::Body)?;

@@ -144,8 +144,8 @@ impl Service {
             let encryption = complete.shown(self, access, upload.encryption(), needs_key)?;
             let parts = self.all_parts(&upload).await?;
             let selected = self.select(access, &complete, &upload, &parts, on_transfer);
-            let selection = match selected.await {
-                Ok(selection) => selection,
+            let (selection, mut command) = match selected.await {
+                Ok(selected) => selected,
                 Err(error) => match self.upload(access, key, upload_id).await? {
                     // The upload was completed or aborted while its parts were read.
                     None => return self.completed_before(access, complete).await,
@@ -153,13 +153,8 @@ impl Service {
                     Some(_) => return Err(error),
                 },
             };
-            let controls = self.ownership_of(Some(access)).await?;
-            let new = acls::of_upload(&controls, &access.bucket().owner, &upload.row);
-            let attributes = upload.row.attributes.clone().unwrap_or_default();
-            let mut command =
-                selection.to_command(access.bucket().id, &complete, upload.row, new)?;
-            if let Some(new) = &mut command.attributes {
-                self.drop_inherited_md5(access, key, new).await?;
+            let attributes = upload.row.attributes.unwrap_or_default();
+            if let Some(new) = &command.attributes {
                 self.prepare_imported_commit(access, key, new, &mut command.conditions)
                     .await?;
             }
@@ -204,13 +199,14 @@ impl Service {
         let asked = completing(complete.key, complete.conditions);
         let upload = self.open_upload(access, asked, complete.upload_id).await?;
         let parts = self.all_parts(&upload).await?;
-        let selection = Selection::new(complete, &upload, &parts)?;
-        let controls = self.ownership_of(Some(access)).await?;
-        let new = acls::of_upload(&controls, &access.bucket().owner, &upload.row);
-        selection.to_command(access.bucket().id, complete, upload.row, new)
+        let (_, command) = self
+            .select(access, complete, &upload, &parts, &|| ())
+            .await?;
+        Ok(command)
     }
 
-    /// Selects the parts that the client lists, and checks that they are the object that it expects.
+    /// Selects the parts that the client lists, and checks that they are the object that it expects. Also returns the
+    /// command that completes the upload.
     async fn select<'p>(
         &self,
         access: &BucketAccess,
@@ -218,11 +214,19 @@ impl Service {
         upload: &Upload,
         parts: &'p BTreeMap<u32, wire::Part>,
         on_transfer: OnTransfer<'_>,
-    ) -> Result<Selection<'p>, S3Error> {
+    ) -> Result<(Selection<'p>, wire::CompleteUpload), S3Error> {
         let selection = Selection::new(complete, upload, parts)?;
         self.check_other_checksum(access, complete, upload, parts, on_transfer)
             .await?;
-        Ok(selection)
+        let controls = self.ownership_of(Some(access)).await?;
+        let new = acls::of_upload(&controls, &access.bucket().owner, &upload.row);
+        let mut command =
+            selection.to_command(access.bucket().id, complete, upload.row.clone(), new)?;
+        if let Some(new) = &mut command.attributes {
+            self.drop_inherited_md5(access, complete, upload, new, on_transfer)
+                .await?;
+        }
+        Ok((selection, command))
     }
 
     /// Answers the completion of an upload that no longer exists. It succeeds if the object of the

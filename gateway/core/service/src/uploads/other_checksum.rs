@@ -18,6 +18,7 @@ use super::get_part::as_object;
 use super::{CompleteUpload, Upload};
 use crate::copies::OnTransfer;
 use crate::crypto::ObjectEncryption;
+use crate::objects::inherited_md5;
 use crate::{BucketAccess, Service, attributes};
 
 /// The checksums of parts, with their lengths.
@@ -61,7 +62,7 @@ impl Service {
         }
         on_transfer();
         // Boxed, because few requests need the memory for it.
-        let computed = self.compute(access, complete, upload, algorithm);
+        let computed = self.compute(access, complete, upload, algorithm, algorithm);
         let computed = Box::pin(computed).await?;
         let is_whole = text == computed.whole.to_base64();
         if is_whole || is_of_parts(text, algorithm, &computed.parts) {
@@ -71,17 +72,45 @@ impl Service {
         }
     }
 
+    /// Removes the metadata `md5chksum` from the new object if it describes an earlier content.
+    pub(super) async fn drop_inherited_md5(
+        &self,
+        access: &BucketAccess,
+        complete: &CompleteUpload<'_>,
+        upload: &Upload,
+        new: &mut wire::Attributes,
+        on_transfer: OnTransfer<'_>,
+    ) -> Result<(), S3Error> {
+        let mode = upload.encryption().map(wire::Encryption::mode);
+        let is_readable =
+            mode != Some(wire::EncryptionMode::Customer) || complete.customer_key.is_some();
+        if is_readable && self.md5_doubt(access, complete.key, new).await?.is_some() {
+            on_transfer();
+            let computed = self.compute(
+                access,
+                complete,
+                upload,
+                Algorithm::Md5,
+                Algorithm::Crc64Nvme,
+            );
+            let computed = Box::pin(computed).await?;
+            inherited_md5::verify(new, computed.whole.bytes());
+        }
+        Ok(())
+    }
+
     /// Reads the listed parts, one after the other.
     async fn compute(
         &self,
         access: &BucketAccess,
         complete: &CompleteUpload<'_>,
         upload: &Upload,
-        algorithm: Algorithm,
+        of_whole: Algorithm,
+        of_parts: Algorithm,
     ) -> Result<Computed, S3Error> {
         let encryption = self.open_encryption(access, upload.encryption(), complete.customer_key);
         let encryption = encryption.await?;
-        let mut whole = digests(algorithm);
+        let mut whole = digests(of_whole);
         let mut parts = Vec::with_capacity(complete.parts.len());
         for listed in complete.parts {
             // What the rows refer to is kept until this session ends.
@@ -93,7 +122,7 @@ impl Service {
             let reader = Reader::new(&self.path, session, domain, &object, 0..length);
             let key = encryption.as_deref().map(ObjectEncryption::data_key);
             let mut reader = reader.with_key(key);
-            let mut own = digests(algorithm);
+            let mut own = digests(of_parts);
             while let Some(pieces) = reader.next().await.map_err(error::of_read)? {
                 for piece in pieces {
                     whole.update(&piece);
