@@ -6,6 +6,7 @@
 mod names;
 mod objects;
 mod stream;
+mod zip;
 
 pub(crate) use self::objects::{MissingObject, Objects, Reader};
 pub(crate) use self::stream::{Archive, body};

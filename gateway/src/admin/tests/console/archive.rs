@@ -187,3 +187,18 @@ async fn the_api_never_leaves_out_a_missing_or_denied_object() {
         assert!(!late.whole && ZipArchive::new(Cursor::new(late.body)).is_err());
     }
 }
+
+#[tokio::test]
+async fn an_entry_can_be_unpacked_without_knowing_its_length() {
+    let mut browser = Browser::signed_in().await;
+    for length in [0, 1, 65_535, 65_536, 200_000] {
+        let content = "a".repeat(length);
+        browser.put("a", &content).await;
+        let got = from_api(&browser, json!({"keys": ["a"]})).await;
+        assert_eq!(unpack(&got), files(&[("a", &content)]));
+        let header_len = 30 + usize::from(got.body[26] + got.body[28]);
+        let mut data = flate2::bufread::DeflateDecoder::new(&got.body[header_len..]);
+        assert_eq!(std::io::read_to_string(&mut data).unwrap(), content);
+        assert!(data.into_inner().starts_with(b"PK\x07\x08"));
+    }
+}
