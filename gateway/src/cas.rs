@@ -86,7 +86,7 @@ async fn carry_out(
     if let Err(refused) = gateway.exchange.require_open(!parts.method.is_safe()).await {
         return ("refused", Err(refused.into()));
     }
-    // An error in the path is reported only to known users.
+    // Wrong credentials are reported before an error in the path.
     let route = Route::parse(parts.uri.path());
     let method = parts.method.clone();
     let named = match &route {
@@ -103,6 +103,8 @@ async fn carry_out(
     let admitted = admission::admit(gateway, parts, named, parameters).await;
     let (caller, route) = match (admitted, route) {
         (Ok(caller), Ok(route)) => (caller, route),
+        // The hash in a valid path would have stood in for a missing `x-amz-content-sha256`.
+        (Err(head), Err(path)) if head.code() == "InvalidRequest" => return ("refused", Err(path)),
         (Err(refused), _) | (_, Err(refused)) => return ("refused", Err(refused)),
     };
     // The permission for a token depends on its scopes.

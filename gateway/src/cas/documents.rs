@@ -229,7 +229,7 @@ fn twice(sorted: &[(String, String)]) -> Option<&str> {
     })
 }
 
-/// `{"expires_in": seconds, "scopes": ["chunks", "changes", "jobs", "catalog", "status"]}`, or an empty document.
+/// `{"expires_in": duration, "scopes": ["chunks", "changes", "jobs", "catalog", "status"]}`, or an empty document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TokenQuery {
     /// The lifetime in seconds, from 1 to `TOKEN_SECS_MAX`.
@@ -246,7 +246,7 @@ impl TokenQuery {
         #[derive(Default, serde::Deserialize)]
         #[serde(deny_unknown_fields)]
         struct Wire {
-            #[serde(default)]
+            #[serde(default, deserialize_with = "cairn_api::typed::seconds")]
             expires_in: Option<u64>,
             #[serde(default)]
             scopes: Option<Vec<Scope>>,

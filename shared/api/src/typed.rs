@@ -82,6 +82,14 @@ pub fn count<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error
     either(from, number, read)
 }
 
+/// Reads a number of seconds.
+///
+/// # Errors
+/// A value that is not a duration.
+pub fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
+    either(from, number, |text| typed::seconds(text, 1))
+}
+
 /// Reads a number of days.
 ///
 /// # Errors

@@ -238,6 +238,8 @@ async fn check_routes(document: Value) {
         let created = site.call(Method::PUT, bucket, "").await;
         assert_eq!(created.status, 200, "{}", created.text());
     }
+    // The example of an archive selects this object.
+    site.call(Method::PUT, "/photos/2026/a.jpg", "a").await;
     let own = site.call_as("root", Method::PUT, "/cluster-logs", &[], "");
     assert_eq!(own.await.status, 200);
     // Snapshots need versioning, which comes with object lock.

@@ -207,6 +207,7 @@ fn a_token_lives_a_day_unless_the_request_says_less_or_up_to_a_week() {
     assert_eq!(life("{}").unwrap(), limits::TOKEN_SECS_DEFAULT);
     assert_eq!(life(r#"{"expires_in":60}"#).unwrap(), 60);
     assert_eq!(life(r#"{"expires_in":604800}"#).unwrap(), 604_800);
+    assert_eq!(life(r#"{"expires_in":"7d"}"#).unwrap(), 604_800);
     for document in [
         r#"{"expires_in":0}"#,
         r#"{"expires_in":604801}"#,

@@ -330,4 +330,10 @@ async fn a_chunk_needs_no_announced_hash() {
             .contains("x-amz-content-sha256: UNSIGNED-PAYLOAD"),
         "says what to add"
     );
+    let request =
+        site.signer("alice")
+            .sign_without_digest(&Method::PUT, "/cas/chunks/abc", document);
+    let got = site.send(request, Bytes::from_static(document)).await;
+    assert_eq!(got.status, 400);
+    assert!(!got.text().contains("x-amz-content"), "{}", got.text());
 }

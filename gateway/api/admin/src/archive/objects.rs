@@ -147,6 +147,11 @@ impl Objects {
         }
     }
 
+    /// Returns the first key or prefix that has not been looked up yet.
+    pub(crate) fn first_part(&self) -> &str {
+        self.parts.front().map_or("", Part::text)
+    }
+
     /// Returns the key of the next object.
     ///
     /// # Errors

@@ -146,6 +146,7 @@ async fn write(
 ) -> Result<(), JsonError> {
     let service = Arc::clone(&objects.reader.gateway.state.service);
     let mut memory = service.shares.documents.reserve(account);
+    let prefix = objects.first_part().to_owned();
     let (mut keys, mut keys_len) = (VecDeque::new(), 0);
     while let Some(key) = objects.next().await? {
         keys_len += key.len();
@@ -161,6 +162,10 @@ async fn write(
         }
         memory.take(ENTRY_BYTES + NAME_COPIES * key.len())?;
         keys.push_back(Part::Object(key));
+    }
+    if keys.is_empty() && !prefix.is_empty() {
+        let message = format!("no object has the prefix {prefix:?}");
+        return Err(JsonError::new(StatusCode::NOT_FOUND, "NoSuchKey", message));
     }
     let mut pieces = Archive::new(Objects::new(objects.reader, keys), 0)
         .into_pieces()

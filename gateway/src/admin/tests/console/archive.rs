@@ -154,7 +154,7 @@ async fn the_api_selects_by_keys_or_by_a_prefix() {
     assert_eq!(unpack(&got), files(&[("a/1", "a/1"), ("b", "b")]));
     let got = from_api(&browser, json!({"prefix": "a"})).await;
     assert_eq!(unpack(&got), files(&[("a/1", "a/1"), ("a/2", "a/2")]));
-    assert!(unpack(&from_api(&browser, json!({"prefix": "c"})).await).is_empty());
+    assert_eq!(from_api(&browser, json!({"prefix": "c"})).await.status, 404);
     let too_many: Vec<String> = (0..10_001).map(|key| key.to_string()).collect();
     for selection in [
         json!({}),
