@@ -51,15 +51,33 @@ where
             return Ok(());
         };
         let request = trace::current();
-        if left_out == 0 && request.is_none() {
-            return self.format.format_event(context, writer, event);
-        }
         let mut line = String::new();
         self.format
             .format_event(context, Writer::new(&mut line), event)?;
-        let line = complete(line.trim_end(), self.is_json, left_out, request.as_ref());
-        writeln!(writer, "{line}")
+        let line = complete(
+            line.trim_end_matches('\n'),
+            self.is_json,
+            left_out,
+            request.as_ref(),
+        );
+        write_escaped(&mut writer, &line)
     }
+}
+
+/// Writes exactly one line. Clients choose keys and names, which must neither start a line nor control a terminal. The
+/// escapes are those of JSON, so they suit both formats.
+fn write_escaped(writer: &mut Writer<'_>, line: &str) -> fmt::Result {
+    for character in line.chars() {
+        let changes_layout = matches!(character, '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}');
+        if character == '\n' {
+            writer.write_str("\\n")?;
+        } else if character.is_control() || changes_layout {
+            write!(writer, "\\u{:04x}", u32::from(character))?;
+        } else {
+            writer.write_char(character)?;
+        }
+    }
+    writeln!(writer)
 }
 
 /// Adds to a line how many were left out before it, and the request. The values need no escapes in JSON.
@@ -95,6 +113,8 @@ mod tests {
     use tracing_subscriber::fmt::MakeWriter;
 
     use super::*;
+
+    const KEY: &str = "ä\n\r\u{1b}[2J\u{9b}\u{2028}";
 
     #[derive(Clone, Default)]
     struct Lines(Arc<Mutex<Vec<u8>>>);
@@ -138,7 +158,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         tracing::subscriber::with_default(subscriber, || {
             let context = Context::of_client(RequestId::new([0xAB; 16]), None, None);
-            let work = async { tracing::info!(key = "a\nb", "within") };
+            let work = async { tracing::info!(key = %KEY, "within") };
             runtime
                 .unwrap()
                 .block_on(trace::respond(context, "GET".into(), work));
@@ -146,6 +166,16 @@ mod tests {
         });
         let text = String::from_utf8(lines.0.lock().unwrap().clone()).unwrap();
         text.lines().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_key_cannot_write_lines_or_escape_sequences() {
+        let lines = logged(false);
+        assert!(
+            lines[0].contains(r"key=ä\n\u000d\u001b[2J\u009b\u2028 "),
+            "{lines:?}"
+        );
+        assert!(!logged(true)[0].contains(char::is_control));
     }
 
     #[test]
@@ -181,7 +211,7 @@ mod tests {
         let lines = logged(true);
         let read = |line: &str| serde_json::from_str::<serde_json::Value>(line).unwrap();
         let (within, outside) = (read(&lines[0]), read(&lines[1]));
-        assert_eq!(within["fields"]["key"], "a\nb");
+        assert_eq!(within["fields"]["key"], KEY);
         assert_eq!(within["request_id"], "ABABABABABABABAB");
         assert_eq!(within["traceparent"], place);
         assert!(outside.get("request_id").is_none());
