@@ -187,7 +187,7 @@ pub fn wrong_customer_key(sent: Option<&CustomerKey>) -> S3Error {
              retrieve the object."
         }
         Some(_) => {
-            "The provided encryption parameters did not match the ones used originally to encrypt the object."
+            "Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key."
         }
     };
     S3Error::because(Code::InvalidRequest, message)

@@ -68,7 +68,7 @@ pub fn parse(text: &str) -> Result<String, S3Error> {
 pub fn unknown(name: &str) -> S3Error {
     let shown: String = name.chars().take(2 * STORAGE_CLASS_LEN_MAX).collect();
     let message = format!("{}: {shown}", Code::InvalidStorageClass.message());
-    S3Error::because(Code::InvalidStorageClass, message)
+    S3Error::because(Code::InvalidStorageClass, message).with("StorageClassRequested", shown)
 }
 
 #[cfg(test)]

@@ -81,8 +81,10 @@ pub fn answer(
     }
     let mut response = Response::default();
     if !add_headers(response.headers_mut(), request, rules) {
-        let message = "CORSResponse: This CORS request is not allowed. No CORS rule of the bucket allows this \
-                       combination of origin, method and request headers.";
+        // The message of AWS, including its spelling.
+        let message = "CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, \
+                       request method / Access-Control-Request-Method or Access-Control-Request-Headers are not \
+                       whitelisted by the resource's CORS spec.";
         let error = S3Error::because(Code::AccessForbidden, message);
         return Err(refuse(error, target));
     }

@@ -168,35 +168,41 @@ impl CustomerHeaders {
         if (algorithm, key, md5) == (None, None, None) {
             return Ok(None);
         }
-        let refuse = |name, message| Err(S3Error::argument(name, "", message));
+        let named = |error: S3Error| error.with("ArgumentName", ENCRYPTION);
+        let refuse = |message| Err(named(S3Error::because(Code::InvalidArgument, message)));
         match algorithm {
             Some("AES256") => {}
-            Some(_) => return Err(S3Error::new(Code::InvalidEncryptionAlgorithmError)),
+            Some(other) => {
+                // A long value may be a key in the wrong header.
+                let shown = if other.len() < 32 { other } else { "" };
+                let error = named(S3Error::new(Code::InvalidEncryptionAlgorithmError));
+                return Err(error.with("ArgumentValue", shown));
+            }
             None => {
                 let message = "Requests specifying Server Side Encryption with Customer provided keys must provide a \
                                valid encryption algorithm.";
-                return refuse(self.algorithm, message);
+                return refuse(message);
             }
         }
         let Some(key) = key else {
             let message = "Requests specifying Server Side Encryption with Customer provided keys must provide an \
                            appropriate secret key.";
-            return refuse(self.key, message);
+            return refuse(message);
         };
         let Some(md5) = md5 else {
             let message = "Requests specifying Server Side Encryption with Customer provided keys must provide the \
                            client calculated MD5 of the secret key.";
-            return refuse(self.md5, message);
+            return refuse(message);
         };
         let decoded = STANDARD.decode(key).map(zeroize::Zeroizing::new).ok();
         let Some(key) = decoded.and_then(|key| CustomerKey::new(&key)) else {
             let message = "The secret key was invalid for the specified algorithm.";
-            return refuse(self.key, message);
+            return refuse(message);
         };
         if STANDARD.decode(md5).ok().as_deref() != Some(&key.md5()[..]) {
             let message =
                 "The calculated MD5 hash of the key did not match the hash that was provided.";
-            return refuse(self.md5, message);
+            return refuse(message);
         }
         Ok(Some(key))
     }

@@ -428,3 +428,21 @@ async fn the_futures_of_a_request_are_small() {
     let size = size_of_val(&answer);
     assert!(size <= 8_192, "{size} bytes");
 }
+
+#[tokio::test]
+async fn errors_name_the_refused_value() {
+    let site = Site::new(1, 0).with_bucket().await;
+    for (header, element, value) in [
+        (
+            ("x-amz-storage-class", "SLOW"),
+            "StorageClassRequested",
+            "SLOW",
+        ),
+        (("x-amz-tagging", "a=b%2Cc"), "TagValue", "b,c"),
+    ] {
+        let got = site
+            .call_with(Method::PUT, "/bucket/key", &[header], "")
+            .await;
+        assert_eq!(got.element(element), value, "{}", got.text());
+    }
+}

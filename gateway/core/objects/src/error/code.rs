@@ -80,7 +80,7 @@ codes! {
     InvalidBucketState 409 "The request is not valid with the current state of the bucket.";
     InvalidBucketOwnerAWSAccountID 400 "The value of the expected bucket owner parameter must be an AWS Account ID...";
     InvalidChunkSizeError 403 "Only the last chunk is allowed to have a size less than 8192 bytes.";
-    InvalidEncryptionAlgorithmError 400 "The encryption request that you specified is not valid. The valid value is AES256.";
+    InvalidEncryptionAlgorithmError 400 "The Encryption request you specified is not valid. Supported value: AES256.";
     InvalidDigest 400 "The Content-MD5 you specified was invalid.";
     InvalidLocationConstraint 400 "The specified location-constraint is not valid";
     InvalidObjectState 403 "The operation is not valid for the current state of the object.";

@@ -81,7 +81,8 @@ pub(crate) fn check_tags(tags: &[Tag]) -> Result<(), S3Error> {
             return refuse("The TagKey you have provided is invalid");
         }
         if !is_valid(value, TAG_VALUE_LEN_MAX) {
-            return refuse("The TagValue you have provided is invalid");
+            let refused: Result<(), S3Error> = refuse("The TagValue you have provided is invalid");
+            return refused.map_err(|error| error.with("TagValue", value.as_str()));
         }
         if key
             .get(..4)
