@@ -119,6 +119,8 @@ pub const LEVEL_OF_SAFE_RESTORES: u32 = 24;
 /// From this level on, a write can require that no client has deleted its key since a given time, and a bucket remembers
 /// the periods of its live imports.
 pub const LEVEL_OF_SAFE_IMPORTS: u32 = 25;
+/// From this level on, the command that creates a bucket can also set its versioning and its default retention.
+pub const LEVEL_OF_DECLARED_BUCKETS: u32 = 26;
 /// From this level on, a move between two absent disks can get another destination.
 pub const LEVEL_OF_REDIRECTED_MOVES: u32 = 26;
 /// From this level on, objects and uploads can have SHA-512, MD5 and XXHash checksums.

@@ -178,7 +178,7 @@ impl View {
             day: setting(&answer.extra, "defaults.lifecycle_day")
                 .and_then(day)
                 .unwrap_or(Day::REAL),
-            own_classes: own_classes(&answer.extra, &classes),
+            own_classes: own_classes(&answer.extra, &answer.classes),
             customer_keys_over_http: setting(&answer.extra, "defaults.sse_over_http")
                 == Some("true"),
             roles_need_consent: setting(&answer.extra, "defaults.roles_need_consent")
@@ -320,13 +320,12 @@ fn day(text: &str) -> Option<Day> {
 }
 
 /// Returns the classes that the operator has named, and those that AWS does not have.
-fn own_classes(
-    settings: &[wire::Header],
-    codings: &BTreeMap<String, ClassPlacement>,
-) -> Vec<String> {
+#[must_use]
+pub fn own_classes(settings: &[wire::Header], classes: &[wire::StorageClass]) -> Vec<String> {
     let named = setting(settings, "defaults.extra_storage_classes").unwrap_or_default();
     let named = named.split(',').filter(|name| !name.is_empty());
-    let others = codings.keys().filter(|name| rank(name).is_none());
+    let others = classes.iter().skip(1).map(|class| &class.name);
+    let others = others.filter(|name| rank(name).is_none());
     named
         .map(str::to_ascii_uppercase)
         .chain(others.cloned())

@@ -2,6 +2,7 @@
 
 mod acl;
 mod create;
+mod declaration;
 mod delete;
 mod find;
 mod list;
@@ -12,6 +13,7 @@ mod tags;
 mod versioning;
 
 pub use create::{CreateBucket, plain_bucket};
+pub use declaration::{BucketDeclaration, DeclaredLock};
 pub use list::{BucketPage, ListBuckets, ListedBucket};
 pub use restore::{
     EditMetadata, RestoreBucket, RestoreCursor, RestorePoint, Restored, RestoredPage,

@@ -1,12 +1,13 @@
 //! Creates and deletes buckets.
 
+use cairn_model::format_version::LEVEL_OF_DECLARED_BUCKETS;
 use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::{
     Bucket, ChangeEvent, CreateBucket, DeleteBucket, ForgetBucket, Refusal, Reply, Versioning,
 };
 
 use super::{
-    Context, Stop, Transaction, bucket_snapshots, changes, malformed, refuse, replication,
+    Context, Stop, Transaction, bucket_snapshots, changes, locks, malformed, refuse, replication,
     settings, sites, stamps, usage, versions,
 };
 use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketNameRow, DeadBucketKey};
@@ -24,7 +25,15 @@ pub(super) fn create(
     context: &Context,
     command: CreateBucket,
 ) -> Result<Reply, Stop> {
-    context.cluster()?;
+    // Older builds do not see these fields.
+    let (versioning, retention) = if context.cluster()?.has_level(LEVEL_OF_DECLARED_BUCKETS) {
+        (command.versioning, command.default_retention)
+    } else {
+        (false, None)
+    };
+    if !retention.is_none_or(|retention| command.object_lock && locks::is_valid(retention)) {
+        return malformed("default retention");
+    }
     let (shortest, longest) = limits::BUCKET_NAME_LEN;
     if !(shortest..=longest).contains(&command.name.len()) {
         return malformed("bucket name");
@@ -40,10 +49,11 @@ pub(super) fn create(
     if settings::exist(context) {
         bucket.settings = settings::begin_with(txn, context, bucket.id, command.settings)?;
     }
-    if versions::exist(context) && (command.object_lock || !kind.without_versioning) {
+    if versions::exist(context) && (versioning || command.object_lock || !kind.without_versioning) {
         bucket.set_versioning(Versioning::Enabled);
         bucket.versioned_since_ms = context.now_ms;
         bucket.object_lock = command.object_lock;
+        bucket.default_retention = retention;
     }
     let stamp = changes::stamp(txn, context);
     if let Some(stamp) = stamp.filter(|_| context.shares(&bucket)) {

@@ -176,7 +176,7 @@ pub(super) fn put_configuration(
 }
 
 /// Whether a default retention has a mode, and either days or years.
-fn is_valid(default: DefaultRetention) -> bool {
+pub(super) fn is_valid(default: DefaultRetention) -> bool {
     let has_mode = matches!(
         RetentionMode::try_from(default.mode),
         Ok(RetentionMode::Governance | RetentionMode::Compliance)
