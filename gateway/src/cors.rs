@@ -13,6 +13,7 @@ use cairn_wire::metadata::Bucket;
 use http::{Extensions, HeaderMap, Method, Request, Response};
 
 use crate::request_log::Asked;
+use crate::settings::Preset;
 use crate::state::AppState;
 
 /// How long a response waits for the rules of its bucket. After that, the rules that were read last
@@ -64,7 +65,7 @@ impl CrossOrigin {
     }
 
     fn add(&self, gateway: &AppState, settings: Option<&BucketSettings>, headers: &mut HeaderMap) {
-        if let Some(rules) = rules_of(gateway, settings, headers) {
+        if let Some(rules) = rules_of(gateway, settings, &self.request, headers) {
             cors::add_headers(headers, &self.request, &rules);
         }
     }
@@ -75,6 +76,7 @@ impl CrossOrigin {
 fn rules_of<'s>(
     gateway: &AppState,
     settings: Option<&'s BucketSettings>,
+    request: &CorsRequest,
     response: &HeaderMap,
 ) -> Option<Cow<'s, Cors>> {
     if let Some(settings) = settings
@@ -83,12 +85,23 @@ fn rules_of<'s>(
         return settings.cors.as_ref().map(Cow::Borrowed);
     }
     let view = gateway.service.path.views.cached()?;
-    if view.cors_origins.is_empty() {
+    let origins = if gateway.settings.preset == Preset::Development && is_local(&request.origin) {
+        vec![request.origin.clone()]
+    } else if view.cors_origins.is_empty() {
         return None;
-    }
-    let mut cors = Cors::of_origins(view.cors_origins.clone()).ok()?;
+    } else {
+        view.cors_origins.clone()
+    };
+    let mut cors = Cors::of_origins(origins).ok()?;
     cors.rules.first_mut()?.exposed = response.keys().map(ToString::to_string).collect();
     Some(Cow::Owned(cors))
+}
+
+/// Whether a page comes from the machine of its browser.
+fn is_local(origin: &str) -> bool {
+    let uri = origin.parse::<http::Uri>().unwrap_or_default();
+    let host = uri.host().unwrap_or_default();
+    matches!(host, "localhost" | "127.0.0.1" | "[::1]") || host.ends_with(".localhost")
 }
 
 /// Notes the row of the bucket that a request has read, if it is a cross-origin request.
@@ -113,7 +126,7 @@ pub(crate) async fn preflight(gateway: &AppState, head: &Head) -> Result<Respons
         }
         None => None,
     };
-    let rules = rules_of(gateway, settings.as_deref(), &HeaderMap::new());
+    let rules = rules_of(gateway, settings.as_deref(), &request, &HeaderMap::new());
     let target = Target::parse(head.host(), head.path(), &gateway.hosts);
     let target = target.map_or(Kind::Bucket, |target| target.kind());
     cors::answer(&request, rules.as_deref(), target).map(|response| response.map(Body::from))

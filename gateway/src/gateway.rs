@@ -138,6 +138,8 @@ fn admin_state(
     let replicator = Arc::new(replicator);
     let kinds = kinds(&import, &receipts, &backups, &replicator);
     let jobs = Jobs::new(Arc::clone(service), kinds, registry);
+    let keys = settings.transient_keys.clone();
+    service.identities.accept_transient_keys(keys);
     if let Some(provider) = &settings.identity_provider {
         service.identities.configure_provider(provider.clone());
     }

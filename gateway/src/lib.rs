@@ -76,5 +76,5 @@ pub use cairn_remote::{
 pub use gateway::Gateway;
 pub use members::{MemberState, MemberWatch};
 pub use metrics::names::MetricsToken;
-pub use settings::{ConnectionLimits, Settings};
+pub use settings::{ConnectionLimits, Preset, Settings};
 pub use takeover::OwnRequest;

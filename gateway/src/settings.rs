@@ -1,5 +1,6 @@
 //! The settings of a gateway. This module does not parse arguments or environment variables.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_data::memory::RequestMemory;
@@ -13,9 +14,22 @@ use cairn_s3::digest::EtagKind;
 
 use crate::metrics::names::MetricsToken;
 
+/// What a process is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Preset {
+    /// Real data.
+    Production,
+    /// Tests: well-known keys, CORS for local pages, and little reserved disk space.
+    Development,
+}
+
 /// The settings of a gateway process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
+    /// What the process is used for.
+    pub preset: Preset,
+    /// Access keys of root with their secrets, which are never stored.
+    pub transient_keys: BTreeMap<String, String>,
     /// The region of all buckets. Requests can be signed for any region.
     pub region: String,
     /// The base domains. A host `bucket.domain` names a bucket. Without base domains, all requests are in path style.
@@ -95,6 +109,8 @@ impl Default for ConnectionLimits {
 impl Default for Settings {
     fn default() -> Self {
         Self {
+            preset: Preset::Production,
+            transient_keys: BTreeMap::new(),
             region: "us-east-1".to_owned(),
             domains: Vec::new(),
             website_domains: Vec::new(),

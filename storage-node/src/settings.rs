@@ -24,6 +24,8 @@ pub struct Settings {
     /// The length of a segment in bytes, a multiple of 4 KiB. A segment must be able to hold the
     /// longest record.
     pub segment_len: u64,
+    /// Whether the space of a segment is reserved when it is created. Otherwise it is a sparse file.
+    pub preallocates: bool,
     /// The percentage of the file system that client writes leave free, at most 50. At least two
     /// segments are always left free, because deletes, compaction and repair need them to free
     /// space.
@@ -57,6 +59,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             segment_len: 256 << 20,
+            preallocates: true,
             keep_free: KEEP_FREE_PERCENT,
             readers: 4,
             readers_max: 32,

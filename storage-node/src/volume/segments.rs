@@ -108,9 +108,13 @@ impl Volume {
         extended
     }
 
+    fn preallocates(&self) -> bool {
+        self.settings.preallocates && self.disk().capabilities().allocate
+    }
+
     /// Adds `len` bytes to a file that ends at `offset`.
     fn allocate_end(&self, file: &dyn DiskFile, offset: u64, len: u64) -> io::Result<()> {
-        if self.disk().capabilities().allocate {
+        if self.preallocates() {
             file.allocate(offset, len)
         } else {
             // Filling the file with zeros would take longer than the uploads wait, and write everything twice.
@@ -167,7 +171,7 @@ impl Volume {
         let space = self.disk().space();
         let mut space =
             space.map_err(|error| ShardError::Unavailable(format!("space: {error}")))?;
-        if !self.disk().capabilities().allocate {
+        if !self.preallocates() {
             space.free = space.free.saturating_sub(self.ledger().unfilled());
         }
         Ok(space)

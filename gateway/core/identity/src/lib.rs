@@ -32,6 +32,7 @@ pub mod trail;
 pub mod tuning;
 pub mod users;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use cairn_data::documents::DocumentStore;
@@ -73,6 +74,8 @@ pub struct Identities {
     entropy: Arc<dyn Entropy>,
     /// The cached users by access key.
     users: Cache<Arc<User>>,
+    /// Keys of root that only this process accepts.
+    transient_keys: OnceLock<BTreeMap<String, String>>,
     /// The cached display names of accounts by ID.
     names: Cache<String>,
     /// The users of temporary credentials by access key.
@@ -117,6 +120,7 @@ impl Identities {
             clock,
             entropy,
             users: Cache::default(),
+            transient_keys: OnceLock::new(),
             names: Cache::default(),
             session_users: Cache::default(),
             sign_outs: Cache::default(),

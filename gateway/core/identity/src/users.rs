@@ -3,6 +3,7 @@
 mod change;
 mod key_use;
 mod secrets;
+mod transient_keys;
 
 use std::sync::Arc;
 
@@ -119,7 +120,10 @@ impl Identities {
             sealed: true,
         };
         let answer = self.metadata.user(query).await;
-        let found = answer.map_err(error::of_query)?.users.pop();
+        let found = match answer.map_err(error::of_query)?.users.pop() {
+            Some(stored) => Some(stored),
+            None => self.transient_user(access_key).await?,
+        };
         let found = match found.filter(|row| row.status() == wire::KeyStatus::Active) {
             Some(row) => {
                 let identity = self.identity_of(&row).await?;
