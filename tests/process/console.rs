@@ -226,7 +226,7 @@ fn check_few_rights(browser: &Browser, server: &Server<'_>, console: &str) {
     check_accessible(browser);
 }
 
-/// Checks what the pages say about policies and about the state of a cluster, which needs no server.
+/// Checks what the pages say about policies, which needs no server.
 fn check_words(browser: &Browser) {
     let policy: Value = serde_json::from_str(POLICY).expect("the policy is JSON");
     let script = "return import('/policy_text.js').then(({sentence, statements}) => statements(arguments[0]).map(sentence))";
@@ -236,26 +236,6 @@ fn check_words(browser: &Browser) {
         "Everybody may never do anything – all objects in photos – if the client IP address is in 192.0.2.0/24",
     ]);
     assert_eq!(said, expected);
-    let disk =
-        json!({"id": "ab", "node": "1", "ready": false, "leaving": null, "detail": "I/O error"});
-    let cluster =
-        json!({"nodes": [], "disks": [disk], "coding": "1+0", "frozen_since": null, "mark": null});
-    let script = "return import('/warnings.js').then(({warnings}) => warnings(...arguments).map(({command}) => command))";
-    let commands = browser.run(script, &json!([cluster, {"suspended": true}]));
-    let expected = json!([
-        "cairn admin disk lost ab",
-        "cairn admin coding set 2+1 --dry-run",
-        "cairn admin clock accept"
-    ]);
-    assert_eq!(commands, expected);
-    let fault = json!({"address": "m1:9100", "kind": "link", "part": "m2:9100", "problem": "calls fail", "remedy": "Check it"});
-    let node = json!({"address": "m1:9100", "roles": []});
-    let cluster = json!({"nodes": [node], "disks": [], "faults": [fault], "frozen_since": null});
-    let script = "return import('/warnings.js').then(({warnings}) => warnings(...arguments).map(({title, text}) => [title, text]))";
-    assert_eq!(
-        browser.run(script, &json!([cluster, {}])),
-        json!([["Broken link from m1:9100: m2:9100", "Calls fail. Check it."]])
-    );
 }
 
 #[test]

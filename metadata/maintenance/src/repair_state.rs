@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_model::DiskId;
+use cairn_placement::survival::MOVES_AWAIT_UPLOADS;
 use cairn_placement::{LossRule, Move, PlacementError};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Pool, Protection, Remedy, RepairAnswer};
@@ -370,7 +371,7 @@ impl RepairFacts<'_> {
         }
         let is_copied = |one| notes.progress.copied(one) == SlotCopied::All;
         if !moving.is_empty() && moving.iter().all(is_copied) {
-            all.push("The moving slots are copied, and wait for the end of uploads that began before they moved.".to_owned());
+            all.push(MOVES_AWAIT_UPLOADS.to_owned());
         }
         if !notes.remaining.is_empty() && !placement::is_weighed(self.cluster) {
             all.push("Nothing is balanced until every disk has reported its size.".to_owned());

@@ -3,6 +3,10 @@
 
 use cairn_model::{Coding, limits};
 
+/// The only obstacle of a repair that is part of every move, and so needs no attention.
+pub const MOVES_AWAIT_UPLOADS: &str =
+    "The moving slots are copied, and wait for the end of uploads that began before they moved.";
+
 /// The parts that a store can lose: the shards of a chunk are on different ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
@@ -275,7 +279,32 @@ impl Survival {
         warnings.extend(self.incomplete_chunks());
         warnings.extend(self.codings.old.iter().map(|old| self.old_coding(old)));
         warnings.extend(self.missing_voters());
-        warnings.extend(self.few_voters());
+        warnings.extend(self.layout_warnings());
+        warnings
+    }
+
+    /// The warnings about failures that the state of no single disk or node shows.
+    pub fn store_warnings(&self) -> Vec<String> {
+        let weakened = self
+            .codings
+            .old
+            .iter()
+            .filter(|old| old.spare < 0)
+            .map(|old| self.old_coding(old));
+        [
+            self.older_metadata(),
+            self.missing_voters(),
+            self.incomplete_chunks(),
+        ]
+        .into_iter()
+        .flatten()
+        .chain(weakened)
+        .collect()
+    }
+
+    /// The warnings about the way in which the store was set up.
+    pub fn layout_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::from_iter(self.few_voters());
         if matches!(self.part, Part::Directory | Part::Disk) && self.losses() > 0 {
             let shared = self.shared.iter().map(|directories| {
                 let directories = directories.join(", ");

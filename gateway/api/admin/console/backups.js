@@ -38,14 +38,3 @@ export const backups = (cluster) => {
   const none = () => [h('p', {}, 'This store has no complete backup.'), command('cairn backup schedule TARGET --every 1d --keep 7')]
   return [h('h2', {}, 'Backups'), targets.length ? table('Backups', COLUMNS, targets) : none()]
 }
-
-// Returns the warnings about targets, in the form of warnings.js.
-export const backupWarnings = (cluster) => (cluster.backups?.targets ?? []).flatMap((one) => {
-  if (one.failure) return [{ title: `Backup failed: ${one.target}`, text: one.failure.message }]
-  if (!one.overdue) return []
-  return [{
-    title: `Backup overdue: ${one.target}`,
-    text: `There has been no good backup for ${duration(one.age_seconds)}. This command shows the schedules and running jobs.`,
-    command: 'cairn backup schedule',
-  }]
-})

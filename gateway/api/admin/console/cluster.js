@@ -6,9 +6,16 @@ import { chart } from './charts.js'
 import { command, h, refresh, show, table, tile } from './dom.js'
 import { bytes, duration, number, plural } from './format.js'
 import { missing, sentence, unusable, work } from './repair.js'
-import { isServer, lacksParity, nameOf, warnings } from './warnings.js'
 
 const EVERY = 5_000
+
+// Returns whether one process has the whole store.
+const isServer = ({ nodes }) => nodes.every((node) => !node.address)
+
+const lacksParity = ({ coding }) => Boolean(coding?.endsWith('+0'))
+
+// Returns the address of a node, by which people know it.
+const nameOf = (nodes, id) => nodes.find((node) => node.id === id)?.address || id
 
 const space = (disks) => {
   const sum = (name) => disks.reduce((all, disk) => all + (disk[name] ?? 0), 0)
@@ -55,12 +62,12 @@ const tiles = (cluster, load) => {
     parity === 0 && !(cluster.repair?.least_spare < 0) ? tile('Redundancy', 'none', 'a failed disk loses data', 'warn') : repair(cluster, load))
 }
 
-// Says what the store survives, and what is missing for it. The lack of parity is among the warnings above it.
+// Says what the store survives. The lack of parity is among the warnings above it.
 const survival = (cluster) => {
   const known = cluster.survival
   if (!known) return undefined
   const { data, advice } = lacksParity(cluster) ? {} : known
-  const [states, hints] = [[data, known.metadata].filter(Boolean), [...known.warnings, advice].filter(Boolean)]
+  const [states, hints] = [[data, known.metadata].filter(Boolean), [advice].filter(Boolean)]
   if (!states.length && !hints.length) return undefined
   const kind = known.losses_now === null ? 'bad' : known.losses_now === 0 || isDegraded(known) ? 'warn' : 'good'
   return h('section', { class: `card padded stack tight survival ${kind}`, 'aria-label': 'Fault tolerance' },
@@ -68,8 +75,8 @@ const survival = (cluster) => {
     hints.map((text) => h('p', { class: 'small' }, sentence(text))))
 }
 
-const warning = ({ title, text, command: line, isBad }) =>
-  h('li', { class: isBad ? 'note bad' : 'note warn' }, h('p', {}, h('strong', {}, title)), h('p', {}, text), line && command(line))
+const warning = ({ title, text, command: line, severity }) =>
+  h('li', { class: severity === 'critical' ? 'note bad' : 'note warn' }, h('p', {}, h('strong', {}, title)), text && h('p', {}, text), line && command(line))
 
 const WITHOUT_VERSION = {
   unreported: 'not reported: 0.1.0 or older',
@@ -133,9 +140,9 @@ export const open = async ({ main, signal }) => {
   ]
   const targets = h('section', { class: 'stack tight' })
   const draw = async () => {
-    const paths = ['/v1/cluster', '/v1/load', '/v1/clock']
-    const [cluster, load, clock] = await Promise.all(paths.map((path) => json('GET', path, undefined, signal)))
-    refresh(attention, warnings(cluster, clock).map(warning)).hidden = !attention.children.length
+    const paths = ['/v1/status', '/v1/load']
+    const [{ problems, overview: cluster }, load] = await Promise.all(paths.map((path) => json('GET', path, undefined, signal)))
+    refresh(attention, problems.map(warning)).hidden = !attention.children.length
     show(summary, survival(cluster), tiles(cluster, load), work(cluster), unusable(cluster))
     show(nodes, !isServer(cluster) && [h('h2', {}, 'Nodes'), table('Nodes', NODES, cluster.nodes)])
     show(disks, table('Disks', disksOf(cluster), cluster.disks))

@@ -17,6 +17,7 @@ pub mod history;
 pub mod json_api;
 pub mod minio_admin;
 mod own_gateway;
+mod problems;
 mod state;
 mod trace_listeners;
 

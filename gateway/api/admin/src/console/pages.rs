@@ -100,7 +100,6 @@ files! {
     "/uploads.js"
     "/users.js"
     "/virtual_list.js"
-    "/warnings.js"
     "/xml.js"
 }
 

@@ -1,4 +1,4 @@
-//! `GET /v1/cluster`, and the JSON form of the cluster.
+//! `GET /v1/cluster`, `GET /v1/status`, and the JSON form of the cluster.
 
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use cairn_api::cluster::{
     Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, MetadataAudit, Node, Process,
     Survival, UnusableSpace,
 };
+use cairn_api::status::StoreStatus;
 use cairn_service::cluster::{
     AuditInfo, BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, FaultInfo, Leaving,
     NodeInfo, ReportInfo, Survival as SurvivalInfo,
@@ -18,10 +19,11 @@ use utoipa::OpenApi;
 
 use super::{admit, repair, reply};
 use crate::api_error::ApiError;
+use crate::problems;
 use crate::state::AdminState;
 
 #[derive(OpenApi)]
-#[openapi(paths(show))]
+#[openapi(paths(show, status))]
 pub(super) struct Description;
 
 /// Shows the nodes, the disks, the fault tolerance and the capacity
@@ -34,8 +36,29 @@ pub(crate) async fn show(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let overview = ClusterOverview {
-        cluster: render(&gateway.service.cluster().cluster_info().await?),
+    let cluster = gateway.service.cluster().cluster_info().await?;
+    reply(StatusCode::OK, &overview(&gateway, &cluster).await)
+}
+
+/// Lists the problems of the store, each with its remedy
+#[utoipa::path(
+    get, path = "/v1/status", operation_id = "status", tag = "cluster",
+    responses((status = 200, body = StoreStatus))
+)]
+pub(crate) async fn status(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    admit(&gateway, request).await?;
+    let cluster = gateway.service.cluster().cluster_info().await?;
+    let overview = overview(&gateway, &cluster).await;
+    let problems = problems::find(&overview, cluster.survival.as_ref());
+    reply(StatusCode::OK, &StoreStatus { problems, overview })
+}
+
+async fn overview(gateway: &AdminState, cluster: &ClusterInfo) -> ClusterOverview {
+    ClusterOverview {
+        cluster: render(cluster),
         // The state of the disks must be shown even if that of the backups cannot be read.
         backups: gateway.backups.status().await.ok(),
         site_warning: gateway
@@ -44,8 +67,7 @@ pub(crate) async fn show(
             .await
             .unwrap_or_default()
             .cut_off,
-    };
-    reply(StatusCode::OK, &overview)
+    }
 }
 
 /// Creates the response to a request that changes the cluster.

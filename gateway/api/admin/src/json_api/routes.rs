@@ -204,6 +204,7 @@ routes! {
     // It also adds that of the tunnels of other sites, which prove their identity inside the tunnel.
     get "/v1/site/tunnel" [Public];
     get "/v1/cluster" [Operator(ReadCluster)] cluster::show;
+    get "/v1/status" [Operator(ReadCluster)] cluster::status;
     get "/v1/load" [Operator(ReadCluster)] load::show;
     get "/v1/trace" [Operator(TraceRequests)] trace::follow;
     get "/v1/backup" [Operator(ControlBackups)] backup::read;
