@@ -17,10 +17,11 @@ pub(crate) mod jobs;
 mod kms_keys;
 mod limits;
 mod lost;
+mod part_ids;
 mod providers;
 pub(crate) mod receipt;
 mod receipts;
-mod repair;
+pub(crate) mod repair;
 mod replication;
 pub(crate) mod sites;
 mod stopping;
@@ -79,12 +80,15 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Disk(command) => cluster::disk(&client, &command),
         AdminCommand::Node(NodeCommand::Maintenance(args)) => repair::maintenance(&client, &args),
         AdminCommand::Node(NodeCommand::OkToStop { id, waiting }) => {
+            let id = id.map(|id| part_ids::node(&client, &id)).transpose()?;
             stopping::check(&client, id.as_deref(), waiting.waits(Waiting::NoWait))
         }
         AdminCommand::Node(NodeCommand::Lost { id, force, waiting }) => {
-            cluster::lose_node(&client, &id, force, waiting)
+            cluster::lose_node(&client, &part_ids::node(&client, &id)?, force, waiting)
         }
-        AdminCommand::Node(NodeCommand::Remove { id }) => cluster::remove_node(&client, &id),
+        AdminCommand::Node(NodeCommand::Remove { id }) => {
+            cluster::remove_node(&client, &part_ids::node(&client, &id)?)
+        }
         AdminCommand::Clock(ClockCommand::Show) => clock(&client, "GET", "/v1/clock"),
         AdminCommand::Clock(ClockCommand::Accept) => clock(&client, "POST", "/v1/clock/accept"),
     }

@@ -6,7 +6,8 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-const COMMANDS: [&str; 7] = [
+const COMMANDS: [&str; 8] = [
+    "cairn status",
     "cairn admin ",
     "cairn site ",
     "cairn snapshot ",

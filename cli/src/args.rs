@@ -30,6 +30,7 @@ mod repair;
 mod replication;
 mod setting;
 mod sites;
+mod status;
 mod tools;
 mod usage;
 mod waiting;
@@ -93,6 +94,7 @@ pub(crate) use replication::{
 };
 use setting::Setting;
 pub(crate) use sites::{ConflictPolicy, SiteCommand, SiteJoinArgs, SiteOptionsArgs};
+pub(crate) use status::StatusArgs;
 pub(crate) use tools::{DoctorArgs, HealthArgs, ProfileArgs, RestoreArgs, RootKeysArgs, TokenArgs};
 pub(crate) use usage::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
 pub(crate) use waiting::{WaitArgs, Waiting};
@@ -126,6 +128,8 @@ pub(crate) enum Command {
     /// Write the objects of a stopped or damaged store, or of a backup, to plain files without a server. Exits with 1
     /// if any object is missing or renamed
     Export(ExportArgs),
+    /// Show whether the data is safe, and what to do. Exits with 1 if the store needs attention
+    Status(StatusArgs),
     /// Check the health of a running process. Exits with 1 and prints the reason if the process is unhealthy
     Health(HealthArgs),
     /// Check that this machine can run Cairn: clock, ports, disks and limits. Exits with 1 if a check fails

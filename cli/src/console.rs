@@ -27,6 +27,8 @@ static QUEUES: OnceLock<Queues> = OnceLock::new();
 /// Whether standard output is reserved for JSON.
 static IS_JSON: AtomicBool = AtomicBool::new(false);
 
+static IS_OUTPUT_CLOSED: AtomicBool = AtomicBool::new(false);
+
 /// Present if a person reads standard output.
 static RENDERER: OnceLock<Mutex<TableRenderer>> = OnceLock::new();
 
@@ -272,13 +274,20 @@ fn write_line(text: &str) {
 /// A closed pipe, as with `| head`, is not an error.
 fn write(text: &str) {
     let Some(queues) = QUEUES.get() else {
-        let _ = std::io::stdout().write_all(text.as_bytes());
+        if std::io::stdout().write_all(text.as_bytes()).is_err() {
+            IS_OUTPUT_CLOSED.store(true, Ordering::Relaxed);
+        }
         return;
     };
     // Both outputs often have one reader, who should get the lines in their order.
     queues.errors.flush();
     queues.output.push(text.as_bytes());
     queues.output.flush();
+}
+
+/// Returns whether the reader of standard output has gone, so that an endless command should end.
+pub(crate) fn is_output_closed() -> bool {
+    IS_OUTPUT_CLOSED.load(Ordering::Relaxed)
 }
 
 /// Begins a table with these headings, and with a sentence in case no row follows. Programs get the rows alone.

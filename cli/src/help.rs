@@ -12,7 +12,7 @@ const OF_PROGRAM: Groups = &[
     ),
     ("Data protection", "snapshot backup receipt verify witness"),
     ("Server", "server storage-node gateway token doctor health"),
-    ("Administration", "admin site profile"),
+    ("Administration", "status admin site profile"),
     ("Disaster recovery", "restore export root-keys"),
     ("Other", "bench dev completions manual help"),
 ];

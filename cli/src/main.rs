@@ -31,6 +31,7 @@ mod profile;
 mod reference;
 mod repeated_lines;
 mod restore;
+mod status;
 mod systemd;
 mod token;
 mod variables;
@@ -82,6 +83,7 @@ fn main() -> ExitCode {
         Command::Restore(arguments) => restore::run(&arguments),
         Command::Backup(command) => backup::run(command),
         Command::Export(arguments) => block_on(export::run(arguments)),
+        Command::Status(arguments) => status::run(&arguments),
         Command::Health(arguments) => health::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),
         Command::Profile(arguments) => profile::run(&arguments),

@@ -3,6 +3,7 @@
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::server::Site;
+use cairn_tests::tools::must_run;
 
 #[test]
 fn a_server_names_its_missing_directories() {
@@ -21,6 +22,16 @@ fn a_server_names_its_missing_directories() {
     server.wait_for_status("the directory is named", |said| {
         said.contains(whole) && said.contains(&warning)
     });
+    let status = server.status_command(&[]).output().unwrap();
+    let screen = String::from_utf8_lossy(&status.stdout);
+    assert_eq!(status.status.code(), Some(1), "{screen}");
+    assert!(screen.contains(missing.to_str().unwrap()), "{screen}");
+    let advised = screen
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("cairn admin disk lost "))
+        .expect(&screen);
+    let cluster = must_run(&mut server.admin(&["disk", "lost", advised]));
+    assert_eq!(cluster.matches("\tlost\t").count(), 1, "{cluster}");
     server.stop();
     let printed = site.printed();
     assert!(

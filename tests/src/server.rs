@@ -249,6 +249,12 @@ impl Server<'_> {
         self.command("admin", words)
     }
 
+    /// Like [`Server::admin`], for `cairn status`.
+    #[must_use]
+    pub fn status_command(&self, words: &[&str]) -> Command {
+        self.command("status", words)
+    }
+
     /// Like [`Server::admin`], for `cairn site`.
     #[must_use]
     pub fn site(&self, words: &[&str]) -> Command {

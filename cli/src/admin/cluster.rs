@@ -8,39 +8,40 @@ use cairn_api::cluster::{
     Node, NodeLoss,
 };
 use cairn_placement::amounts::size;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Client, jobs, printable, repair};
+use super::{Client, jobs, part_ids, printable, repair};
 use crate::args::{DiskCommand, WaitArgs, Waiting};
 use crate::backup::status_lines;
 use crate::client::read;
-use crate::{Fatal, console};
+use crate::{Fatal, console, status};
 
 /// The state of a gateway, as its health check shows it.
-#[derive(Debug, Default, Deserialize)]
-struct Health {
-    status: Option<String>,
-    reason: Option<String>,
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Health {
+    pub(crate) status: Option<String>,
+    pub(crate) reason: Option<String>,
     /// The members of the cluster, if the majority of the voters does not answer.
     #[serde(default)]
-    members: Vec<Member>,
+    pub(crate) members: Vec<Member>,
 }
 
-#[derive(Debug, Deserialize)]
-struct Member {
-    address: String,
-    votes: bool,
-    answers: bool,
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Member {
+    pub(crate) address: String,
+    pub(crate) votes: bool,
+    pub(crate) answers: bool,
     #[serde(default)]
-    rejoins: bool,
+    pub(crate) rejoins: bool,
 }
 
 /// Shows the cluster. Without a majority of the voters only the health check answers, so it comes first.
 pub(super) fn show(client: &Client) -> Result<(), Fatal> {
     let health = health(client);
     if !health.members.is_empty() && !console::is_json() {
+        console::columns(&["member", "state"]);
         health.members.iter().map(member).for_each(console::line);
         return Err(without_majority(&health.members));
     }
@@ -66,7 +67,7 @@ fn describe(client: &Client) -> Result<String, Fatal> {
 }
 
 /// Says only what the server knows. If the voters that it does not reach are a majority, they may be serving without it.
-fn without_majority(members: &[Member]) -> Fatal {
+pub(crate) fn without_majority(members: &[Member]) -> Fatal {
     let voters = members.iter().filter(|member| member.votes);
     let silent = voters.clone().filter(|voter| !voter.answers).count();
     if 2 * silent > voters.count() {
@@ -90,9 +91,9 @@ const LOST: &str = "nothing can be read or written. Start the voters that do not
 fn member(member: &Member) -> String {
     let kind = if member.votes { "voter" } else { "node" };
     let state = match (member.answers, member.rejoins) {
-        (true, false) => "answers",
+        (true, false) => console::either("online", "answers"),
         (true, true) => "can NOT vote: its metadata is outdated or damaged",
-        (false, _) => "does NOT answer",
+        (false, _) => console::either("offline", "does NOT answer"),
     };
     format!("{kind} {}\t{state}", member.address)
 }
@@ -106,38 +107,37 @@ pub(crate) fn survival(dir: &Path) -> Option<(String, Vec<String>)> {
 
 /// Changes the state of a disk.
 pub(super) fn disk(client: &Client, command: &DiskCommand) -> Result<(), Fatal> {
-    let leave = |id: &str, departure: DiskDeparture, waiting: WaitArgs| {
+    let (DiskCommand::Leave { id, .. }
+    | DiskCommand::Lost { id, .. }
+    | DiskCommand::Kind { id, .. }
+    | DiskCommand::Stay { id }
+    | DiskCommand::Remove { id }) = command;
+    let id = &part_ids::disk(client, id)?;
+    let leave = |departure: DiskDeparture, waiting: WaitArgs| {
         let answer: Value = client.submit("POST", &format!("/v1/disks/{id}/leave"), &departure)?;
         drained(client, &answer, waiting, |disk| {
             disk.id.eq_ignore_ascii_case(id)
         })
     };
     let answer = match *command {
-        DiskCommand::Leave { ref id, waiting } => leave(
-            id,
+        DiskCommand::Leave { waiting, .. } => leave(
             DiskDeparture {
                 lost: false,
                 force: false,
             },
             waiting,
         )?,
-        DiskCommand::Lost {
-            ref id,
-            force,
-            waiting,
-        } => leave(id, DiskDeparture { lost: true, force }, waiting)?,
-        DiskCommand::Kind { ref id, ref kind } => {
+        DiskCommand::Lost { force, waiting, .. } => {
+            leave(DiskDeparture { lost: true, force }, waiting)?
+        }
+        DiskCommand::Kind { ref kind, .. } => {
             let (path, kind) = (format!("/v1/disks/{id}/kind"), kind.clone());
             client
                 .submit::<Value>("PUT", &path, &DiskKindSetting { kind })?
                 .to_string()
         }
-        DiskCommand::Stay { ref id } => {
-            client.call("POST", &format!("/v1/disks/{id}/stay"), vec![])?
-        }
-        DiskCommand::Remove { ref id } => {
-            client.call("DELETE", &format!("/v1/disks/{id}"), vec![])?
-        }
+        DiskCommand::Stay { .. } => client.call("POST", &format!("/v1/disks/{id}/stay"), vec![])?,
+        DiskCommand::Remove { .. } => client.call("DELETE", &format!("/v1/disks/{id}"), vec![])?,
     };
     print(&answer)
 }
@@ -194,7 +194,13 @@ pub(super) fn remove_node(client: &Client, id: &str) -> Result<(), Fatal> {
 }
 
 fn print(answer: &str) -> Result<(), Fatal> {
-    print_status(answer, lines)
+    if !console::is_for_people() {
+        return print_status(answer, lines);
+    }
+    let overview: ClusterOverview = read(answer)?;
+    summary_lines(&overview).into_iter().for_each(console::line);
+    status::show_parts(&overview.cluster);
+    Ok(())
 }
 
 /// Prints a response as lines, or with `--json` unchanged, so that it keeps the fields of a newer server.
@@ -222,8 +228,7 @@ fn restore_lines(cluster: &Cluster) -> Vec<String> {
     lines
 }
 
-/// The lines of the table.
-fn lines(overview: &ClusterOverview) -> Vec<String> {
+fn summary_lines(overview: &ClusterOverview) -> Vec<String> {
     let cluster = &overview.cluster;
     let mut lines = vec![format!(
         "cluster {}  coding {}  failure domain {}  partitions {} ({} slots moving)  feature level {}",
@@ -239,17 +244,25 @@ fn lines(overview: &ClusterOverview) -> Vec<String> {
         lines.push(format!("clock\t{notice}"));
     }
     if let Some(mark) = &cluster.mark {
+        let label = console::either("metadata audit", "mark");
         lines.push(match mark.discrepancies {
-            0 => format!("mark\t{} rows\tevery count is right", mark.rows),
+            0 => format!("{label}\t{} rows\tevery count is right", mark.rows),
             wrong => format!(
-                "mark\t{} rows\t{wrong} counts are WRONG: the leader's log names them",
+                "{label}\t{} rows\t{wrong} counts are WRONG: the leader's log names them",
                 mark.rows
             ),
         });
     }
     if let Some(survival) = &cluster.survival {
-        lines.push(survival.data.clone());
-        lines.extend(survival.metadata.clone());
+        for text in [&survival.data].into_iter().chain(&survival.metadata) {
+            // Programs compare these sentences, so the server keeps their words.
+            lines.push(console::either(
+                text.replace("it is whole", "healthy")
+                    .replace("is away", "is offline")
+                    .replace("recoding", "re-encoding"),
+                text.clone(),
+            ));
+        }
         let warnings = survival.warnings.iter();
         lines.extend(warnings.map(|warning| format!("WARNING: {warning}")));
         lines.extend(
@@ -271,6 +284,12 @@ fn lines(overview: &ClusterOverview) -> Vec<String> {
         let shown = build.map_or_else(|| UNREPORTED.to_owned(), |build| version(Some(build)));
         lines.push(format!("server\t{shown}"));
     }
+    lines
+}
+
+/// The lines that programs read.
+fn lines(overview: &ClusterOverview) -> Vec<String> {
+    let (cluster, mut lines) = (&overview.cluster, summary_lines(overview));
     for node in &cluster.nodes {
         let vote = match (node.leads, node.votes) {
             (true, _) => "leads",

@@ -6,7 +6,6 @@ use cairn_api::repair::{
     Maintenance, NewMaintenance, NewRepairSettings, OfflineDisk, Protection, Repair, RepairSettings,
 };
 use cairn_placement::amounts::{duration, rate, size};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 use super::cluster::print_status;
@@ -33,7 +32,7 @@ pub(super) fn run(client: &Client, args: &RepairArgs) -> Result<(), Fatal> {
 
 /// Announces or ends the maintenance of a node, and shows the state.
 pub(super) fn maintenance(client: &Client, args: &MaintenanceArgs) -> Result<(), Fatal> {
-    let id = utf8_percent_encode(&args.id, NON_ALPHANUMERIC);
+    let id = super::part_ids::node(client, &args.id)?;
     let path = format!("/v1/nodes/{id}/maintenance");
     let answer = if args.end {
         client.call("DELETE", &path, Vec::new())?
@@ -72,9 +71,49 @@ pub(super) fn progress(repair: &Repair) -> String {
     printable(&parts.map(String::as_str).collect::<Vec<_>>().join("; "))
 }
 
+/// The work that is left, for people.
+pub(crate) fn work_left(repair: &Repair) -> Option<String> {
+    let kinds = [
+        (repair.repair_bytes, "to rebuild"),
+        (repair.balance_bytes, "to rebalance"),
+        (repair.recoding_bytes, "to re-encode"),
+        (repair.waiting_bytes, "waiting for offline disks"),
+    ];
+    let mut parts: Vec<String> = kinds
+        .into_iter()
+        .filter_map(|(bytes, kind)| {
+            Some(format!(
+                "{} {kind}",
+                size(bytes.filter(|bytes| *bytes > 0)?)
+            ))
+        })
+        .collect();
+    if parts.is_empty() {
+        return repair
+            .progress
+            .as_ref()
+            .map(|_| "counting the data to move".to_owned());
+    }
+    if repair.bytes_per_second > 0 {
+        parts.push(rate(repair.bytes_per_second));
+    }
+    parts.extend(
+        repair
+            .seconds_left
+            .or(repair.repair_seconds_left)
+            .map(|left| format!("about {} left", duration(left))),
+    );
+    if repair.paused {
+        parts.push("rebalancing is paused".to_owned());
+    }
+    Some(parts.join(", "))
+}
+
 /// The lines for `cairn admin cluster`. There are none without work.
 pub(super) fn summary(repair: &Repair) -> Vec<String> {
-    let progress = repair.progress.iter().map(|line| format!("work\t{line}"));
+    let progress = console::either(work_left(repair), repair.progress.clone())
+        .into_iter()
+        .map(|line| format!("work\t{line}"));
     progress.chain(warning_lines(repair)).collect()
 }
 
@@ -100,7 +139,8 @@ fn lines(repair: &Repair) -> Vec<String> {
         ));
     }
     let has_slots = repair.moving_slots > 0 || repair.planned_slots > 0;
-    let work = match &repair.progress {
+    let progress = console::either(work_left(repair), repair.progress.clone());
+    let work = match &progress {
         Some(progress) => progress,
         None if repair.counting => "not known yet",
         None if has_slots => "no bytes to go",
@@ -126,6 +166,17 @@ fn protection_line(data: &Protection) -> String {
     let state = match data.spare {
         _ if data.lost => "LOST: too few shards are left".to_owned(),
         ..0 => "CANNOT BE READ: too many shards are missing".to_owned(),
+        spare if console::is_for_people() => {
+            let state = if data.lacks_shards {
+                "degraded"
+            } else {
+                "healthy"
+            };
+            format!(
+                "{state}; tolerated failures: {spare} of the failure domains, or {} of the disks",
+                data.spare_disks.max(spare)
+            )
+        }
         spare if data.spare_disks > spare => format!(
             "{}, and survives the loss of {spare} of the failure domains or {} of the disks",
             if data.lacks_shards {
@@ -152,7 +203,11 @@ fn disk_line(disk: &OfflineDisk) -> String {
     let state = if disk.lost {
         "lost".to_owned()
     } else {
-        format!("away for {}", duration(disk.away_seconds))
+        format!(
+            "{} for {}",
+            console::either("offline", "away"),
+            duration(disk.away_seconds)
+        )
     };
     let place = printable(disk.place.as_deref().unwrap_or("-"));
     format!("disk {}\t{place}\t{state}\t{}", disk.disk, disk.explanation)

@@ -238,14 +238,14 @@ pub(crate) enum StorageClassCommand {
 pub(crate) enum DiskCommand {
     /// Drain a disk: move its data to other disks so that it can be removed. The disk stays readable while it drains
     Leave {
-        /// Disk ID, as shown by `cairn admin cluster`
+        /// Disk ID, or the name that `cairn status` shows
         id: String,
         #[command(flatten)]
         waiting: WaitArgs,
     },
     /// Declare a disk lost and rebuild its data on other disks. This cannot be undone
     Lost {
-        /// Disk ID, as shown by `cairn admin cluster`
+        /// Disk ID, or the name that `cairn status` shows
         id: String,
         /// Declare the disk lost even if its node reports it as ready
         #[arg(long)]
@@ -255,7 +255,7 @@ pub(crate) enum DiskCommand {
     },
     /// Set a disk's type, if it was not detected correctly
     Kind {
-        /// Disk ID, as shown by `cairn admin cluster`
+        /// Disk ID, or the name that `cairn status` shows
         id: String,
         /// Disk type
         #[arg(value_parser = ["ssd", "hdd"], ignore_case = true)]
@@ -263,12 +263,12 @@ pub(crate) enum DiskCommand {
     },
     /// Cancel a drain started with `leave` and keep the disk in the cluster
     Stay {
-        /// Disk ID, as shown by `cairn admin cluster`
+        /// Disk ID, or the name that `cairn status` shows
         id: String,
     },
     /// Remove a drained disk from the cluster
     Remove {
-        /// Disk ID, as shown by `cairn admin cluster`
+        /// Disk ID, or the name that `cairn status` shows
         id: String,
     },
 }
@@ -285,7 +285,7 @@ pub(crate) enum NodeCommand {
         mut_arg("no_wait", |arg| arg.help("Check only once. This is the default"))
     )]
     OkToStop {
-        /// Node ID, as shown by `cairn admin cluster`. Defaults to the server that the command connects to
+        /// Node ID, or the name that `cairn status` shows. Defaults to the server that the command connects to
         id: Option<String>,
         #[command(flatten)]
         waiting: WaitArgs,
@@ -293,7 +293,7 @@ pub(crate) enum NodeCommand {
     /// Declare a node that does not run and all its disks permanently lost. The node loses its vote at once, and is removed
     /// when its shards have been rebuilt. This cannot be undone
     Lost {
-        /// Node ID, as shown by `cairn admin cluster`
+        /// Node ID, or the name that `cairn status` shows
         id: String,
         /// Declare the node lost even if some data cannot be read now, and may need its disks
         #[arg(long)]
@@ -303,7 +303,7 @@ pub(crate) enum NodeCommand {
     },
     /// Remove a node that has no disks left. The node can no longer connect to the cluster
     Remove {
-        /// Node ID, as shown by `cairn admin cluster`
+        /// Node ID, or the name that `cairn status` shows
         id: String,
     },
 }

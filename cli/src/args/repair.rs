@@ -30,7 +30,7 @@ pub(crate) struct LostArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct MaintenanceArgs {
-    /// Node ID, as shown by `cairn admin cluster`
+    /// Node ID, or the name that `cairn status` shows
     pub(crate) id: String,
     /// Duration of the maintenance window, starting now. At most 366d
     #[arg(long = "for", value_name = "TIME", default_value = "4h", value_parser = seconds)]

@@ -96,7 +96,7 @@ pub(super) fn print(lines: &str) -> Result<bool, Fatal> {
     if console::is_for_people() {
         lines.lines().for_each(console::line);
         console::show_rows();
-        return Ok(true);
+        return Ok(!console::is_output_closed());
     }
     match console::output().write_all(lines.as_bytes()) {
         Ok(()) => Ok(true),

@@ -1,0 +1,195 @@
+//! `cairn status`: the verdict of `/health` and the problems of `/v1/status`, on one screen.
+
+mod parts;
+mod screen;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use cairn_api::cluster::{Cluster, ClusterOverview};
+use cairn_api::sites::{PeerReport, Report};
+use cairn_api::status::{Problem, Severity, StoreStatus, sentence};
+use serde::Serialize;
+
+use self::screen::{Detail, Screen};
+use crate::admin::cluster::{Health, without_majority};
+use crate::args::StatusArgs;
+use crate::client::{Client, read};
+use crate::{Fatal, console};
+
+const WATCH_EVERY: Duration = Duration::from_secs(2);
+
+/// All that could be found out about a store.
+#[derive(Debug, Default, Serialize)]
+struct StatusReport {
+    health: Health,
+    problems: Vec<Problem>,
+    overview: Option<ClusterOverview>,
+    /// The other sites, unless the caller may not see them.
+    sites: Option<Vec<PeerReport>>,
+}
+
+pub(crate) fn run(args: &StatusArgs) -> Result<(), Fatal> {
+    args.format.select();
+    // Programs use --json.
+    console::select_tables();
+    let client = Client::new(&args.store)?;
+    let detail = if args.all {
+        Detail::All
+    } else {
+        Detail::OneScreen
+    };
+    loop {
+        let report = StatusReport::fetch(&client);
+        if args.watch {
+            console::next_screen();
+        }
+        console::report(&report, |report| Screen::of(report, detail).print());
+        if !args.watch {
+            return if report.needs_attention() {
+                Err(Fatal::new("status", "the store needs attention"))
+            } else {
+                Ok(())
+            };
+        }
+        if console::is_output_closed() {
+            return Ok(());
+        }
+        std::thread::sleep(WATCH_EVERY);
+    }
+}
+
+/// Shows the tables of all machines and disks, with their IDs.
+pub(crate) fn show_parts(cluster: &Cluster) {
+    let mut screen = Screen::default();
+    parts::add(&mut screen, cluster, Detail::WithIds);
+    screen.print();
+}
+
+impl StatusReport {
+    fn fetch(client: &Client) -> Self {
+        let mut report = Self::default();
+        match client.ask("/health").and_then(|text| read(&text)) {
+            Ok(health) => report.health = health,
+            Err(error) => {
+                let text =
+                    format!("{error}. Start the server, or name a running server with --endpoint.");
+                report.problems.push(Problem::new(
+                    Severity::Critical,
+                    "The server cannot be reached",
+                    text,
+                ));
+                return report;
+            }
+        }
+        // Without a quorum, every other request would only run into its timeout.
+        if report.health.members.is_empty() {
+            report.fetch_details(client);
+        }
+        report.add_health();
+        report
+    }
+
+    fn fetch_details(&mut self, client: &Client) {
+        match client.fetch::<StoreStatus>("/v1/status") {
+            Ok(status) => (self.problems, self.overview) = (status.problems, Some(status.overview)),
+            Err(error) => {
+                let text = format!(
+                    "{} They need the credentials of an operator, and a server of release 0.4.0 or later.",
+                    sentence(&error.to_string())
+                );
+                return self.problems.push(Problem::new(
+                    Severity::Warning,
+                    "The details cannot be read",
+                    text,
+                ));
+            }
+        }
+        match client.fetch::<Report>("/v1/sites") {
+            Ok(sites) => {
+                self.problems
+                    .extend(sites.peers.iter().filter_map(site_problem));
+                self.sites = Some(sites.peers);
+            }
+            Err(error) if error.has_code("AccessDenied") => {}
+            Err(error) => self.problems.push(Problem::new(
+                Severity::Warning,
+                "The status of the sites cannot be read",
+                error.to_string(),
+            )),
+        }
+    }
+
+    /// Adds the reason of `/health`, unless the other problems say the same in more detail.
+    fn add_health(&mut self) {
+        let reason = sentence(self.health.reason.as_deref().unwrap_or_default());
+        let is_explained = self.overview.is_some()
+            && self
+                .problems
+                .iter()
+                .any(|problem| problem.severity == Severity::Critical)
+            || self
+                .overview
+                .iter()
+                .flat_map(|overview| &overview.cluster.disks)
+                .any(|disk| disk.leaving.as_deref() == Some("lost") && disk.partitions > 0);
+        let problem = match self.health.status.as_deref() {
+            _ if !self.health.members.is_empty() => Some(Problem::new(
+                Severity::Critical,
+                "No quorum",
+                sentence(&without_majority(&self.health.members).to_string()),
+            )),
+            Some("ok") => None,
+            Some("degraded") if is_explained => None,
+            Some("degraded") => Some(Problem::new(
+                Severity::Warning,
+                "The store is degraded",
+                reason,
+            )),
+            Some("read-only") => Some(Problem::new(
+                Severity::Critical,
+                "Writes are refused",
+                reason,
+            )),
+            _ => Some(Problem::new(
+                Severity::Critical,
+                "This server is not ready",
+                reason,
+            )),
+        };
+        if let Some(problem) = problem {
+            self.problems
+                .retain(|other| sentence(&other.title) != problem.text);
+            self.problems.insert(0, problem);
+        }
+        self.problems.sort_by_key(|problem| problem.severity);
+    }
+
+    fn needs_attention(&self) -> bool {
+        self.problems
+            .iter()
+            .any(|problem| problem.severity != Severity::Notice)
+    }
+}
+
+fn site_problem(peer: &PeerReport) -> Option<Problem> {
+    let (state, command) = if peer.is_silent || peer.last_contact.is_none() {
+        ("offline", "cairn site list")
+    } else if peer.problem.is_some() {
+        ("not replicating", "cairn site list")
+    } else if peer.different_buckets > 0 || peer.accounts_differ {
+        ("differs from this site", "cairn site compare")
+    } else {
+        return None;
+    };
+    let text = sentence(peer.problem.as_deref().unwrap_or_default());
+    Some(
+        Problem::new(
+            Severity::Warning,
+            format!("Site {state}: {}", peer.site.name),
+            text,
+        )
+        .with_command(command),
+    )
+}

@@ -1,0 +1,189 @@
+//! The tables of machines and disks in `cairn status`.
+
+use cairn_api::cluster::{Cluster, Disk, Node};
+use cairn_api::names::PartNames;
+use cairn_placement::amounts::size;
+
+use super::screen::{Detail, Screen, ScreenLine};
+use crate::admin::cluster::Member;
+use crate::admin::printable;
+
+/// The rows of each table that fit on one screen.
+const ROWS_MAX: usize = 6;
+const ONLINE: &str = "online";
+
+struct PartRow<'a> {
+    name: &'a str,
+    state: &'a str,
+    cells: Vec<String>,
+    /// The cells that only `cairn admin cluster` shows.
+    details: Vec<String>,
+}
+
+pub(super) fn add(screen: &mut Screen, cluster: &Cluster, detail: Detail) {
+    let names = PartNames::of(cluster);
+    let mut of_machines = vec![
+        "machine",
+        "state",
+        "role",
+        "disks online",
+        "used",
+        "free",
+        "version",
+    ];
+    let mut of_disks = vec!["disk", "state", "used", "free", "size"];
+    if detail == Detail::WithIds {
+        of_machines.extend(["address", "zone", "id"]);
+        of_disks.extend(["type", "partitions", "id"]);
+    }
+    if !cluster.is_single_server() {
+        let rows = cluster
+            .nodes
+            .iter()
+            .map(|node| machine_row(cluster, node, &names));
+        add_table(screen, of_machines, rows.collect(), detail);
+    }
+    let rows = cluster.disks.iter().map(|disk| PartRow {
+        name: names.get(&disk.id),
+        state: disk_state(disk),
+        cells: [disk.used, free(disk), disk.total.filter(|total| *total > 0)]
+            .map(amount)
+            .into(),
+        details: vec![
+            disk.kind.clone().unwrap_or_default(),
+            disk.partitions.to_string(),
+            disk.id.clone(),
+        ],
+    });
+    add_table(screen, of_disks, rows.collect(), detail);
+}
+
+/// Adds what a server without a quorum knows about the other machines.
+pub(super) fn add_members(screen: &mut Screen, members: &[Member], detail: Detail) {
+    let rows = members.iter().map(|member| PartRow {
+        name: &member.address,
+        state: match (member.answers, member.rejoins) {
+            (true, false) => ONLINE,
+            (true, true) => "stale metadata",
+            (false, _) => "offline",
+        },
+        cells: vec![if member.votes { "voter" } else { "member" }.to_owned()],
+        details: Vec::new(),
+    });
+    add_table(
+        screen,
+        vec!["machine", "state", "role"],
+        rows.collect(),
+        detail,
+    );
+}
+
+fn add_table(
+    screen: &mut Screen,
+    headings: Vec<&'static str>,
+    mut rows: Vec<PartRow<'_>>,
+    detail: Detail,
+) {
+    if rows.is_empty() {
+        return;
+    }
+    rows.sort_by_key(|row| (row.state == ONLINE, row.name));
+    let hidden = if detail == Detail::OneScreen && rows.len() > ROWS_MAX + 1 {
+        rows.split_off(ROWS_MAX)
+    } else {
+        Vec::new()
+    };
+    screen.text("");
+    screen.0.push(ScreenLine::Headings(headings));
+    for mut row in rows {
+        if detail == Detail::WithIds {
+            row.cells.append(&mut row.details);
+        }
+        let cells = [row.name, row.state]
+            .into_iter()
+            .chain(row.cells.iter().map(String::as_str));
+        screen.text(cells.map(printable).collect::<Vec<_>>().join("\t"));
+    }
+    if !hidden.is_empty() {
+        let online = hidden.iter().filter(|row| row.state == ONLINE).count();
+        screen.text(format!(
+            "... and {} more, of which {online} are online. `cairn status --all` lists them.",
+            hidden.len()
+        ));
+    }
+}
+
+fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> PartRow<'a> {
+    let disks: Vec<&Disk> = cluster
+        .disks
+        .iter()
+        .filter(|disk| disk.node == node.id)
+        .collect();
+    let online = disks.iter().filter(|disk| disk.ready == Some(true)).count();
+    let sum = |field: fn(&Disk) -> Option<u64>| {
+        amount(
+            disks
+                .iter()
+                .copied()
+                .filter_map(field)
+                .reduce(u64::saturating_add),
+        )
+    };
+    let mut in_maintenance = cluster.repair.iter().flat_map(|repair| &repair.maintenance);
+    let state = if node.roles.is_empty() {
+        "lost"
+    } else if node.is_offline() {
+        "offline"
+    } else if in_maintenance.any(|window| window.node == node.id) {
+        "maintenance"
+    } else if online < disks.len() {
+        "degraded"
+    } else {
+        ONLINE
+    };
+    let role = match (node.leads, node.votes) {
+        (true, _) => "leader".to_owned(),
+        (false, true) => "voter".to_owned(),
+        (false, false) => node.roles.join("+"),
+    };
+    let version = node
+        .build
+        .as_ref()
+        .and_then(|build| build.version.as_deref())
+        .unwrap_or("-");
+    PartRow {
+        name: names.get(&node.id),
+        state,
+        cells: vec![
+            role,
+            format!("{online} of {}", disks.len()),
+            sum(|disk| disk.used),
+            sum(free),
+            version.to_owned(),
+        ],
+        details: vec![node.address.clone(), node.zone.clone(), node.id.clone()],
+    }
+}
+
+fn disk_state(disk: &Disk) -> &str {
+    match (disk.leaving.as_deref(), disk.ready) {
+        (Some(state @ ("lost" | "emptied")), _) | (Some(state), Some(true)) => state,
+        (None, Some(true)) if disk.free == Some(0) => "full",
+        (None, Some(true)) => disk.rollback.as_deref().unwrap_or(ONLINE),
+        (_, Some(false)) if disk.condition.as_deref() == Some("unresponsive") => "unresponsive",
+        (_, Some(false)) if disk.directory.is_some() => "failed",
+        (_, Some(false) | None) => "offline",
+    }
+}
+
+fn free(disk: &Disk) -> Option<u64> {
+    if disk.ready == Some(true) {
+        disk.free
+    } else {
+        None
+    }
+}
+
+fn amount(bytes: Option<u64>) -> String {
+    bytes.map_or_else(|| "-".to_owned(), size)
+}

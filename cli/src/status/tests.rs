@@ -1,0 +1,84 @@
+use serde_json::{from_value, json};
+
+use super::screen::{ScreenLine, WIDTH};
+use super::*;
+use crate::console::{Palette, TableRenderer};
+
+/// A store with ten disks in each machine, of which the last `failed` have failed.
+fn report(health: &str, disks: u32, failed: u32) -> StatusReport {
+    let node = |n: u32| {
+        json!({"id": format!("n{n}"), "address": format!("store-{n}.example.org:9100"), "zone": "",
+    "roles": ["storage"], "votes": n < 3, "leads": n == 0, "silent_ms": 5})
+    };
+    let disk = |n: u32| {
+        json!({"id": format!("d{n}"), "node": format!("n{}", n / 10), "zone": "", "partitions": 9,
+    "ready": n + failed < disks, "free": 1_u64 << 43, "used": 999 << 20, "directory": format!("/mnt/disk{n}/shards")})
+    };
+    let mut overview =
+        json!({"cluster": "c", "partitions": 9, "moving": 0, "backups": {"targets": []}});
+    overview["nodes"] = (0..disks.div_ceil(10)).map(node).collect();
+    overview["disks"] = (0..disks).map(disk).collect();
+    let problem = |_| {
+        Problem::new(
+            Severity::Critical,
+            "Disk failed",
+            "A long\nremedy. ".repeat(15),
+        )
+        .with_command("cairn help")
+    };
+    let mut report = StatusReport {
+        health: from_value(json!({"status": health, "reason": "the reason"})).unwrap(),
+        problems: (0..failed).map(problem).collect(),
+        overview: from_value(overview).unwrap(),
+        sites: Some(Vec::new()),
+    };
+    report.add_health();
+    report
+}
+
+fn shown(report: &StatusReport, detail: Detail) -> String {
+    let mut renderer = TableRenderer::new(Palette::Monochrome);
+    let text: String = Screen::of(report, detail)
+        .0
+        .iter()
+        .map(|line| match line {
+            ScreenLine::Text(tone, text) => renderer.line(*tone, text),
+            ScreenLine::Headings(headings) => renderer.begin(headings, None),
+        })
+        .collect();
+    text + &renderer.end()
+}
+
+#[test]
+fn any_store_fits_on_one_screen_with_its_failed_disks_first() {
+    for (disks, failed) in [(1, 0), (1, 1), (200, 0), (200, 1), (200, 200)] {
+        let report = report("degraded", disks, failed);
+        let screen = shown(&report, Detail::OneScreen);
+        assert!(
+            screen.lines().count() <= 42 && screen.lines().all(|line| line.len() <= WIDTH),
+            "{screen}"
+        );
+        assert_eq!(screen.contains("  failed"), failed > 0, "{screen}");
+        assert_eq!(
+            shown(&report, Detail::All).matches(":/mnt/disk").count(),
+            disks as usize
+        );
+    }
+}
+
+#[test]
+fn only_a_store_whose_health_check_agrees_is_healthy() {
+    for health in [
+        "ok",
+        "degraded",
+        "read-only",
+        "unavailable",
+        "of a later release",
+    ] {
+        let report = report(health, 3, 0);
+        let screen = shown(&report, Detail::OneScreen);
+        assert_eq!(screen.starts_with("Healthy"), health == "ok", "{screen}");
+        assert_eq!(screen.contains("The reason."), health != "ok", "{screen}");
+        assert_eq!(report.needs_attention(), health != "ok");
+    }
+}
