@@ -295,7 +295,7 @@ fn advice(coding: Coding, domain: DomainLevel) -> Vec<String> {
     }
     if all > 1 && parity < 2 {
         advice.push(format!(
-            "WARNING: with {data}+{parity} on {all} {domain}s larger objects cannot be written while one of them is away, \
+            "WARNING: with {data}+{parity} on {all} {domain}s larger objects cannot be written while one of them is offline, \
              as at every restart; with two parity shards they can"
         ));
     }

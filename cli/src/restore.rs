@@ -42,7 +42,7 @@ fn carry_out(args: &RestoreArgs) -> Result<Outcome, Fatal> {
     if args.rejoin {
         restore::rejoin(dir)?;
         console::line(format_args!(
-            "{} gives up its metadata, and keeps its shards. Start it as before: it waits for the restored voter, rebuilds its metadata from there, and votes again.",
+            "{} discards its metadata, and keeps its shards. Start it as before: it waits for the restored voter, rebuilds its metadata from there, and votes again.",
             dir.display()
         ));
         return Ok(Outcome::Rejoin);

@@ -38,11 +38,11 @@ use crate::state::AppState;
 use crate::{members, tuning};
 
 const OTHERS_ARE_BETTER: &str =
-    "this server cannot serve every request, and others can: `cairn admin cluster` says why";
+    "this server cannot serve every request, and others can: `cairn status` says why";
 const NO_DESCRIPTORS: &str =
     "a server has run out of file descriptors: raise its limit of open files";
 const LACKS_SHARDS: &str =
-    "some data lacks shards: `cairn admin repair` says what it still survives";
+    "some data is degraded: `cairn admin repair` says what it still survives";
 const VOTER_REJOINS: &str = "a voter rebuilds its metadata, and cannot vote until then: `cairn admin cluster` says what the metadata still survives";
 
 /// Whether requests can be served, or the reason why not.

@@ -25,7 +25,7 @@ const OPEN_MAX: usize = 4;
 /// How often the replica looks whether a backup is still read.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 
-const LOST: &str = "the backup cannot be continued, because its voter has restarted or is away, or nobody has read it for two minutes: begin again";
+const LOST: &str = "the backup cannot be continued, because its voter has restarted or is offline, or nobody has read it for two minutes: begin again";
 
 /// A file of rows that is being read.
 struct RowBackup {

@@ -72,7 +72,7 @@ pub(crate) async fn ensure(
         known_settings: None,
     });
     let Kind::Buckets(found) = startup_calls::ask(metadata, query).await? else {
-        return Err(Fatal::new("metadata", "another answer than asked"));
+        return Err(Fatal::new("metadata", "an unexpected response"));
     };
     if let Some(found) = found.buckets.first() {
         if found.owner != owner {

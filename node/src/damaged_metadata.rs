@@ -405,7 +405,7 @@ pub(crate) fn refusal(error: &OpenError, source: &Path, dir: &Path, data: &[Path
 pub(crate) fn lost_table(what: &str) -> Damage {
     Damage {
         cause: format!(
-            "{what}. No copy of this table is intact, so its rows are lost, and the first change that needs such a row stops the server for good"
+            "{what}. No copy of this table is intact, so its rows are lost, and the first change that needs such a row stops the server permanently"
         ),
         remedy: Remedy::Backup,
         loss: None,

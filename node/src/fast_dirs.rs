@@ -180,7 +180,7 @@ impl FastDirs {
         // New directories have a device only now.
         if fast_devices(&found.metadata.current, &directories.paths) == FastDevices::Shared {
             tracing::warn!(
-                "several --metadata-dir are on one device, which can only be lost as a whole. Data directories keep a copy of the metadata too, unless --metadata-copies says otherwise"
+                "several --metadata-dir are on one device, so they would fail together. Data directories keep a copy of the metadata too, unless --metadata-copies says otherwise"
             );
             found.copy_rule = copy_rule(&found.note, FastDevices::Shared);
         }

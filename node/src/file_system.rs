@@ -37,7 +37,7 @@ pub(crate) fn copies_on_write(path: &Path) -> Option<&'static str> {
 #[must_use]
 pub fn advice(name: &str) -> String {
     format!(
-        "{name} may need free room even to overwrite a file: on a full disk the metadata can stop, and then nothing can \
-         be deleted either. Mount ext4 or XFS at the directory's metadata/, or reserve room that nothing else can take"
+        "{name} may need free space even to overwrite a file: on a full disk the metadata can stop, and then nothing can \
+         be deleted either. Mount ext4 or XFS at the directory's metadata/, or reserve space that nothing else can take"
     )
 }

@@ -512,7 +512,7 @@ impl Rounds<'_> {
         let is_surplus =
             |place: &&mut Place| place.kind == PlaceKind::Data && others.contains(&place.dir);
         if let Some(place) = self.places.iter_mut().rfind(is_surplus) {
-            tracing::info!(dir = %place.dir.display(), "this directory gives up its copy of the metadata, because there are enough others");
+            tracing::info!(dir = %place.dir.display(), "this directory discards its copy of the metadata, because there are enough others");
             place.give_up_copy(mirror, &keeper.keys);
         }
     }

@@ -166,7 +166,7 @@ impl Rollback {
             }
         };
         let why = format!(
-            "{}. {missing} are missing. Nothing was deleted, so if you have the newer files, put them back. To continue from the older state and give up the later objects, run `cairn restore {}`, with --master-key-file if the server has that option",
+            "{}. {missing} are missing. Nothing was deleted, so if you have the newer files, put them back. To continue from the older state and discard the later objects, run `cairn restore {}`, with --master-key-file if the server has that option",
             self.cause(),
             shell_word(&self.dir)
         );

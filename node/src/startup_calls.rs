@@ -44,7 +44,7 @@ pub(crate) async fn ask(metadata: &dyn MetadataService, asked: Asked) -> Result<
 pub(crate) async fn cluster(metadata: &dyn MetadataService) -> Result<ClusterAnswer, Fatal> {
     match ask(metadata, Asked::GetCluster(GetCluster {})).await? {
         Kind::Cluster(cluster) => Ok(cluster),
-        _ => Err(Fatal::new("metadata", "another answer than asked")),
+        _ => Err(Fatal::new("metadata", "an unexpected response")),
     }
 }
 
@@ -52,7 +52,7 @@ pub(crate) async fn cluster(metadata: &dyn MetadataService) -> Result<ClusterAns
 pub(crate) async fn members(metadata: &dyn MetadataService) -> Result<MembersAnswer, Fatal> {
     match ask(metadata, Asked::GetMembers(GetMembers {})).await? {
         Kind::Members(members) => Ok(members),
-        _ => Err(Fatal::new("metadata", "another answer than asked")),
+        _ => Err(Fatal::new("metadata", "an unexpected response")),
     }
 }
 
@@ -98,7 +98,7 @@ pub(crate) async fn secure(metadata: &Arc<Metadata>) -> Result<(), Fatal> {
 /// no longer used. Otherwise they would hold back jobs and the deletion of garbage until they expire.
 pub(crate) async fn end_sessions(metadata: &dyn MetadataService) -> Result<(), Fatal> {
     let Kind::Sessions(sessions) = ask(metadata, Asked::GetSessions(GetSessions {})).await? else {
-        return Err(Fatal::new("metadata", "another answer than asked"));
+        return Err(Fatal::new("metadata", "an unexpected response"));
     };
     for target in sessions.open {
         let end = EndSession {
@@ -120,7 +120,7 @@ pub(crate) async fn master_key(metadata: &dyn MetadataService) -> Result<Option<
             Some(key) => Ok(Some(key)),
             None => Err(Fatal::new("metadata", "a master key of a wrong length")),
         },
-        _ => Err(Fatal::new("metadata", "another answer than asked")),
+        _ => Err(Fatal::new("metadata", "an unexpected response")),
     }
 }
 

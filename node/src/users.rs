@@ -27,7 +27,7 @@ pub const ROOT: &str = "root";
 pub(crate) async fn root(metadata: &dyn MetadataService) -> Result<Option<Credentials>, Fatal> {
     let all = Asked::ListUsers(ListUsers { sealed: true });
     let Kind::Users(found) = ask(metadata, all).await? else {
-        return Err(Fatal::new("metadata", "another answer than asked"));
+        return Err(Fatal::new("metadata", "an unexpected response"));
     };
     let Some(mut root) = found.users.into_iter().find(|user| user.root) else {
         return Ok(None);
@@ -46,7 +46,7 @@ pub(crate) async fn sealed_secret(
         sealed: true,
     };
     let Kind::Users(found) = ask(metadata, Asked::GetUser(query)).await? else {
-        return Err(Fatal::new("metadata", "another answer than asked"));
+        return Err(Fatal::new("metadata", "an unexpected response"));
     };
     Ok(found
         .users
@@ -142,7 +142,7 @@ async fn ensure_kms_key(
         ..GetEncryptionKeys::default()
     };
     let Kind::EncryptionKeys(found) = ask(metadata, Asked::GetEncryptionKeys(query)).await? else {
-        return Err(Fatal::new("metadata", "another answer than asked"));
+        return Err(Fatal::new("metadata", "an unexpected response"));
     };
     if !found.keys.is_empty() {
         return Ok(());
@@ -178,7 +178,7 @@ async fn ensure(
         sealed: true,
     };
     let Kind::Users(found) = ask(metadata, Asked::GetUser(query)).await? else {
-        return Err(Fatal::new("metadata", "another answer than asked"));
+        return Err(Fatal::new("metadata", "an unexpected response"));
     };
     if let Some(mut stored) = found.users.into_iter().next() {
         check_holder(&stored, &user)?;

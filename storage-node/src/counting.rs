@@ -150,7 +150,7 @@ async fn read_rows(
     let query = Some(Asked::GetDiskCounters(GetDiskCounters { node }));
     match metadata.query(Query { query }).await?.answer {
         Some(Kind::DiskCounters(answer)) => Ok(answer),
-        _ => Err(MetadataError::Refused("another answer than asked")),
+        _ => Err(MetadataError::Refused("an unexpected response")),
     }
 }
 

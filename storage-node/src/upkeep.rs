@@ -73,7 +73,7 @@ pub(crate) async fn cluster(
     match metadata.query(query).await?.answer {
         Some(Kind::Cluster(cluster)) => Ok(cluster),
         _ => Err(MetadataError::Refused(
-            "the metadata service returned another answer than requested",
+            "the metadata service returned an unexpected response",
         )),
     }
 }

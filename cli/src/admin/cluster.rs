@@ -221,7 +221,7 @@ fn restore_lines(cluster: &Cluster) -> Vec<String> {
     let mut lines = Vec::new();
     if cluster.restore_unreleased {
         lines.push(
-            "restore\tnot released: no site, witness or target is contacted, and no job, lifecycle rule, scheduled deletion or backup runs. If the original store is gone for good, run `cairn backup release`".to_owned(),
+            "restore\tnot released: no site, witness or target is contacted, and no job, lifecycle rule, scheduled deletion or backup runs. If the original store is permanently gone, run `cairn backup release`".to_owned(),
         );
     }
     lines.extend(deletion_line(cluster));

@@ -154,7 +154,7 @@ fn defaults(client: &Client, versioning: Option<bool>, local: Option<bool>) -> R
     let new = report.new_buckets.ok_or_else(|| {
         Fatal::new(
             "defaults",
-            "this cluster is no site, or runs an older release",
+            "this cluster is not a site, or runs an older release",
         )
     })?;
     console::report(&new, |new| {
@@ -175,7 +175,7 @@ fn print_sites(report: &Report) {
     }
     let Some(own) = &report.site else {
         return console::notice(
-            "This cluster is no site. `cairn site token` or `cairn site join` makes it one.",
+            "Multi-site replication is not configured. Set it up with `cairn site token` or `cairn site join`.",
         );
     };
     console::columns(&[

@@ -40,7 +40,7 @@ fn release(client: &Client, args: &ReleaseArgs) -> Result<RestoreRelease, Fatal>
         }
     }
     console::line(
-        "WARNING: the original store must be gone for good. Otherwise two stores act under one identity, and can undo each other's changes at sites and targets. A release cannot be undone.",
+        "WARNING: the original store must be permanently gone. Otherwise two stores act under one identity, and can undo each other's changes at sites and targets. A release cannot be undone.",
     );
     if args.dry_run {
         return Ok(held);

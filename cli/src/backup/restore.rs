@@ -112,7 +112,7 @@ fn tell(args: &RestoreBackupArgs, restored: &RestoredStore, dir: &str) {
         server_arguments(args)
     ));
     console::line(format_args!(
-        "The store will serve clients, but will contact no site, witness or target, and run no job, lifecycle rule, scheduled deletion or backup. If the original store is gone for good, end that state with `cairn backup release --dir {dir}`. Never release a rehearsal."
+        "The store will serve clients, but will contact no site, witness or target, and run no job, lifecycle rule, scheduled deletion or backup. If the original store is permanently gone, end that state with `cairn backup release --dir {dir}`. Never release a rehearsal."
     ));
     if restored.is_site {
         console::line(

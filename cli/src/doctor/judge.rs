@@ -177,7 +177,7 @@ fn file_system(path: &std::path::Display<'_>, probed: &Probed) -> Finding {
         return Finding::new(Verdict::Fine, what, "O_DIRECT, fallocate, hole punching");
     }
     let says = format_args!(
-        "no {}: it works, slower, or takes more room",
+        "no {}: it works, slower, or takes more space",
         lacks.join(", no ")
     );
     Finding::new(Verdict::Warning, what, says)
@@ -197,7 +197,7 @@ fn room(path: &std::path::Display<'_>, probed: &Probed) -> Finding {
     );
     if probed.space.free <= probed.headroom {
         let says = format_args!(
-            "{says}: the disk is full, because writes leave {} MiB free; make room, or see --keep-free",
+            "{says}: the disk is full, because writes leave {} MiB free; free some space, or see --keep-free",
             probed.headroom / MIB
         );
         return Finding::new(Verdict::Failure, what, says);

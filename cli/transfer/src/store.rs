@@ -205,7 +205,7 @@ impl StoreAnswer {
                     && !LINE_FAULTS.contains(&code.as_str()),
                 ..TransferError::new(code, message)
             },
-            None => TransferError::new("an unexpected answer", format!("status {}", self.status)),
+            None => TransferError::new("an unexpected response", format!("status {}", self.status)),
         }
     }
 

@@ -9,7 +9,7 @@ use super::{Judged, Verdict};
 
 const DISKS_FULL: &str = "the disks are full: delete objects, or add disks";
 const FULL_AND_AWAY: &str =
-    "some disks are full and others are unavailable: `cairn admin cluster` names them";
+    "some disks are full and others are unavailable: `cairn status` names them";
 const TOO_FEW: &str = "too few disks are available";
 
 /// Whether a disk that answers accepts writes.

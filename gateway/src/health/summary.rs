@@ -12,20 +12,20 @@ use cairn_wire::metadata as wire;
 
 use super::Judged;
 
-const SOME_UNREADABLE: &str = "so many disks are away that some objects may be unreadable";
+const SOME_UNREADABLE: &str = "so many disks are offline that some objects may be unreadable";
 const DATA_UNREADABLE: &str =
     "some data has too few shards to be read: `cairn admin repair` says how much";
 const METADATA_UNREADABLE: &str =
-    "some metadata cannot be read: `cairn admin cluster` says whether it is being repaired";
+    "some metadata cannot be read: `cairn status` says whether it is being repaired";
 const DATA_LOST: &str = "some data is lost: `cairn admin lost` lists the affected objects";
-const PART_FAULTY: &str = "a part is faulty: `cairn admin cluster` names it and the remedy";
+const PART_FAULTY: &str = "a part is faulty: `cairn status` names it and the remedy";
 const CUT_OFF: &str = "nothing is replicated to or from other sites: `cairn site list` says why";
 const LESS_TOLERANT: &str =
-    "the store survives fewer failures than usual: `cairn admin cluster` says what is missing";
+    "the store survives fewer failures than usual: `cairn status` says what is missing";
 const COMMITS_STALLED: &str =
-    "no majority of the voters can store changes: `cairn admin cluster` names their disks";
+    "no majority of the voters can store changes: `cairn status` names their disks";
 const CLOCK_REFUSES: &str =
-    "writes could get a wrong date: `cairn admin cluster` names the clock and the remedy";
+    "writes could get a wrong date: `cairn status` names the clock and the remedy";
 
 /// What the metadata knows about the whole cluster.
 #[derive(Clone, Debug, Default)]

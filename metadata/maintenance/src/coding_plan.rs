@@ -81,7 +81,7 @@ impl PlanFacts {
         };
         if let Some(Candidate { disk, .. }) = pool.view.iter().find(is_away) {
             return Err(format!(
-                "disk {disk} is away. Bring it back, or give it up with `cairn admin disk lost {disk}`"
+                "disk {disk} is offline. Bring it back, or declare it lost with `cairn admin disk lost {disk}`"
             ));
         }
         let seed = placement::seed(&cluster.cluster);
@@ -284,7 +284,7 @@ impl PlanFacts {
         let reserve = room.objects / RESERVE_PARTS + longest * pool.coding.data() as u64;
         if plan.recoded_bytes > 0 && needed + reserve > room.free {
             return Err(format!(
-                "with {} the disks have room for {} of objects, and the data needs {}. Add disks, or delete objects",
+                "with {} the disks have free space for {} of objects, and the data needs {}. Add disks, or delete objects",
                 pool.coding,
                 amounts::size(room.free.saturating_sub(reserve)),
                 amounts::size(needed)
@@ -308,7 +308,7 @@ impl PlanFacts {
             let needed = margin.least_floor(longest) + FIRST_STEP;
             if margin.unused < needed {
                 return Err(format!(
-                    "disk {disk} has {} free, and the recoding needs {} to begin. Add disks, or delete objects",
+                    "disk {disk} has {} free, and the re-encoding needs {} to begin. Add disks, or delete objects",
                     amounts::size(margin.unused),
                     amounts::size(needed)
                 ));

@@ -97,7 +97,7 @@ impl Level {
                 level = self.reached,
                 own,
                 process,
-                "the feature level waits for this process: its build is older, it is away, or an older gateway calls it"
+                "the feature level waits for this process: its build is older, it is offline, or an older gateway calls it"
             );
         }
         Ok(())

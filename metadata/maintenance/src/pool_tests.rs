@@ -195,7 +195,7 @@ fn a_plan_that_the_disks_do_not_allow_names_the_cause() {
     facts
         .health
         .insert(id(5), DiskHealth::Silent(Duration::from_secs(20)));
-    refuses(&facts, standard("4+2"), "is away");
+    refuses(&facts, standard("4+2"), "is offline");
     facts.reported.insert(id(6), DiskKind::Any);
     refuses(&facts, standard("4+2"), "older release");
 }
@@ -252,8 +252,8 @@ fn the_recoding_waits_only_for_the_disks_that_it_writes_to() {
     };
     facts.recoding.rooms.insert(id(4), condemned);
     for (state, words) in [
-        (without_disk, "is away"),
-        (assess(&facts, &[]), "waits for room"),
+        (without_disk, "is offline"),
+        (assess(&facts, &[]), "waits for free space"),
     ] {
         assert_eq!(state.recoding.room, 0);
         assert!(state.obstacles.contains(words), "{}", state.obstacles);

@@ -158,11 +158,11 @@ impl RecodingFacts<'_> {
     ) -> Result<u64, String> {
         if self.cluster.frozen_since != 0 {
             return Err(
-                "Nothing is recoded until the check after the restore has ended.".to_owned(),
+                "Nothing is re-encoded until the check after the restore has ended.".to_owned(),
             );
         }
         if self.cluster.movement_paused {
-            return Err("Nothing is recoded while the job data-movement is paused.".to_owned());
+            return Err("Nothing is re-encoded while the job data-movement is paused.".to_owned());
         }
         let mut slots: BTreeMap<DiskId, u64> = BTreeMap::new();
         let table = self.protection.seats.table.pool(pool).into_iter();
@@ -178,7 +178,7 @@ impl RecodingFacts<'_> {
             // A whole chunk must not be replaced by one that lacks shards.
             if self.protection.away.contains(&disk) {
                 return Err(format!(
-                    "The recoding waits for disk {disk}, which is away. Bring it back, or replace it."
+                    "The re-encoding waits for disk {disk}, which is offline. Bring it back, or replace it."
                 ));
             }
             let Some(margin) = margins.get(&disk) else {
@@ -188,7 +188,7 @@ impl RecodingFacts<'_> {
             let room = margin.free.saturating_sub(floor) / STEP_PARTS;
             if room < limits::SMALL_CHUNK_LEN {
                 return Err(format!(
-                    "The recoding waits for room on disk {disk}, which has {} free and needs more than {}. Old shards are deleted after about two minutes; if it waits longer, add disks or delete objects.",
+                    "The re-encoding waits for free space on disk {disk}, which has {} free and needs more than {}. Old shards are deleted after about two minutes; if it waits longer, add disks or delete objects.",
                     size(margin.free),
                     size(floor + STEP_PARTS * limits::SMALL_CHUNK_LEN)
                 ));

@@ -344,7 +344,7 @@ impl RepairFacts<'_> {
             all.push(format!("No slot can move: {error}. Add disks."));
         }
         for disk in notes.full.iter().take(DISKS_NAMED) {
-            all.push(format!("Disk {disk} has no room for the slots that it should get. Add disks, or delete objects."));
+            all.push(format!("Disk {disk} has no free space for the slots that it should get. Add disks, or delete objects."));
         }
         let moving = moves::under_way(self.cluster, seats);
         let waiting = notes.remaining.iter().map(|step| step.to);
@@ -354,7 +354,7 @@ impl RepairFacts<'_> {
             .filter(|disk| !seats.lost.contains(disk));
         for disk in targets.take(DISKS_NAMED) {
             all.push(format!(
-                "Slots wait for disk {disk}, which is away. Bring it back, or declare it lost."
+                "Slots wait for disk {disk}, which is offline. Bring it back, or declare it lost."
             ));
         }
         let has_work = !moving.is_empty() || self.least_spare_listed.is_some();

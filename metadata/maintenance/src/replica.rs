@@ -32,7 +32,7 @@ use crate::placement::disk_id;
 use crate::repair::RepairReplica;
 
 /// The error for an answer that does not belong to the query.
-pub const UNEXPECTED_ANSWER: MetadataError = MetadataError::Refused("another answer than asked");
+pub const UNEXPECTED_ANSWER: MetadataError = MetadataError::Refused("an unexpected response");
 
 /// What a disk has reported of its room, in bytes.
 #[derive(Clone, Copy, Debug)]

@@ -304,12 +304,12 @@ impl SuccessorSearch {
             .await?;
         match reply.refusal() {
             Refusal::None if is_current => {
-                tracing::warn!(target: LOG_TARGET, class, %coding, "data was recoded after the backup, and this storage class has its coding now");
+                tracing::warn!(target: LOG_TARGET, class, %coding, "data was re-encoded after the backup, and this storage class has its coding now");
             }
             Refusal::None => tracing::warn!(
                 target: LOG_TARGET,
                 class, %coding,
-                "data was recoded after the backup, and gets the coding of its class again unless `cairn admin coding set` changes that"
+                "data was re-encoded after the backup, and gets the coding of its class again unless `cairn admin coding set` changes that"
             ),
             Refusal::TooMany => self.postpone(stored, "the store has too many codings"),
             refusal => {
@@ -322,7 +322,7 @@ impl SuccessorSearch {
     }
 
     fn postpone(&mut self, stored: PoolCoding, obstacle: &str) {
-        tracing::error!(target: LOG_TARGET, coding = %stored.coding, obstacle, "data that was recoded after the backup is kept, but cannot be read yet");
+        tracing::error!(target: LOG_TARGET, coding = %stored.coding, obstacle, "data that was re-encoded after the backup is kept, but cannot be read yet");
         self.survey.proven.remove(&stored);
         self.is_partial = true;
     }
@@ -422,7 +422,7 @@ impl LateSuccessors {
 
 impl LeaderTask for LateSuccessors {
     const ID: &'static str = "successor-search";
-    const NAME: &'static str = "the search for chunks that were recoded after the backup";
+    const NAME: &'static str = "the search for chunks that were re-encoded after the backup";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = Duration::from_secs(5);
 

@@ -147,7 +147,7 @@ impl Housekeeper {
         let now = self.clock.monotonic();
         if let Err(error) = built {
             if is_shortage(&error) {
-                tracing::warn!(%error, "there is no room for a snapshot, so the log cannot be purged");
+                tracing::warn!(%error, "there is no free space for a snapshot, so the log cannot be purged");
             } else {
                 tracing::error!(%error, "a snapshot could not be built");
             }

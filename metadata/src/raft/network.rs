@@ -118,7 +118,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 let result = messages::read_appended(&message, request.prev_log_id, last);
                 Ok(result.map_err(unreachable)?)
             }
-            _ => Err(unreachable("another answer than asked").into()),
+            _ => Err(unreachable("an unexpected response").into()),
         }
     }
 

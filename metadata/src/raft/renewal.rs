@@ -43,7 +43,7 @@ impl RaftHost {
             .has_room(2 * stores.snapshot_expected().max(stores.shelf.newest_len()))
         {
             return Err(UpkeepError(
-                "the disk has no room for another copy of the rows".into(),
+                "the disk has no free space for another copy of the rows".into(),
             ));
         }
         let generation = stores.generation();

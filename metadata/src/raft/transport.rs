@@ -127,5 +127,5 @@ pub(super) fn transport_error(error: impl std::fmt::Display) -> TransportError {
 
 /// The error for an answer that does not belong to the call.
 pub(super) fn unexpected_answer<T>() -> Result<T, TransportError> {
-    Err(TransportError("another answer than asked".to_owned()))
+    Err(TransportError("an unexpected response".to_owned()))
 }

@@ -172,7 +172,7 @@ impl Metadata {
         }
         if let Some(done) = self.passed_chunks(CheckKind::Successors) {
             sentences.push(format!(
-                "The search for data that was recoded after the backup {}.",
+                "The search for data that was re-encoded after the backup {}.",
                 passed(done)
             ));
         } else if let Some(done) = self.passed_chunks(CheckKind::Restore) {

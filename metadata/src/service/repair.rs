@@ -116,7 +116,7 @@ impl Metadata {
                 .is_some_and(|state| state.bytes > 0)
         {
             answer.obstacles.push(format!(
-                "Nothing is recoded while the job {CODING_CHANGE} is paused."
+                "Nothing is re-encoded while the job {CODING_CHANGE} is paused."
             ));
             answer.all_ends_in_ms = None;
         }

@@ -186,7 +186,7 @@ impl Prune {
 
     fn how_to_abandon(&self, id: BackupId) -> String {
         let [first, second] = names::copies(&self.context.path(&id.manifest()));
-        format!("To give up the backup {id}, delete {first} and {second}")
+        format!("To discard the backup {id}, delete {first} and {second}")
     }
 
     /// The position of the newest backup without gaps.

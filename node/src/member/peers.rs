@@ -245,7 +245,7 @@ pub(crate) async fn members_of(
     };
     match metadata.query(query).await?.answer {
         Some(Kind::Members(members)) => Ok(members),
-        _ => Err(MetadataError::Refused("another answer than asked")),
+        _ => Err(MetadataError::Refused("an unexpected response")),
     }
 }
 

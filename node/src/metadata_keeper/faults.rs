@@ -40,14 +40,14 @@ fn out_of_service(dir: &Path, cause: &str, is_alone: bool) -> Fault {
     } else {
         (
             "this voter does not count",
-            "two or more other voters rebuild the metadata in another directory of this server. If no directory works and has room, replace the disk and restart the server",
+            "two or more other voters rebuild the metadata in another directory of this server. If no directory works and has free space, replace the disk and restart the server",
         )
     };
     fault(
         dir,
         format!("{effect}, because no other directory has a usable copy of the metadata: {cause}"),
         format!(
-            "{CHECK_DISK}: the metadata is used again as soon as the disk works. If it is lost for good, {if_lost}"
+            "{CHECK_DISK}: the metadata is used again as soon as the disk works. If it is permanently lost, {if_lost}"
         ),
     )
 }
@@ -179,14 +179,14 @@ fn without_copy(place: &Place, state: &CopyState, copies: usize, wanted: usize) 
             let folder = files::pasteable(&place.dir.join(METADATA));
             (
                 "its metadata was changed without the copies that are in use, so it is not overwritten".to_owned(),
-                format!("Restart the server, which uses the newest copy or says what to do. To give up this copy instead, run `mv {folder} {folder}.old`"),
+                format!("Restart the server, which uses the newest copy or says what to do. To discard this copy instead, run `mv {folder} {folder}.old`"),
             )
         }
         (_, Some(Obstacle::Failed(why))) => (why.clone(), format!("{CHECK_DISK}: {RETURNS}")),
         // The status of the shards names a data directory that is missing or full.
         _ if !is_needed => return None,
         (_, Some(Obstacle::Full)) => (
-            "the disk has no room for a copy".to_owned(),
+            "the disk has no free space for a copy".to_owned(),
             "Free some space on this file system. No restart is needed".to_owned(),
         ),
         (CopyState::Spare, None) => return None,

@@ -129,7 +129,7 @@ fn warn_of_absent(cluster: &ClusterAnswer, open: &[DiskId], dir: &Path) {
         .map(hex::encode)
     {
         tracing::warn!(
-            "disk {disk} is in none of the usable directories, so its shards cannot be read. Cairn takes it back when its directory works again. If it is gone for good, run `cairn admin --dir {} disk lost {disk}`, which cannot be undone",
+            "disk {disk} is in none of the usable directories, so its shards cannot be read. Cairn takes it back when its directory works again. If it is permanently gone, run `cairn admin --dir {} disk lost {disk}`, which cannot be undone",
             files::pasteable(dir)
         );
     }

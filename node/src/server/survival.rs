@@ -13,7 +13,7 @@ pub(super) async fn tell(metadata: &dyn MetadataService, notify: Notify) -> Resu
     let cluster = startup_calls::cluster(metadata).await?;
     let Kind::Status(status) = startup_calls::ask(metadata, Asked::GetStatus(GetStatus {})).await?
     else {
-        return Err(Fatal::new("metadata", "another answer than asked"));
+        return Err(Fatal::new("metadata", "an unexpected response"));
     };
     // Without this answer, the directories alone tell what the store survives.
     let repair = match startup_calls::ask(metadata, Asked::GetRepair(GetRepair {})).await {

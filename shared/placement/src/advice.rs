@@ -52,7 +52,7 @@ pub fn better_coding(coding: Coding, spread: ShardSpread, disks: &[usize]) -> Op
     let gain = if other_losses > losses {
         "survives more"
     } else if other_losses == losses && is_smaller {
-        "needs less room"
+        "needs less space"
     } else {
         return None;
     };

@@ -308,7 +308,7 @@ impl Survival {
         if matches!(self.part, Part::Directory | Part::Disk) && self.losses() > 0 {
             let shared = self.shared.iter().map(|directories| {
                 let directories = directories.join(", ");
-                format!("{directories} are on one device, which can only be lost as a whole")
+                format!("{directories} are on one device, so they would fail together")
             });
             warnings.extend(shared);
         }
@@ -317,12 +317,12 @@ impl Survival {
 
     fn old_coding(&self, old: &OldCoding) -> String {
         let state = match usize::try_from(old.spare) {
-            Err(_) => "some of it cannot be read now, which keeps the recoding from ending. `cairn admin lost` lists the objects to upload again or to delete".to_owned(),
+            Err(_) => "some of it cannot be read now, which keeps the re-encoding from ending. `cairn admin lost` lists the objects to upload again or to delete".to_owned(),
             Ok(0) => format!("does not survive the loss of {}", self.part.count(1)),
             Ok(spare) => format!("survives the loss of {}", self.part.count(spare)),
         };
         format!(
-            "{} of data still has the old coding {}, and {state}. `cairn admin repair` shows the recoding",
+            "{} of data still has the old coding {}, and {state}. `cairn admin repair` shows the re-encoding",
             crate::amounts::size(old.bytes),
             old.coding
         )
@@ -393,12 +393,12 @@ impl Survival {
         match self.losses_now() {
             None => unreadable.to_owned(),
             Some(0) if self.more_disks(0) > 0 => format!(
-                "Until then, only the loss of {} more is survived",
+                "Until then, the data tolerates only the loss of {} more",
                 Part::Disk.count(self.more_disks(0))
             ),
-            Some(0) => "Until then, no further loss is survived".to_owned(),
+            Some(0) => "Until then, another failure could lose data".to_owned(),
             Some(left) => format!(
-                "Until then, the loss of {} more is survived",
+                "Until then, the data tolerates the loss of {} more",
                 self.part.count(left)
             ),
         }
@@ -554,7 +554,7 @@ mod tests {
         );
         let two = missing(&["/srv/d1", "/srv/d2"]).warnings().join("\n");
         assert!(
-            two.contains("/srv/d1, /srv/d2") && two.contains("no further loss"),
+            two.contains("/srv/d1, /srv/d2") && two.contains("another failure"),
             "{two}"
         );
         let three = missing(&["a", "b", "c"]).warnings().join("\n");

@@ -12,7 +12,7 @@ impl FaultSource for StorageNode {
             kind: FaultKind::ShardDisk,
             part: one.directory,
             problem: format!("the directory is not in use, so its shards cannot be read: {}", one.why),
-            remedy: "Check the disk and its mount point. Cairn takes the directory back when it works again. If the disk is gone for good, follow the runbook \"Replace a failed disk\"".to_owned(),
+            remedy: "Check the disk and its mount point. Cairn takes the directory back when it works again. If the disk is permanently gone, follow the runbook \"Replace a failed disk\"".to_owned(),
         });
         let reports = self.last_report();
         reports
@@ -59,6 +59,6 @@ fn of_open_disk(report: &DiskReport) -> Option<Fault> {
 
 fn check_the_disk(disk: DiskId) -> String {
     format!(
-        "Check the disk and the kernel log. Cairn takes the disk back when it works again, and waits longer each time that it fails. If it is gone for good, run `cairn admin disk lost {disk}`"
+        "Check the disk and the kernel log. Cairn takes the disk back when it works again, and waits longer each time that it fails. If it is permanently gone, run `cairn admin disk lost {disk}`"
     )
 }

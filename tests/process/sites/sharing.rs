@@ -113,7 +113,7 @@ fn a_local_bucket_stays_at_its_site_until_it_is_shared() {
     assert!(
         send(pair.here(), &create_local(BUCKET))
             .text()
-            .contains("is no site")
+            .contains("is not configured")
     );
     must(pair.here(), &Call::new("PUT", BUCKET));
     write(pair.here(), "before", "private");
@@ -135,7 +135,7 @@ fn a_local_bucket_stays_at_its_site_until_it_is_shared() {
     assert_eq!(versions(pair.there()), 2);
     // Nobody may believe that a shared bucket has become local.
     assert_eq!(send(pair.here(), &create_local(BUCKET)).status, 409);
-    assert!(must_fail(&mut pair.east.site(&["token", "--local", BUCKET])).contains("for good"));
+    assert!(must_fail(&mut pair.east.site(&["token", "--local", BUCKET])).contains("permanently"));
 }
 
 #[test]

@@ -311,13 +311,13 @@ impl AwayInfo {
             Remedy::SwitchedOff => not_rebuilt("--begin-after is `never`"),
             Remedy::Maintenance => not_rebuilt("its node is in maintenance"),
             Remedy::SeveralDomains => not_rebuilt(
-                "disks of several failure domains are away. Bring them back, or declare lost those that are gone",
+                "disks of several failure domains are offline. Bring them back, or declare lost those that are gone",
             ),
             Remedy::TooFewDomains if disk.lost => not_rebuilt(
-                "the other failure domains are fewer than the shards of a chunk need. Add a replacement, or set a narrower coding",
+                "too few other disks or machines are left for the erasure-coding scheme. Add a replacement, or set a narrower scheme",
             ),
             Remedy::TooFewDomains => not_rebuilt(
-                "the other failure domains are fewer than the shards of a chunk need. Bring it back, add a replacement, or set a narrower coding",
+                "too few other disks or machines are left for the erasure-coding scheme. Bring it back, add a replacement, or set a narrower scheme",
             ),
             Remedy::NoRoom => not_rebuilt(&format!(
                 "the other disks lack {}. Add disks, or delete data",

@@ -571,7 +571,7 @@ pub(super) mod tests {
         let found = survival(&store);
         assert_eq!(found.losses_now(), Some(0));
         assert!(found.data().ends_with("Now it survives no loss"));
-        assert!(found.warnings()[0].contains("repair: 3. Until then, no further loss"));
+        assert!(found.warnings()[0].contains("repair: 3. Until then, another failure"));
     }
 
     /// What a cluster survives whose fifth node is silent, if the leader has this to say about its disk and the data.

@@ -185,7 +185,7 @@ pub enum WriteError {
         missing: Vec<DiskId>,
     },
     /// The ack rule cannot be met because disks are full. Trying again does not help until space is freed or added.
-    #[error("too few disks have room for a chunk")]
+    #[error("too few disks have free space for a chunk")]
     Full,
     /// A process with disks has reached its limit of open files. The client can try again later.
     #[error("a server has run out of file descriptors")]

@@ -501,7 +501,7 @@ impl Views {
             match self.get().await {
                 Ok(view) if !view.is_unreleased => break,
                 Ok(_) if !std::mem::replace(&mut has_warned, true) => tracing::warn!(
-                    "this store was restored from a backup and is not released: it serves clients, but contacts no site, witness or target, and runs no job, lifecycle rule, scheduled deletion or backup. If the original store is gone for good, run `cairn backup release`"
+                    "this store was restored from a backup and is not released: it serves clients, but contacts no site, witness or target, and runs no job, lifecycle rule, scheduled deletion or backup. If the original store is permanently gone, run `cairn backup release`"
                 ),
                 Ok(_) | Err(_) => {}
             }

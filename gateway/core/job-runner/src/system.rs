@@ -59,7 +59,7 @@ fn count_repair(job: &mut JobInfo, state: &wire::RepairAnswer) {
         job.status = JobStatus::Waiting;
     }
     if state.waiting_bytes > 0 {
-        let problem = "shards wait for disks that are away: `cairn admin repair` says why";
+        let problem = "shards wait for disks that are offline: `cairn admin repair` says why";
         job.problem = Some(problem.to_owned());
         job.seconds_left = None;
     }

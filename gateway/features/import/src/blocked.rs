@@ -49,7 +49,7 @@ impl Import {
                         "the import is blocked, and requests for uncopied objects can fail: {}",
                         cause.trim_end_matches('.')
                     ),
-                    remedy: format!("Keep the source. Correct the cause, and run `cairn admin job resume {}`. Cancelling the job gives up the uncopied objects", job.name),
+                    remedy: format!("Keep the source. Correct the cause, and run `cairn admin job resume {}`. Cancelling the job abandons the uncopied objects", job.name),
                 });
             }
         }

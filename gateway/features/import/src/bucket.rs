@@ -141,7 +141,7 @@ impl Bucket<'_> {
         tally: &mut Tally,
     ) -> Result<(), S3Error> {
         if cursor.had_objects && !self.source.has_objects(cursor.has_versions).await? {
-            let message = "The source bucket has become empty during the import. Restore it and resume the job, or cancel the job to give up the uncopied objects.";
+            let message = "The source bucket has become empty during the import. Restore it and resume the job, or cancel the job to abandon the uncopied objects.";
             cursor.has_failures = true;
             tally.failures.push(self.failure(
                 "objects",

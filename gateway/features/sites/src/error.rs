@@ -18,7 +18,7 @@ pub(crate) enum ExchangeFault {
     /// What was received can never be merged, so the receiver begins again at its vector.
     #[error("{0}")]
     Outdated(String),
-    #[error("this site has no room for more metadata")]
+    #[error("this site has no free space for more metadata")]
     Full,
     /// This site has failed.
     #[error("{0}")]

@@ -210,7 +210,8 @@ impl Exchange {
 
     /// Reads the members for a request that only a site answers.
     pub(crate) async fn require_members(&self) -> Result<Arc<SiteMembers>, SiteError> {
-        let why = "this cluster is no site; `cairn site token` or `cairn site join` makes it one";
+        let why =
+            "this cluster is not a site; `cairn site token` or `cairn site join` makes it one";
         self.read_members()
             .await?
             .ok_or_else(|| SiteError::Conflict(why.to_owned()))

@@ -33,7 +33,7 @@ pub(crate) fn of_stores(mut here: StoreContents, there: &StoreContents) -> JoinC
     let renumbered = here.renumber(there);
     let mut new_access = here.outdated_policies(&renumbered);
     new_access.extend(given_up.iter().map(|id| {
-            format!("the account {id} of the other store gets the objects that its removed namesake owns or may read here")
+            format!("the account {id} of the other store gets the objects that a removed account of the same name owns or may read here")
         }));
     new_access.extend(access::find(&here, there));
     let mut collisions = collisions::find(&here, there);
@@ -129,7 +129,7 @@ impl StoreContents {
         if self.count > limits::SITE_JOIN_NAMES_MAX || self.length > limits::SITE_JOIN_NAMES_LEN_MAX
         {
             return Err(SiteError::Conflict(format!(
-                "stores can be united only if each has at most {} buckets, users, policies and keys, which take at most {} MiB",
+                "stores can be merged only if each has at most {} buckets, users, policies and keys, which take at most {} MiB",
                 limits::SITE_JOIN_NAMES_MAX,
                 limits::SITE_JOIN_NAMES_LEN_MAX >> 20
             )));

@@ -128,7 +128,7 @@ impl SiteServer for PeerServer {
                     exchange.note_unknown_caller(Some(request.member));
                 }
                 return last(refusal(
-                    "the cluster is no site yet, has left, or was restored from before its join",
+                    "the cluster is not a site yet, has left, or was restored from before its join",
                 ));
             }
             // Another gateway may reach it.

@@ -89,7 +89,7 @@ impl Exchange {
             let bucket = self.named_bucket(name).await?;
             if members.is_some() && !bucket.is_local {
                 let why = format!(
-                    "this cluster is a site already, and has shared the bucket {} for good",
+                    "this cluster is a site already, and has shared the bucket {} permanently",
                     bucket.name
                 );
                 return Err(SiteError::Conflict(why));

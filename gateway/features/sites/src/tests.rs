@@ -381,7 +381,7 @@ async fn a_full_site_does_not_fetch_all_waiting_chunks_again_and_again() {
     pass(100).await;
     let peer = west.peer().await;
     assert!(peer.received_bytes < 40 * 200_000, "{peer:?}");
-    assert!(peer.problem.unwrap().contains("no room"));
+    assert!(peer.problem.unwrap().contains("no free space"));
     west.gateway.disks.heal();
     pass(90).await;
     assert_eq!(east.peer().await.pending_changes, Some(0));

@@ -164,7 +164,7 @@ impl Repair {
         let due = away.filter(|one| one.remedy() == Remedy::Waiting && one.begins_in_ms == 0);
         let due = due.filter_map(|one| disk_id(&one.disk)).collect();
         let mark = |disk: DiskId| {
-            tracing::warn!(target: LOG_TARGET, %disk, "a disk has failed or is silent, so its shards are rebuilt on other disks");
+            tracing::warn!(target: LOG_TARGET, %disk, "a disk has failed or is unresponsive, so its shards are rebuilt on other disks");
             mark(disk, false)
         };
         Ok(self

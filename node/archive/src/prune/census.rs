@@ -115,7 +115,7 @@ impl<'a> Needed<'a> {
             return Err(context.damage(&file.name(FileKind::Index), why));
         }
         if let Some(pack) = self.locator.doubtful {
-            let why = "it is damaged, and may hold chunks that the index lacks, so the prune has stopped. Delete this file to give up those chunks";
+            let why = "it is damaged, and may hold chunks that the index lacks, so the prune has stopped. Delete this file to discard those chunks";
             return Err(context.damage(&pack.name(FileKind::Pack), why));
         }
         Ok(())

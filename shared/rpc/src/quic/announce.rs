@@ -67,7 +67,7 @@ impl RemotePeer {
         match Control::decode(answer).ok().and_then(|answer| answer.body) {
             Some(Body::Announced(announced)) => Ok(Some(announced)),
             _ => Err(CallError::Unknown(
-                "the peer sent another answer than requested".to_owned(),
+                "the peer sent an unexpected response".to_owned(),
             )),
         }
     }

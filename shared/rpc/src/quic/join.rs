@@ -53,7 +53,7 @@ pub use peers::{ClusterSecret, LocalPeer, PeerError, PeerResponder, ShortSecret,
 pub use token::{JoinToken, TokenError};
 
 const SILENT: &str = "the peer did not answer in time";
-const OTHER_ANSWER: &str = "the peer sent another answer than requested";
+const OTHER_ANSWER: &str = "the peer sent an unexpected response";
 
 /// Who has passed the check of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

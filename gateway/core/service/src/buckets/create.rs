@@ -126,7 +126,7 @@ impl Service {
                 refusal: Refusal::BucketState,
                 ..
             }) => {
-                let message = "This cluster is no site. Create an ordinary bucket, and name it in `cairn site token --local`.";
+                let message = "Multi-site replication is not configured. Create an ordinary bucket, and name it in `cairn site token --local`.";
                 Err(S3Error::because(Code::InvalidLocationConstraint, message))
             }
             Err(error) => Err(error::of_commit(error)),

@@ -94,7 +94,7 @@ fn only_a_closed_account_without_buckets_is_given_up() {
     let check = of_stores(here, &there);
     assert_eq!(check.given_up, ["closed"]);
     assert_eq!(check.collisions.len(), 2);
-    assert!(check.new_access[0].contains("removed namesake"));
+    assert!(check.new_access[0].contains("of the same name"));
 }
 
 #[test]

@@ -55,7 +55,7 @@ pub(super) fn of_call(error: CallError) -> ShardError {
 
 /// The error for an answer that does not fit the request or cannot be decoded.
 pub(super) fn unexpected() -> ShardError {
-    ShardError::Unavailable("the storage node sent another answer than requested".to_owned())
+    ShardError::Unavailable("the storage node sent an unexpected response".to_owned())
 }
 
 #[cfg(test)]
