@@ -33,6 +33,8 @@ existingSecret: ""
 # A job applies these three lists at every installation and upgrade. Removing an entry deletes nothing.
 buckets: []
 #  - {name: photos, versioning: true}
+#  - {name: media, anonymous: read, cors: [{AllowedOrigins: ["https://app.example"], AllowedMethods: [GET]}]}
+#  - {name: audit, object_lock: true, retention: {mode: GOVERNANCE, days: 30}}
 policies: []
 #  - name: photos
 #    statements:

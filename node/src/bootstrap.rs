@@ -9,12 +9,12 @@ use std::path::Path;
 use cairn_gateway::typed;
 use cairn_model::kms_key::is_key_id;
 use cairn_model::limits;
-use cairn_objects::BucketName;
 use cairn_service::cluster::CORS_ORIGINS;
 use cairn_wire::metadata::{Header, PutSettings, User};
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 
-use crate::{Fatal, ROOT, buckets, text};
+use crate::buckets::{BucketDeclaration, BucketEntry};
+use crate::{Fatal, ROOT, text};
 
 /// The setting by which users need the permission of their own account to assume roles of other accounts, as on AWS.
 const ROLES_NEED_CONSENT: &str = "defaults.roles_need_consent";
@@ -41,28 +41,27 @@ pub(crate) struct Bootstrap {
     kms_key: Vec<KmsKey>,
     #[serde(default)]
     user: Vec<BootstrapUser>,
-    #[serde(default, rename = "bucket")]
-    pub(crate) buckets: Vec<BootstrapBucket>,
+    #[serde(default)]
+    bucket: Vec<BucketEntry>,
+    /// The validated form of `bucket`.
+    #[serde(skip)]
+    pub(crate) buckets: Vec<BucketDeclaration>,
 }
 
-/// A bucket that is created unless it exists.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct BootstrapBucket {
-    #[serde(deserialize_with = "bucket_name")]
-    pub(crate) name: BucketName,
-    owner: Option<String>,
-}
-
-impl BootstrapBucket {
-    /// The id of the user who gets the bucket.
-    pub(crate) fn owner(&self) -> &str {
-        self.owner.as_deref().unwrap_or(ROOT)
-    }
-}
-
-fn bucket_name<'de, D: Deserializer<'de>>(from: D) -> Result<BucketName, D::Error> {
-    buckets::parse_name(&String::deserialize(from)?).map_err(serde::de::Error::custom)
+/// Describes an error without quoting its line or a mistyped value, because either may be a secret.
+fn describe(error: &toml::de::Error, text: &str) -> String {
+    let message = match error.message().rsplit_once(", expected ") {
+        Some((found, expected)) if found.starts_with("invalid type") => {
+            format!("expected {expected}")
+        }
+        _ => error.message().to_owned(),
+    };
+    let Some(before) = error.span().and_then(|span| text.get(..span.start)) else {
+        return message;
+    };
+    let line = before.matches('\n').count() + 1;
+    let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
+    format!("line {line}, column {column}: {message}")
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -118,7 +117,9 @@ impl Bootstrap {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let read: Self = toml::from_str(text).map_err(|error| error.to_string())?;
+        let mut read: Self = toml::from_str(text).map_err(|error| describe(&error, text))?;
+        let buckets = read.bucket.iter().map(|entry| entry.declaration(None));
+        read.buckets = buckets.collect::<Result<_, _>>()?;
         read.check()?;
         read.check_buckets()?;
         Ok(read)
@@ -419,6 +420,23 @@ mod tests {
             let error = Bootstrap::parse(text).unwrap_err();
             assert!(
                 error.contains(line) && error.contains("unknown field"),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_error_does_not_quote_a_secret() {
+        for typed in [
+            "12345678",
+            "\"12345678",
+            "x12345678",
+            "\"12345678\" x",
+            "1.12345678",
+        ] {
+            let error = Bootstrap::parse(&USER.replace("\"12345678\"", typed)).unwrap_err();
+            assert!(
+                error.contains("line 4") && !error.contains("2345"),
                 "{error}"
             );
         }

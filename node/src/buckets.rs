@@ -1,11 +1,14 @@
 //! Creates the buckets that an option or the bootstrap file names, before the store takes requests.
 
+mod anonymous;
+mod entry;
+
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use cairn_model::typed;
 use cairn_objects::BucketName;
 use cairn_rpc::MetadataService;
-use cairn_service::buckets::plain_bucket;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{GetBucket, Refusal};
@@ -13,7 +16,10 @@ use cairn_wire::metadata::{GetBucket, Refusal};
 use crate::bootstrap::BLOCK_PUBLIC_ACCESS;
 use crate::data_dirs::{INDEX, METADATA, SHARDS};
 use crate::member::node_dir;
-use crate::{Fatal, ROOT, certificate, startup_calls};
+use crate::{Fatal, certificate, startup_calls};
+
+pub use cairn_service::buckets::BucketDeclaration;
+pub use entry::BucketEntry;
 
 /// Reads the name of a bucket that a person has typed.
 ///
@@ -22,12 +28,8 @@ use crate::{Fatal, ROOT, certificate, startup_calls};
 pub fn parse_name(text: &str) -> Result<BucketName, String> {
     let name = typed::trim(text);
     BucketName::parse(name).map_err(|_| {
-        let rule = if name.contains(':') {
-            "leave out the policy behind the colon, and set it with `mc anonymous set` or `aws s3api put-bucket-policy`"
-        } else {
-            "a name has 3 to 63 lower-case letters, digits, hyphens and dots, begins and ends with a letter or digit, and is neither an IP address nor reserved, as cas is"
-        };
-        format!("{name:?} is no name for a bucket: {rule}")
+        let rule = "a name has 3 to 63 lower-case letters, digits, hyphens and dots, begins and ends with a letter or digit, and is neither an IP address nor reserved, as cas is";
+        format!("{name:?} is not a valid bucket name: {rule}")
     })
 }
 
@@ -48,25 +50,48 @@ pub fn take_folders(dir: &Path) -> Vec<BucketName> {
         .collect()
 }
 
-/// Creates the missing ones among these buckets for the root user.
-pub(crate) async fn ensure_of_root(
+/// Creates the missing buckets, after checking that the cluster accepts the settings of all of them.
+pub(crate) async fn ensure(
     metadata: &dyn MetadataService,
-    names: &[BucketName],
+    declared: &[BucketDeclaration],
 ) -> Result<(), Fatal> {
-    for name in names {
-        ensure(metadata, name, ROOT).await?;
+    if declared.is_empty() {
+        return Ok(());
+    }
+    let cluster = startup_calls::cluster(metadata).await?;
+    let mut defaults = cluster.extra.iter();
+    let is_blocked = defaults.any(|one| one.name == BLOCK_PUBLIC_ACCESS && one.value == "true");
+    let fail = |name: &str, why: &dyn std::fmt::Display| Fatal::new(format!("bucket {name}"), why);
+    let (mut seen, mut missing) = (BTreeSet::new(), Vec::new());
+    for bucket in declared {
+        let name = bucket.name.as_str();
+        // A store with full disks refuses the command even for an existing bucket, and must start.
+        if seen.insert(name) && !exists(metadata, name, bucket.owner()).await? {
+            let create = bucket.creation(&cluster, is_blocked);
+            missing.push((
+                name,
+                bucket.owner(),
+                create.map_err(|why| fail(name, &why.message()))?,
+            ));
+        }
+    }
+    for (bucket, owner, create) in missing {
+        let created = startup_calls::command_or(metadata, create, Refusal::LocalElsewhere).await;
+        let reply = created.map_err(|error| fail(bucket, &error))?;
+        if reply.refusal() == Refusal::LocalElsewhere {
+            tracing::warn!(
+                bucket,
+                site = reply.detail,
+                "the bucket is not created, because it is local at another site"
+            );
+        } else {
+            tracing::info!(bucket, owner, "created a bucket");
+        }
     }
     Ok(())
 }
 
-/// Creates a bucket unless it exists. It asks first, because a store with full disks refuses the command and must start.
-pub(crate) async fn ensure(
-    metadata: &dyn MetadataService,
-    name: &BucketName,
-    owner: &str,
-) -> Result<(), Fatal> {
-    let bucket = name.as_str();
-    let fail = |why: &dyn std::fmt::Display| Fatal::new(format!("bucket {bucket}"), why);
+async fn exists(metadata: &dyn MetadataService, bucket: &str, owner: &str) -> Result<bool, Fatal> {
     let query = Asked::GetBucket(GetBucket {
         name: bucket.to_owned(),
         known_settings: None,
@@ -74,33 +99,14 @@ pub(crate) async fn ensure(
     let Kind::Buckets(found) = startup_calls::ask(metadata, query).await? else {
         return Err(Fatal::new("metadata", "an unexpected response"));
     };
-    if let Some(found) = found.buckets.first() {
-        if found.owner != owner {
-            tracing::warn!(
-                bucket,
-                "the bucket exists and belongs to {}, not to {owner}",
-                found.owner
-            );
-        }
-        return Ok(());
-    }
-    let defaults = startup_calls::cluster(metadata).await?.extra;
-    let is_blocked = defaults
-        .iter()
-        .any(|one| one.name == BLOCK_PUBLIC_ACCESS && one.value == "true");
-    let create = plain_bucket(name, owner, is_blocked).map_err(|error| fail(&error))?;
-    let created = startup_calls::command_or(metadata, create, Refusal::LocalElsewhere).await;
-    let reply = created.map_err(|error| fail(&error))?;
-    if reply.refusal() == Refusal::LocalElsewhere {
+    if let Some(found) = found.buckets.iter().find(|found| found.owner != owner) {
         tracing::warn!(
             bucket,
-            site = reply.detail,
-            "the bucket is not created, because it is local at another site"
+            "the bucket exists and belongs to {}, not to {owner}",
+            found.owner
         );
-        return Ok(());
     }
-    tracing::info!(bucket, owner, "created a bucket");
-    Ok(())
+    Ok(!found.buckets.is_empty())
 }
 
 #[cfg(test)]

@@ -193,7 +193,7 @@ pub fn open(settings: &mut ServerSettings) -> Result<(), Fatal> {
         Stage::Preparing => {
             // Object Lock is chosen when a bucket is created, so the takeover must create these buckets.
             let buckets = volume.buckets()?;
-            settings.buckets.retain(|name| !buckets.contains(name));
+            settings.buckets.retain(|one| !buckets.contains(&one.name));
         }
         Stage::Serving => settings.forbids_new_store = true,
     }

@@ -307,7 +307,7 @@ async fn fill(
     if let Some(bootstrap) = bootstrap {
         users::apply_bootstrap(metadata, bootstrap, settings.notify, entropy).await?;
     }
-    buckets::ensure_of_root(metadata, &settings.buckets).await
+    buckets::ensure(metadata, &settings.buckets).await
 }
 
 /// Introduces the master key. If that fails, a store with users still works with their secret keys in clear text, and the

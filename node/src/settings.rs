@@ -9,10 +9,10 @@ use std::time::Duration;
 use cairn_gateway::tls::TlsVersion;
 use cairn_gateway::{Collector, ConsoleSettings, Settings as S3Settings};
 use cairn_model::Coding;
-use cairn_objects::BucketName;
 use cairn_placement::DomainLevel;
 use cairn_rpc::quic::{Roles, TcpPort};
 
+use crate::buckets::BucketDeclaration;
 use crate::from_minio::Takeover;
 use crate::{Fatal, Notify};
 
@@ -128,7 +128,7 @@ pub struct ServerSettings {
     /// A file of users and settings that is applied at every start.
     pub bootstrap: Option<PathBuf>,
     /// Buckets of the root user that every start creates unless they exist.
-    pub buckets: Vec<BucketName>,
+    pub buckets: Vec<BucketDeclaration>,
     /// Whether the start fails if the directories have no store.
     pub forbids_new_store: bool,
     /// The most memory in bytes. `None` follows the limit of the container or the machine.
@@ -150,7 +150,7 @@ pub struct ServerSettings {
 }
 
 /// How a server takes part in a cluster. A member remembers its addresses and its zone.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct MachineSettings {
     /// The address (host:port) under which the other members call the server. With it, a server becomes a member.
     pub advertised: Option<String>,
@@ -270,7 +270,7 @@ pub struct FoundingSettings {
     /// A file of users and settings.
     pub bootstrap: Option<PathBuf>,
     /// Buckets of the root user.
-    pub buckets: Vec<BucketName>,
+    pub buckets: Vec<BucketDeclaration>,
     /// Join tokens that the founder writes for the other members.
     pub issue: Vec<TokenRequest>,
 }

@@ -113,9 +113,7 @@ pub(crate) async fn apply_bootstrap(
     for id in bootstrap.kms_keys() {
         ensure_kms_key(metadata, id, entropy).await?;
     }
-    for bucket in &bootstrap.buckets {
-        buckets::ensure(metadata, &bucket.name, bucket.owner()).await?;
-    }
+    buckets::ensure(metadata, &bootstrap.buckets).await?;
     let idle = bootstrap.without_effect();
     if !idle.is_empty() {
         notify(&Notice::WithoutEffect(&idle));

@@ -4,6 +4,7 @@
 //! writes only what differs. An interrupted run can be repeated. Records that the file does not name are left alone.
 
 mod applied_secret;
+mod bucket;
 mod declaration;
 
 use std::collections::BTreeSet;
@@ -12,14 +13,12 @@ use std::path::Path;
 use cairn_node::ROOT;
 use cairn_node::import_iam::IamTarget as _;
 use cairn_policy::minio;
-use cairn_transfer::{BucketVersioning, RemoteStore, StoreOptions};
 use serde_json::{Value, json};
 
 use self::applied_secret::Fingerprint;
-use self::declaration::{Bucket, Declaration, Policy, User};
+use self::declaration::{Declaration, Policy, User};
 use super::accounts::{self, Account, text_of};
 use super::{Client, printable};
-use crate::cp::{TerminalOutput, fatal};
 use crate::{Fatal, console};
 
 /// The number of versions that IAM keeps of a policy.
@@ -39,7 +38,7 @@ pub(super) fn run(client: &Client, file: &Path) -> Result<(), Fatal> {
     let secret_keys: Vec<String> = secret_keys.collect::<Result<_, _>>()?;
     let account = Account { client, id: ROOT };
     for bucket in &declared.buckets {
-        report("bucket", &bucket.name, apply_bucket(client, bucket))?;
+        report("bucket", &bucket.name, bucket::apply(client, bucket))?;
     }
     for policy in &declared.policies {
         report("policy", &policy.name, apply_policy(&account, policy))?;
@@ -62,31 +61,6 @@ fn report(kind: &str, name: &str, outcome: Result<Outcome, Fatal>) -> Result<(),
         console::line(format_args!("{action} {record}"))
     });
     Ok(())
-}
-
-fn apply_bucket(client: &Client, bucket: &Bucket) -> Result<Outcome, Fatal> {
-    let output = TerminalOutput::default();
-    let store = RemoteStore::new(client, &output, StoreOptions::default());
-    let (state, outcome) = match store.versioning(&bucket.name) {
-        Ok(state) => (state, Outcome::Unchanged),
-        Err(error) if error.what == "NoSuchBucket" => {
-            let created = store.create_bucket(&bucket.name, client.signer()?.region);
-            created.map_err(|error| fatal(&error))?;
-            (BucketVersioning::Disabled, Outcome::Created)
-        }
-        Err(error) => return Err(fatal(&error)),
-    };
-    let wanted = match (
-        bucket.versioning,
-        matches!(state, BucketVersioning::Enabled),
-    ) {
-        (Some(true), false) => BucketVersioning::Enabled,
-        (Some(false), true) => BucketVersioning::Suspended,
-        (None, _) | (Some(true), true) | (Some(false), false) => return Ok(outcome),
-    };
-    let changed = store.set_versioning(&bucket.name, wanted);
-    changed.map_err(|error| fatal(&error))?;
-    Ok(outcome.max(Outcome::Updated))
 }
 
 fn own_policy(account: &Account<'_>, name: &str) -> Result<Option<Value>, Fatal> {

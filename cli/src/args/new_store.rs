@@ -1,7 +1,7 @@
 //! The options that say whether a start may create a store, and with which buckets.
 
 use cairn_model::typed;
-use cairn_node::buckets;
+use cairn_node::buckets::{BucketDeclaration, BucketEntry};
 use cairn_objects::BucketName;
 use clap::{ArgAction, Parser};
 
@@ -14,17 +14,18 @@ pub(crate) struct NewStoreArgs {
     #[arg(long = "no-new-store", env = "CAIRN_NO_NEW_STORE", action = ArgAction::SetTrue, value_parser = Setting(typed::switch))]
     pub(super) is_forbidden: bool,
     /// Buckets to create for the root user if they do not exist. A server does this at every start, a storage node only
-    /// when it creates a cluster
+    /// when it creates a cluster. NAME:read lets anyone read the objects of a new bucket; download, upload and public
+    /// (which includes writing) work as in MinIO
     #[arg(long, visible_alias = "bucket", value_name = "NAME,...", env = "CAIRN_BUCKETS", value_parser = Setting(bucket_list))]
     buckets: Vec<BucketList>,
 }
 
 #[derive(Clone, Debug)]
-struct BucketList(Vec<BucketName>);
+struct BucketList(Vec<BucketDeclaration>);
 
 impl NewStoreArgs {
     /// The buckets of all lists.
-    pub(super) fn buckets(&self) -> Vec<BucketName> {
+    pub(super) fn buckets(&self) -> Vec<BucketDeclaration> {
         self.buckets
             .iter()
             .flat_map(|list| list.0.clone())
@@ -33,12 +34,13 @@ impl NewStoreArgs {
 
     /// Adds buckets to those of the command line.
     pub(crate) fn add_buckets(&mut self, names: Vec<BucketName>) {
-        self.buckets.push(BucketList(names));
+        let buckets = names.into_iter().map(BucketDeclaration::from);
+        self.buckets.push(BucketList(buckets.collect()));
     }
 }
 
 fn bucket_list(text: &str) -> Result<BucketList, String> {
     let names = text.split([',', ';']).flat_map(str::split_whitespace);
-    let names: Result<_, _> = names.map(buckets::parse_name).collect();
-    names.map(BucketList)
+    let buckets = names.map(|name| BucketEntry::of_option(name)?.declaration(None));
+    buckets.collect::<Result<_, _>>().map(BucketList)
 }

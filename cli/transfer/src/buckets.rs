@@ -145,6 +145,33 @@ impl RemoteStore<'_> {
         .confirmation()
     }
 
+    /// Returns the document of the setting with this query parameter, such as `cors`.
+    ///
+    /// # Errors
+    /// A refusal, also for a missing setting, or no response.
+    pub fn bucket_setting(&self, bucket: &str, parameter: &str) -> Result<String> {
+        let path = format!("/{}?{parameter}", escaped(bucket));
+        let response = self.send("GET", &path, NO_HEADERS, &[])?.success()?;
+        Ok(String::from_utf8_lossy(&response.body).into_owned())
+    }
+
+    /// Replaces a setting, or removes it if there is no document.
+    ///
+    /// # Errors
+    /// A refusal, or no response.
+    pub fn set_bucket_setting(
+        &self,
+        bucket: &str,
+        parameter: &str,
+        document: Option<&str>,
+    ) -> Result<()> {
+        let path = format!("/{}?{parameter}", escaped(bucket));
+        match document {
+            Some(document) => self.send_document("PUT", &path, document)?.confirmation(),
+            None => self.send("DELETE", &path, NO_HEADERS, &[])?.deletion(),
+        }
+    }
+
     /// Lists a page of versions. `start` has further parameters, such as those from the page before.
     pub(crate) fn versions(&self, bucket: &str, start: &str) -> Result<VersionPage> {
         let path = format!("/{}/?versions&encoding-type=url{start}", escaped(bucket));

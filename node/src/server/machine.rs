@@ -131,7 +131,7 @@ async fn follow(
         );
     }
     outdated_options::warn_when_known(metadata, settings.coding, settings.domain, clock).await;
-    if let Err(error) = buckets::ensure_of_root(metadata, &settings.buckets).await {
+    if let Err(error) = buckets::ensure(metadata, &settings.buckets).await {
         tracing::warn!(%error, "a bucket of --buckets could not be created");
     }
     has_answered.notify_one();

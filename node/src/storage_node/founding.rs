@@ -126,7 +126,7 @@ pub(super) async fn found(
         let bootstrap = crate::bootstrap::Bootstrap::read(bootstrap)?;
         users::apply_bootstrap(metadata, &bootstrap, notify, entropy).await?;
     }
-    buckets::ensure_of_root(metadata, &founding.buckets).await?;
+    buckets::ensure(metadata, &founding.buckets).await?;
     let issuer = node.member.node_dir(|node_dir| TokenIssuer::of(node_dir))?;
     for issue in &founding.issue {
         issuer

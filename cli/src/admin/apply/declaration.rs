@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use cairn_model::limits::{ACCESS_KEY_LEN, SECRET_KEY_LEN_MAX, SECRET_KEY_LEN_MIN};
-use cairn_node::text;
+use cairn_node::buckets::BucketEntry;
+use cairn_node::{ROOT, text};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -13,17 +14,9 @@ use crate::Fatal;
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Declaration {
-    pub(super) buckets: Vec<Bucket>,
+    pub(super) buckets: Vec<BucketEntry>,
     pub(super) policies: Vec<Policy>,
     pub(super) users: Vec<User>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Bucket {
-    pub(super) name: String,
-    /// Without a value, the bucket keeps its state.
-    pub(super) versioning: Option<bool>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -51,6 +44,11 @@ impl Declaration {
         cairn_policy::check_unique_names(text.as_bytes()).map_err(|why| why.to_string())?;
         let all: Self = serde_json::from_str(text).map_err(|why| why.to_string())?;
         check_names("bucket", all.buckets.iter().map(|bucket| &bucket.name))?;
+        for bucket in &all.buckets {
+            if bucket.declaration(None)?.owner() != ROOT {
+                return Err(format!("bucket {}: the owner must be root", bucket.name));
+            }
+        }
         check_names("policy", all.policies.iter().map(|policy| &policy.name))?;
         check_names("user", all.users.iter().map(|user| &user.name))?;
         let (shortest, _) = ACCESS_KEY_LEN;
