@@ -11,6 +11,7 @@ mod codings;
 mod connection;
 mod console;
 mod cp;
+mod dev_server;
 mod export;
 mod find;
 mod format;
@@ -742,6 +743,8 @@ impl GatewayArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DevCommand {
+    /// Run a disposable S3 server for development and CI, with the keys test/test and minioadmin/minioadmin
+    Server(Box<dev_server::DevServerArgs>),
     /// Run a multi-process cluster on this machine until you press Ctrl-C
     Cluster(DevClusterArgs),
 }

@@ -101,15 +101,18 @@ impl Write for Errors {
     }
 }
 
-/// Starts logging to standard error. `CAIRN_LOG` sets the filter, by default `info`. `CAIRN_LOG_FORMAT=json` selects
+/// Starts logging to standard error. `CAIRN_LOG` replaces `default_filter`. `CAIRN_LOG_FORMAT=json` selects
 /// JSON, as `is_json` does.
 ///
 /// # Errors
 /// A filter or a format that does not exist.
-pub(crate) fn init_logs(is_json: bool) -> Result<(), Fatal> {
+pub(crate) fn init_logs(is_json: bool, default_filter: &str) -> Result<(), Fatal> {
     let variable = |name| std::env::var(name).unwrap_or_default();
+    let filter = cairn_node::text::variable(log_filter::VARIABLE)?;
     let builder = tracing_subscriber::fmt()
-        .with_env_filter(log_filter::read(&variable(log_filter::VARIABLE))?)
+        .with_env_filter(log_filter::read(
+            filter.as_deref().unwrap_or(default_filter),
+        )?)
         .with_writer(|| Errors);
     let format = if is_json {
         "json".to_owned()

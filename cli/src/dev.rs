@@ -1,4 +1,4 @@
-//! `cairn dev`: runs a cluster of real processes on one machine, for development and tests.
+//! `cairn dev`: runs a server or a cluster of real processes on one machine, for development and tests.
 
 mod children;
 mod plan;
@@ -8,6 +8,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_node::credentials::Credentials;
+use cairn_node::server::development;
+use cairn_node::settings::ServerSettings;
 use cairn_node::{borrowed_identity, files};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
@@ -46,6 +48,13 @@ pub(crate) fn follow_parent() -> Result<(), Fatal> {
         Some(now) if now.to_string() == parent => Ok(()),
         _ => Err(fail(&"the process that started this one has ended")),
     }
+}
+
+/// Runs a development server until SIGINT or SIGTERM.
+pub(crate) fn server(settings: ServerSettings) -> Result<(), Fatal> {
+    crate::directories::check(&settings.dirs)?;
+    let mut temporary = None;
+    crate::block_on(development::run(settings, &mut temporary))
 }
 
 /// Runs a cluster until SIGINT or SIGTERM.

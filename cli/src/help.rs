@@ -43,7 +43,27 @@ pub(crate) fn grouped(program: Command) -> Command {
         "admin" => with_groups(command, OF_ADMIN),
         _ => command,
     });
-    with_groups(with_admin, OF_PROGRAM)
+    with_groups(with_servers(with_admin, &with_short_help), OF_PROGRAM)
+}
+
+/// Changes `cairn server` and `cairn dev server`.
+pub(crate) fn with_servers(parent: Command, change: &dyn Fn(Command) -> Command) -> Command {
+    parent.mut_subcommands(|command| match command.get_name() {
+        "server" => change(command),
+        "dev" => with_servers(command, change),
+        _ => command,
+    })
+}
+
+/// Leaves only the options of a first start in `-h`.
+fn with_short_help(server: Command) -> Command {
+    const COMMON: &str =
+        "listen console tls-cert tls-key tls-self-signed buckets bootstrap from-minio advertise";
+    let is_rare = |long: &str| !COMMON.split(' ').any(|common| common == long);
+    server.mut_args(|option| {
+        let is_hidden = option.get_long().is_some_and(is_rare);
+        option.hide_short_help(is_hidden)
+    })
 }
 
 fn with_groups(command: Command, groups: Groups) -> Command {

@@ -1,10 +1,13 @@
 //! Reads `CAIRN_LOG`, which selects the lines of the log.
 
+use std::io::IsTerminal as _;
+
 use cairn_model::typed;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 use crate::Fatal;
+use crate::args::{Command, DevCommand};
 
 /// The name of the variable.
 pub(crate) const VARIABLE: &str = "CAIRN_LOG";
@@ -26,6 +29,20 @@ const LIBRARIES: [&str; 14] = [
     "rustls",
     "tower",
 ];
+
+/// Hides the steps of an ordinary start. A start that waits or recovers still says so.
+const WITHOUT_ROUTINE: &str = "info,cairn_node::budget=warn,cairn_node::buckets=warn,\
+    cairn_storage_node::node=warn,cairn_metadata::planner::level=warn,\
+    cairn_metadata::planner::secret_keys=warn,cairn_metadata::planner::weigh_disks=warn";
+
+/// Returns the filter of a command for which the variable is not set.
+pub(crate) fn default_for(command: &Command) -> &'static str {
+    match command {
+        Command::Dev(DevCommand::Server(_)) => "warn",
+        Command::Server(_) if std::io::stderr().is_terminal() => WITHOUT_ROUTINE,
+        _ => "info",
+    }
+}
 
 /// Returns the filter for the value of the variable, by default `info`.
 ///

@@ -56,18 +56,7 @@ fn main() -> ExitCode {
     }
     open_files::raise();
     let outcome = match args.command {
-        Command::Server(arguments) => directories::check(&arguments.dirs).and_then(|()| {
-            let ldap = arguments.serve.ldap.clone();
-            let is_from_minio = arguments.from_minio;
-            let mut settings = arguments.settings();
-            minio::add_identity(&mut settings.serve, ldap)?;
-            if is_from_minio {
-                from_minio::open(&mut settings)?;
-            } else {
-                from_minio::without_option(&mut settings)?;
-            }
-            block_on(server::run(settings))
-        }),
+        Command::Server(arguments) => run_server(*arguments),
         Command::StorageNode(arguments) => directories::check(&arguments.dirs)
             .and_then(|()| arguments.settings())
             .and_then(|settings| block_on(storage_node::run(settings))),
@@ -90,6 +79,7 @@ fn main() -> ExitCode {
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Completions(arguments) => manual::completions(arguments.shell),
         Command::Manual(arguments) => manual::pages(&arguments.dir),
+        Command::Dev(DevCommand::Server(arguments)) => arguments.settings().and_then(dev::server),
         Command::Dev(DevCommand::Cluster(arguments)) => dev::cluster(&arguments),
         Command::Admin(arguments) => admin::run(arguments),
         Command::Snapshot(arguments) => admin::bucket_snapshots::run(arguments),
@@ -121,10 +111,25 @@ fn main() -> ExitCode {
     outcome.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
+fn run_server(arguments: args::ServerArgs) -> Result<(), Fatal> {
+    directories::check(&arguments.dirs)?;
+    let ldap = arguments.serve.ldap.clone();
+    let is_from_minio = arguments.from_minio;
+    let mut settings = arguments.settings();
+    minio::add_identity(&mut settings.serve, ldap)?;
+    if is_from_minio {
+        from_minio::open(&mut settings)?;
+    } else {
+        from_minio::without_option(&mut settings)?;
+    }
+    block_on(server::run(settings))
+}
+
 /// Prepares the outputs of the process, and ties it to a parent that asks for that.
 fn prepare(command: &Command) -> Result<(), Fatal> {
     console::init_output()?;
     if let Command::Server(_)
+    | Command::Dev(DevCommand::Server(_))
     | Command::StorageNode(_)
     | Command::Gateway(_)
     | Command::Witness(_) = command
@@ -133,7 +138,8 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
     }
     // An export runs the code of a start on copies. Its log would tell of repairs that do not happen to the store.
     if !matches!(command, Command::Export(_)) || std::env::var_os(log_filter::VARIABLE).is_some() {
-        console::init_logs(matches!(command, Command::Server(server) if server.json))?;
+        let is_json = matches!(command, Command::Server(server) if server.json);
+        console::init_logs(is_json, log_filter::default_for(command))?;
     }
     if cfg!(debug_assertions) && matches!(command, Command::Server(_)) {
         tracing::warn!(

@@ -16,7 +16,7 @@ use cairn_node::{buckets, text};
 
 use crate::args::ldap::LdapArgs;
 use crate::args::{Args, Command};
-use crate::{Fatal, directories};
+use crate::{Fatal, directories, help};
 
 /// The image sets this switch. On other machines MinIO may run too, and its variables must not open ports of Cairn.
 const SWITCH: &str = "CAIRN_MINIO_VARIABLES";
@@ -181,12 +181,8 @@ pub(crate) fn with_variables(command: clap::Command) -> Result<clap::Command, Fa
             None => option,
         }
     };
-    Ok(command.mut_subcommands(|one| {
-        if one.get_name() == "server" {
-            one.mut_args(replace)
-        } else {
-            one
-        }
+    Ok(help::with_servers(command, &|server| {
+        server.mut_args(replace)
     }))
 }
 

@@ -4,13 +4,13 @@
 //! ready, when it has to wait for others, or when its start fails.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Mutex;
 
 use cairn_model::Coding;
 use cairn_node::certificate::Certificate;
-use cairn_node::credentials::{Credentials, Origin};
-use cairn_node::endpoint;
-use cairn_node::{ConsoleState, Notice};
+use cairn_node::credentials::{self, Credentials, Origin};
+use cairn_node::{ConsoleState, Notice, endpoint, files};
 use cairn_placement::{DomainLevel, Survival, founding};
 use cairn_world::lock;
 
@@ -74,6 +74,32 @@ pub(crate) fn show_quietly(notice: &Notice<'_>) {
     }
 }
 
+/// Like [`show`], for a development server, whose data needs no protection.
+pub(crate) fn show_development(notice: &Notice<'_>) {
+    match *notice {
+        Notice::ServerReady {
+            dir,
+            address,
+            domains,
+            websites,
+            certificate,
+            console,
+            ..
+        } => {
+            server_ready(address, (domains, websites), certificate);
+            web_console(console, certificate.is_some());
+            hold(format_args!("the data is in {}", dir.display()));
+            hold(
+                "for development only: anyone who can connect is root with test/test or minioadmin/minioadmin",
+            );
+            exports(address, certificate, "test", "test");
+            become_ready();
+        }
+        Notice::StoreCreated(_) | Notice::Survival(_) => {}
+        _ => show(notice),
+    }
+}
+
 /// Prints the public key of a witness that accepts requests.
 pub(crate) fn witness(address: SocketAddr, key: &cairn_tlog::Verifier) {
     console::notice(format_args!(
@@ -86,6 +112,7 @@ pub(crate) fn witness(address: SocketAddr, key: &cairn_tlog::Verifier) {
 fn hold_notice(notice: &Notice<'_>) {
     match *notice {
         Notice::ServerReady {
+            dir,
             address,
             domains,
             websites,
@@ -98,9 +125,11 @@ fn hold_notice(notice: &Notice<'_>) {
             server_ready(address, (domains, websites), certificate);
             web_console(console, is_tls);
             match root {
-                Some(root) => root_credentials(address, certificate, (root, origin)),
+                Some(root) => root_credentials(address, certificate, dir, (root, origin)),
                 None => hold("root credentials: those of the cluster"),
             }
+            let dir = files::pasteable(dir);
+            hold(format_args!("to check the store: cairn status --dir {dir}"));
         }
         Notice::GatewayReady {
             address,
@@ -122,7 +151,7 @@ fn hold_notice(notice: &Notice<'_>) {
         Notice::StoreCreated(dirs) => {
             let names: Vec<_> = dirs.iter().map(|dir| dir.to_string_lossy()).collect();
             hold(format_args!(
-                "created a new store in {}. If you expected data there, stop now and mount the disks; --no-new-store refuses such a start",
+                "created a new store in {}. If you expected data there, stop and mount the disks",
                 names.join(", ")
             ));
         }
@@ -133,10 +162,7 @@ fn hold_notice(notice: &Notice<'_>) {
             "root credentials, generated and shown this once:\n  access key {}\n  secret key {}",
             root.access_key, root.secret_key
         )),
-        Notice::Survival(survival) => {
-            hold(explanation(survival.coding));
-            survives(survival).iter().for_each(hold);
-        }
+        Notice::Survival(survival) => survives(survival).iter().for_each(hold),
         Notice::DiskAdded(disk) => hold(format_args!(
             "disk {disk} is new: its share of the data is being moved to it"
         )),
@@ -200,20 +226,22 @@ fn server_ready(
 fn root_credentials(
     address: SocketAddr,
     certificate: Option<&Certificate>,
+    dir: &Path,
     (root, origin): (&Credentials, Origin),
 ) {
+    let file = dir.join(credentials::FILE);
+    let file = file.display();
     match origin {
         Origin::Environment => hold("root credentials: from the environment"),
         Origin::MinioVariables => hold("root credentials: from the variables of MinIO"),
-        Origin::Kept => {
-            hold("root credentials: as before (root-credentials in the first directory)");
-        }
+        Origin::Kept => hold(format_args!("root credentials: as before, saved in {file}")),
         Origin::Edited => hold(
             "root credentials: CHANGED to those in root-credentials (the old keys are in root-credentials.replaced)",
         ),
         Origin::Generated => {
-            let endpoint = endpoint::local(address, certificate.is_some());
-            first_steps(address, &endpoint, certificate, root);
+            others(address).iter().for_each(hold);
+            hold(format_args!("\nroot credentials, saved in {file}:"));
+            exports(address, certificate, &root.access_key, &root.secret_key);
         }
     }
 }
@@ -223,21 +251,19 @@ fn others(address: SocketAddr) -> Option<String> {
     let port = address.port();
     address.ip().is_loopback().then(|| {
         format!(
-            "only this machine reaches the server. For others, start it with --listen :{port} --tls-self-signed, or put a proxy in front"
+            "only local clients can connect. For others, use --listen :{port} --tls-self-signed"
         )
     })
 }
 
-fn first_steps(
+/// Prints the variables that connect a client.
+fn exports(
     address: SocketAddr,
-    endpoint: &str,
     certificate: Option<&Certificate>,
-    root: &Credentials,
+    access_key: &str,
+    secret_key: &str,
 ) {
-    let Credentials {
-        access_key,
-        secret_key,
-    } = root;
+    let endpoint = endpoint::local(address, certificate.is_some());
     let trust = match certificate {
         Some(own) if own.is_self_signed => {
             let path = std::path::absolute(&own.certificate).unwrap_or_default();
@@ -246,15 +272,9 @@ fn first_steps(
         }
         _ => String::new(),
     };
-    if let Some(advice) = others(address) {
-        hold(advice);
-    }
     hold(format_args!(
-        "\nroot credentials, generated and shown this once:\n\
-         \n  export AWS_ACCESS_KEY_ID={access_key} AWS_SECRET_ACCESS_KEY={secret_key} AWS_DEFAULT_REGION=us-east-1{trust}\n\
-         \n  aws --endpoint-url {endpoint} s3 mb s3://first && aws --endpoint-url {endpoint} s3 cp README.md s3://first/\
-         \n  curl --aws-sigv4 aws:amz:us-east-1:s3 --user $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY {endpoint}/first/README.md\
-         \n  echo $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY > ~/.passwd-s3fs && chmod 600 ~/.passwd-s3fs && s3fs first /mnt -o url={endpoint},use_path_request_style\n"
+        "\n  export AWS_ACCESS_KEY_ID={access_key} AWS_SECRET_ACCESS_KEY={secret_key} AWS_DEFAULT_REGION=us-east-1{trust}\
+         \n  export AWS_ENDPOINT_URL={endpoint} CAIRN_ENDPOINT={endpoint}\n"
     ));
 }
 
@@ -271,16 +291,6 @@ pub(crate) fn survives(store: &Survival) -> Vec<String> {
                 .map(|advice| format!("hint: {advice}")),
         )
         .collect()
-}
-
-/// Explains the name of an erasure-coding scheme, with which the next line begins.
-fn explanation(coding: Coding) -> String {
-    let meaning = match (coding.data(), coding.parity()) {
-        (1, 0) => "one copy of the data, without redundancy".to_owned(),
-        (1, _) => format!("{} copies of the data", coding.shards()),
-        (data, parity) => format!("{data} data shards and {parity} for parity"),
-    };
-    format!("the erasure-coding scheme is {coding} ({meaning})")
 }
 
 /// What the operator needs to know about an erasure code before data is stored with it.
@@ -311,14 +321,6 @@ mod tests {
         let said = |address: &str| others(address.parse().unwrap());
         assert!(said("127.0.0.1:9311").unwrap().contains("--listen :9311"));
         assert_eq!(said("0.0.0.0:9311"), None);
-    }
-
-    #[test]
-    fn a_scheme_is_explained() {
-        let of = |data, parity| explanation(Coding::new(data, parity).unwrap());
-        assert!(of(1, 0).ends_with("1+0 (one copy of the data, without redundancy)"));
-        assert!(of(1, 2).ends_with("1+2 (3 copies of the data)"));
-        assert!(of(4, 2).ends_with("4+2 (4 data shards and 2 for parity)"));
     }
 
     #[test]

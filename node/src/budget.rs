@@ -2,7 +2,7 @@
 //!
 //! The numbers of requests and the caches grow with the memory. Write buffers stop at the size that suits a large machine.
 
-use cairn_gateway::{ConnectionLimits, RequestMemory, Settings as S3Settings};
+use cairn_gateway::{ConnectionLimits, Preset, RequestMemory, Settings as S3Settings};
 use cairn_model::limits::{self, GIB, KIB, MIB};
 use cairn_rpc::quic::TransportLimits;
 use cairn_store::LsmSettings;
@@ -80,6 +80,8 @@ pub(crate) struct ProcessBudget {
     memory: u64,
     files: u64,
     directories: u64,
+    /// Decides how much disk space is reserved in advance.
+    pub(crate) preset: Preset,
 }
 
 /// Returns the memory of a process without `--memory`. Other programs and the page cache keep half of a machine.
@@ -120,6 +122,7 @@ impl ProcessBudget {
             memory,
             files,
             directories: directories as u64,
+            preset: Preset::Production,
         };
         cairn_world::aligned::keep_spare_buffers(budget.share(SLACK) / 2);
         budget
@@ -131,6 +134,7 @@ impl ProcessBudget {
             memory: MEMORY_MIN,
             files: 1_024,
             directories: 1,
+            preset: Preset::Production,
         }
     }
 
@@ -284,6 +288,7 @@ mod tests {
 
     fn budget(memory: u64, files: u64, directories: u64) -> ProcessBudget {
         ProcessBudget {
+            preset: Preset::Production,
             memory,
             files,
             directories,

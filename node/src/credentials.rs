@@ -15,7 +15,7 @@ use self::variables::OF_CAIRN;
 use crate::{Fatal, files, text};
 
 /// Name of the file in the first data directory.
-pub(crate) const FILE: &str = "root-credentials";
+pub const FILE: &str = "root-credentials";
 /// The keys that an edit of the file has replaced.
 const REPLACED: &str = "root-credentials.replaced";
 /// This file records that the credentials follow the variables of MinIO, with which the store was created.
@@ -138,6 +138,13 @@ impl Credentials {
         OF_CAIRN.read()
     }
 
+    /// Reads keys of any length from the variables of Cairn or of MinIO.
+    pub(crate) fn unchecked_from_environment() -> Result<Option<Self>, Fatal> {
+        let mut all = [OF_CAIRN].into_iter().chain(variables::of_minio());
+        all.find_map(|names| names.read_unchecked().transpose())
+            .transpose()
+    }
+
     /// Whether the variables of Cairn or of MinIO give a new store its root credentials.
     pub(crate) fn are_in_environment() -> Result<bool, Fatal> {
         for names in [OF_CAIRN].into_iter().chain(variables::of_minio()) {
@@ -186,13 +193,13 @@ impl Credentials {
         if let Some(dir) = dir {
             return Self::read(dir);
         }
-        if let Some(found) = Self::from_environment()? {
+        if let Some(found) = OF_CAIRN.read_unchecked()? {
             return Ok(Some(found));
         }
         let keys =
             text::variable("AWS_ACCESS_KEY_ID")?.zip(text::variable("AWS_SECRET_ACCESS_KEY")?);
-        let keys = keys.map(|(access, secret)| Self::cleaned(&access, &secret, typed::unquoted));
-        keys.map(Self::checked).transpose()
+        // The server decides which keys are long enough.
+        Ok(keys.map(|(access, secret)| Self::cleaned(&access, &secret, typed::unquoted)))
     }
 
     /// Writes the credentials to a data directory. Only the owner may read the file.
@@ -269,6 +276,15 @@ impl Credentials {
                 return Ok((found, Origin::MinioVariables));
             }
         }
+        Self::find_stored(dir, of_store, entropy)
+    }
+
+    /// Like [`Credentials::find`], but ignores the environment.
+    pub(crate) fn find_stored(
+        dir: &Path,
+        of_store: Option<Self>,
+        entropy: &dyn Entropy,
+    ) -> Result<(Self, Origin), Fatal> {
         let is_damaged = of_store
             .as_ref()
             .is_some_and(|known| known.is_damaged_in(dir));

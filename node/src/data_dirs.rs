@@ -174,6 +174,10 @@ pub(crate) async fn raft_host<T: RaftTransport>(
 ) -> Result<RaftHost, cairn_metadata::raft::OpenError> {
     let disk = Arc::clone(&place.disk);
     let space = disk.space()?;
+    if budget.preset == cairn_gateway::Preset::Development {
+        // The first start fills these files with zeros.
+        settings.journal.segment_len = limits::MIB;
+    }
     space_out_snapshots(&mut settings, space.total);
     settings.keep_free = self::settings(space.total, keep_free).metadata_room(space.total);
     settings.journal.cache_len = settings.journal.cache_len.min(budget.metadata_cache());

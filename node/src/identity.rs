@@ -39,7 +39,8 @@ pub(crate) const FILE: &str = "cairn-directory.toml";
 /// The name of this file while it is written.
 const FILE_NEW: &str = "cairn-directory.toml.new";
 /// What a directory of Cairn can contain before it has any data.
-pub(crate) const BEFORE_DATA: [&str; 6] = [
+pub(crate) const BEFORE_DATA: [&str; 7] = [
+    crate::server::development::MARKER,
     FILE,
     FILE_NEW,
     NEW_DISK,

@@ -1,7 +1,7 @@
 //! What a process reports to its operator while it starts.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use cairn_model::{Coding, DiskId, NodeId};
 use cairn_placement::{DomainLevel, Survival};
@@ -28,6 +28,8 @@ pub enum ConsoleState<'a> {
 pub enum Notice<'a> {
     /// A server accepts requests.
     ServerReady {
+        /// The first data directory.
+        dir: &'a Path,
         /// The address of the S3 port.
         address: SocketAddr,
         /// Domains below which buckets have host names of their own.

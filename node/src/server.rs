@@ -10,6 +10,7 @@
 //! With `--advertise` the same process is one machine of a cluster, see `membership` and `machine`.
 
 pub(crate) mod cluster;
+pub mod development;
 mod machine;
 mod membership;
 mod parts;
@@ -23,7 +24,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cairn_gateway::Gateway;
+use cairn_gateway::{Gateway, Preset};
 use cairn_metadata::Metadata;
 use cairn_world::Entropy;
 
@@ -56,10 +57,13 @@ const SERVICE: &str = "cairn-server";
 /// A start that fails, and metadata that fails later.
 pub fn run(settings: ServerSettings) -> Pin<Box<dyn Future<Output = Result<(), Fatal>>>> {
     // The future is not `Send`, which `#[boxed]` requires.
-    Box::pin(run_until_stopped(settings))
+    Box::pin(run_until_stopped(settings, None))
 }
 
-async fn run_until_stopped(mut settings: ServerSettings) -> Result<(), Fatal> {
+async fn run_until_stopped(
+    mut settings: ServerSettings,
+    mut signals: Option<Signals>,
+) -> Result<(), Fatal> {
     Signals::outlive_hangup()?;
     crate::damaged_metadata::refuse_if_locked(&settings.dirs)?;
     let hung = dir_probe::take_out_hung(&mut settings.dirs, Needed::Any);
@@ -71,7 +75,6 @@ async fn run_until_stopped(mut settings: ServerSettings) -> Result<(), Fatal> {
     let is_member = found.as_ref().is_some_and(|found| found.node_dir.is_some());
     let has_token = settings.machine.join.token.is_some() && settings.machine.peers.is_none();
     let bootstrap = read_bootstrap(&settings, is_member || has_token)?;
-    let mut signals = None;
     let membership = match found {
         // The wait for a token has no limit, and the first process of a container ignores signals without a handler.
         Some(found) => tokio::select! {
@@ -83,11 +86,15 @@ async fn run_until_stopped(mut settings: ServerSettings) -> Result<(), Fatal> {
     let member = membership.as_ref().and_then(|one| one.node_dir.as_ref());
     let directories = open_directories(&mut settings, member, &world)?.with_hung(hung);
     gateway.load_certificate(&settings.serve, &directories.paths, &world)?;
-    let budget = ProcessBudget::establish(settings.memory, directories.count());
+    let mut budget = ProcessBudget::establish(settings.memory, directories.count());
+    budget.preset = settings.serve.gateway.preset;
     budget.limit_gateway(&mut gateway.settings);
     let (services, parts) =
         parts::open(&directories, &settings, member, budget, master_key, &world).await?;
     let directories = directories.responding();
+    if budget.preset == Preset::Production {
+        dir_probe::on_each_responding(&directories.paths, development::unmark);
+    }
     let root = match (&parts, member) {
         (Some(parts), None) => {
             let first = membership
@@ -212,6 +219,7 @@ impl Duties for OpenServer {
         let note = move |dir: &Path| endpoint::note(dir, &url);
         dir_probe::on_each_responding(&self.directories.paths, note);
         (settings.notify)(&Notice::ServerReady {
+            dir: self.directories.first()?,
             address: clients.port.address,
             domains: &settings.serve.gateway.domains,
             websites: &settings.serve.gateway.website_domains,
@@ -337,7 +345,13 @@ async fn root(
     }
     // The credentials are read from the directory whose metadata is in use, because one that was missing for a while
     // may have older ones.
-    let (root, origin) = Credentials::find(&parts.dirs.found_in, known.clone(), entropy)?;
+    let (root, origin) = match settings.serve.gateway.preset {
+        Preset::Production => Credentials::find(&parts.dirs.found_in, known.clone(), entropy)?,
+        // The keys in the environment of a test are well known too.
+        Preset::Development => {
+            Credentials::find_stored(&parts.dirs.found_in, known.clone(), entropy)?
+        }
+    };
     users::ensure_root(parts.metadata.as_ref(), &root, entropy).await?;
     let mut dirs = directories.paths.clone();
     let mut fast = parts.dirs.mirror().places;

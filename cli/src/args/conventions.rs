@@ -51,7 +51,7 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
         "server storage-node gateway witness completions manual",
         &[],
     ),
-    ("dev", "cluster", &[]),
+    ("dev", "server cluster", &[]),
     ("", "cat", &[Store]),
     (
         "",

@@ -3,6 +3,7 @@
 //! The folder `tests` has the thorough scenarios, which `cargo xtask test` runs.
 
 mod api;
+mod development;
 mod failures;
 mod last_release;
 

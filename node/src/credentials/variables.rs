@@ -46,6 +46,12 @@ pub(super) fn of_minio() -> Option<KeyVariables> {
 impl KeyVariables {
     /// Reads the keys. Returns `None` if neither is set.
     pub(super) fn read(self) -> Result<Option<Credentials>, Fatal> {
+        let checked = self.read_unchecked()?.map(Credentials::checked).transpose();
+        checked.map_err(|error| Fatal::new(self, error))
+    }
+
+    /// Reads keys of any length.
+    pub(super) fn read_unchecked(self) -> Result<Option<Credentials>, Fatal> {
         match (value(self.access_key)?, value(self.secret_key)?) {
             (None, None) => Ok(None),
             (Some(access_key), Some(secret_key)) => {
@@ -57,8 +63,7 @@ impl KeyVariables {
                         self.secret_key
                     );
                 }
-                let checked = typed.checked().map_err(|error| Fatal::new(self, error));
-                checked.map(Some)
+                Ok(Some(typed))
             }
             _ => Err(Fatal::new(
                 "root credentials",

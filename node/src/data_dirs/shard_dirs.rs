@@ -64,6 +64,7 @@ pub(crate) fn storage_node(
     let sizes = found.iter().flatten().flatten().map(|(_, total)| *total);
     let settings = StorageSettings {
         scrub_period,
+        preallocates: budget.preset == cairn_gateway::Preset::Production,
         upload_memory: budget.uploads_of_disk(),
         open_uploads: budget.open_uploads_of_disk(),
         open_segments: budget.open_segments(),
