@@ -150,7 +150,7 @@ pub(crate) enum Command {
     Admin(AdminArgs),
     /// Manage multi-site (active-active) replication between clusters
     Site(AdminArgs<SiteCommand>),
-    /// Upload or download files, transferring only the data that the destination does not have yet
+    /// Upload, download or copy objects. Only data that the destination does not have yet is transferred
     Cp(CpArgs),
     /// Synchronize a local folder to a prefix, or a prefix to a local folder
     Sync(SyncArgs),

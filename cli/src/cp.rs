@@ -9,6 +9,7 @@ mod mv;
 pub(crate) mod objects;
 mod output;
 mod presign;
+mod stat;
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -154,9 +155,15 @@ impl Order<'_> {
 
     /// Returns why an option would have no effect.
     fn objection(&self) -> Option<&'static str> {
-        if self.is_upload() && (self.version_id.is_some() || self.args.access.as_of.is_some()) {
-            Some("--version-id and --as-of are for downloads")
-        } else if self.args.no_follow_symlinks && !(self.is_upload() && self.folder.is_some()) {
+        let reads_store = self
+            .from
+            .iter()
+            .all(|from| matches!(from, Place::Stored(_)));
+        if self.command == "sync" && reads_store && self.is_upload() {
+            Some("one side must be a local folder. `cairn cp --recursive` copies within the store")
+        } else if !reads_store && (self.version_id.is_some() || self.args.access.as_of.is_some()) {
+            Some("--version-id and --as-of are for downloads and for copies within the store")
+        } else if self.args.no_follow_symlinks && (reads_store || self.folder.is_none()) {
             Some("--no-follow-symlinks is for uploads of folders")
         } else if self.folder.is_none() && !self.args.filter.0.is_empty() {
             Some("--exclude and --include need --recursive")
@@ -233,11 +240,11 @@ impl Order<'_> {
             (Place::Stream, _, Some(_)) | (_, Place::Stream, Some(_)) => {
                 return Err("- stands for one content, and not for a folder");
             }
-            _ => {
-                return Err(
-                    "exactly one side must begin with s3://. `cairn admin job submit copy` copies inside of the store",
-                );
+            (Place::Stored(from), Place::Stored(to), None) => run.copy_object(from, to),
+            (Place::Stored(from), Place::Stored(to), Some(options)) => {
+                run.copy_folder(from, to, &options.filter)
             }
+            _ => return Err("at least one side must begin with s3://"),
         })
     }
 
@@ -255,9 +262,11 @@ impl Order<'_> {
         }
         match self.to {
             Place::Stored(to) if objects.is_empty() => Ok(run.upload_files(&files, to)),
+            Place::Stored(to) if files.is_empty() => Ok(run.copy_objects(&objects, to)),
             Place::Local(to) if files.is_empty() => Ok(run.download_files(&objects, to)),
             Place::Stream => Err("`cairn cat` writes several objects to standard output"),
-            _ => Err("either all sources or the destination must begin with s3://"),
+            Place::Stored(_) => Err("the sources must be all files or all objects"),
+            Place::Local(_) => Err("either all sources or the destination must begin with s3://"),
         }
     }
 

@@ -8,7 +8,7 @@ type Groups = &'static [(&'static str, &'static str)];
 const OF_PROGRAM: Groups = &[
     (
         "Object",
-        "ls cp sync mv rm cat stat find du presign mb rb versioning",
+        "ls cp sync mv rm undo cat stat find du presign mb rb versioning",
     ),
     ("Data protection", "snapshot backup receipt verify witness"),
     ("Server", "server storage-node gateway token doctor health"),

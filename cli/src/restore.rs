@@ -33,6 +33,11 @@ enum Outcome {
 /// Runs the command on a directory that no process uses.
 pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     args.format.select();
+    if args.dir.starts_with("s3:") {
+        let why = "this command recovers a server's data directory. `cairn undo s3://BUCKET/KEY` brings back an object, \
+                   and `cairn admin bucket restore` a folder or a bucket";
+        return Err(Fatal::new("restore", why));
+    }
     console::report(&carry_out(args)?, |_| {});
     Ok(())
 }

@@ -33,7 +33,7 @@ pub(crate) struct ConnectArgs {
     pub(crate) profile: Option<String>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct AccessArgs {
     /// Read the bucket as it was at this time, for example 2026-03-01T12:00:00Z
     #[arg(long, value_name = "TIME", value_parser = parse::time_or_any_number)]

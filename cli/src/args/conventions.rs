@@ -58,7 +58,11 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
         "token root-keys restore export doctor verify",
         &[Report],
     ),
-    ("", "health profile bench ls find du stat presign mb", CALL),
+    (
+        "",
+        "health profile bench ls find du stat undo presign mb",
+        CALL,
+    ),
     ("", "cp sync rm rb", BULK),
     ("", "mv", BULK_JOB),
     ("versioning", "show enable suspend", CALL),

@@ -24,7 +24,7 @@ pub(crate) struct CpArgs {
     /// Copy everything in a folder or under a prefix
     #[arg(long, short)]
     pub(crate) recursive: bool,
-    /// Download this version
+    /// Copy this version of the source
     #[arg(long, value_name = "ID", conflicts_with_all = ["recursive", "as_of"], value_parser = setting::word())]
     pub(crate) version_id: Option<String>,
     #[command(flatten)]
@@ -52,7 +52,9 @@ pub(crate) struct SyncArgs {
     pub(crate) transfer: TransferArgs,
 }
 
+// As with the `ls` of Unix, `-h` selects units.
 #[derive(Debug, Parser)]
+#[command(disable_help_flag = true)]
 pub(crate) struct LsArgs {
     /// Bucket or prefix, such as s3://photos/2026/. If omitted, the buckets are listed
     #[arg(value_parser = listed_prefix, default_value = "s3://", hide_default_value = true)]
@@ -64,8 +66,14 @@ pub(crate) struct LsArgs {
     #[arg(long)]
     pub(crate) json: bool,
     /// Print sizes with units, such as 1.5 GiB
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long, short, conflicts_with = "json")]
     pub(crate) human_readable: bool,
+    /// List all versions and delete markers under the prefix, as `cairn find --versions` does
+    #[arg(long, conflicts_with = "as_of")]
+    pub(crate) versions: bool,
+    /// Print help
+    #[arg(long, action = ArgAction::Help)]
+    help: Option<bool>,
     #[command(flatten)]
     pub(crate) access: AccessArgs,
 }

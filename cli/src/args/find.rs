@@ -6,7 +6,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgAction, Args, Parser};
 
 use super::cp::listed_prefix;
-use super::{AccessArgs, parse};
+use super::{AccessArgs, LsArgs, parse};
 
 #[derive(Debug, Parser)]
 pub(crate) struct FindArgs {
@@ -27,6 +27,24 @@ pub(crate) struct FindArgs {
     pub(crate) human_readable: bool,
     #[command(flatten)]
     pub(crate) search: SearchArgs,
+}
+
+impl From<&LsArgs> for FindArgs {
+    fn from(args: &LsArgs) -> Self {
+        Self {
+            sort: "name".to_owned(),
+            reverse: false,
+            limit: None,
+            json: args.json,
+            human_readable: args.human_readable,
+            search: SearchArgs {
+                prefix: args.prefix.clone(),
+                versions: args.versions,
+                access: args.access.clone(),
+                ..SearchArgs::default()
+            },
+        }
+    }
 }
 
 // As with the `du` of Unix, `-h` selects units.
@@ -52,7 +70,7 @@ pub(crate) struct DuArgs {
     pub(crate) search: SearchArgs,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct SearchArgs {
     /// Bucket or prefix, such as s3://photos/2026/. Defaults to all buckets
     #[arg(value_parser = listed_prefix, default_value = "s3://", hide_default_value = true)]

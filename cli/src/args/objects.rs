@@ -1,4 +1,4 @@
-//! Arguments of `cairn rm`, `cat`, `stat`, `presign`, `mb`, `rb` and `versioning`.
+//! Arguments of `cairn rm`, `undo`, `cat`, `stat`, `presign`, `mb`, `rb` and `versioning`.
 
 use std::path::PathBuf;
 
@@ -17,9 +17,11 @@ const PRESIGNED_SECONDS_MAX: u64 = 7 * 86_400;
 pub(crate) enum ObjectCommand {
     /// Delete objects, or everything in a folder
     Rm(RmArgs),
+    /// Revert the last overwrite or deletion of an object. The earlier version is copied, and no version is removed
+    Undo(UndoArgs),
     /// Write objects to standard output
     Cat(CatArgs),
-    /// Show the size, type, encryption and metadata of objects
+    /// Show the size and metadata of objects, or the settings and usage of buckets
     Stat(StatArgs),
     /// Print a URL with which anybody can download or upload an object for a limited time
     Presign(PresignArgs),
@@ -115,7 +117,23 @@ pub(crate) struct CatArgs {
 }
 
 #[derive(Debug, Parser)]
+pub(crate) struct UndoArgs {
+    /// Object in a bucket with versioning, such as s3://photos/2026/beach.jpg
+    #[arg(value_parser = object)]
+    pub(crate) object: ObjectName,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
+    #[command(flatten)]
+    pub(crate) access: PresentAccessArgs,
+}
+
+#[derive(Debug, Parser)]
+#[command(mut_arg("objects", |names| names.value_parser(stored).help("Objects or buckets, such as s3://logs/today.txt or s3://logs")))]
 pub(crate) struct StatArgs {
+    /// Also show the machines and disks that hold the object's shards. This needs the operator actions `ReadCluster` and
+    /// `ManageCluster`
+    #[arg(long)]
+    pub(crate) placement: bool,
     #[command(flatten)]
     pub(crate) read: CatArgs,
     #[command(flatten)]

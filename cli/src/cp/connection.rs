@@ -16,10 +16,14 @@ pub(super) struct SignedLine {
 
 impl SignedLine {
     pub(super) fn new(args: &AccessArgs) -> Result<Self, Fatal> {
+        Self::with_timeout(args, args.timeout)
+    }
+
+    pub(super) fn with_timeout(args: &AccessArgs, seconds: u64) -> Result<Self, Fatal> {
         let settings = StoreSettings::of_command(&args.store, AwsUse::ByDefault)?;
         Ok(Self {
             attempts_max: settings.attempts_max()?,
-            client: Client::with(&settings, Duration::from_secs(args.timeout.max(1)))?,
+            client: Client::with(&settings, Duration::from_secs(seconds.max(1)))?,
         })
     }
 }

@@ -14,6 +14,9 @@ use crate::{Fatal, console};
 
 /// Prints the buckets, or the objects with a prefix.
 pub(crate) fn list(args: &LsArgs) -> Result<(), Fatal> {
+    if args.versions {
+        return super::find(&args.into());
+    }
     FormatArgs { json: args.json }.select();
     let line = SignedLine::new(&args.access)?;
     let output = TerminalOutput::default();

@@ -19,8 +19,7 @@ pub(crate) fn rename(args: &MvArgs) -> Result<(), Fatal> {
     };
     if from.bucket != to.bucket {
         return refuse(
-            "both sides must be in one bucket. Between buckets, use `aws s3 mv`, or `cairn admin job submit copy` and \
-             then `cairn admin job submit delete`",
+            "both sides must be in one bucket. Between buckets, use `cairn cp` and then `cairn rm`",
         );
     }
     if args.access.as_of.is_some() {

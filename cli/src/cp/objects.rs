@@ -1,28 +1,29 @@
-//! `cairn rm`, `cat`, `stat`, `mb`, `rb` and `versioning`, which work with any S3 store.
+//! `cairn rm`, `cat`, `undo`, `mb`, `rb` and `versioning`.
 
 use std::io::{self, ErrorKind, Write};
 
-use cairn_placement::amounts;
 use cairn_transfer::{
-    BucketRemoval, BucketVersioning, ObjectName, ObjectStatus, RemoteStore, TransferError,
-    TransferOutput as _, TransferRun, WantedAttributes,
+    BucketRemoval, BucketVersioning, ObjectName, RemoteStore, TransferError, TransferRun,
+    UndoneChange, WantedAttributes,
 };
 use serde_json::json;
 
 use super::output::TerminalOutput;
-use super::{SignedLine, check_failures, customer_key, fatal, presign, store_options};
+use super::{SignedLine, check_failures, customer_key, fatal, presign, stat, store_options};
 use crate::admin::printable;
 use crate::args::objects::{
-    CatArgs, DeletionArgs, ObjectCommand, OneBucketArgs, RbArgs, RmArgs, StatArgs,
+    CatArgs, DeletionArgs, ObjectCommand, OneBucketArgs, RbArgs, RmArgs, UndoArgs,
     VersioningCommand,
 };
+use crate::client::Client;
 use crate::{Fatal, console};
 
 pub(crate) fn run(command: &ObjectCommand) -> Result<(), Fatal> {
     match command {
         ObjectCommand::Rm(args) => remove(args),
         ObjectCommand::Cat(args) => concatenate(args),
-        ObjectCommand::Stat(args) => show_status(args),
+        ObjectCommand::Stat(args) => stat::run(args),
+        ObjectCommand::Undo(args) => undo(args),
         ObjectCommand::Presign(args) => presign::run(args),
         ObjectCommand::Mb(args) => make_bucket(args),
         ObjectCommand::Rb(args) => remove_bucket(args),
@@ -107,10 +108,18 @@ fn delete(
     check_failures(command, totals.failures)
 }
 
+/// The connection of a command that reads objects.
+pub(super) struct Reading<'a> {
+    pub(super) client: &'a Client,
+    pub(super) store: &'a RemoteStore<'a>,
+    pub(super) run: TransferRun<'a>,
+    pub(super) output: &'a TerminalOutput,
+}
+
 /// Runs a step with a connection that reads the objects of the arguments.
-fn read(
+pub(super) fn read(
     args: &CatArgs,
-    step: impl FnOnce(&TransferRun<'_>, &TerminalOutput) -> Result<(), Fatal>,
+    step: impl FnOnce(&Reading<'_>) -> Result<(), Fatal>,
 ) -> Result<(), Fatal> {
     check_version(args.version_id.as_ref(), &args.objects)?;
     let wanted = WantedAttributes {
@@ -121,7 +130,12 @@ fn read(
     let output = TerminalOutput::default();
     let options = store_options(&args.access, &line, args.version_id.clone());
     let store = RemoteStore::new(&line, &output, options);
-    step(&TransferRun::new(&store, wanted, false), &output)
+    step(&Reading {
+        client: &line.client,
+        store: &store,
+        run: TransferRun::new(&store, wanted, false),
+        output: &output,
+    })
 }
 
 /// Standard output, which notices that its reader has left, as `head` does.
@@ -150,7 +164,7 @@ fn concatenate(args: &CatArgs) -> Result<(), Fatal> {
     if let Some(folder) = args.objects.iter().find(|object| object.is_folder()) {
         return Err(Fatal::new(printable(&folder.to_string()), "it is a folder"));
     }
-    read(args, |run, _| {
+    read(args, |Reading { run, .. }| {
         let mut output = PipedOutput::default();
         let written = args
             .objects
@@ -163,48 +177,27 @@ fn concatenate(args: &CatArgs) -> Result<(), Fatal> {
     })
 }
 
-fn show_status(args: &StatArgs) -> Result<(), Fatal> {
+fn undo(args: &UndoArgs) -> Result<(), Fatal> {
     args.format.select();
-    read(&args.read, |run, output| {
-        let mut failures = 0;
-        for object in &args.read.objects {
-            match run.status_of(object) {
-                Ok(status) => console::report(&status, print_status),
-                Err(error) if args.read.objects.len() == 1 => return Err(fatal(&error)),
-                Err(error) => {
-                    output.failure(&error);
-                    failures += 1;
-                }
-            }
-        }
-        check_failures("stat", failures)
-    })
-}
-
-fn print_status(status: &ObjectStatus) {
-    let field = |name: &str, value: Option<&String>| {
-        if let Some(value) = value {
-            console::line(printable(&format!("  {:15} {value}", format!("{name}:"))));
-        }
+    let access = args.access.checked()?;
+    let line = SignedLine::new(access)?;
+    let output = TerminalOutput::default();
+    let store = RemoteStore::new(&line, &output, store_options(access, &line, None));
+    let name = args.object.to_string();
+    let undone = store.undo(&args.object);
+    let (change, version_id) =
+        undone.map_err(|error| Fatal::new(printable(&name), fatal(&error)))?;
+    let document = json!({ "action": "undo", "name": name, "undone": change, "source_version_id": version_id });
+    let verb = match change {
+        UndoneChange::Overwrite => "overwritten",
+        UndoneChange::Deletion => "deleted",
     };
-    console::line(printable(&format!("s3://{}/{}", status.bucket, status.key)));
-    field(
-        "size",
-        Some(&format!("{} ({})", status.size, amounts::size(status.size))),
-    );
-    field("modified", status.modified.as_ref());
-    field("etag", Some(&status.etag));
-    field("content type", status.content_type.as_ref());
-    field("storage class", Some(&status.storage_class));
-    field("version", status.version_id.as_ref());
-    field("encryption", status.encryption.as_ref());
-    field("KMS key", status.kms_key_id.as_ref());
-    for (name, value) in &status.metadata {
-        field("metadata", Some(&format!("{name}={value}")));
-    }
-    for (name, value) in &status.headers {
-        field(name.trim_start_matches("x-amz-"), Some(value));
-    }
+    console::report(&document, |_| {
+        output.result(&format!(
+            "restored: {name} as it was before it was {verb} (version {version_id})"
+        ));
+    });
+    Ok(())
 }
 
 /// Runs a step for the bucket of the arguments. It gets the region of the connection too.

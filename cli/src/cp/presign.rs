@@ -1,4 +1,4 @@
-//! `cairn presign`, which signs a URL without a request to the store.
+//! `cairn presign`, which signs a URL even if the store is unreachable.
 
 use std::fmt::Display;
 use std::time::{Duration, SystemTime};
@@ -10,15 +10,18 @@ use aws_sigv4::http_request::{
 use aws_sigv4::sign::v4;
 use aws_smithy_runtime_api::client::identity::Identity;
 use cairn_objects::Timestamp;
-use cairn_transfer::escaped;
+use cairn_transfer::{RemoteStore, TransferOutput as _, escaped};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde_json::json;
 
-use super::SignedLine;
+use super::{SignedLine, TerminalOutput, store_options};
 use crate::args::objects::PresignArgs;
 use crate::client::RequestSigner;
 use crate::{Fatal, console};
+
+/// How long the check for a missing object waits. The URL can be meant for an address that only others reach.
+const CHECK_SECONDS: u64 = 1;
 
 pub(super) fn run(args: &PresignArgs) -> Result<(), Fatal> {
     args.format.select();
@@ -26,7 +29,8 @@ pub(super) fn run(args: &PresignArgs) -> Result<(), Fatal> {
     if method == "PUT" && args.version_id.is_some() {
         return Err(Fatal::new("--version-id", "it is for downloads"));
     }
-    let line = SignedLine::new(args.access.checked()?)?;
+    let access = args.access.checked()?;
+    let line = SignedLine::with_timeout(access, CHECK_SECONDS)?;
     let signer = line.client.signer()?;
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(RealClock::new().wall() / 1_000);
     let validity = Duration::from_secs(args.expires_in);
@@ -44,6 +48,14 @@ pub(super) fn run(args: &PresignArgs) -> Result<(), Fatal> {
         &json!({ "url": url, "method": method, "expires": time_text(end) }),
         |_| console::line(&url),
     );
+    let output = TerminalOutput::default();
+    let options = store_options(access, &line, args.version_id.clone());
+    if method == "GET" && RemoteStore::new(&line, &output, options).lacks(&args.object) {
+        output.note(&format!(
+            "warning: {} was not found, so the URL currently returns 404",
+            args.object
+        ));
+    }
     Ok(())
 }
 

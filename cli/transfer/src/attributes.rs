@@ -32,7 +32,7 @@ pub(crate) const DESCRIPTIONS: [&str; 8] = [
 ];
 
 /// What the options of a command ask for.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct WantedAttributes {
     /// Headers of PutObject: type, metadata, storage class, encryption and the like.
     pub headers: HeaderList,
@@ -130,7 +130,7 @@ impl WantedAttributes {
     }
 
     /// Returns the wanted headers, and the old encryption unless another one is wanted.
-    fn with_encryption_of(&self, old: &HeaderList) -> HeaderList {
+    pub(crate) fn with_encryption_of(&self, old: &HeaderList) -> HeaderList {
         let mut headers = self.key_headers();
         if !self.names_encryption()
             || (headers.is_empty() && self.headers.get(ENCRYPTION) == old.get(ENCRYPTION))

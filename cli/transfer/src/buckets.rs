@@ -1,5 +1,6 @@
 //! Creates and removes buckets, and sets their versioning.
 
+use cairn_objects::names::is_bucket_name;
 use serde::{Deserialize, Serialize};
 
 use crate::listing::decoded;
@@ -8,6 +9,8 @@ use crate::store::NO_HEADERS;
 use crate::{NameFilter, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped};
 
 const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
+const NAMING_RULE: &str = "A name has 3 to 63 lowercase letters, digits, hyphens and dots, with a letter or digit at each end \
+    and around each dot. It cannot be an IP address, or have a reserved prefix or suffix such as xn-- or -s3alias.";
 const NOT_EMPTY: &str = "it is not empty. --force deletes its objects";
 
 /// Whether a bucket keeps the earlier versions of its objects.
@@ -49,8 +52,8 @@ pub enum BucketRemoval {
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct ListedVersion {
     pub(crate) key: String,
-    version_id: String,
-    is_latest: bool,
+    pub(crate) version_id: String,
+    pub(crate) is_latest: bool,
     #[serde(default)]
     pub(crate) size: u64,
     #[serde(default, rename = "ETag")]
@@ -63,17 +66,17 @@ pub(crate) struct VersionPage {
     #[serde(default, rename = "Version")]
     pub(crate) versions: Vec<ListedVersion>,
     #[serde(default, rename = "DeleteMarker")]
-    markers: Vec<ListedVersion>,
+    pub(crate) markers: Vec<ListedVersion>,
     is_truncated: bool,
     #[serde(default)]
-    next_key_marker: String,
+    pub(crate) next_key_marker: String,
     #[serde(default)]
     next_version_id_marker: String,
 }
 
 impl VersionPage {
     /// Returns the parameters of the next page.
-    fn next(&self) -> Option<String> {
+    pub(crate) fn next(&self) -> Option<String> {
         let mut query = format!("&key-marker={}", escaped(&decoded(&self.next_key_marker)));
         if !self.next_version_id_marker.is_empty() {
             query += &format!(
@@ -100,6 +103,12 @@ impl RemoteStore<'_> {
         });
         self.send_document("PUT", &format!("/{}", escaped(bucket)), &document)?
             .confirmation()
+            .map_err(|mut error| {
+                if error.what == "InvalidBucketName" && !is_bucket_name(bucket) {
+                    error.why = format!("{} {NAMING_RULE}", error.why);
+                }
+                error
+            })
     }
 
     /// Returns the versioning of a bucket.

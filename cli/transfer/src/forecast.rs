@@ -58,7 +58,12 @@ pub(crate) enum Replaced {
 
 impl RemoteStore<'_> {
     /// Returns a document of Cairn's JSON API, or `None` if the store does not provide it.
-    fn look_up<T: DeserializeOwned>(&self, method: &str, path: &str, body: &[u8]) -> Option<T> {
+    pub(crate) fn look_up<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        path: &str,
+        body: &[u8],
+    ) -> Option<T> {
         let answer = self.send_at_most(ATTEMPTS, method, path, NO_HEADERS, body);
         serde_json::from_slice(&answer.ok()?.success().ok()?.body).ok()
     }

@@ -11,10 +11,12 @@
 //! gives the reasons for the steps.
 
 mod attributes;
+mod bucket_status;
 mod buckets;
 mod catalog;
 mod comparison;
 mod content_types;
+mod copy;
 mod delta;
 mod download;
 mod equal_files;
@@ -34,6 +36,7 @@ mod status;
 mod store;
 #[cfg(test)]
 mod tests;
+mod undo;
 mod upload;
 mod walk;
 mod workers;
@@ -43,6 +46,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 pub use attributes::WantedAttributes;
+pub use bucket_status::BucketStatus;
 pub use buckets::{BucketRemoval, BucketVersioning};
 pub use catalog::CatalogQuery;
 pub use filter::{NameFilter, NameRule};
@@ -55,6 +59,7 @@ pub use store::{
     FaultKind, HeaderList, LineFault, ObjectName, RemoteStore, StoreAnswer, StoreLine,
     StoreOptions, StoreRequest, escaped,
 };
+pub use undo::UndoneChange;
 pub use upload::digest_by_rule;
 pub use workers::REQUESTS_MAX;
 

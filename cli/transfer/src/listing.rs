@@ -6,7 +6,9 @@ use serde::Deserialize;
 
 use crate::head::doubts_data;
 use crate::store::NO_HEADERS;
-use crate::{HeaderList, ObjectName, RemoteStore, Result, TransferError, escaped};
+use crate::{
+    HeaderList, NameFilter, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped,
+};
 
 pub(crate) const IS_ENCRYPTED: &str = "it travels whole, because it is encrypted";
 pub(crate) const IS_DENIED: &str = "it travels whole, because the store denies its chunks. Either a policy restricts the transfer, or the bucket belongs to another account. Older stores need the permission cairn:UseChunks";
@@ -249,6 +251,40 @@ impl RemoteStore<'_> {
                 return Ok(ChunkList { obstacle, pieces });
             }
             end = page_end;
+        }
+    }
+}
+
+impl TransferRun<'_> {
+    /// Passes the included names below a folder to `step`, one page at a time. Returns the number of listed objects,
+    /// including the excluded ones.
+    pub(crate) fn each_listed(
+        &self,
+        folder: &ObjectName,
+        filter: &NameFilter,
+        step: impl Fn(&[&str]) -> Result<()>,
+    ) -> Result<u64> {
+        let mut listed = 0;
+        let mut token = None;
+        loop {
+            let page = self.store.page(folder, true, token.as_deref());
+            let page =
+                page.map_err(|error| TransferError::new(format!("listing {folder}"), error))?;
+            listed += page.objects.len() as u64;
+            let mut names = Vec::new();
+            for object in &page.objects {
+                let name = object.key.strip_prefix(&folder.key).ok_or_else(|| {
+                    TransferError::new("the listing", "it has a key without the prefix")
+                })?;
+                if filter.includes(name) {
+                    names.push(name);
+                }
+            }
+            step(&names)?;
+            token = page.next;
+            if token.is_none() {
+                return Ok(listed);
+            }
         }
     }
 }

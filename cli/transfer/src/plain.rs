@@ -25,7 +25,7 @@ struct Written {
     etag: String,
 }
 
-fn written_etag(answer: &StoreAnswer, root: &str) -> Result<String> {
+pub(crate) fn written_etag(answer: &StoreAnswer, root: &str) -> Result<String> {
     let written: Written = answer.document(root)?;
     Ok(written.etag.trim_matches('"').to_owned())
 }
@@ -167,20 +167,28 @@ impl TransferRun<'_> {
         })
     }
 
-    /// Gives an object the wanted attributes. It keeps its tags, and no content travels. Returns the new ETag.
-    pub(crate) fn copy_onto_itself(&self, object: &ObjectName, old: &ObjectHead) -> Result<String> {
-        let mut headers = self.wanted.for_same_content(&old.headers);
-        headers.insert("x-amz-copy-source".into(), object.path());
-        headers.insert(
-            "x-amz-copy-source-if-match".into(),
-            format!("\"{}\"", old.etag),
-        );
-        headers.insert("x-amz-metadata-directive".into(), "REPLACE".into());
-        if old.has_customer_key() {
+    /// Returns the headers that name the source of a copy, if it still has this head.
+    pub(crate) fn source_headers(&self, path: String, source: &ObjectHead) -> HeaderList {
+        let mut headers = HeaderList::from([
+            ("x-amz-copy-source".into(), path),
+            (
+                "x-amz-copy-source-if-match".into(),
+                format!("\"{}\"", source.etag),
+            ),
+        ]);
+        if source.has_customer_key() {
             for (name, value) in self.wanted.key_headers() {
                 headers.insert(name.replace("x-amz-", "x-amz-copy-source-"), value);
             }
         }
+        headers
+    }
+
+    /// Gives an object the wanted attributes. It keeps its tags, and no content travels. Returns the new ETag.
+    pub(crate) fn copy_onto_itself(&self, object: &ObjectName, old: &ObjectHead) -> Result<String> {
+        let mut headers = self.wanted.for_same_content(&old.headers);
+        headers.extend(self.source_headers(object.path(), old));
+        headers.insert("x-amz-metadata-directive".into(), "REPLACE".into());
         written_etag(
             &self.store.send("PUT", &object.path(), &headers, &[])?,
             "CopyObjectResult",
@@ -188,7 +196,7 @@ impl TransferRun<'_> {
     }
 
     /// Returns the tags of an object, as a value of `x-amz-tagging`.
-    pub(crate) fn tags(&self, object: &ObjectName) -> Result<String> {
+    pub(crate) fn tags(&self, object: &ObjectName, version_id: Option<&str>) -> Result<String> {
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
         struct Tag {
@@ -205,7 +213,8 @@ impl TransferRun<'_> {
         struct Tagging {
             tag_set: TagSet,
         }
-        let path = format!("{}?tagging", object.path());
+        let mut path = format!("{}?tagging", object.path());
+        path.extend(version_id.map(|id| format!("&versionId={}", escaped(id))));
         let found: Tagging = self
             .store
             .send("GET", &path, NO_HEADERS, &[])?

@@ -70,6 +70,21 @@ fn outline(key: &str) -> String {
     key.replace(is_fragile, "")
 }
 
+/// Returns how to delete what a key with wildcards was meant to select.
+fn wildcard_advice(object: &ObjectName) -> String {
+    let literal = object.key.split(['*', '?']).next().unwrap_or_default();
+    let (folder, pattern) = object
+        .key
+        .split_at(literal.rfind('/').map_or(0, |slash| slash + 1));
+    let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+    format!(
+        "there is no such object, and wildcards are not expanded. This shows the matches, including those in subfolders, \
+         and deletes them without --dry-run: cairn rm -r {} --exclude '*' --include={} --dry-run",
+        quoted(&format!("s3://{}/{folder}", object.bucket)),
+        quoted(pattern)
+    )
+}
+
 /// Refuses the alias of a snapshot. Its objects are read-only, and DeleteBucket would delete the snapshot.
 pub(crate) fn check_is_no_snapshot(name: &str) -> Result<()> {
     let Some(alias) = BucketSnapshotAlias::split(name) else {
@@ -100,7 +115,10 @@ impl TransferRun<'_> {
         let is_marker = version_id.is_some() && found.headers.contains_key("x-amz-delete-marker");
         if found.status == 404 && !is_marker {
             let cause = self.cause(object, &found);
-            let text = match cause.what.as_str() {
+            let text: &str = match cause.what.as_str() {
+                "NoSuchKey" if version_id.is_none() && object.key.contains(['*', '?']) => {
+                    &wildcard_advice(object)
+                }
                 "NoSuchKey" if version_id.is_none() => {
                     "there is no such object. A folder needs --recursive"
                 }
@@ -129,10 +147,12 @@ impl TransferRun<'_> {
     /// The listing has failed, or the store is unavailable.
     pub fn remove_folder(&self, folder: &ObjectName, filter: &NameFilter) -> Result<()> {
         check_is_no_snapshot(&folder.bucket)?;
-        let folder = folder.as_folder();
+        let (named, folder) = (folder, folder.as_folder());
         if self.delete_listed(&folder, filter)? == 0 {
             let why = if folder.key.is_empty() {
                 "it has no objects"
+            } else if folder.key.contains(['*', '?']) {
+                &wildcard_advice(named)
             } else {
                 "no object has this prefix"
             };
@@ -143,28 +163,12 @@ impl TransferRun<'_> {
 
     /// Returns the number of listed objects, including the excluded ones.
     pub(crate) fn delete_listed(&self, folder: &ObjectName, filter: &NameFilter) -> Result<u64> {
-        let mut listed = 0;
-        let mut token = None;
-        loop {
-            let page = self.store.page(folder, true, token.as_deref());
-            let page =
-                page.map_err(|error| TransferError::new(format!("listing {folder}"), error))?;
-            listed += page.objects.len() as u64;
-            let mut targets = Vec::new();
-            for object in &page.objects {
-                let name = object.key.strip_prefix(&folder.key).ok_or_else(|| {
-                    TransferError::new("the listing", "it has a key without the prefix")
-                })?;
-                if filter.includes(name) {
-                    targets.push(DeletionTarget::current(folder.joined(name)));
-                }
-            }
-            self.delete_all(&targets)?;
-            token = page.next;
-            if token.is_none() {
-                return Ok(listed);
-            }
-        }
+        self.each_listed(folder, filter, |names| {
+            let targets = names
+                .iter()
+                .map(|name| DeletionTarget::current(folder.joined(name)));
+            self.delete_all(&targets.collect::<Vec<_>>())
+        })
     }
 
     /// Deletes objects of one bucket. Those that the store refuses are reported and counted.

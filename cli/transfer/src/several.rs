@@ -47,14 +47,33 @@ impl TransferRun<'_> {
             let why = "the destination of several objects must be a folder, or end with a slash";
             return Err(TransferError::new(to.display(), why));
         }
+        self.each_object(from, |object| self.download_file(object, to))
+    }
+
+    /// Like [`Self::download_files`], into a folder of the store.
+    ///
+    /// # Errors
+    /// As [`Self::download_files`].
+    pub fn copy_objects(&self, from: &[ObjectName], to: &ObjectName) -> Result<()> {
+        if !to.is_folder() {
+            let why = "the destination of several objects must end with a slash";
+            return Err(TransferError::new(to, why));
+        }
+        self.each_object(from, |object| self.copy_object(object, to))
+    }
+
+    fn each_object(
+        &self,
+        from: &[ObjectName],
+        step: impl Fn(&ObjectName) -> Result<()>,
+    ) -> Result<()> {
         check_distinct(
             from.iter()
                 .filter_map(|object| object.key.rsplit('/').next()),
         )?;
         for object in from {
             self.check_store(object)?;
-            self.download_file(object, to)
-                .unwrap_or_else(|error| self.progress.fail(&error));
+            step(object).unwrap_or_else(|error| self.progress.fail(&error));
         }
         Ok(())
     }

@@ -20,7 +20,7 @@ use crate::files::sha256;
 use crate::retries::{self, StoreOutage};
 use crate::{Result, TransferError, TransferOutput};
 
-/// After this many attempts the user learns what the command waits for.
+/// After this many attempts the user learns what the command waits for. An unreachable store is reported at once.
 const SILENT_ATTEMPTS: u32 = 4;
 /// Refusals that the line has caused.
 const LINE_FAULTS: [&str; 3] = ["BadDigest", "IncompleteBody", "RequestTimeout"];
@@ -41,7 +41,7 @@ pub fn escaped(text: &str) -> String {
 }
 
 /// An object, or the prefix of several.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ObjectName {
     /// The bucket.
     pub bucket: String,
@@ -308,6 +308,19 @@ impl<'a> RemoteStore<'a> {
         Self::new(self.line, self.output, options)
     }
 
+    /// Returns the same store without the version or the time, which select the source of a copy.
+    pub(crate) fn for_destination(&self) -> Self {
+        let mut store = self.in_present();
+        store.options.version_id = None;
+        store
+    }
+
+    /// Returns whether the store says at the first attempt that an object does not exist.
+    pub fn lacks(&self, object: &ObjectName) -> bool {
+        let found = self.send_at_most(1, "HEAD", &self.path_to_read(object), NO_HEADERS, &[]);
+        found.is_ok_and(|answer| answer.status == 404)
+    }
+
     /// Returns the path that reads an object. Further parameters can be appended.
     pub(crate) fn path_to_read(&self, object: &ObjectName) -> String {
         match &self.options.version_id {
@@ -318,7 +331,7 @@ impl<'a> RemoteStore<'a> {
 
     /// Returns the version that the user has asked for, by its ID or by a time at which the store has `found` it.
     /// Naming the current version would need another permission.
-    pub(crate) fn asked_version<'s>(&'s self, found: Option<&'s str>) -> Option<&'s str> {
+    pub fn asked_version<'s>(&'s self, found: Option<&'s str>) -> Option<&'s str> {
         let by_time = found.filter(|_| self.options.as_of.is_some());
         self.options.version_id.as_deref().or(by_time)
     }
@@ -411,7 +424,7 @@ impl<'a> RemoteStore<'a> {
                 lock(&self.outage).add(began, now, kind == FaultKind::Unreachable);
                 return Err(error);
             };
-            if attempts == SILENT_ATTEMPTS {
+            if attempts == SILENT_ATTEMPTS || kind == FaultKind::Unreachable {
                 let text = format!("{error} (trying again for {} s)", left.as_secs());
                 self.waiting_noted.call_once(|| self.output.note(&text));
             }

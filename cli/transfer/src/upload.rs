@@ -229,7 +229,7 @@ impl<'a> ObjectUpload<'a> {
             self.headers = self.run.wanted.for_same_content(&old.headers);
             if old.headers.contains_key(TAG_COUNT) {
                 self.headers
-                    .insert("x-amz-tagging".into(), self.run.tags(self.object)?);
+                    .insert("x-amz-tagging".into(), self.run.tags(self.object, None)?);
             }
             // Nothing of it is lost.
             self.old = None;

@@ -1,0 +1,82 @@
+//! Describes a bucket, for `cairn stat`.
+
+use cairn_api::usage::Usage;
+use quick_xml::events::Event;
+use serde::Serialize;
+
+use crate::store::NO_HEADERS;
+use crate::{RemoteStore, Result, escaped};
+
+/// What the store says about a bucket. A field is `None` if the user may not read it, or if the store lacks the feature.
+#[derive(Debug, Serialize)]
+pub struct BucketStatus {
+    /// The name.
+    pub bucket: String,
+    /// `Enabled`, `Suspended` or `Disabled`.
+    pub versioning: Option<String>,
+    /// `Enabled` or `Disabled`.
+    pub object_lock: Option<String>,
+    /// The default encryption: `AES256`, `aws:kms` or `Disabled`.
+    pub encryption: Option<String>,
+    /// The usage and the quota.
+    pub usage: Option<Usage>,
+}
+
+/// Returns the text of the first element with this name.
+fn element_text(document: &[u8], name: &str) -> Option<String> {
+    let mut reader = quick_xml::Reader::from_reader(document);
+    loop {
+        let start = reader.buffer_position() as usize;
+        match reader.read_event().ok()? {
+            Event::Start(tag) if tag.local_name().as_ref() == name => {
+                return quick_xml::de::from_reader(document.get(start..)?).ok();
+            }
+            Event::Eof => return None,
+            _ => {}
+        }
+    }
+}
+
+impl RemoteStore<'_> {
+    /// Describes a bucket without listing its objects.
+    ///
+    /// # Errors
+    /// There is no such bucket, the user has no access to it, or the store has not answered.
+    pub fn bucket_status(&self, bucket: &str) -> Result<BucketStatus> {
+        let name = escaped(bucket);
+        let versioning = match self.versioning(bucket) {
+            Ok(state) => Some(state.name().to_owned()),
+            Err(error)
+                if error.is_denied()
+                    && self
+                        .send("HEAD", &format!("/{name}"), NO_HEADERS, &[])?
+                        .is_success() =>
+            {
+                None
+            }
+            Err(error) => return Err(error),
+        };
+        Ok(BucketStatus {
+            bucket: bucket.to_owned(),
+            versioning,
+            object_lock: self.setting(bucket, "object-lock", "ObjectLockEnabled")?,
+            encryption: self.default_encryption(bucket)?,
+            usage: self.look_up("GET", &format!("/v1/buckets/{name}/usage"), &[]),
+        })
+    }
+
+    pub(crate) fn default_encryption(&self, bucket: &str) -> Result<Option<String>> {
+        self.setting(bucket, "encryption", "SSEAlgorithm")
+    }
+
+    fn setting(&self, bucket: &str, resource: &str, element: &str) -> Result<Option<String>> {
+        let answer = self.send(
+            "GET",
+            &format!("/{}?{resource}", escaped(bucket)),
+            NO_HEADERS,
+            &[],
+        )?;
+        let value = || element_text(&answer.body, element).unwrap_or_else(|| "Disabled".to_owned());
+        Ok(matches!(answer.status, 200 | 404).then(value))
+    }
+}
