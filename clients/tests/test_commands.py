@@ -482,7 +482,7 @@ def test_mv_renames_an_object_once_and_says_what_it_does_not_do(command, proxy, 
     for why, arguments in {
         f"{url}taken exists": ["-n", source, f"{url}taken"],
         "`cairn cp`": [source, "file"],
-        "job submit copy": [source, "s3://other/"],
+        "`cairn cp` and then": [source, "s3://other/"],
         "A folder needs --recursive": [f"{url}e", f"{url}f"],
         "a prefix needs --recursive": [f"{url}e/", f"{url}f/"],
         "no object has this prefix": ["-r", f"{url}taken", f"{url}f"],

@@ -111,3 +111,43 @@ def test_a_search_names_its_likely_mistake(command, s3, bucket, url):
     done = command("du", "-sb", f"{url}log/")
     assert done.stdout.split()[:2] == [b"8", b"1"] and "cairn: " not in done.stderr
     assert b"\t9 B\t" in command("ls", url, "--human-readable").stdout
+
+
+def test_undo_reverts_the_last_change_and_removes_no_version(command, s3, bucket, url):
+    put_names(s3, bucket, "a +é", "a +é2")
+    name = f"{url}a +é"
+    assert "versioning is off" in command("undo", name, code=1).stderr
+    command("versioning", "enable", url)
+    assert "created the object" in command("undo", name, code=1).stderr
+    assert "no such object" in command("undo", f"{url}a", code=1).stderr
+    s3.put_object(Bucket=bucket, Key="a +é", Body=b"new")
+    assert documents(command("undo", name, "--json"))[0]["undone"] == "overwrite"
+    for _ in range(3):
+        s3.delete_object(Bucket=bucket, Key="a +é")
+    assert documents(command("undo", name, "--json"))[0]["undone"] == "deletion"
+    assert command("cat", name).stdout.decode() == "a +é"
+    assert len(documents(command("ls", name, "--versions", "--json"))) == 8
+    assert documents(command("stat", url, "--json"))[0]["versioning"] == "Enabled"
+
+
+def test_cp_copies_within_the_store(command, s3, bucket, url, keys):
+    kept = {"CacheControl": "no-store", "Metadata": {"k": "v"}, "ServerSideEncryption": "aws:kms"}
+    s3.put_object(Bucket=bucket, Key="d/a +é", Body=b"one", Tagging="t=1", **kept)
+    put_names(s3, bucket, "d/b.tmp")
+    assert "inside the source" in command("cp", "-r", f"{url}d", f"{url}d/e", code=1).stderr
+    assert "the same object" in command("cp", f"{url}d/b.tmp", f"{url}d/", code=1).stderr
+    command("cp", "-r", f"{url}d", f"{url}dry", "--dry-run")
+    command("cp", "-r", f"{url}d", f"{url}e", "--exclude=*.tmp", "--content-type=a/b")
+    assert keys() == {"d/a +é", "d/b.tmp", "e/a +é"}
+    copy = s3.get_object(Bucket=bucket, Key="e/a +é")
+    assert {name: copy[name] for name in kept} == kept
+    assert (copy["Body"].read(), copy["ContentType"], copy["TagCount"]) == (b"one", "a/b", 1)
+    command("cp", f"{url}d/b.tmp", f"{url}e/a +é")
+    assert s3.head_object(Bucket=bucket, Key="e/a +é")["ServerSideEncryption"] == "aws:kms"
+
+
+def test_common_mistakes_get_advice(command, url):
+    assert "--exclude '*' --include='*.md'" in command("rm", f"{url}*.md").stderr
+    assert "3 to 63 lowercase" in command("mb", "s3://My_Bucket", code=1).stderr
+    assert "was not found" in command("presign", f"{url}typo").stderr
+    assert "cairn undo" in command("restore", f"{url}a", code=1).stderr

@@ -11,6 +11,7 @@ mod jobs;
 mod keys;
 mod limits;
 mod minio_admin;
+mod objects;
 mod release;
 mod repair;
 mod replication;

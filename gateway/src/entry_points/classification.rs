@@ -59,6 +59,9 @@ const OF_THE_OPERATOR: &str = "
     ListenNotification, job backup, job backup-prune, job import, job import-delete, job compare, mc info, mc datausageinfo,
     mc set-bucket-quota, mc get-bucket-quota, mc trace";
 
+/// It makes the decisions of the restore of a version, which is in the table. `admin::tests::objects` covers the lock.
+const LIKE_A_RESTORE: &str = "POST /v1/buckets/{bucket}/metadata";
+
 /// The store runs them by itself, for no caller.
 const OF_THE_STORE: &str = "
     job lifecycle, job inventory, job compression, job recoding, job coding-change, job receipts, job snapshot-schedules";
@@ -162,6 +165,7 @@ fn everything_that_a_client_can_call_is_classified() {
         OF_A_BUCKET,
         OF_A_FEATURE,
         OF_THE_OPERATOR,
+        LIKE_A_RESTORE,
         OF_THE_STORE,
         WITHOUT_OBJECTS,
     ]);

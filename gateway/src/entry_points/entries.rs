@@ -227,6 +227,7 @@ fn copying() -> Vec<Entry> {
         entry!("RenameObject", Move, ["RenameObject"], s3::rename()),
         entry!("rename in a commit", Move, [], json_api::commit(Commit::Rename)),
         entry!("move job", Move, ["job move"], json_api::job(Job::Move, Submission::Signed)).after(&[List]),
+        entry!("restore of a version", Restore, ["POST /v1/buckets/{bucket}/restore-version"], json_api::restore_version()),
         entry!("restore job", Restore, ["job restore"], json_api::job(Job::RestoreTime, Submission::Signed)).after(RESTORING),
         entry!("restore of a snapshot", Restore, [], json_api::job(Job::RestoreSnapshot, Submission::Signed)).after(RESTORING),
         entry!("restore by the operator", Restore, ["POST /v1/buckets/{bucket}/restore"], json_api::restore()).after(RESTORING).by(Actor::Operator),

@@ -178,6 +178,14 @@ pub(super) async fn schedule_snapshots(cell: &Cell<'_>) -> Outcome {
         .map_err(|stop| Stop::Failed(format!("{stop:?}")))
 }
 
+pub(super) async fn restore_version(cell: &Cell<'_>) -> Outcome {
+    let document = json!({ "key": cell.target(), "version_id": cell.staged.version });
+    let target = format!("{BUCKET}/restore-version");
+    cell.send(Method::POST, &target, &[], &document.to_string())
+        .await
+        .map(drop)
+}
+
 pub(super) async fn restore(cell: &Cell<'_>) -> Outcome {
     let document = json!({ "to": cell.store.past.get(), "prefix": cell.target_prefix() });
     let got = cell
