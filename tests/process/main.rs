@@ -10,6 +10,7 @@ mod backup;
 mod backup_jobs;
 mod backup_restore;
 mod bucket_snapshots;
+mod bucket_users;
 mod checkpoints;
 mod clear_text;
 mod closed_world;

@@ -17,6 +17,10 @@ pub enum Tool {
     Curl,
     /// s3cmd of Debian.
     S3cmd,
+    /// s3fs of Debian.
+    S3fs,
+    /// rclone of Debian.
+    Rclone,
     /// restic of Debian.
     Restic,
     /// strace.
@@ -41,6 +45,8 @@ impl Tool {
             Self::Python => from_pip("python"),
             Self::Curl => PathBuf::from("/usr/bin/curl"),
             Self::S3cmd => PathBuf::from("/usr/bin/s3cmd"),
+            Self::S3fs => PathBuf::from("/usr/bin/s3fs"),
+            Self::Rclone => PathBuf::from("/usr/bin/rclone"),
             Self::Restic => PathBuf::from("/usr/bin/restic"),
             Self::Strace => PathBuf::from("/usr/bin/strace"),
             Self::Faketime => PathBuf::from("/usr/bin/faketime"),

@@ -37,16 +37,17 @@ fn a_read_only_administrator_sees_the_cluster_and_no_objects() {
     for (page, shown) in [
         ("Cluster", "//td[contains(., 'disk0')]"),
         ("Users", "//button[normalize-space()='viewer']"),
-        (
-            "Jobs",
-            "//table[@aria-label='Jobs'][not(.//button[normalize-space()='Pause'])]",
-        ),
         ("Changes", "//option[normalize-space()='All buckets']"),
     ] {
         browser.click(&format!("//nav//a[normalize-space()='{page}']"));
         browser.find(shown);
         check_accessible(&browser);
     }
+    browser.click("//nav//a[normalize-space()='Jobs']");
+    browser.click("//label[normalize-space()='Show idle background tasks']");
+    browser
+        .find("//table[contains(., 'data-movement')][not(.//button[normalize-space()='Pause'])]");
+    check_accessible(&browser);
     browser.click("//nav//a[normalize-space()='Users']");
     browser.press("viewer");
     browser.find("//aside[contains(., 'CairnReadOnlyAdministrator')]");

@@ -48,7 +48,7 @@ fn folders_and_buckets_are_downloaded_restored_and_emptied() {
     server.stop();
 }
 
-/// Checks that a file that is sent in parts arrives.
+/// Checks that a file that is sent in parts arrives, and is replaced only on request.
 fn check_long_upload(browser: &Browser, client: &Client) {
     browser.find("//*[@role='option'][contains(., 'notes.txt')]");
     let dropped = "const dataTransfer = new DataTransfer()
@@ -59,6 +59,16 @@ fn check_long_upload(browser: &Browser, client: &Client) {
     let head = client.send(&Call::new("HEAD", "photos/long.bin"));
     let head = head.expect("the server answers");
     assert_eq!(head.header("content-length"), Some("17825792"));
+    for (choice, length) in [("Skip", "17825792"), ("Replace", "3")] {
+        browser.run(&dropped.replace("17 << 20", "3"), &json!([]));
+        browser.click(&format!(
+            "//*[@role='alert'][contains(., 'Replace 1 existing object?')]//button[.='{choice}']"
+        ));
+        browser.find("//body[not(.//*[@aria-label='Uploads']//li)]");
+        let head = client.send(&Call::new("HEAD", "photos/long.bin"));
+        let head = head.expect("the server answers");
+        assert_eq!(head.header("content-length"), Some(length));
+    }
     assert_eq!(status(client, &Call::new("DELETE", "photos/long.bin")), 204);
     browser.find("//body[not(.//*[@aria-label='Uploads'])]");
 }
@@ -171,6 +181,7 @@ fn check_protection(browser: &Browser, console: &str, client: &Client) {
 /// Checks that a bucket with versions can be emptied and deleted.
 fn check_end(browser: &Browser, console: &str, client: &Client) {
     browser.open(&format!("{console}#/settings?bucket=photos"));
+    browser.find("//table[@aria-label='Summary']//tr[td='Versioning'][td='Enabled']");
     browser.press("Delete the bucket");
     browser.find("//dialog[contains(., 'only an empty bucket can be deleted')]");
     browser.press("Empty the bucket…");

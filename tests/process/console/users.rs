@@ -1,6 +1,7 @@
 //! New users, their rights and their own access keys.
 
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Site, free_port};
+use cairn_tests::tools::must_run;
 use cairn_tests::webdriver::Browser;
 use serde_json::{Value, json};
 
@@ -64,6 +65,21 @@ fn check_own_service_account(browser: &Browser) {
     browser.find("//body[not(dialog)][contains(., 'You have no service accounts.')]");
 }
 
+/// Checks that the form shows the policy of `user add --bucket`, and keeps a policy of 0.3.0 as it is.
+fn check_recognised_policies(browser: &Browser) {
+    let script = "return Promise.all([import('/api.js'), import('/rights.js')]).then(async ([{json}, form]) => {
+        const stored = await json('POST', '/v1/iam/GetUserPolicy', {UserName: 'gallery', PolicyName: form.NAME})
+        const Action = ['s3:GetObject', 's3:GetObjectVersion', 's3:GetBucketLocation', 's3:GetBucketVersioning', 's3:ListBucket', 's3:ListBucketVersions']
+        const old = {Version: '2012-10-17', Statement: [{Sid: 'Read', Effect: 'Allow', Action, Resource: ['arn:aws:s3:::a', 'arn:aws:s3:::a/*']}]}
+        const saved = form.policyOf(form.rightsForm(form.rightsOf(old), []).read())
+        return [form.rightsOf(JSON.parse(stored.PolicyDocument)).buckets, saved === JSON.stringify(old)]
+    })";
+    assert_eq!(
+        browser.run(script, &json!([])),
+        json!([[["photos", "write"]], true])
+    );
+}
+
 /// Lets anne create users, but not their keys.
 fn allow_new_users(browser: &Browser) {
     let actions = ["iam:List*", "iam:CreateUser", "iam:PutUserPolicy"];
@@ -98,6 +114,8 @@ fn one_form_creates_a_user_who_reads_a_bucket_and_manages_own_keys() {
     browser.press("Close");
     browser.find("//aside[@aria-label='anna'][contains(., 'Bucket permissions')]");
     check_service_account(&browser);
+    must_run(&mut server.admin(&["user", "add", "gallery", "--bucket", "photos"]));
+    check_recognised_policies(&browser);
     allow_new_users(&browser);
     browser.press("Sign out");
     browser.find("//*[@role='status'][contains(., 'You have signed out.')]");

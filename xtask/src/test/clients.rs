@@ -89,6 +89,7 @@ const MINIO_JS: &str = "compat-suite/clients/minio-js";
 const APT: &[(&str, &str)] = &[
     ("/usr/bin/s3cmd", "s3cmd"),
     ("/usr/bin/s3fs", "s3fs"),
+    ("/usr/bin/rclone", "rclone"),
     (
         "/usr/lib/python3/dist-packages/cryptography",
         "python3-cryptography",
