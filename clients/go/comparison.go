@@ -5,6 +5,7 @@ import (
 	"crypto/md5"
 	"crypto/sha1"
 	"crypto/sha256"
+	"crypto/sha512"
 	"encoding/hex"
 	"hash"
 	"hash/crc32"
@@ -84,7 +85,7 @@ func sumOf(sum hash.Hash, file *os.File, span piece) ([]byte, error) {
 func checksums() map[string]hash.Hash {
 	return map[string]hash.Hash{
 		"crc32": crc32.NewIEEE(), "crc32c": crc32.New(crc32C), "crc64nvme": crc64.New(crc64NVME),
-		"sha1": sha1.New(), "sha256": sha256.New(),
+		"sha1": sha1.New(), "sha256": sha256.New(), "sha512": sha512.New(), "md5": md5.New(),
 	}
 }
 

@@ -29,7 +29,7 @@ export async function hasAllChunks(source: Source, listing: Listing): Promise<bo
   return isSame;
 }
 
-const HASHES = { sha1: "SHA-1", sha256: "SHA-256" };
+const HASHES = { sha1: "SHA-1", sha256: "SHA-256", sha512: "SHA-512" };
 
 export const hasChecksum = (headers: Fields): boolean =>
   Object.keys({ ...POLYNOMIALS, ...HASHES }).some((name) => headers[`x-amz-checksum-${name}`]);

@@ -13,7 +13,7 @@ from ._store import Json
 
 PART_MIN = 5 << 20
 _CHECKSUMS = {"crc32": (crc32, 4), "crc32c": (crc32c, 4), "crc64nvme": (crc64nvme, 8)}
-_HASHES = ("sha1", "sha256")
+_HASHES = ("sha1", "sha256", "sha512", "md5")
 _USUAL_PARTS_MIB = (8, 5, 16, 15, 50, 64, 100, 128)
 # Each guess costs a pass over the file.
 _GUESSES_MAX = 8
