@@ -1,5 +1,6 @@
 //! A rule that can copy nothing is refused, and what a rule leaves out is counted.
 
+use cairn_fakes::keyspace::object::ObjectKey;
 use serde_json::{Value, json};
 
 use super::destination::answer;
@@ -43,6 +44,25 @@ async fn versions_with_a_kms_key_are_counted_as_skipped_until_the_rule_names_a_k
     fixture.write("k", "c").await;
     assert_eq!(fixture.caught_up().await.skipped_versions, 2);
     assert_eq!(fixture.there().history("k"), "c");
+}
+
+#[tokio::test]
+async fn a_destination_without_the_checksum_algorithm_still_gets_the_version() {
+    let fixture = Fixture::new().await;
+    fixture.write("k", "a").await;
+    fixture.gateway.metadata.change_rows::<ObjectKey>(|row| {
+        row.attributes.as_mut().unwrap().checksums[0].algorithm = "xxhash3".to_owned();
+    });
+    fixture.there().intercept = Some(|call| {
+        let is_refused = call.headers.contains_key("x-amz-checksum-xxhash3");
+        is_refused.then(|| answer(501, "<Error><Code>NotImplemented</Code></Error>"))
+    });
+    let rule = json!({"Prefix": "", "ExistingObjectReplication": {"Status": "Enabled"}});
+    fixture.put_rule(rule).await.unwrap();
+    fixture
+        .until(|_| !fixture.there().versions.is_empty())
+        .await;
+    assert_eq!(fixture.there().history("k"), "a");
 }
 
 #[test]
