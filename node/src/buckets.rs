@@ -9,6 +9,7 @@ use std::path::Path;
 use cairn_model::typed;
 use cairn_objects::BucketName;
 use cairn_rpc::MetadataService;
+use cairn_wire::metadata as wire;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{GetBucket, Refusal};
@@ -66,7 +67,7 @@ pub(crate) async fn ensure(
     for bucket in declared {
         let name = bucket.name.as_str();
         // A store with full disks refuses the command even for an existing bucket, and must start.
-        if seen.insert(name) && !exists(metadata, name, bucket.owner()).await? {
+        if seen.insert(name) && !exists(metadata, bucket, &cluster).await? {
             let create = bucket.creation(&cluster, is_blocked);
             missing.push((
                 name,
@@ -91,10 +92,15 @@ pub(crate) async fn ensure(
     Ok(())
 }
 
-async fn exists(metadata: &dyn MetadataService, bucket: &str, owner: &str) -> Result<bool, Fatal> {
+async fn exists(
+    metadata: &dyn MetadataService,
+    declared: &BucketDeclaration,
+    cluster: &wire::ClusterAnswer,
+) -> Result<bool, Fatal> {
+    let (bucket, owner) = (declared.name.as_str(), declared.owner());
     let query = Asked::GetBucket(GetBucket {
         name: bucket.to_owned(),
-        known_settings: None,
+        known_settings: Some(Vec::new().into()),
     });
     let Kind::Buckets(found) = startup_calls::ask(metadata, query).await? else {
         return Err(Fatal::new("metadata", "an unexpected response"));
@@ -106,7 +112,40 @@ async fn exists(metadata: &dyn MetadataService, bucket: &str, owner: &str) -> Re
             found.owner
         );
     }
+    if differs(declared, &found, cluster) {
+        tracing::warn!(
+            bucket,
+            "the bucket exists and keeps its settings, which differ from the declared ones: change them with `cairn admin apply`"
+        );
+    }
     Ok(!found.buckets.is_empty())
+}
+
+/// Whether an existing bucket lacks a declared setting, or is still public because of an earlier declaration.
+fn differs(
+    declared: &BucketDeclaration,
+    found: &wire::BucketsAnswer,
+    cluster: &wire::ClusterAnswer,
+) -> bool {
+    let Some(bucket) = found.buckets.first() else {
+        return false;
+    };
+    let Ok(wire::entry::Command::CreateBucket(wanted)) = declared.creation(cluster, false) else {
+        return true;
+    };
+    let was_public = found
+        .settings
+        .iter()
+        .any(|stored| String::from_utf8_lossy(&stored.document).contains(anonymous::SID));
+    (was_public && !declared.is_public)
+        || wanted
+            .settings
+            .iter()
+            .any(|setting| !found.settings.contains(setting))
+        || (wanted.versioning && bucket.versioning() != wire::Versioning::Enabled)
+        || (wanted.object_lock && !bucket.object_lock)
+        || (wanted.default_retention.is_some()
+            && wanted.default_retention != bucket.default_retention)
 }
 
 #[cfg(test)]
@@ -123,5 +162,39 @@ mod tests {
         std::fs::remove_dir(dir.path().join(".minio.sys")).unwrap();
         assert_eq!(take_folders(dir.path()), [parse_name("photos").unwrap()]);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 3);
+    }
+
+    #[test]
+    fn a_changed_declaration_differs_from_its_bucket() {
+        let cluster = wire::ClusterAnswer {
+            feature_level: u32::MAX,
+            ..Default::default()
+        };
+        let declared = |text| {
+            BucketEntry::of_option(text)
+                .unwrap()
+                .declaration(None)
+                .unwrap()
+        };
+        let all = ["media:none", "media:read", "media:public"];
+        for first in all {
+            let Ok(wire::entry::Command::CreateBucket(created)) =
+                declared(first).creation(&cluster, false)
+            else {
+                panic!("{first} creates no bucket")
+            };
+            let found = wire::BucketsAnswer {
+                buckets: vec![wire::Bucket::default()],
+                truncated: false,
+                settings: created.settings,
+            };
+            for later in all {
+                assert_eq!(
+                    differs(&declared(later), &found, &cluster),
+                    first != later,
+                    "{first}, then {later}"
+                );
+            }
+        }
     }
 }

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 /// Marks the statement, so that a later declaration can replace it and keep the others.
-const SID: &str = "DeclaredAnonymousAccess";
+pub(super) const SID: &str = "DeclaredAnonymousAccess";
 const DOWNLOAD: &[&str] = &["s3:GetObject", "s3:ListBucket"];
 const UPLOAD: &[&str] = &[
     "s3:AbortMultipartUpload",

@@ -73,9 +73,13 @@ fn claim(dir: &Path) -> Result<(), Fatal> {
 /// Makes a store an ordinary one, because it may get real data from now on.
 pub(super) fn unmark(dir: &Path) {
     let marker = dir.join(MARKER);
-    if marker.exists()
-        && let Err(error) = std::fs::remove_file(&marker)
-    {
+    if !marker.exists() {
+        return;
+    }
+    tracing::warn!(
+        "this development store is now an ordinary store. The well-known keys no longer work, but the keys, users and public buckets that were created with them remain: review `cairn admin key list --account root` and `cairn admin user list`"
+    );
+    if let Err(error) = std::fs::remove_file(&marker) {
         tracing::warn!(%error, "remove {}, or `cairn dev server` can open this store", marker.display());
     }
 }
