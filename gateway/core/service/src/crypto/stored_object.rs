@@ -151,7 +151,7 @@ impl Service {
         access: &BucketAccess,
         row: &wire::Encryption,
     ) -> Result<(), S3Error> {
-        let refused = "An object with SSE-C can only be copied with its key. Use CopyObject.";
+        let refused = "An object with SSE-C can only be copied with its key. Use CopyObject, or `cairn cp --version-id` with --sse-c-key.";
         self.open_without_customer_key(access, Some(row), refused)
             .await?;
         self.check_kms(access, "kms:GenerateDataKey", super::kms_key(row))

@@ -164,7 +164,7 @@ impl Service {
             EncryptionMode::None => return Ok(None),
             EncryptionMode::Customer if latest.latest => {
                 let message = "The current object is encrypted with a key of the client (SSE-C), and the old version is not. \
-                               To restore the old version without that key, delete the object first.";
+                               To restore the old version without that key, delete the object first, or copy that version with `cairn cp --version-id`.";
                 return Err(S3Error::because(Code::InvalidRequest, message));
             }
             EncryptionMode::S3 | EncryptionMode::Customer => {
