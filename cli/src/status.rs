@@ -8,9 +8,11 @@ mod tests;
 use std::time::Duration;
 
 use cairn_api::cluster::{Cluster, ClusterOverview};
+use cairn_api::replication::{RuleReport, RuleReports};
 use cairn_api::sites::{PeerReport, Report};
 use cairn_api::status::{Problem, Severity, StoreStatus, sentence};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use self::screen::{Detail, Screen};
 use crate::admin::cluster::{Health, without_majority};
@@ -48,7 +50,7 @@ pub(crate) fn run(args: &StatusArgs) -> Result<(), Fatal> {
         console::report(&report, |report| Screen::of(report, detail).print());
         if !args.watch {
             return if report.needs_attention() {
-                Err(Fatal::new("status", "the store needs attention"))
+                Err(Fatal::new("status", "the problems above need attention"))
             } else {
                 Ok(())
             };
@@ -106,19 +108,37 @@ impl StatusReport {
                 ));
             }
         }
-        match client.fetch::<Report>("/v1/sites") {
-            Ok(sites) => {
-                self.problems
-                    .extend(sites.peers.iter().filter_map(site_problem));
-                self.sites = Some(sites.peers);
-            }
-            Err(error) if error.has_code("AccessDenied") => {}
-            Err(error) => self.problems.push(Problem::new(
-                Severity::Warning,
-                "The status of the sites cannot be read",
-                error.to_string(),
-            )),
+        if let Some(sites) = self.fetch_if_allowed::<Report>(client, "sites") {
+            self.problems
+                .extend(sites.peers.iter().filter_map(site_problem));
+            self.sites = Some(sites.peers);
         }
+        if let Some(replication) = self.fetch_if_allowed::<RuleReports>(client, "replication") {
+            self.problems
+                .extend(replication.rules.iter().filter_map(replication_problem));
+        }
+    }
+
+    fn fetch_if_allowed<T: DeserializeOwned>(
+        &mut self,
+        client: &Client,
+        subject: &str,
+    ) -> Option<T> {
+        client
+            .fetch(&format!("/v1/{subject}"))
+            .inspect_err(|error| {
+                let severity = if error.has_code("AccessDenied") {
+                    Severity::Notice
+                } else {
+                    Severity::Warning
+                };
+                self.problems.push(Problem::new(
+                    severity,
+                    format!("The status of the {subject} cannot be read"),
+                    error.to_string(),
+                ));
+            })
+            .ok()
     }
 
     /// Adds the reason of `/health`, unless the other problems say the same in more detail.
@@ -191,5 +211,25 @@ fn site_problem(peer: &PeerReport) -> Option<Problem> {
             text,
         )
         .with_command(command),
+    )
+}
+
+fn replication_problem(rule: &RuleReport) -> Option<Problem> {
+    let (text, command) = match (&rule.problem, rule.failures) {
+        _ if !rule.enabled => return None,
+        (None, 0) => return None,
+        (Some(why), _) => (sentence(why), "show"),
+        (None, count) => (
+            format!("Versions that could not be copied: {count}."),
+            "failures",
+        ),
+    };
+    let title = format!(
+        "Replication is failing: {} to {}",
+        rule.bucket, rule.destination
+    );
+    Some(
+        Problem::new(Severity::Warning, title, text)
+            .with_command(format!("cairn admin replication {command} {}", rule.bucket)),
     )
 }

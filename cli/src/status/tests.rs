@@ -82,3 +82,21 @@ fn only_a_store_whose_health_check_agrees_is_healthy() {
         assert_eq!(report.needs_attention(), health != "ok");
     }
 }
+
+#[test]
+fn replication_that_waits_or_has_failed_is_a_problem() {
+    let advice = |problem: Option<&str>, failures: u64| {
+        let rule = json!({"bucket": "b", "rule": "r", "destination": "d", "enabled": true, "lag_seconds": 9, "failures": failures,
+    "copied_versions": 0, "copied_bytes": 0, "versions_per_second": 0, "bytes_per_second": 0, "problem": problem});
+        replication_problem(&from_value(rule).unwrap())?.command
+    };
+    assert_eq!(advice(None, 0), None);
+    assert_eq!(
+        advice(Some("offline"), 0).unwrap(),
+        "cairn admin replication show b"
+    );
+    assert_eq!(
+        advice(None, 2).unwrap(),
+        "cairn admin replication failures b"
+    );
+}

@@ -238,7 +238,7 @@ impl NamedCluster<'_> {
             )
         };
         let text = format!(
-            "{} of {} is left for data. Delete old objects and versions (`cairn du --versions` shows their sizes), or {growth}:",
+            "{} of {} is left for data. Delete other files or old objects (`cairn du --versions` shows their sizes), or {growth}:",
             size(free),
             size(total)
         );
@@ -367,7 +367,7 @@ fn of_backup(status: &BackupTargetStatus) -> Option<Problem> {
             "failed",
             paragraph(&[
                 &sentence(&failure.message),
-                "Correct the cause, and take a backup with `cairn backup create TARGET`.",
+                "Correct the cause, and take a backup to this target with `cairn backup create`.",
             ]),
         ),
         (None, _) if !status.overdue => return None,
@@ -385,7 +385,7 @@ fn of_backup(status: &BackupTargetStatus) -> Option<Problem> {
         (None, None) => (
             "overdue",
             format!(
-                "There has been no good backup for {}. Take one with `cairn backup create TARGET`.",
+                "There has been no good backup for {}. Take one to this target with `cairn backup create`.",
                 duration(status.age_seconds)
             ),
         ),
