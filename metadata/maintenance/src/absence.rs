@@ -112,9 +112,14 @@ impl<'a> AbsenceFacts<'a> {
     }
 
     fn remedy_of_gone(&self, disk: DiskId, has_slots: bool) -> Remedy {
+        let is_online = |other| self.away_for(other).is_none();
+        // A rebuild goes on beside offline disks, unless they are its only destinations.
+        let is_moving = moves::under_way(self.cluster, self.seats)
+            .iter()
+            .any(|moving| is_online(moving.next));
         if !has_slots {
             Remedy::Emptied
-        } else if self.has_enough_domains(disk, |_| true) {
+        } else if self.has_enough_domains(disk, |other| is_moving || is_online(other)) {
             Remedy::Emptying
         } else {
             Remedy::TooFewDomains

@@ -1,7 +1,7 @@
 use cairn_wire::metadata::{NodeMaintenance, RepairSettings};
 
 use super::*;
-use crate::moves::tests::{bytes, cluster, id, lose, seats};
+use crate::moves::tests::{bytes, cluster, id, lose, moving, seats};
 use crate::protection::tests::total;
 use crate::slot_sizes::SlotSizes;
 
@@ -148,4 +148,14 @@ fn the_room_that_counts_is_that_of_the_disks_which_would_get_the_slots() {
     };
     let health = HealthMap::from([(id(1), SILENT)]);
     assert_eq!(lacking_room(&cluster, &seats(&cluster), &health, &fill), 70);
+}
+
+#[test]
+fn nothing_is_being_rebuilt_while_the_only_destination_is_offline() {
+    let mut cluster = store(4);
+    cluster.absent.push(bytes(1));
+    moving(&mut cluster, 0, 0, 4, 9);
+    let without = |disk| first(&cluster, &[(1, SILENT), (disk, SILENT)], 0).remedy();
+    assert_eq!(without(4), Remedy::TooFewDomains);
+    assert_eq!(without(2), Remedy::Emptying);
 }
