@@ -2,6 +2,7 @@
 //!
 //! A member that is offline causes neither of the two faults: no relay reaches it, and it answers no ping.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -14,6 +15,9 @@ use super::members::Members;
 /// How long the evidence must last. A busy machine can lose its connections for some seconds.
 const FAULT_AFTER: Duration = Duration::from_secs(10);
 
+/// A slow member is avoided, so its link empties and its pings are quick until it is used again. Its fault outlasts that gap.
+const SLOW_FOR: Duration = Duration::from_secs(45);
+
 /// The state of the links of this process.
 #[derive(Debug)]
 pub(crate) struct Links {
@@ -21,6 +25,23 @@ pub(crate) struct Links {
     members: Arc<Members>,
     clock: Arc<dyn Clock>,
     uncalled: Mutex<Uncalled>,
+    slow: Mutex<SlowMembers>,
+}
+
+/// The members that are named as slow, each with the time at which it was last found so.
+#[derive(Debug, Default)]
+struct SlowMembers(BTreeMap<NodeId, Duration>);
+
+impl SlowMembers {
+    fn note(&mut self, reachable: &[NodeId], is_slow: impl Fn(NodeId) -> bool, now: Duration) {
+        self.0.extend(
+            reachable
+                .iter()
+                .filter(|node| is_slow(**node))
+                .map(|node| (*node, now)),
+        );
+        self.0.retain(|_, found| now < *found + SLOW_FOR);
+    }
 }
 
 /// The time for which members have answered this process while none of them has called it.
@@ -53,6 +74,7 @@ impl Links {
             members,
             clock,
             uncalled: Mutex::default(),
+            slow: Mutex::default(),
         }
     }
 
@@ -106,11 +128,18 @@ impl FaultSource for Links {
         }
         let broken = self.pool.broken_links().into_iter();
         faults.extend(broken.filter(|link| link.age >= FAULT_AFTER).map(relayed));
-        let slow = self
-            .members
-            .addresses()
+        let mut members = self.members.addresses();
+        members.retain(|(node, _)| self.pool.is_reachable(*node));
+        let reachable: Vec<NodeId> = members.iter().map(|(node, _)| *node).collect();
+        let mut named = lock(&self.slow);
+        named.note(
+            &reachable,
+            |node| self.pool.is_slow(node),
+            self.clock.monotonic(),
+        );
+        let slow = members
             .into_iter()
-            .filter(|(node, _)| self.pool.is_slow(*node));
+            .filter(|(node, _)| named.0.contains_key(node));
         faults.extend(slow.map(|(_, address)| Fault::slow_peer(address)));
         faults
     }
@@ -154,5 +183,15 @@ mod tests {
         assert!(!after(&[(10, true, false)]), "the others may be busy");
         assert!(!after(&[(99, false, false)]), "the others are offline");
         assert!(!after(&[(99, true, false), (1, true, true)]));
+    }
+
+    #[test]
+    fn a_slow_member_stays_named_while_it_is_avoided() {
+        let (both, mut slow) = ([NodeId(1), NodeId(2)], SlowMembers::default());
+        slow.note(&both, |node| node == both[0], Duration::ZERO);
+        for (second, is_named) in [(30, true), (50, false)] {
+            slow.note(&both, |_| false, Duration::from_secs(second));
+            assert_eq!(slow.0.contains_key(&both[0]), is_named, "{second}");
+        }
     }
 }

@@ -68,6 +68,8 @@ impl LastAnswer {
 pub struct LatePings {
     late: u32,
     is_slow: bool,
+    /// Whether the member was to blame when it was last late and could be compared.
+    was_to_blame: bool,
 }
 
 impl LatePings {
@@ -79,7 +81,7 @@ impl LatePings {
     }
 
     /// Compares the member with the `others` that are reachable. If most of them are late too, the caller itself may be slow.
-    /// Without any others, a slow member stays slow until it recovers.
+    /// Without any others, the last comparison holds whenever the member is late.
     pub fn judge(&mut self, others: impl Iterator<Item = Self>) {
         let late = self.late.count_ones();
         if late < u32::BITS / 2 {
@@ -89,8 +91,9 @@ impl LatePings {
         let (quick, also_late): (Vec<_>, Vec<_>) =
             others.partition(|other| 4 * other.late.count_ones() <= late);
         if !quick.is_empty() || !also_late.is_empty() {
-            self.is_slow = quick.len() > also_late.len();
+            self.was_to_blame = quick.len() > also_late.len();
         }
+        self.is_slow = self.was_to_blame;
     }
 
     /// The result of the last comparison.
@@ -157,5 +160,7 @@ mod tests {
         assert!(is_slow_among(&mut late, &[]));
         (0..17).for_each(|_| late.note(Duration::ZERO));
         assert!(!is_slow_among(&mut late, &[]));
+        (0..16).for_each(|_| late.note(PING_TIMEOUT));
+        assert!(is_slow_among(&mut late, &[]));
     }
 }
