@@ -14,6 +14,7 @@ use cairn_api::status::{Problem, Severity, StoreStatus, sentence};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub(crate) use self::parts::disk_state;
 use self::screen::{Detail, Screen};
 use crate::admin::cluster::{Health, without_majority};
 use crate::args::StatusArgs;
@@ -143,7 +144,8 @@ impl StatusReport {
 
     /// Adds the reason of `/health`, unless the other problems say the same in more detail.
     fn add_health(&mut self) {
-        let reason = sentence(self.health.reason.as_deref().unwrap_or_default());
+        let reason = self.health.reason.as_deref().unwrap_or_default();
+        let reason = sentence(reason.split(": `cairn status`").next().unwrap_or(reason));
         let is_explained = self.overview.is_some()
             && self
                 .problems

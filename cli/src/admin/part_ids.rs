@@ -47,7 +47,9 @@ fn find(names: BTreeMap<String, String>, given: &str, kind: &str) -> Result<Stri
         None if !given.is_empty() && is_id(given, given.len()) => Ok(given.to_owned()),
         None => Err(Fatal::new(
             given,
-            format!("no {kind} has this name or ID. `cairn status --all` lists the names"),
+            format!(
+                "this is not the name or ID of exactly one {kind}. `cairn status --all` lists the names"
+            ),
         )),
     }
 }

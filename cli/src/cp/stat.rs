@@ -135,6 +135,7 @@ fn print_bucket(status: &BucketStatus) {
 struct NamedDisk {
     name: String,
     disk: String,
+    state: String,
     shards: u64,
 }
 
@@ -143,6 +144,12 @@ fn named_disks(placement: &ObjectPlacement, cluster: &Cluster) -> Vec<NamedDisk>
     let named = |placed: &DiskShards| NamedDisk {
         name: names.get(&placed.disk).to_owned(),
         disk: placed.disk.clone(),
+        state: cluster
+            .disks
+            .iter()
+            .find(|disk| disk.id == placed.disk)
+            .map_or("unknown", crate::status::disk_state)
+            .to_owned(),
         shards: placed.shards,
     };
     let mut all: Vec<_> = placement.disks.iter().map(named).collect();
@@ -167,8 +174,13 @@ fn print_placement(placement: &ObjectPlacement, disks: &[NamedDisk]) {
             .then_some("only the beginning of the object is counted"),
     );
     console::line("");
-    console::columns(&["disk", "shards"]);
+    console::columns(&["disk", "state", "shards"]);
     for one in disks {
-        console::line(format_args!("{}\t{}", printable(&one.name), one.shards));
+        console::line(format_args!(
+            "{}\t{}\t{}",
+            printable(&one.name),
+            printable(&one.state),
+            one.shards
+        ));
     }
 }

@@ -165,7 +165,7 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
     }
 }
 
-fn disk_state(disk: &Disk) -> &str {
+pub(crate) fn disk_state(disk: &Disk) -> &str {
     match (disk.leaving.as_deref(), disk.ready) {
         (Some(state @ ("lost" | "emptied")), _) | (Some(state), Some(true)) => state,
         (None, Some(true)) if disk.free == Some(0) => "full",

@@ -236,7 +236,7 @@ fn tolerance(cluster: &Cluster) -> Option<String> {
     Some(match survival.losses_now {
         None => "Some data cannot be read.".to_owned(),
         Some(0) if survival.losses == 0 => format!("The data tolerates no {part} failure."),
-        Some(0) => format!("Another {part} failure could lose data."),
+        Some(0) => "Another failure could lose data.".to_owned(),
         Some(left) => {
             let more = if left < survival.losses { " more" } else { "" };
             format!(

@@ -21,7 +21,7 @@ pub(crate) fn find(overview: &ClusterOverview, survival: Option<&Survival>) -> V
         cluster,
         names: PartNames::of(cluster),
     };
-    let mut found = of_repair(cluster);
+    let mut found = of_repair(cluster, &parts.names);
     found.extend(cluster.nodes.iter().filter_map(|node| parts.of_node(node)));
     found.extend(cluster.disks.iter().filter_map(|disk| parts.of_disk(disk)));
     found.extend(
@@ -72,9 +72,11 @@ impl NamedCluster<'_> {
 
     /// What happens to the data of an offline disk or node.
     fn rebuild(&self, id: &str) -> String {
-        let mut offline = self.cluster.repair.iter().flat_map(|repair| &repair.away);
+        let offline = self.cluster.repair.iter().flat_map(|repair| &repair.away);
         offline
-            .find(|disk| disk.disk == id || disk.node.as_deref() == Some(id))
+            .filter(|disk| disk.disk == id || disk.node.as_deref() == Some(id))
+            // A disk without data has no obstacle, and so does not speak for its machine.
+            .min_by_key(|disk| matches!(disk.remedy.as_str(), "waiting" | "emptied"))
             .map(|disk| {
                 let ends_by_itself = disk.lost && disk.remedy == "emptying";
                 paragraph(&[
@@ -104,6 +106,22 @@ impl NamedCluster<'_> {
                 Warning,
                 format!("Machine replaced: {name}"),
                 paragraph(&[&rebuild, "Keep its replacement running."]),
+            ));
+        }
+        let mut windows = self
+            .cluster
+            .repair
+            .iter()
+            .flat_map(|repair| &repair.maintenance);
+        if let Some(window) = windows.find(|window| window.node == node.id) {
+            let text = format!(
+                "Keep all other machines online until it is back. The maintenance ends in {}.",
+                duration(window.seconds_left)
+            );
+            return Some(Problem::new(
+                Warning,
+                format!("Machine offline for maintenance: {name}"),
+                text,
             ));
         }
         let since = node
@@ -262,7 +280,7 @@ fn paragraph(sentences: &[&str]) -> String {
         .join(" ")
 }
 
-fn of_repair(cluster: &Cluster) -> Vec<Problem> {
+fn of_repair(cluster: &Cluster, names: &PartNames) -> Vec<Problem> {
     let Some(repair) = &cluster.repair else {
         return Vec::new();
     };
@@ -281,8 +299,19 @@ fn of_repair(cluster: &Cluster) -> Vec<Problem> {
                 } else {
                     severity
                 },
-                text,
+                &with_names(text, names),
             )
+        })
+        .collect()
+}
+
+/// Replaces the IDs in a warning of the leader.
+fn with_names(text: &str, names: &PartNames) -> String {
+    let ends_word = |letter: char| !letter.is_ascii_alphanumeric();
+    text.split_inclusive(ends_word)
+        .flat_map(|piece| {
+            let (word, rest) = piece.split_at(piece.trim_end_matches(ends_word).len());
+            [names.argument(word), rest]
         })
         .collect()
 }
