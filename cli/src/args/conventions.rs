@@ -60,7 +60,7 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
     ),
     (
         "",
-        "health profile bench ls find du stat undo presign mb",
+        "status health profile bench ls find du stat undo presign mb",
         CALL,
     ),
     ("", "cp sync rm rb", BULK),

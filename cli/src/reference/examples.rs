@@ -193,10 +193,10 @@ mod tests {
     fn unknown_commands_and_misplaced_options_are_named_with_their_line() {
         let program = program();
         for (code, why) in [
-            ("cairn status", "`cairn` has no subcommand status"),
+            ("cairn state", "`cairn` has no subcommand state"),
             (
-                "sudo -u cairn cairn status",
-                "`cairn` has no subcommand status",
+                "sudo -u cairn cairn state",
+                "`cairn` has no subcommand state",
             ),
             (
                 "cairn admin disk drain ID",
