@@ -367,3 +367,14 @@ async fn a_job_waits_for_a_command_that_is_still_repeated() {
     settled.await.unwrap();
     assert!(world.fake.log().contains(&create("late")));
 }
+
+#[tokio::test]
+async fn a_session_from_before_a_rebuild_takes_no_more_chunks() {
+    let world = world();
+    let old = world.sessions.enter().await.unwrap().id();
+    world.sessions.retire_up_to(old);
+    let new = world.sessions.enter().await.unwrap().id();
+    assert!(new > old);
+    world.sessions.retire_up_to(old);
+    assert_eq!(world.sessions.enter().await.unwrap().id(), new);
+}
