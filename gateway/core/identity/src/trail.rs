@@ -334,7 +334,7 @@ pub fn diagnose(error: &S3Error) {
 }
 
 /// Notes for the live trace why policies have denied an action.
-pub(crate) fn denial(message: &str, reason: impl FnOnce() -> String) {
+pub fn denial(message: &str, reason: impl FnOnce() -> String) {
     note(|trail| {
         if let Some(Diagnosis { denials, .. }) = &mut trail.diagnosis
             && denials.len() < DENIALS_MAX

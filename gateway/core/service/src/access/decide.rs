@@ -325,7 +325,7 @@ impl Facts<'_> {
             {
                 Ok(())
             }
-            Decision::Denied(reason) => Err(Denied::new(reason, &request)),
+            Decision::Denied(reason) => Err(deny(reason, &request, settings.blocked())),
         }
     }
 
@@ -407,4 +407,26 @@ impl Service {
         };
         require(&own_policies(user), &request)
     }
+}
+
+/// Denies a request, and tells the trace if the public access block may be the cause.
+fn deny(reason: Reason<'_>, request: &Request<'_>, block: PublicAccessBlock) -> Denied {
+    let denied = Denied::new(reason, request);
+    if reason
+        == (Reason::NotAllowed {
+            policy: cairn_policy::PolicyType::Resource,
+        })
+    {
+        for (is_on, setting) in [
+            (block.ignore_public_acls, "IgnorePublicAcls"),
+            (block.restrict_public_buckets, "RestrictPublicBuckets"),
+        ] {
+            if is_on {
+                cairn_identity::trail::denial(&reason.explain(request), || {
+                    format!("The bucket blocks public access with {setting}.")
+                });
+            }
+        }
+    }
+    denied
 }
