@@ -32,7 +32,12 @@ fn generated_credentials_are_printed_once_and_stay() {
         .trim_end()
         .split_once('\n')
         .expect("the file has two lines");
-    for needed in [access, secret, "aws ", "curl ", "s3fs "] {
+    for needed in [
+        access,
+        secret,
+        "export AWS_ENDPOINT_URL=",
+        file.to_str().unwrap(),
+    ] {
         site.wait_for_output(needed);
     }
     let client = Client::new(&server.endpoint, access, secret).expect("the endpoint is valid");

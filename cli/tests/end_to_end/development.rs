@@ -92,7 +92,8 @@ fn an_ordinary_server_inherits_no_keys_and_keeps_its_directory() {
         }
         stop(server, Signal::TERM);
     }
-    assert!(must_fail(&mut development).contains("not a development store"));
+    let refusal = must_fail(&mut cairn(home.path(), "dev server data"));
+    assert!(refusal.contains("not a development store"), "{refusal}");
 }
 
 #[test]
