@@ -52,7 +52,6 @@ export const work = ({ repair }) => repair && section('Repair and rebalancing',
     repair.moving_slots + repair.planned_slots + repair.releasing_slots > 0 && h('p', { class: 'small' },
       `Slots: ${number(repair.moving_slots)} moving, ${number(repair.planned_slots)} planned, ${number(repair.releasing_slots)} waiting for cleanup`),
     repair.maintenance.map((node) => h('p', { class: 'small' }, `${node.address ?? `Node ${node.node}`} is in maintenance until ${time(node.until)}.`)),
-    repair.warnings.map((text) => h('p', { class: 'note warn' }, sentence(text))),
     h('p', { class: 'quiet small' }, settings(repair))),
   repair.protection.length > 0 && table('Data redundancy', PROTECTION, repair.protection),
   repair.away.length > 0 && table('Offline disks', AWAY, repair.away))

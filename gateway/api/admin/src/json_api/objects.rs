@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use axum::extract::{Path, State};
 use axum::response::IntoResponse as _;
 use cairn_api::objects::{DiskShards, MetadataEdit, ObjectPlacement, VersionRestore};
+use cairn_identity::Origin;
 use cairn_requests::{json, trail};
 use cairn_s3::{BucketName, VersionId};
 use cairn_service::access::BucketRequest;
@@ -37,10 +38,7 @@ pub(crate) async fn restore_version(
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let admitted = admit_if(|_| Ok(()), &gateway, request, DOCUMENT_LEN_MAX).await;
-    // Writing an object is no administrative change.
-    trail::no_change();
-    let (body, origin) = admitted?;
+    let (body, origin) = admit_write(&gateway, request).await?;
     let asked: VersionRestore =
         json::read(&body, "a version to restore").map_err(ApiError::invalid)?;
     let (bucket, key) = (BucketName::parse(&bucket)?, object_key(asked.key)?);
@@ -72,9 +70,7 @@ pub(crate) async fn edit_metadata(
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let admitted = admit_if(|_| Ok(()), &gateway, request, DOCUMENT_LEN_MAX).await;
-    trail::no_change();
-    let (body, origin) = admitted?;
+    let (body, origin) = admit_write(&gateway, request).await?;
     let asked: MetadataEdit =
         json::read(&body, "an edit of metadata").map_err(ApiError::invalid)?;
     let (bucket, key) = (BucketName::parse(&bucket)?, object_key(asked.key)?);
@@ -131,4 +127,14 @@ pub(crate) async fn placement(
         disks: disks.collect(),
     };
     reply(StatusCode::OK, &placement)
+}
+
+/// Reads a request that writes an object, which is not an administrative change for the audit log.
+async fn admit_write(
+    gateway: &Arc<AdminState>,
+    request: Request<Body>,
+) -> Result<(Bytes, Origin), ApiError> {
+    let admitted = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await;
+    trail::no_change();
+    admitted
 }
