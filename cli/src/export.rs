@@ -1,4 +1,4 @@
-//! `cairn export`. The crate `cairn-export` does the work; this module handles signals and prints.
+//! `cairn export`. `cairn_node::recovery::export` does the work; this module handles signals and prints.
 
 use std::path::PathBuf;
 use std::pin::pin;
@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cairn_archive::Target;
-use cairn_export::{CompleteBackup, ExportOutput, ExportSettings};
 use cairn_keys::MasterKey;
 use cairn_node::master_key;
+use cairn_node::recovery::export::{self, CompleteBackup, ExportOutput, ExportSettings};
 use cairn_node::signals::Signals;
 use cairn_transfer::TransferOutput;
 
@@ -81,7 +81,7 @@ pub(crate) async fn run(args: ExportArgs) -> Result<(), Fatal> {
     let flag = Arc::clone(&interrupted);
     let mut export = pin!(tokio::task::spawn_blocking(move || {
         let output = TerminalOutput::of_changes(&args.output);
-        let summary = cairn_export::export(&settings, &output, &flag);
+        let summary = export::export(&settings, &output, &flag);
         output.clear_status();
         let summary = summary?;
         console::report(&summary, |summary| {
@@ -99,7 +99,7 @@ pub(crate) async fn run(args: ExportArgs) -> Result<(), Fatal> {
             ended = &mut export => return ended.map_err(|error| Fatal::new("export", error))?,
             () = signals.until_stop(None) => {
                 if interrupted.swap(true, Ordering::Relaxed) {
-                    return Err(cairn_export::interruption());
+                    return Err(export::interruption());
                 }
             }
         }

@@ -2,8 +2,8 @@
 
 mod absent;
 
-use cairn_node::restore::{Clock, LogPosition, Restored};
-use cairn_node::{damaged_metadata, master_key, restore};
+use cairn_node::recovery::restore::{self, Clock, LogPosition, Restored};
+use cairn_node::{damaged_metadata, master_key};
 use serde::Serialize;
 
 use crate::args::RestoreArgs;

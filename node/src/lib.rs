@@ -15,8 +15,6 @@
 
 mod audit_file;
 mod background_files;
-pub mod backup_dir;
-pub mod backup_file;
 mod bootstrap;
 pub mod borrowed_identity;
 pub mod buckets;
@@ -48,7 +46,7 @@ mod notice;
 mod notifications;
 mod outdated_options;
 mod process;
-pub mod restore;
+pub mod recovery;
 pub mod rollback;
 mod s3_port;
 pub mod server;

@@ -17,7 +17,7 @@ use cairn_world::Disk;
 
 use crate::damaged_metadata::{FoundCopies, LinkedStores, StoredFacts, shell_word};
 use crate::data_dirs::{METADATA, SHARDS};
-use crate::restore::highest_fence;
+use crate::recovery::restore::highest_fence;
 use crate::{Fatal, dir_probe};
 
 /// The counter of the disk in a data directory.

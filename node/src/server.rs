@@ -297,7 +297,7 @@ async fn prepare(
 fn check_directories(settings: &ServerSettings) -> Result<(), Fatal> {
     let dirs = &settings.dirs;
     dirs.iter()
-        .try_for_each(|dir| crate::restore::refuse_unfinished(dir))?;
+        .try_for_each(|dir| crate::recovery::restore::refuse_unfinished(dir))?;
     if settings.forbids_new_store && dirs.iter().all(|dir| new_store::lacks_identity(dir)) {
         return Err(new_store::forbidden(dirs));
     }

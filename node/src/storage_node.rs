@@ -30,11 +30,12 @@ use crate::process::{
     Backend, ClientPort, ClusterNode, Duties, LocalServices, NodePort, OpenReplica, Process,
     check_key,
 };
+use crate::recovery::restore;
 use crate::settings::StorageNodeSettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
 use crate::{
-    Fatal, data_dirs, file_permissions, identity, master_key, new_store, outdated_options, restore,
+    Fatal, data_dirs, file_permissions, identity, master_key, new_store, outdated_options,
 };
 
 /// Why a voter without a journal does not start.

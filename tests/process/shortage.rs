@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cairn_compat_suite::Call;
-use cairn_node::backup_dir::newest_state;
+use cairn_node::recovery::backup_dir::newest_state;
 use cairn_store::{Batch, LsmSettings, LsmStore, OrderedStore as _};
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};

@@ -4,8 +4,10 @@ use std::path::Path;
 
 use cairn_node::files::pasteable;
 use cairn_node::master_key;
-use cairn_node::restore::Clock;
-use cairn_node::restore::complete::{self, RestoreOutput, RestoreSettings, RestoredStore};
+use cairn_node::recovery::restore::Clock;
+use cairn_node::recovery::restore::complete::{
+    self, RestoreOutput, RestoreSettings, RestoredStore,
+};
 use cairn_placement::amounts::size;
 use cairn_transfer::TransferOutput;
 use serde_json::json;

@@ -83,7 +83,7 @@ pub(super) fn state(dir: &Path) -> Result<FileState, Fatal> {
 /// # Errors
 /// A directory that cannot be read, and files that disagree.
 pub(crate) fn find(dir: &Path) -> Result<Option<Identity>, Fatal> {
-    crate::restore::refuse_unfinished(dir)?;
+    crate::recovery::restore::refuse_unfinished(dir)?;
     let shards = dir.join(SHARDS);
     let of_shards = VolumeIdentity::read(&shards).map(|found| Identity {
         cluster: found.cluster,

@@ -122,7 +122,7 @@ impl Survey {
         ours: Identity,
         owners: &Owners,
     ) -> Result<Option<Fatal>, Fatal> {
-        crate::restore::refuse_unfinished(dir)?;
+        crate::recovery::restore::refuse_unfinished(dir)?;
         let mut own_names = names(dir).into_iter().chain([place(dir)]);
         let was_seen = own_names.any(|name| self.seen.contains(&name));
         match file::read(dir) {

@@ -26,8 +26,9 @@ use crate::member::World;
 use crate::member::node_dir::{NodeDir, State};
 use crate::metadata_keeper::{MetadataKeeper, Voter, others_can_rebuild};
 use crate::process::{LocalServices, OpenReplica, Standalone};
+use crate::recovery::restore;
 use crate::settings::ServerSettings;
-use crate::{Fatal, Notify, data_dirs, dir_probe, restore, rollback};
+use crate::{Fatal, Notify, data_dirs, dir_probe, rollback};
 
 /// Interval at which the metrics of the metadata's copies are updated.
 const COPIES_EVERY: Duration = Duration::from_secs(1);

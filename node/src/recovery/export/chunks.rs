@@ -8,17 +8,17 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_model::{ChunkId, DomainId, Incarnation, Sha256};
-use cairn_node::Fatal;
 use cairn_rpc::{ShardCells, ShardError, ShardRead};
 use cairn_storage_node::{OfflineDisk, OfflineShards, ScanEvent, ScanScope};
 use cairn_store::{LsmStore, OrderedStore, StoreError};
 use cairn_wire::metadata as wire;
 
-use crate::folder::Failure;
-use crate::overlay::Overlay;
-use crate::report::Report;
-use crate::scratch::{SMALL_STORE, Scratch};
-use crate::sources::{INDEX, SHARDS, Sources};
+use super::folder::Failure;
+use super::overlay::Overlay;
+use super::report::Report;
+use super::scratch::{SMALL_STORE, Scratch};
+use super::sources::{INDEX, SHARDS, Sources};
+use crate::Fatal;
 
 /// The chunks that an export can read. All calls block.
 pub(crate) trait ChunkSource: Debug + Send + Sync {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 use cairn_store::access::{is_damage, named};
 use cairn_world::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space, lock};
 
-use crate::scratch::Scratch;
+use super::scratch::Scratch;
 
 /// The unit in which a file is copied, so that a bad sector costs no more.
 const BLOCK: usize = 4_096;
@@ -167,7 +167,7 @@ impl Disk for Overlay {
         }
     }
 
-    /// No other process sees the changes. The locks of the source are held by [`crate::sources`].
+    /// No other process sees the changes. The locks of the source are held by [`crate::recovery::export::sources`].
     fn lock(&self, _: &str) -> io::Result<Box<dyn DiskLock>> {
         Ok(Box::new(PrivateLock))
     }

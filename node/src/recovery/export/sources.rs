@@ -5,11 +5,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use cairn_keys::MasterKey;
-use cairn_node::{Fatal, master_key};
 use cairn_state::query;
 use cairn_store::View;
 
-use crate::{ExportOutput, backup};
+use super::{ExportOutput, backup};
+use crate::{Fatal, master_key};
 
 /// The folder of a directory with the journal, the stores and the snapshots.
 pub(crate) const METADATA: &str = "metadata";

@@ -2,7 +2,7 @@ use std::cell::Cell;
 use std::os::unix::fs::symlink;
 
 use super::*;
-use crate::names::{own_path, safe_path};
+use crate::recovery::export::names::{own_path, safe_path};
 
 const TIME_MS: u64 = 1_700_000_000_123;
 

@@ -38,10 +38,10 @@ use cairn_wire::metadata::query::Query;
 use cairn_world::real::{OsEntropy, RealClock};
 use tokio::runtime::Handle;
 
-use crate::chunks::ChunkSource;
-use crate::folder::{Content, Failure, Sink};
-use crate::listing::Listed;
-use crate::report::Report;
+use super::chunks::ChunkSource;
+use super::folder::{Content, Failure, Sink};
+use super::listing::Listed;
+use super::report::Report;
 
 const READ_ONLY: &str = "an export only reads";
 

@@ -15,7 +15,6 @@ use cairn_archive::{
 use cairn_erasure::{CellTable, crc32c};
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{ChunkId, Coding, DomainId, Sha256};
-use cairn_node::Fatal;
 use cairn_objects::Timestamp;
 use cairn_rpc::{ShardCells, ShardError, ShardRead};
 use cairn_state::keyspace::KeyKind as _;
@@ -25,10 +24,11 @@ use cairn_wire::metadata as wire;
 use cairn_world::lock;
 use tokio::runtime::Handle;
 
-use crate::chunks::ChunkSource;
-use crate::folder::Failure;
-use crate::report::Report;
-use crate::scratch::{METADATA_STORE, SMALL_STORE, Scratch};
+use super::chunks::ChunkSource;
+use super::folder::Failure;
+use super::report::Report;
+use super::scratch::{METADATA_STORE, SMALL_STORE, Scratch};
+use crate::Fatal;
 
 /// In the temporary store, a chunk has this byte and its locations, or else the text of its loss.
 const LOCATED: u8 = 0;

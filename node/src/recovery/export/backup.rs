@@ -7,11 +7,11 @@ use std::path::Path;
 use cairn_metadata::raft::OfflineRows;
 use cairn_metadata::snapshot::{Shelf, SnapshotHandle, checkpoint_number, read_head};
 use cairn_model::limits::CHECKPOINT_MANIFEST_LEN_MAX;
-use cairn_node::backup_dir::newest_state;
-use cairn_node::backup_file::BackupFile;
 
-use crate::overlay::Overlay;
-use crate::scratch::{Scratch, ScratchStores};
+use super::overlay::Overlay;
+use super::scratch::{Scratch, ScratchStores};
+use crate::recovery::backup_dir::newest_state;
+use crate::recovery::backup_file::BackupFile;
 
 /// The folder of an incremental backup with its checkpoint.
 const SNAPSHOTS: &str = "snapshots";

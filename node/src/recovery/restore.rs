@@ -32,12 +32,13 @@ use cairn_wire::metadata::Role as NodeRole;
 use cairn_world::real::{OsEntropy, RealClock, RealDisk};
 use cairn_world::{Clock as _, Disk, WallMillis};
 
-use crate::backup_file::BackupFile;
 use crate::damaged_metadata::{FoundCopies, metadata_home};
 use crate::data_dirs::METADATA;
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{self, NodeDir, State};
-use crate::{Fatal, backup_dir, file_permissions, files, master_key};
+use crate::recovery::backup_dir;
+use crate::recovery::backup_file::BackupFile;
+use crate::{Fatal, file_permissions, files, master_key};
 use backup_target::BackupRows;
 
 pub use cairn_metadata::raft::LogPosition;

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::data_dirs::{self, INDEX, METADATA, SHARDS};
 use crate::identity::{self, Directories, NEW_DISK};
-use crate::restore::UNPACKED;
+use crate::recovery::restore::UNPACKED;
 use crate::{Fatal, file_permissions, files, master_key, new_store};
 
 /// The file that marks an unfinished restore.

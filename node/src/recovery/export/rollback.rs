@@ -1,13 +1,13 @@
 //! Tells the time of the exported state, and reports metadata that is older than the shards beside it.
 
-use cairn_node::rollback::CountedDisk;
 use cairn_objects::Timestamp;
 use cairn_state::query;
 use cairn_store::View;
 use cairn_wire::rollbacks::Standing;
 
-use crate::report::Report;
-use crate::sources::Sources;
+use super::report::Report;
+use super::sources::Sources;
+use crate::rollback::CountedDisk;
 
 /// A directory that the server has run without cannot know that it is stale, so the time is always told.
 pub(crate) fn check(sources: &Sources, rows: &dyn View, report: &Report<'_>) {

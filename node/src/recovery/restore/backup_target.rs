@@ -27,11 +27,12 @@ use cairn_store::{LsmSettings, LsmStore, OrderedStore as _};
 use cairn_world::Disk;
 
 use super::UNPACKED;
-use crate::backup_file::BackupFile;
 use crate::data_dirs::{INDEX, METADATA, SHARDS};
 use crate::identity::{self, Directories, Identity};
 use crate::member::node_dir::{self, NodeDir};
-use crate::{Fatal, backup_dir, certificate, credentials, fast_dirs, files, master_key, new_store};
+use crate::recovery::backup_dir;
+use crate::recovery::backup_file::BackupFile;
+use crate::{Fatal, certificate, credentials, fast_dirs, files, master_key, new_store};
 
 /// The beginnings of the names that the remains of a data directory have.
 const REMAINS: [&str; 8] = [

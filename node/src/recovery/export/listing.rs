@@ -4,15 +4,15 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_node::Fatal;
 use cairn_state::keyspace::KeyKind;
 use cairn_state::keyspace::bucket::BucketKey;
 use cairn_state::keyspace::object::{ObjectKey, ObjectRow};
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::Bucket;
 
-use crate::folder::WantedFile;
-use crate::names::{own_path, safe_path};
+use super::folder::WantedFile;
+use super::names::{own_path, safe_path};
+use crate::Fatal;
 
 /// The current version of an object.
 #[derive(Debug)]

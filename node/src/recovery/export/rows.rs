@@ -15,8 +15,6 @@ use cairn_metadata::raft::{
 };
 use cairn_metadata::snapshot::Shelf;
 use cairn_model::limits;
-use cairn_node::Fatal;
-use cairn_node::rollback::CountedDisk;
 use cairn_objects::Timestamp;
 use cairn_storage_node::OfflineDisk;
 use cairn_store::View;
@@ -24,11 +22,13 @@ use cairn_world::real::OsEntropy;
 use cairn_world::{Disk, Entropy, is_shortage};
 use tokio::runtime::Handle;
 
-use crate::backup;
-use crate::overlay::Overlay;
-use crate::report::Report;
-use crate::scratch::{METADATA_STORE, Scratch, ScratchStores, verify_tables};
-use crate::sources::{METADATA, SHARDS, Sources};
+use super::backup;
+use super::overlay::Overlay;
+use super::report::Report;
+use super::scratch::{METADATA_STORE, Scratch, ScratchStores, verify_tables};
+use super::sources::{METADATA, SHARDS, Sources};
+use crate::Fatal;
+use crate::rollback::CountedDisk;
 
 type Error = Box<dyn std::error::Error>;
 

@@ -9,14 +9,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use cairn_metadata::raft::{FormerGeneration, StoreFactory};
-use cairn_node::Fatal;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::object::InlineKey;
 use cairn_store::lsm_engine::{FormerStore, link_store};
 use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::{Space, is_shortage, lock};
 
-use crate::folder::unwritable;
+use super::folder::unwritable;
+use crate::Fatal;
 
 /// The settings of the index of a disk, and of the store of scanned records.
 pub(crate) const SMALL_STORE: LsmSettings = LsmSettings {

@@ -13,12 +13,12 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use cairn_node::Fatal;
 use cairn_world::{WallMillis, lock};
 use rustix::fs::{AtFlags, FallocateFlags, FileType, Mode, OFlags, RenameFlags};
 use rustix::io::Errno;
 
-use crate::names::{OWN_FOLDER, RelativePath};
+use super::names::{OWN_FOLDER, RelativePath};
+use crate::Fatal;
 
 /// The folder for temporary files, in [`OWN_FOLDER`].
 const TEMPORARY: &str = "temporary";

@@ -8,15 +8,15 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use cairn_node::Fatal;
 use cairn_objects::Timestamp;
 use cairn_placement::amounts::size;
 use cairn_world::real::RealClock;
 use cairn_world::{Clock as _, lock};
 use serde_json::{Value, json};
 
-use crate::folder::{Arrival, Failure, Folder, Placed, unwritable};
-use crate::listing::Listed;
+use super::folder::{Arrival, Failure, Folder, Placed, unwritable};
+use super::listing::Listed;
+use crate::Fatal;
 
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 const LOST: &str = "its data is lost: these directories have too few intact shards of it";

@@ -32,19 +32,19 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use cairn_keys::MasterKey;
-use cairn_node::Fatal;
 use cairn_world::lock;
 
-use crate::chunks::{ChunkSource, DiskChunks};
-use crate::complete_backup::BackupChunks;
-pub use crate::complete_backup::CompleteBackup;
-use crate::folder::{Failure, Folder};
-use crate::listing::Listed;
-use crate::objects::ObjectReader;
-use crate::report::Report;
-pub use crate::report::{ExportOutput, Summary, interruption};
-use crate::scratch::Scratch;
-use crate::sources::Sources;
+use crate::Fatal;
+use chunks::{ChunkSource, DiskChunks};
+use complete_backup::BackupChunks;
+pub use complete_backup::CompleteBackup;
+use folder::{Failure, Folder};
+use listing::Listed;
+use objects::ObjectReader;
+use report::Report;
+pub use report::{ExportOutput, Summary, interruption};
+use scratch::Scratch;
+use sources::Sources;
 
 /// The objects that are exported at the same time. Most of their threads wait for a disk.
 const WORKERS: usize = 8;
