@@ -14,8 +14,8 @@ use cairn_world::{Disk, lock};
 use super::host::RaftHost;
 use super::levels::Reported;
 
-/// The kind of job that deletes old backups. They may be what fills the disk.
-const PRUNE_JOB: &str = "backup-prune";
+/// The kinds of jobs that start on a full disk too, because they save the data or free space. The number of jobs is limited.
+const URGENT_JOBS: [&str; 3] = [BACKUP_JOB, "backup-prune", "delete"];
 
 /// The commands that a disk has room for. Each level includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,10 +29,9 @@ pub(crate) enum Room {
 }
 
 impl Room {
-    /// The room that a command needs. A backup and a prune must start on a full disk too, and the number of jobs is limited.
+    /// The room that a command needs.
     pub(crate) fn needed_by(command: &Command) -> Self {
-        if matches!(command, Command::SubmitJob(job) if [BACKUP_JOB, PRUNE_JOB].contains(&job.kind.as_str()))
-        {
+        if matches!(command, Command::SubmitJob(job) if URGENT_JOBS.contains(&job.kind.as_str())) {
             return Self::Deletes;
         }
         match commands::space(command) {
@@ -224,10 +223,11 @@ mod tests {
     use crate::raft::settings::REPORT_VALID;
 
     #[test]
-    fn only_the_jobs_of_backups_start_on_a_full_disk() {
+    fn only_backups_and_deletions_start_on_a_full_disk() {
         for (kind, needed) in [
             (BACKUP_JOB, Room::Deletes),
-            (PRUNE_JOB, Room::Deletes),
+            ("backup-prune", Room::Deletes),
+            ("delete", Room::Deletes),
             ("copy", Room::Rows),
         ] {
             let job = SubmitJob {
