@@ -75,6 +75,8 @@ pub struct Store {
     base: String,
     credentials: Credentials,
     allows_private: bool,
+    /// Whether reads ask for the checksums of objects.
+    wants_checksums: bool,
     clock: Arc<dyn Clock>,
     /// Until when the store has asked for patience, by the monotonic clock.
     busy_until: Mutex<Duration>,
@@ -178,6 +180,7 @@ impl Store {
                 region: address.region.to_owned(),
             },
             allows_private,
+            wants_checksums: true,
             clock,
             busy_until: Mutex::default(),
             knows_annotations: OnceCell::new(),
@@ -185,6 +188,13 @@ impl Store {
             names_minio: AtomicBool::new(false),
             local: None,
         })
+    }
+
+    /// Omits `x-amz-checksum-mode` from reads, because some stores reject the header.
+    #[must_use]
+    pub fn without_checksums(mut self) -> Self {
+        self.wants_checksums = false;
+        self
     }
 
     /// Sends a request. The body of the answer is not read yet.
@@ -389,9 +399,11 @@ impl Store {
         let fixed = [
             (HOST.as_str(), self.authority.as_str()),
             (USER_AGENT.as_str(), "Cairn"),
-            ("x-amz-checksum-mode", "ENABLED"),
         ];
-        for (name, value) in fixed.iter().chain(ask.headers) {
+        let checksums = self
+            .wants_checksums
+            .then_some(&("x-amz-checksum-mode", "ENABLED"));
+        for (name, value) in fixed.iter().chain(checksums).chain(ask.headers) {
             let name = HeaderName::try_from(*name).map_err(|error| error.to_string())?;
             let value = HeaderValue::try_from(*value).map_err(|error| error.to_string())?;
             headers.insert(name, value);
