@@ -623,7 +623,7 @@ impl Jobs {
         self.service
             .path
             .views
-            .require_level(LEVEL_OF_JOBS, "Jobs", "they cannot be submitted")
+            .require_level(LEVEL_OF_JOBS, "Jobs", "submitting one")
             .await
     }
 }

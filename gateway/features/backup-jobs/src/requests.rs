@@ -38,7 +38,7 @@ struct Found {
 }
 
 pub(crate) async fn require_level(service: &Service) -> Result<(), S3Error> {
-    let (what, refused) = ("Complete backups", "use `cairn admin backup`");
+    let (what, refused) = ("Complete backups", "this request");
     let views = &service.path.views;
     views
         .require_level(LEVEL_OF_COMPLETE_BACKUPS, what, refused)

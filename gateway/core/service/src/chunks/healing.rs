@@ -66,7 +66,7 @@ impl Service {
         pieces: Vec<Bytes>,
     ) -> Result<ChunkHealing, S3Error> {
         let views = &self.path.views;
-        let refused = "lost objects must be uploaded again";
+        let refused = "healing lost objects";
         views
             .require_level(LEVEL_OF_ROUNDS, "Repairs from another store", refused)
             .await?;

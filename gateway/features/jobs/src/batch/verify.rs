@@ -213,7 +213,7 @@ impl Specified for Specification {
         if !self.repair {
             return Ok(());
         }
-        let (what, refused) = ("Repairs by `verify`", "upload lost objects again");
+        let (what, refused) = ("Repairs by `verify`", "healing lost objects");
         let views = &service.path.views;
         views.require_level(LEVEL_OF_ROUNDS, what, refused).await
     }
