@@ -15,6 +15,7 @@
 //! holds a fixed number of stripes, whatever the length of the object.
 
 pub mod ack;
+pub mod archived;
 pub mod chunk_reader;
 mod chunk_writer;
 mod client_rate;

@@ -14,6 +14,7 @@ mod body;
 mod object;
 mod part;
 mod range_digests;
+mod recovered;
 mod source;
 
 use cairn_objects::digest::ObjectChecksum;
@@ -23,6 +24,7 @@ use cairn_objects::{Timestamp, VersionId};
 
 pub use object::CopyObject;
 pub use part::CopyPart;
+pub use recovered::ArchivedVersion;
 pub use source::{CopyFrom, OnTransfer};
 
 /// An object or a part that was copied.

@@ -43,7 +43,7 @@ pub use cairn_keys::DataKey;
 pub use cairn_objects::encryption::EncryptionContext;
 
 pub use administration::{KeyChange, KeyError, KeyInfo, KeyStatus};
-pub(crate) use stored_object::copied_etag;
+pub(crate) use stored_object::{RecoveredKey, copied_etag};
 use wrapping::WrappingKey;
 
 /// The keys that this gateway remembers.
@@ -116,6 +116,14 @@ pub(crate) fn stored_form(
     };
     let mut body = [0; BODY_ID_LEN];
     entropy.fill(&mut body);
+    form_of_body(encryption, body)
+}
+
+/// Returns how the body with this ID is stored. One ID must never be used for two contents.
+pub(crate) fn form_of_body(
+    encryption: &ObjectEncryption,
+    body: [u8; BODY_ID_LEN],
+) -> Result<StoredForm, S3Error> {
     let cipher = BodyCipher::new(&encryption.data_key, body);
     let cipher = cipher.map_err(|error| {
         tracing::error!(%error, "a body cannot be encrypted");
@@ -171,7 +179,11 @@ fn with_digest(etag: &str, digest: [u8; 16]) -> String {
 
 /// Returns the context to which the keys of an object are bound: that of the client, and the bucket.
 fn bound(access: &BucketAccess, context: &EncryptionContext) -> EncryptionContext {
-    let bucket = format!("arn:aws:s3:::{}", access.bucket().name);
+    bound_to(access.bucket(), context)
+}
+
+fn bound_to(bucket: &wire::Bucket, context: &EncryptionContext) -> EncryptionContext {
+    let bucket = format!("arn:aws:s3:::{}", bucket.name);
     context.clone().with("aws:s3:arn", bucket)
 }
 

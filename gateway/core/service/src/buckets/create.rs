@@ -5,7 +5,7 @@ use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_identity::Origin;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
-use cairn_objects::settings::{OwnershipControls, PublicAccessBlock, Setting, Tagging};
+use cairn_objects::settings::{Kind, OwnershipControls, PublicAccessBlock, Setting, Tagging};
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::{Acl, CannedAcl, RequestedAcl};
 use cairn_wire::metadata as wire;
@@ -131,6 +131,42 @@ impl Service {
             }
             Err(error) => Err(error::of_commit(error)),
         }
+    }
+
+    /// Creates a bucket for the objects of `original`, a bucket in a backup with these `settings`. It gets the owner, the
+    /// versioning and the default encryption, but nothing that grants access or deletes objects.
+    ///
+    /// # Errors
+    /// `BucketAlreadyExists`, `ServiceUnavailable`.
+    #[boxed]
+    pub async fn recreate_bucket(
+        &self,
+        name: &BucketName,
+        original: &wire::Bucket,
+        mut settings: Vec<wire::BucketSetting>,
+    ) -> Result<(), S3Error> {
+        settings
+            .retain(|one| one.kind == Kind::BucketEncryption.number() && !one.document.is_empty());
+        if self.blocks_public_access().await? {
+            settings.push(to_row(&Setting::PublicAccessBlock(
+                PublicAccessBlock::of_everything(),
+            ))?);
+        }
+        // A copy under another name must stay deletable.
+        let object_lock = original.object_lock && original.name == name.as_str();
+        let command = Command::CreateBucket(wire::CreateBucket {
+            name: name.as_str().to_owned(),
+            owner: original.owner.clone(),
+            location: original.location.clone(),
+            settings,
+            object_lock,
+            default_retention: original.default_retention.filter(|_| object_lock),
+            versioning: original.versioning() != wire::Versioning::None,
+            is_local: original.is_local,
+            ..Default::default()
+        });
+        let created = self.enter().await?.propose(command).await;
+        created.map(drop).map_err(error::of_commit)
     }
 
     /// Returns the result for a bucket that exists already. In us-east-1, AWS reports success to the owner of the

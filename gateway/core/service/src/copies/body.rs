@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
+use cairn_data::archived::ArchivedBody;
 use cairn_data::hashing::{BodyHashes, Hashing};
 use cairn_data::reader::Reader;
 use cairn_data::writer::Source;
@@ -13,10 +14,23 @@ use cairn_objects::{Code, S3Error};
 
 use crate::error;
 
-/// A body that is read from the disks, a few stripes at a time.
+/// Where the bytes of a copy come from.
+#[derive(Debug)]
+pub(super) enum CopyReader {
+    Stored(Box<Reader>),
+    Archived(Box<ArchivedBody>),
+}
+
+impl From<Reader> for CopyReader {
+    fn from(reader: Reader) -> Self {
+        Self::Stored(Box::new(reader))
+    }
+}
+
+/// A body that is read from the disks, a few stripes at a time, or from a backup.
 #[derive(Debug)]
 pub(super) struct CopyBody {
-    reader: Reader,
+    reader: CopyReader,
     length: u64,
     digests: Digests,
     /// The MD5 and the SHA-256, which `digests` receives at the end.
@@ -29,7 +43,7 @@ impl CopyBody {
     /// Creates a body from a reader for `length` bytes. It computes an ETag and the checksum of
     /// `algorithm`.
     pub(super) fn new(
-        reader: Reader,
+        reader: impl Into<CopyReader>,
         length: u64,
         algorithm: Algorithm,
         etag: EtagKind,
@@ -37,7 +51,7 @@ impl CopyBody {
     ) -> Self {
         let mut digests = Digests::new(Expect::nothing(algorithm)).with_etag(etag);
         Self {
-            reader,
+            reader: reader.into(),
             length,
             hashes: hashing.begin(length, digests.hashes()),
             digests,
@@ -68,7 +82,11 @@ impl CopyBody {
             if let Some(piece) = self.pieces.pop_front() {
                 return Ok(Some(piece));
             }
-            match self.reader.next().await.map_err(error::of_read)? {
+            let next = match &mut self.reader {
+                CopyReader::Stored(reader) => reader.next().await.map_err(error::of_read)?,
+                CopyReader::Archived(reader) => reader.next().await?,
+            };
+            match next {
                 Some(pieces) => self.pieces.extend(pieces),
                 None => return Ok(None),
             }

@@ -3,14 +3,29 @@
 use cairn_boxed::boxed;
 use cairn_keys::DataKey;
 use cairn_objects::encryption::{
-    CustomerKey, EncryptionContext, RequestedEncryption, ShownEncryption, wrong_customer_key,
+    CustomerKey, EncryptionContext, KmsRequest, RequestedEncryption, ShownEncryption,
+    wrong_customer_key,
 };
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::EncryptionMode;
 
-use super::{ObjectEncryption, bound, has_md5, masked};
+use super::{ObjectEncryption, bound, bound_to, has_md5, masked};
 use crate::{BucketAccess, Service};
+
+/// The data key of an object in a backup, and the request that gives a new object the same encryption.
+#[derive(Debug)]
+pub(crate) struct RecoveredKey {
+    pub(crate) data_key: DataKey,
+    pub(crate) requested: RequestedEncryption,
+}
+
+fn context_of(row: &wire::Encryption) -> Result<EncryptionContext, S3Error> {
+    if row.context.is_empty() {
+        return Ok(EncryptionContext::default());
+    }
+    EncryptionContext::parse(row.context.as_bytes())
+}
 
 fn surplus_key() -> S3Error {
     let message = "The encryption parameters are not applicable to this object.";
@@ -215,11 +230,50 @@ impl Service {
         access: &BucketAccess,
         row: &wire::Encryption,
     ) -> Result<DataKey, S3Error> {
-        let context = if row.context.is_empty() {
-            EncryptionContext::default()
-        } else {
-            EncryptionContext::parse(row.context.as_bytes())?
+        self.open_data_key(row, &bound(access, &context_of(row)?))
+            .await
+    }
+
+    /// Decrypts the data key of an object in a backup. The KMS keys in the backup are not used, because that would undo
+    /// the deletion of a key.
+    #[boxed]
+    pub(crate) async fn recover_key(
+        &self,
+        bucket: &wire::Bucket,
+        row: &wire::Encryption,
+    ) -> Result<RecoveredKey, S3Error> {
+        let context = context_of(row)?;
+        let bound = bound_to(bucket, &context);
+        let requested = match row.mode() {
+            EncryptionMode::S3 => RequestedEncryption::S3,
+            EncryptionMode::Kms => RequestedEncryption::Kms(KmsRequest {
+                key: Some(row.key.clone()),
+                context,
+                bucket_key: Some(row.bucket_key),
+            }),
+            EncryptionMode::Customer | EncryptionMode::None => {
+                let message = "The object is encrypted with a client's key (SSE-C). Only `cairn backup restore` brings it back.";
+                return Err(S3Error::because(Code::InvalidRequest, message));
+            }
         };
-        self.open_data_key(row, &bound(access, &context)).await
+        // As in `check_key_works`.
+        let uncached = wire::Encryption {
+            bucket_key: false,
+            ..row.clone()
+        };
+        match self.open_data_key(&uncached, &bound).await {
+            Ok(data_key) => Ok(RecoveredKey {
+                data_key,
+                requested,
+            }),
+            Err(error) if error.code() == Code::InternalError => {
+                let message = format!(
+                    "The store's KMS key {} is not the key that encrypted the object.",
+                    super::kms_key(row)
+                );
+                Err(S3Error::because(Code::KmsInvalidState, message))
+            }
+            Err(error) => Err(error),
+        }
     }
 }

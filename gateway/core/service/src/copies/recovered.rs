@@ -1,0 +1,362 @@
+//! Writes a version of a backup as an imported version, with its time, ETag, checksums, parts and encryption.
+//!
+//! The owner and the access control list are not copied, because those rights may have been revoked since the backup.
+
+use std::sync::Arc;
+
+use cairn_boxed::boxed;
+use cairn_data::archived::{ArchivedBody, ArchivedStore, malformed};
+use cairn_data::{error, writer};
+use cairn_model::{DomainId, limits};
+use cairn_objects::conditions::WriteConditions;
+use cairn_objects::digest::{Algorithm, MultipartChecksum};
+use cairn_objects::object_headers::{Imported, ObjectHeaders};
+use cairn_objects::parts::CompletedPart;
+use cairn_objects::{AnnotationName, ObjectKey, ObjectLock, S3Error, VersionId};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::find_version::Which;
+
+use super::body::{CopyBody, CopyReader};
+use crate::access::StoreAccess;
+use crate::acls::ObjectRequest;
+use crate::crypto::{self, RecoveredKey};
+use crate::objects::{to_bytes, to_row_version};
+use crate::uploads::{CompleteUpload, CreateUpload};
+use crate::{Service, annotations, attributes};
+
+/// A version in a backup.
+#[derive(Debug)]
+pub struct ArchivedVersion<'a> {
+    store: &'a Arc<dyn ArchivedStore>,
+    bucket: &'a wire::Bucket,
+    key: &'a ObjectKey,
+    /// The row in the backup.
+    pub object: wire::Object,
+    row: wire::Attributes,
+    encryption: Option<RecoveredKey>,
+}
+
+impl Service {
+    /// Finds a listed version in a backup, and decrypts its data key with today's KMS keys.
+    ///
+    /// # Errors
+    /// Those of the backup and of the KMS key, and `InvalidRequest` for SSE-C.
+    pub async fn open_archived<'a>(
+        &self,
+        store: &'a Arc<dyn ArchivedStore>,
+        bucket: &'a wire::Bucket,
+        key: &'a ObjectKey,
+        listed: &wire::ListedVersion,
+    ) -> Result<ArchivedVersion<'a>, S3Error> {
+        let id = VersionId::of_row(listed.versioned, &listed.version);
+        let query = wire::FindVersion {
+            bucket: bucket.name.clone(),
+            key: to_bytes(key),
+            which: Some(Which::Version(to_row_version(id))),
+            ..Default::default()
+        };
+        let object = *store
+            .find_version(query)
+            .await?
+            .object
+            .ok_or_else(malformed)?;
+        let row = object.attributes.clone().unwrap_or_default();
+        let encryption = match &row.encryption {
+            Some(row) => Some(self.recover_key(bucket, row).await?),
+            None => None,
+        };
+        Ok(ArchivedVersion {
+            store,
+            bucket,
+            key,
+            object,
+            row,
+            encryption,
+        })
+    }
+
+    /// Makes a version of a backup the newest version of its key, and returns its new ID. [`Service::recover_annotations`]
+    /// must follow. `awaits_newer` is as in [`Imported`].
+    ///
+    /// # Errors
+    /// Those of the backup and of an upload.
+    #[boxed]
+    pub async fn recover_version(
+        &self,
+        access: &StoreAccess,
+        source: &ArchivedVersion<'_>,
+        conditions: &WriteConditions,
+        awaits_newer: bool,
+    ) -> Result<VersionId, S3Error> {
+        let headers = ObjectHeaders {
+            imported: Some(Imported {
+                written: attributes::modified(&source.object),
+                awaits_newer,
+                skips_default_retention: access.bucket().object_lock,
+            }),
+            // A locked version cannot be annotated.
+            lock: match source.object.annotations {
+                Some(_) => ObjectLock::default(),
+                None => self.remaining_lock(access, source),
+            },
+            ..attributes::to_headers(&source.row)
+        };
+        self.check_quotas(access, source.key.as_str().as_bytes(), source.object.length)
+            .await?;
+        let reply = match source.object.place {
+            Some(wire::object::Place::PartPages(_)) => {
+                self.recover_parts(access, source, headers, conditions)
+                    .await?
+            }
+            _ => {
+                self.recover_whole(access, source, headers, conditions)
+                    .await?
+            }
+        };
+        Ok(VersionId::of_row(reply.versioned, &reply.version))
+    }
+
+    /// Gives a recovered version its annotations and then its lock, if it had annotations. The call can be repeated.
+    ///
+    /// # Errors
+    /// Those of the backup and of [`Service::put_annotation`].
+    #[boxed]
+    pub async fn recover_annotations(
+        &self,
+        access: &StoreAccess,
+        source: &ArchivedVersion<'_>,
+        id: VersionId,
+    ) -> Result<(), S3Error> {
+        if source.object.annotations.is_none() {
+            return Ok(());
+        }
+        let which = Which::Version(to_row_version(id));
+        let row = self.find_row(access, source.key, Some(which)).await?;
+        let row = row.and_then(|object| object.attributes);
+        // Without versioning, a client's object may have the same ID by now.
+        let Some(row) = row.filter(|row| row.etag == source.row.etag) else {
+            return Ok(());
+        };
+        let id = id.to_string();
+        let object = ObjectRequest {
+            key: source.key,
+            version_id: Some(&id),
+        };
+        if attributes::lock(&row) == ObjectLock::default() {
+            self.copy_archived_annotations(access, source, object)
+                .await?;
+        }
+        let lock = self.remaining_lock(access, source);
+        if lock.retention.is_some() {
+            self.put_retention(access, object, lock.retention, false)
+                .await?;
+        }
+        if lock.legal_hold {
+            self.put_legal_hold(access, object, true).await?;
+        }
+        Ok(())
+    }
+
+    async fn copy_archived_annotations(
+        &self,
+        access: &StoreAccess,
+        source: &ArchivedVersion<'_>,
+        object: ObjectRequest<'_>,
+    ) -> Result<(), S3Error> {
+        let named = |name: String| wire::GetAnnotations {
+            bucket: source.bucket.id,
+            key: to_bytes(source.key),
+            version: source.object.version.clone(),
+            name,
+            limit: limits::ANNOTATIONS_MAX,
+            ..Default::default()
+        };
+        for listed in source
+            .store
+            .annotations(named(String::new()))
+            .await?
+            .annotations
+        {
+            let name = AnnotationName::parse(&listed.name)?;
+            let mut found = source.store.annotations(named(listed.name)).await?;
+            let content = found
+                .annotations
+                .pop()
+                .and_then(|one| one.content)
+                .ok_or_else(malformed)?;
+            let body = self.archived_body(source, annotations::algorithm(&content), content)?;
+            self.put_annotation(access, object, None, &name, body)
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn remaining_lock(&self, access: &StoreAccess, source: &ArchivedVersion<'_>) -> ObjectLock {
+        if !access.bucket().object_lock {
+            return ObjectLock::default();
+        }
+        let mut lock = attributes::lock(&source.row);
+        lock.retention
+            .take_if(|one| one.until.millis() <= self.clock.wall());
+        lock
+    }
+
+    fn archived_body(
+        &self,
+        source: &ArchivedVersion<'_>,
+        algorithm: Algorithm,
+        body: wire::PartRead,
+    ) -> Result<CopyBody, S3Error> {
+        let (length, domain) = (body.length, DomainId(source.bucket.domain));
+        let key = source.encryption.as_ref().map(|known| &known.data_key);
+        let reader = CopyReader::Archived(Box::new(ArchivedBody::new(
+            source.store,
+            domain,
+            body,
+            key,
+        )?));
+        Ok(CopyBody::new(
+            reader,
+            length,
+            algorithm,
+            self.etags,
+            &self.path.hashing,
+        ))
+    }
+
+    async fn recover_whole(
+        &self,
+        access: &StoreAccess,
+        source: &ArchivedVersion<'_>,
+        headers: ObjectHeaders,
+        conditions: &WriteConditions,
+    ) -> Result<wire::Reply, S3Error> {
+        let class = self
+            .class_of_new(access, headers.storage_class.as_deref())
+            .await?;
+        let (encryption, form) = match &source.encryption {
+            // An ETag of SSE-KMS depends on the data key and the ID of the body, so both stay. The same plaintext
+            // gives the same ciphertext again.
+            Some(known) => {
+                let new = self
+                    .encrypt_key(access, &known.requested, known.data_key.clone())
+                    .await?;
+                let form = match source.object.body.as_ref().try_into() {
+                    Ok(body) => crypto::form_of_body(&new, body)?,
+                    Err(_) => crypto::stored_form(Some(&new), self.entropy.as_ref())?,
+                };
+                (Some(new.row), form)
+            }
+            None => {
+                let new = self.new_encryption(access, None).await?;
+                let form = crypto::stored_form(new.as_deref(), self.entropy.as_ref())?;
+                (new.map(|new| new.row), form)
+            }
+        };
+        let encryption = encryption.map(|row| wire::Encryption {
+            md5_etag: row.mode() == wire::EncryptionMode::Kms
+                && !crypto::hides_md5(source.row.encryption.as_ref()),
+            ..row
+        });
+        let body = source
+            .store
+            .bodies(&source.object)
+            .await?
+            .pop()
+            .ok_or_else(malformed)?;
+        let body = self.archived_body(source, Algorithm::Crc64Nvme, body)?;
+        let session = self.enter().await?;
+        let stored = writer::write(&self.path, session, access.bucket(), &class, form, body).await;
+        let (session, written, _) = stored.map_err(error::of_write)?;
+        let command = wire::PutObject {
+            bucket: access.bucket().id,
+            key: to_bytes(source.key),
+            attributes: Some(wire::Attributes {
+                etag: source.row.etag.clone(),
+                checksums: source.row.checksums.clone(),
+                parts: source.row.parts,
+                storage_class: class,
+                encryption,
+                ..attributes::from_headers(headers)
+            }),
+            digest: written.digest.clone(),
+            content: Some(self.content(access, &session, written).await?),
+            conditions: attributes::conditions(conditions),
+            ..Default::default()
+        };
+        session
+            .propose(Command::PutObject(command))
+            .await
+            .map_err(error::of_commit)
+    }
+
+    /// A failure leaves the upload behind, so that the next attempt can use its parts.
+    async fn recover_parts(
+        &self,
+        access: &StoreAccess,
+        source: &ArchivedVersion<'_>,
+        headers: ObjectHeaders,
+        conditions: &WriteConditions,
+    ) -> Result<wire::Reply, S3Error> {
+        let (key, shown) = (source.key, attributes::shown(&source.row));
+        // A copy can have a checksum that no upload can have.
+        let rule = shown.and_then(|shown| {
+            MultipartChecksum::new(Some(shown.checksum.algorithm()), Some(shown.kind)).ok()
+        });
+        let checksum = rule.unwrap_or(MultipartChecksum::new(None, None)?);
+        let encryption = source
+            .encryption
+            .as_ref()
+            .map(|known| known.requested.clone());
+        let create = CreateUpload {
+            key,
+            headers,
+            checksum,
+            acl: None,
+            encryption,
+        };
+        let upload = self.begin_imported_upload(access, create, true).await?;
+        let mut parts = Vec::new();
+        for (number, part) in (1..).zip(source.store.bodies(&source.object).await?) {
+            let etag = if upload
+                .parts
+                .get(&number)
+                .is_some_and(|stored| stored.etag == part.etag)
+            {
+                part.etag
+            } else {
+                let found = self.find_upload(access, key, &upload.id).await?;
+                let body = self.archived_body(source, checksum.algorithm(), part)?;
+                self.upload_part(access, found, number, None, body)
+                    .await?
+                    .etag
+            };
+            parts.push(CompletedPart {
+                number,
+                etag,
+                checksum: None,
+            });
+        }
+        let complete = CompleteUpload {
+            key,
+            upload_id: &upload.id,
+            parts: &parts,
+            conditions,
+            checksum: None,
+            checksum_type: None,
+            size: Some(source.object.length),
+            customer_key: None,
+        };
+        let mut command = self.completion(access, &complete).await?;
+        if let Some(row) = &mut command.attributes {
+            row.etag.clone_from(&source.row.etag);
+            row.checksums.clone_from(&source.row.checksums);
+        }
+        let session = self.enter().await?;
+        session
+            .propose(Command::CompleteUpload(command))
+            .await
+            .map_err(error::of_commit)
+    }
+}
