@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_boxed::boxed;
+use cairn_s3::Timestamp;
 
 use crate::context::{Context, Copies};
 use crate::manifest::{Identity, Manifest, backup_ids};
@@ -183,12 +184,15 @@ impl Archive {
         Ok(all)
     }
 
-    /// Opens the backup with this ID or number, or the newest backup.
+    /// Opens the backup with this ID or number, the newest backup up to this time in RFC 3339, or the newest backup.
     ///
     /// # Errors
     /// `NoBackup`, or its manifest is unreadable.
     #[boxed]
     pub async fn backup(&self, id: Option<&str>) -> Result<Backup, ArchiveError> {
+        if let Some(time) = id.and_then(Timestamp::from_rfc3339) {
+            return self.backup_at(time).await;
+        }
         let (context, ids) = (&self.context, self.backup_ids().await?);
         let is_meant = |known: &BackupId| {
             id.is_none_or(|id| id == known.to_string() || id.parse() == Ok(known.number))
@@ -216,13 +220,32 @@ impl Archive {
         }
     }
 
+    async fn backup_at(&self, time: Timestamp) -> Result<Backup, ArchiveError> {
+        let context = &self.context;
+        for id in self.backup_ids().await?.into_iter().rev() {
+            match Manifest::read(context, id, Copies::AsNeeded).await {
+                // Lists show whole seconds.
+                Ok(manifest) if manifest.info.time_ms / 1_000 <= time.millis() / 1_000 => {
+                    return Ok(Backup::new(context, manifest));
+                }
+                Err(error) if error.kind() != ErrorKind::Damaged => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        let why = format!(
+            "it has no backup from {} or earlier. `cairn backup list` shows its backups",
+            time.to_iso8601()
+        );
+        Err(context.error(ErrorKind::NoBackup, why))
+    }
+
     /// Prepares reads of single chunks.
     ///
     /// # Errors
     /// The target cannot be listed.
     #[boxed]
     pub async fn finder(&self) -> Result<ChunkFinder, ArchiveError> {
-        ChunkFinder::load(self.context.fresh(self.id())).await
+        Ok(ChunkFinder::new(self.context.fresh(self.id())))
     }
 
     /// Begins a backup, which uses whatever earlier runs have sent.

@@ -21,14 +21,14 @@ use crate::{ArchiveError, Fault, tuning};
 
 /// The first and the last chunk of a page or a file.
 #[derive(Clone, Copy, Debug)]
-struct Span {
-    first: ChunkId,
-    last: ChunkId,
+pub(crate) struct Span {
+    pub(crate) first: ChunkId,
+    pub(crate) last: ChunkId,
 }
 
 impl Span {
     /// Whether one of some ascending chunks lies in the span.
-    fn meets(self, chunks: &[ChunkId]) -> bool {
+    pub(crate) fn meets(self, chunks: &[ChunkId]) -> bool {
         let from = chunks.partition_point(|chunk| *chunk < self.first);
         chunks.get(from).is_some_and(|chunk| *chunk <= self.last)
     }
@@ -36,9 +36,9 @@ impl Span {
 
 /// A record in the trailer of an index file.
 #[derive(Clone, Copy, Debug)]
-struct Page {
-    span: Span,
-    part: Part,
+pub(crate) struct Page {
+    pub(crate) span: Span,
+    pub(crate) part: Part,
 }
 
 impl Page {
@@ -56,7 +56,7 @@ impl Page {
         Some(Self { span, part })
     }
 
-    fn of_trailer(mut trailer: &[u8]) -> impl Iterator<Item = Self> {
+    pub(crate) fn of_trailer(mut trailer: &[u8]) -> impl Iterator<Item = Self> {
         std::iter::from_fn(move || Self::read(&mut trailer))
     }
 }

@@ -14,6 +14,7 @@
 
 mod archive;
 mod backup;
+mod cache;
 mod container;
 mod context;
 mod entry;
@@ -31,6 +32,7 @@ mod packer;
 mod prune;
 mod retention;
 mod row_reader;
+mod row_view;
 mod row_writer;
 mod run;
 mod sealed;
@@ -55,6 +57,7 @@ pub use crate::names::{BackupId, TargetId};
 pub use crate::prune::{PruneMode, Pruned};
 pub use crate::retention::{PruneCandidate, Retention};
 pub use crate::row_reader::RowStream;
+pub use crate::row_view::{RowPieces, RowView};
 pub use crate::target::{BucketTarget, Connection, Target};
 pub use crate::verify::Verified;
 pub use crate::writer::{BackupPlan, WantedChunk, Writer};

@@ -54,6 +54,15 @@ fn decode(mut piece: Bytes) -> Option<Vec<Row>> {
     Some(rows)
 }
 
+pub(crate) async fn read_rows(
+    context: &Context,
+    id: PieceId,
+    copies: Copies,
+) -> Result<Vec<Row>, ArchiveError> {
+    let rows = decode(read_piece(context, id, copies).await?);
+    rows.ok_or_else(|| context.damage(&id.stem(), MALFORMED))
+}
+
 /// The rows of a backup in key order.
 #[derive(Debug)]
 pub struct RowStream {
@@ -98,10 +107,7 @@ impl RowStream {
         while self.reads.count() < self.at_once {
             if let Some(id) = self.pieces.pop_front() {
                 let (context, copies) = (Arc::clone(&self.context), self.copies);
-                let read = async move {
-                    let rows = decode(read_piece(&context, id, copies).await?);
-                    rows.ok_or_else(|| context.damage(&id.stem(), MALFORMED))
-                };
+                let read = async move { read_rows(&context, id, copies).await };
                 self.reads.push(0, Box::pin(read));
             } else if let Some(list) = self.lists.pop_front() {
                 for (kind, id) in read_list(&self.context, list, self.copies).await? {
