@@ -5,9 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cairn_archive::Target;
 use cairn_keys::MasterKey;
 use cairn_node::master_key;
+use cairn_node::recovery::backup::BackupKind;
 use cairn_node::recovery::export::{self, CompleteBackup, ExportOutput, ExportSettings};
 use cairn_node::signals::Signals;
 use cairn_transfer::TransferOutput;
@@ -32,7 +32,7 @@ fn complete_backup(
     args: &ExportArgs,
     key: Option<&MasterKey>,
 ) -> Result<Option<CompleteBackup>, Fatal> {
-    let is_target = |dir: &&PathBuf| dir.to_string_lossy().contains("://") || Target::is_in(dir);
+    let is_target = |dir: &&PathBuf| BackupKind::Complete.is_at(dir);
     let Some(target) = args.dirs.iter().find(is_target) else {
         if args.backup.is_some() || args.target.are_given() {
             let why = "--backup, --region and --thumbprint need the target of `cairn backup create`, and no such target is named";

@@ -77,6 +77,7 @@ impl BucketArgs {
 
     /// Returns the target, and the secret key if the target is a bucket.
     pub(crate) fn read(&self, target: &str) -> Result<(Target, Option<Secret>), Fatal> {
+        cairn_node::recovery::backup::refuse_metadata_backup(target.as_ref())?;
         let mut target = Target::parse(target).map_err(fatal)?;
         let secret_key = match &mut target {
             Target::Directory(path) if self.are_given() => {

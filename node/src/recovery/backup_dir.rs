@@ -9,13 +9,13 @@
 //! A voter needs free space to make a checkpoint, but none to send its rows. So while its disk is full, the directory gets a
 //! full backup. The tables stay for the next checkpoint, whose number ends the validity of that file.
 
+use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_metadata::restore::Unpacking;
 use cairn_metadata::snapshot::{
     CheckpointManifest, Shelf, checkpoint_number, read_head, table_name,
 };
@@ -27,7 +27,7 @@ use crate::data_dirs::SHARDS;
 use crate::recovery::backup_file::BackupFile;
 use crate::{Fatal, files};
 
-const SOURCE: &str = "cairn-backup";
+pub(super) const SOURCE: &str = "cairn-backup";
 const FOLDER: &str = "snapshots";
 const FULL: &str = "full-after";
 const FAILED: &str = "the backup failed";
@@ -338,12 +338,12 @@ pub fn newest_state(backup: &Path) -> PathBuf {
 }
 
 /// The manifest of the checkpoint in a directory.
-pub(crate) fn newest_manifest(dir: &Path) -> Result<CheckpointManifest, Fatal> {
+fn newest_manifest(dir: &Path) -> Result<CheckpointManifest, Fatal> {
     let folder = dir.join(FOLDER);
     let none = || {
         Fatal::new(
             dir.display(),
-            "it has no complete backup that `cairn admin backup --incremental` has written",
+            "it has no finished backup from `cairn backup create` or `cairn admin backup --incremental`",
         )
     };
     let entries = fs::read_dir(&folder).map_err(|error| match error.kind() {
@@ -364,19 +364,36 @@ pub(crate) fn newest_manifest(dir: &Path) -> Result<CheckpointManifest, Fatal> {
     CheckpointManifest::decode(bytes).map_err(|why| fail(&why))
 }
 
-/// Passes the checkpoint in a directory to a restore. The directory is only read.
-pub(crate) fn unpack(dir: &Path, to: &mut Unpacking) -> Result<(), Fatal> {
-    let (folder, manifest) = (dir.join(FOLDER), newest_manifest(dir)?);
-    to.write(manifest.as_bytes())
-        .map_err(|error| Fatal::new(dir.display(), error))?;
-    let mut piece = vec![0; WIRE_PAYLOAD_MAX as usize];
-    for path in manifest.sums().map(|sum| folder.join(table_name(sum))) {
-        let unreadable = |error| Fatal::new(path.display(), error);
-        let mut table = File::open(&path).map_err(unreadable)?;
-        while let len @ 1.. = table.read(&mut piece).map_err(unreadable)? {
-            let written = to.write(piece.get(..len).unwrap_or_default());
-            written.map_err(|error| Fatal::new(dir.display(), error))?;
-        }
+/// Reads the tables of the checkpoint in a directory, in the order of its manifest.
+pub(super) struct CheckpointParts {
+    tables: VecDeque<PathBuf>,
+    /// The position in the first of them.
+    offset: u64,
+}
+
+impl CheckpointParts {
+    /// Also returns the bytes of the manifest.
+    pub(super) fn open(dir: &Path) -> Result<(Vec<u8>, Self), Fatal> {
+        let (folder, manifest) = (dir.join(FOLDER), newest_manifest(dir)?);
+        let tables = manifest
+            .sums()
+            .map(|sum| folder.join(table_name(sum)))
+            .collect();
+        Ok((manifest.as_bytes().to_vec(), Self { tables, offset: 0 }))
     }
-    Ok(())
+
+    pub(super) fn next_part(&mut self) -> Result<Option<Vec<u8>>, Fatal> {
+        let mut part = vec![0; WIRE_PAYLOAD_MAX as usize];
+        while let Some(path) = self.tables.front() {
+            let read = File::open(path).and_then(|table| table.read_at(&mut part, self.offset));
+            if let len @ 1.. = read.map_err(|error| Fatal::new(path.display(), error))? {
+                self.offset += len as u64;
+                part.truncate(len);
+                return Ok(Some(part));
+            }
+            self.tables.pop_front();
+            self.offset = 0;
+        }
+        Ok(None)
+    }
 }

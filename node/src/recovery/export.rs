@@ -13,7 +13,6 @@
 //! The metadata is opened by the code of a server's start, which writes. No file of a source is opened for writing:
 //! [`overlay`] and [`scratch`] redirect those writes to temporary files. `docs/runbooks/export.md` describes the command.
 
-mod backup;
 mod chunks;
 mod complete_backup;
 mod folder;

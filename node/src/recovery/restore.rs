@@ -15,7 +15,7 @@ pub mod complete;
 mod rejoin;
 mod salvage;
 
-use std::io::{self, BufReader};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -36,8 +36,7 @@ use crate::damaged_metadata::{FoundCopies, metadata_home};
 use crate::data_dirs::METADATA;
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{self, NodeDir, State};
-use crate::recovery::backup_dir;
-use crate::recovery::backup_file::BackupFile;
+use crate::recovery::backup::MetadataBackup;
 use crate::{Fatal, file_permissions, files, master_key};
 use backup_target::BackupRows;
 
@@ -114,7 +113,8 @@ pub fn from_backup(
 ) -> Result<RestoredBackup, Fatal> {
     let refused = |why: &str| Fatal::new(dir.display(), why);
     file_permissions::check(&[dir.to_path_buf()])?;
-    let directories = backup_target::identify(dir, backup)?;
+    let snapshot = MetadataBackup::open(backup)?;
+    let directories = backup_target::identify(dir, backup, &snapshot.origin)?;
     let (old, aside) = (dir.join(METADATA), dir.join(PUT_ASIDE));
     if old.exists() {
         if aside.exists() {
@@ -128,7 +128,7 @@ pub fn from_backup(
     let generation = generation.max(fence.saturating_add(1));
     let (unpacked, is_new) = (dir.join(UNPACKED), !dir.exists());
     let mut node = Stopped::create(dir, directories.clone(), &unpacked)?;
-    let made = node.unpack(backup).and_then(|()| {
+    let made = node.unpack(backup, snapshot).and_then(|()| {
         let rows = BackupRows::read(dir, &node.disk, &node.settings())?;
         rows.check(dir, backup, key)?;
         Ok((node.become_only_voter(generation, clock)?, rows))
@@ -312,20 +312,11 @@ impl<'a> Stopped<'a> {
     }
 
     /// Writes the metadata of a backup to the empty metadata directory.
-    fn unpack(&self, backup: &Path) -> Result<(), Fatal> {
-        let backup = &backup_dir::newest_state(backup);
+    fn unpack(&self, backup: &Path, snapshot: MetadataBackup) -> Result<(), Fatal> {
         let fail = |error: &dyn std::fmt::Display| Fatal::new(backup.display(), error);
         let unpacking = Unpacking::begin(&self.settings(), &self.disk);
         let mut unpacking = unpacking.map_err(|error| fail(&error))?;
-        if backup.is_dir() {
-            backup_dir::unpack(backup, &mut unpacking)?;
-        } else {
-            let file = std::fs::File::open(backup).map_err(|error| fail(&error))?;
-            let mut file = BackupFile::open(BufReader::new(file)).map_err(|error| fail(&error))?;
-            while let Some(part) = file.next_part().map_err(|error| fail(&error))? {
-                unpacking.write(&part).map_err(|error| fail(&error))?;
-            }
-        }
+        snapshot.copy(|part| unpacking.write(part))?;
         let finished = unpacking.finish(&OsEntropy);
         finished.map(drop).map_err(|error| fail(&error))
     }

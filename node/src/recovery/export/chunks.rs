@@ -17,8 +17,9 @@ use super::folder::Failure;
 use super::overlay::Overlay;
 use super::report::Report;
 use super::scratch::{SMALL_STORE, Scratch};
-use super::sources::{INDEX, SHARDS, Sources};
+use super::sources::Sources;
 use crate::Fatal;
+use crate::data_dirs::{INDEX, SHARDS};
 
 /// The chunks that an export can read. All calls block.
 pub(crate) trait ChunkSource: Debug + Send + Sync {

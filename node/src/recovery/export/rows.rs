@@ -18,16 +18,17 @@ use cairn_model::limits;
 use cairn_objects::Timestamp;
 use cairn_storage_node::OfflineDisk;
 use cairn_store::View;
-use cairn_world::real::OsEntropy;
+use cairn_world::real::{OsEntropy, RealDisk};
 use cairn_world::{Disk, Entropy, is_shortage};
 use tokio::runtime::Handle;
 
-use super::backup;
 use super::overlay::Overlay;
 use super::report::Report;
 use super::scratch::{METADATA_STORE, Scratch, ScratchStores, verify_tables};
-use super::sources::{METADATA, SHARDS, Sources};
+use super::sources::Sources;
 use crate::Fatal;
+use crate::data_dirs::{self, METADATA, SHARDS};
+use crate::recovery::backup::MetadataBackup;
 use crate::rollback::CountedDisk;
 
 type Error = Box<dyn std::error::Error>;
@@ -112,18 +113,17 @@ pub(crate) fn open(
     let mut voters = voters(sources, scratch)?;
     let time = |rows: &OfflineRows| Timestamp::from_millis(rows.time_ms).to_iso8601();
     if let Some(path) = &sources.backup {
-        let (cluster, rows) = backup::open(path, scratch).map_err(|error| {
-            if is_shortage(error.as_ref()) {
-                scratch.failure(error.as_ref())
-            } else {
-                Fatal::new(path.display(), error)
-            }
-        })?;
+        let backup = MetadataBackup::open(path)?;
+        let cluster = backup.origin.cluster;
         let is_foreign = |owner: &Owner| *owner != Owner::default() && owner.cluster != cluster;
         if voters.keys().any(is_foreign) {
             let why = "it is the backup of another store than that in the directories";
             return Err(Fatal::new(path.display(), why));
         }
+        let rows = match open_backup(path, backup, scratch) {
+            Err(error) if is_shortage(&error) => return Err(scratch.failure(&error)),
+            opened => opened?,
+        };
         let (path, time) = (path.display(), time(&rows));
         report.note(&format!("{path} has the objects as they were at {time}"));
         return Ok(rows.view.into());
@@ -179,6 +179,26 @@ pub(crate) fn open(
         "{causes}. Changes after {time} may be missing{caveat}"
     ));
     Ok(rows.view.into())
+}
+
+fn open_backup(
+    path: &Path,
+    backup: MetadataBackup,
+    scratch: &Scratch,
+) -> Result<OfflineRows, Fatal> {
+    let fail = |error| Fatal::caused_by(path.display(), error);
+    let settings = RaftSettings::new(backup.origin.cluster, 0);
+    // An overlay would keep a file open for each table.
+    let folder = scratch.unused_path();
+    let disk = std::fs::create_dir(&folder).and_then(|()| RealDisk::open(&folder));
+    let disk = disk.map_err(|error| scratch.failure(&error))?;
+    let shelf = Shelf::open(Arc::new(disk), &settings.snapshot_dir, settings.cluster_id);
+    let mut incoming = shelf.and_then(|shelf| shelf.receive()).map_err(fail)?;
+    backup.copy(|part| incoming.write(part))?;
+    let snapshot = incoming.finish().map_err(fail)?;
+    let stores = ScratchStores::over(None, scratch);
+    let rows = OfflineRows::of_snapshot(&snapshot, Overlay::empty(scratch), stores);
+    rows.map_err(|error| Fatal::caused_by(path.display(), error))
 }
 
 /// The folders with the old files of a voter that has not finished a rejoin. They may have its newest state.

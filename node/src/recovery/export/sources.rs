@@ -8,15 +8,11 @@ use cairn_keys::MasterKey;
 use cairn_state::query;
 use cairn_store::View;
 
-use super::{ExportOutput, backup};
+use super::ExportOutput;
+use crate::data_dirs::{INDEX, METADATA, SHARDS};
+use crate::recovery::backup::BackupKind;
 use crate::{Fatal, master_key};
 
-/// The folder of a directory with the journal, the stores and the snapshots.
-pub(crate) const METADATA: &str = "metadata";
-/// The folder with the segments.
-pub(crate) const SHARDS: &str = "shards";
-/// The folder with the index of the segments.
-pub(crate) const INDEX: &str = "index";
 /// The files that a running process has locked.
 const LOCKS: [&str; 3] = [
     "shards/lock",
@@ -68,7 +64,7 @@ impl Sources {
     pub(crate) fn open(named: &[PathBuf], output: &dyn ExportOutput) -> Result<Self, Fatal> {
         let (mut dirs, mut backup, mut locks) = (Vec::<PathBuf>::new(), None, Vec::new());
         for path in named {
-            if backup::is_backup(path) {
+            if BackupKind::Metadata.is_at(path) {
                 if backup.replace(path.clone()).is_some() {
                     return Err(Fatal::new(path.display(), "name only one backup"));
                 }
@@ -84,7 +80,7 @@ impl Sources {
             }
         }
         if backup.is_none() && !dirs.iter().any(|dir| dir.join(METADATA).is_dir()) {
-            let why = "none of the directories has the metadata, which names the objects. Name all directories of the store, or add a backup from `cairn admin backup`";
+            let why = "none of the directories has the metadata, which names the objects. Name all directories of the store, add a backup from `cairn admin backup`, or name only the target of `cairn backup create`";
             return Err(Fatal::new("export", why));
         }
         Ok(Self {

@@ -5,7 +5,7 @@
 //! until the others have its data.
 
 use std::collections::BTreeSet;
-use std::io::{self, BufReader};
+use std::io;
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use cairn_keys::MasterKey;
 use cairn_metadata::KeyError;
 use cairn_metadata::raft::{RaftSettings, SnapshotOrigin};
 use cairn_metadata::snapshot::Shelf;
-use cairn_model::{DiskId, NodeId, limits};
+use cairn_model::{DiskId, NodeId};
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::cluster::{ClusterKey, ClusterRow};
 use cairn_state::keyspace::master_key::MasterKeyKey;
@@ -30,8 +30,6 @@ use super::UNPACKED;
 use crate::data_dirs::{INDEX, METADATA, SHARDS};
 use crate::identity::{self, Directories, Identity};
 use crate::member::node_dir::{self, NodeDir};
-use crate::recovery::backup_dir;
-use crate::recovery::backup_file::BackupFile;
 use crate::{Fatal, certificate, credentials, fast_dirs, files, master_key, new_store};
 
 /// The beginnings of the names that the remains of a data directory have.
@@ -48,13 +46,12 @@ const REMAINS: [&str; 8] = [
 /// The folder in which the tables of a checkpoint are opened to be read.
 const OPENED: &str = "opened";
 
-/// The identity that `dir` has with this backup: its own if any of its files has one, and otherwise that of the backup.
-pub(super) fn identify(dir: &Path, backup: &Path) -> Result<Directories, Fatal> {
+/// The identity in the files of `dir`, which must be that of the backup's `cluster`.
+pub(super) fn own_identity(dir: &Path, cluster: &[u8]) -> Result<Option<Identity>, Fatal> {
     if dir.join(fast_dirs::OWNER).exists() && !dir.join(identity::FILE).exists() {
         let why = "it is a --metadata-dir or --index-dir: name a data directory. The next start copies the restored metadata here";
         return Err(Fatal::new(dir.display(), why));
     }
-    let origin = origin(backup)?;
     let of_member = || {
         let member = NodeDir::open(dir)?;
         Ok::<_, Fatal>(member.map(|member| member.profile.identity()))
@@ -63,14 +60,26 @@ pub(super) fn identify(dir: &Path, backup: &Path) -> Result<Directories, Fatal> 
         None => of_member()?,
         own => own,
     };
-    let identity = match (own, origin.voters.as_slice()) {
-        (Some(own), _) if own.cluster != origin.cluster => {
-            let why = format!(
-                "it belongs to {own}, but the backup to store {}: name a directory of that store, or an empty one",
-                hex::encode(origin.cluster)
-            );
-            return Err(Fatal::new(dir.display(), why));
-        }
+    if let Some(own) = own.filter(|own| own.cluster != cluster) {
+        let why = format!(
+            "it belongs to {own}, but the backup to store {}: name a directory of that store, or an empty one",
+            hex::encode(cluster)
+        );
+        return Err(Fatal::new(dir.display(), why));
+    }
+    Ok(own)
+}
+
+/// The identity that `dir` has with this backup: its own if any of its files has one, and otherwise that of the backup.
+pub(super) fn identify(
+    dir: &Path,
+    backup: &Path,
+    origin: &SnapshotOrigin,
+) -> Result<Directories, Fatal> {
+    let identity = match (
+        own_identity(dir, &origin.cluster)?,
+        origin.voters.as_slice(),
+    ) {
         (Some(own), _) => own,
         (None, [node]) => {
             check_unused(dir, backup)?;
@@ -82,24 +91,6 @@ pub(super) fn identify(dir: &Path, backup: &Path) -> Result<Directories, Fatal> 
         (None, _) => return Err(needs_identity(dir, backup)),
     };
     Ok(Directories::new(identity, vec![dir.to_path_buf()]))
-}
-
-fn origin(backup: &Path) -> Result<SnapshotOrigin, Fatal> {
-    let backup = &backup_dir::newest_state(backup);
-    let fail = |error: &dyn std::fmt::Display| Fatal::new(backup.display(), error);
-    let mut head = Vec::new();
-    if backup.is_dir() {
-        head.extend(backup_dir::newest_manifest(backup)?.as_bytes());
-    } else {
-        let file = std::fs::File::open(backup).map_err(|error| fail(&error))?;
-        let mut file = BackupFile::open(BufReader::new(file)).map_err(|error| fail(&error))?;
-        while (head.len() as u64) < limits::WIRE_PAYLOAD_MAX
-            && let Some(part) = file.next_part().map_err(|error| fail(&error))?
-        {
-            head.extend(part);
-        }
-    }
-    SnapshotOrigin::read(&head).ok_or_else(|| fail(&"the header of the backup is damaged"))
 }
 
 /// Refuses a directory with the files of another program.
