@@ -47,7 +47,7 @@ mod notifications;
 mod outdated_options;
 mod process;
 pub mod recovery;
-pub mod rollback;
+mod rollback;
 mod s3_port;
 pub mod server;
 pub mod settings;

@@ -1,7 +1,7 @@
 //! Finds out from the files of a stopped server whether its metadata has gone back in time, and changes nothing.
 //!
-//! A start, `cairn doctor` and `cairn restore` use this decision. It needs proof: where the files cannot tell, the server
-//! starts, and its disks are compared with the running metadata like those of a cluster.
+//! A start, `cairn doctor`, `cairn restore` and `cairn export` use this decision. It needs proof: where the files cannot
+//! tell, the server starts, and its disks are compared with the running metadata like those of a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,6 +12,7 @@ use cairn_metadata::raft::{RaftSettings, StoredCounters};
 use cairn_model::DiskId;
 use cairn_objects::Timestamp;
 use cairn_storage_node::{RecordedCounter, VolumeIdentity};
+use cairn_wire::metadata::DiskCounter;
 use cairn_wire::rollbacks::Standing;
 use cairn_world::Disk;
 
@@ -22,18 +23,16 @@ use crate::{Fatal, dir_probe};
 
 /// The counter of the disk in a data directory.
 #[derive(Clone, Debug)]
-pub struct CountedDisk {
+pub(crate) struct CountedDisk {
     dir: PathBuf,
-    /// The disk.
-    pub disk: DiskId,
+    pub(crate) disk: DiskId,
     /// What its files say.
-    pub recorded: RecordedCounter,
+    pub(crate) recorded: RecordedCounter,
 }
 
 impl CountedDisk {
     /// Returns `None` if the directory has no disk with a counter, or cannot be read.
-    #[must_use]
-    pub fn read(dir: &Path) -> Option<Self> {
+    pub(crate) fn read(dir: &Path) -> Option<Self> {
         let shards = dir.join(SHARDS);
         let disk = VolumeIdentity::read(&shards)?.disk;
         let recorded = RecordedCounter::in_folder(&shards, disk).ok()?;
@@ -44,9 +43,15 @@ impl CountedDisk {
         })
     }
 
+    /// Whether the disk, which has this fence, is newer than its row in the metadata.
+    pub(crate) fn is_ahead_of(&self, row: &DiskCounter, fence: Option<u16>) -> bool {
+        // An unpacked copy without a fence leaves a later fence in place, which would reject every write.
+        let is_fenced = fence.is_some_and(|fence| u32::from(fence) > row.generation);
+        is_fenced || row.standing(self.recorded.counter) == Standing::Ahead
+    }
+
     /// Whether a directory is a mixture of older and newer files.
-    #[must_use]
-    pub fn is_mixed(dir: &Path) -> bool {
+    pub(crate) fn is_mixed(dir: &Path) -> bool {
         Self::read(dir).is_some_and(|disk| disk.recorded.is_mixed)
     }
 }
@@ -77,10 +82,7 @@ impl ReadCopy<'_> {
     fn is_behind(&self, disk: &CountedDisk) -> Option<bool> {
         let (row, counter) = (self.stored.rows.get(&disk.disk)?, disk.recorded.counter?);
         let is_undecided = self.is_mixed && row.generation == counter.generation;
-        // An unpacked copy without a fence leaves a later fence in place, which would reject every write.
-        let fence = self.fences.get(&disk.dir);
-        let is_fenced = fence.is_some_and(|fence| u32::from(*fence) > row.generation);
-        Some(is_undecided || is_fenced || row.standing(Some(counter)) == Standing::Ahead)
+        Some(is_undecided || disk.is_ahead_of(row, self.fences.get(&disk.dir).copied()))
     }
 }
 

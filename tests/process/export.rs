@@ -390,6 +390,27 @@ fn damaged_tables_are_rebuilt_outside_of_the_store() {
 }
 
 #[test]
+fn a_checkpoint_is_exported_without_the_journal_and_the_store() {
+    let site = Site::new(1);
+    let server = site.start();
+    let mut objects = Sums::new();
+    make_bucket(&server.client, "plain");
+    put(&server.client, &mut objects, "plain/large", SHARDED, &[]);
+    // This makes the server write a checkpoint.
+    must_run(
+        server
+            .admin(&["backup", "--incremental"])
+            .arg(site.home().join("rows")),
+    );
+    server.stop();
+    for folder in ["metadata/journal", "metadata/gen-1"] {
+        fs::remove_dir_all(site.directories[0].join(folder)).expect("the folder exists");
+    }
+    let exported = Exported::of(&site.directories, &[]);
+    assert!(exported.sums == objects, "{}", exported.said);
+}
+
+#[test]
 fn the_entries_before_a_lost_part_of_the_journal_are_exported() {
     let site = Site::new(1);
     let server = site.start();

@@ -96,7 +96,7 @@ pub fn export(
         Some(backup) => backup.rows(),
         None => {
             let rows = rows::open(&sources, &scratch, &report)?;
-            rollback::check(&sources, rows.as_ref(), &report);
+            rollback::check(&sources, rows.as_ref(), &scratch, &report);
             rows
         }
     };

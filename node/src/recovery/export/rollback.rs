@@ -2,15 +2,18 @@
 
 use cairn_objects::Timestamp;
 use cairn_state::query;
+use cairn_storage_node::read_fence;
 use cairn_store::View;
-use cairn_wire::rollbacks::Standing;
 
+use super::overlay::Overlay;
 use super::report::Report;
+use super::scratch::Scratch;
 use super::sources::Sources;
+use crate::data_dirs::SHARDS;
 use crate::rollback::CountedDisk;
 
 /// A directory that the server has run without cannot know that it is stale, so the time is always told.
-pub(crate) fn check(sources: &Sources, rows: &dyn View, report: &Report<'_>) {
+pub(crate) fn check(sources: &Sources, rows: &dyn View, scratch: &Scratch, report: &Report<'_>) {
     if sources.backup.is_some() {
         return;
     }
@@ -21,7 +24,8 @@ pub(crate) fn check(sources: &Sources, rows: &dyn View, report: &Report<'_>) {
     let is_newer = |dir: &&std::path::PathBuf| {
         CountedDisk::read(dir).is_some_and(|disk| {
             let row = query::disk_counter(rows, disk.disk).ok().flatten();
-            row.is_some_and(|row| row.standing(disk.recorded.counter) == Standing::Ahead)
+            let fence = read_fence(Overlay::over(dir.join(SHARDS), scratch).as_ref()).ok();
+            row.is_some_and(|row| disk.is_ahead_of(&row, fence))
         })
     };
     let newer = sources.dirs.iter().filter(is_newer);

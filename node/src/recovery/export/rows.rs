@@ -1,8 +1,8 @@
 //! Finds the newest intact state of the metadata.
 //!
 //! The copies of each voter are opened as its start would open them, and the voter whose log ends last is taken. If that
-//! does not prove that nothing is missing, every single copy, store and snapshot competes, and the report tells the time
-//! of the winner.
+//! does not prove that nothing is missing, each copy is assessed as `cairn restore` would, and the report tells the time
+//! of the newest state. Only an export also reads damaged tables, if no intact state is left.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use cairn_metadata::journal::{self, JournalError};
 use cairn_metadata::mirror;
 use cairn_metadata::raft::{
-    ForceError, OfflineRows, RaftSettings, SET_ASIDE, is_rejoining, look_at_log,
+    ForceError, LogPosition, OfflineRows, RaftSettings, SET_ASIDE, is_rejoining, look_at_log,
 };
 use cairn_metadata::snapshot::Shelf;
 use cairn_model::limits;
@@ -27,7 +27,7 @@ use super::report::Report;
 use super::scratch::{METADATA_STORE, Scratch, ScratchStores, verify_tables};
 use super::sources::Sources;
 use crate::Fatal;
-use crate::data_dirs::{self, METADATA, SHARDS};
+use crate::data_dirs::{self, METADATA, SHARDS, stores_in};
 use crate::recovery::backup::MetadataBackup;
 use crate::rollback::CountedDisk;
 
@@ -90,12 +90,6 @@ fn voters(sources: &Sources, scratch: &Scratch) -> Result<BTreeMap<Owner, Vec<Pa
         folders.sort_by_key(|folder| stores_in(folder).is_empty());
     }
     Ok(voters)
-}
-
-fn stores_in(folder: &Path) -> Vec<PathBuf> {
-    let entries = folder.read_dir().into_iter().flatten().flatten();
-    let stores = entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(b"gen-"));
-    stores.map(|entry| entry.path()).collect()
 }
 
 /// Whether one of the logs that were read has every acknowledged entry. That holds if the other voters are no majority.
@@ -228,10 +222,7 @@ fn open_voter(owner: Owner, folders: &[PathBuf], scratch: &Scratch) -> Result<Of
     if copies == 0 {
         return Err("the journal is missing or cannot be listed".into());
     }
-    let mirrored = mirror::Folders {
-        log: settings.journal.dir.clone(),
-        snapshots: settings.snapshot_dir.clone(),
-    };
+    let mirrored = data_dirs::folders(&settings);
     let complete = mirror::complete_copies(&disks, &mirrored)?;
     let complete = complete.iter().filter_map(|at| disks.get(*at).cloned());
     journal::mend(&complete.collect::<Vec<_>>(), &settings.journal)?;
@@ -244,28 +235,17 @@ fn open_voter(owner: Owner, folders: &[PathBuf], scratch: &Scratch) -> Result<Of
     let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);
     let copies = copies.min(limits::METADATA_COPIES);
     let opened = mirror::open(&disks, mirrored, copies, &entropy, ends)?;
-    open_copy(owner, opened.disk, folders.get(opened.source), scratch)
-}
-
-fn open_copy(
-    owner: Owner,
-    disk: Arc<dyn Disk>,
-    folder: Option<&PathBuf>,
-    scratch: &Scratch,
-) -> Result<OfflineRows, Error> {
-    let (settings, stores) = (
-        owner.settings(),
-        ScratchStores::over(folder.cloned(), scratch),
-    );
-    let rows = OfflineRows::of_voter(&settings, disk, &OsEntropy, stores);
+    let stores = ScratchStores::over(folders.get(opened.source).cloned(), scratch);
+    let rows = OfflineRows::of_voter(&settings, opened.disk, &OsEntropy, stores);
     Ok(Handle::current().block_on(rows)?)
 }
 
-/// Applies the log of one copy as far as it is intact.
-fn open_damaged_copy(owner: Owner, folder: &Path, scratch: &Scratch) -> Result<OfflineRows, Error> {
-    let (settings, disk) = (owner.settings(), Overlay::over(folder.to_owned(), scratch));
+/// Opens the state of one copy from which `cairn restore` would continue.
+fn assess(settings: &RaftSettings, folder: &Path, scratch: &Scratch) -> Result<OfflineRows, Error> {
+    let disk = Overlay::over(folder.to_owned(), scratch);
+    disk.create_dir(&settings.journal.dir)?;
     let stores = ScratchStores::over(Some(folder.to_owned()), scratch);
-    let rows = OfflineRows::of_damaged_voter(&settings, disk, &OsEntropy, stores);
+    let rows = OfflineRows::of_damaged_voter(settings, disk, &OsEntropy, stores);
     Ok(Handle::current().block_on(rows)?)
 }
 
@@ -283,11 +263,7 @@ impl Search<'_> {
     fn offer(&mut self, rows: Result<OfflineRows, Error>) -> Result<Option<Error>, Fatal> {
         match rows {
             Ok(rows) => {
-                if self
-                    .best
-                    .as_ref()
-                    .is_none_or(|best| best.position < rows.position)
-                {
+                if self.position() < Some(rows.position) {
                     self.best = Some(rows);
                 }
                 Ok(None)
@@ -299,54 +275,42 @@ impl Search<'_> {
 
     /// Tries the parts of voters that cannot be opened. Returns what the report must add about the result.
     fn salvage(&mut self, voters: &BTreeMap<Owner, Vec<PathBuf>>) -> Result<&'static str, Fatal> {
+        let mut has_intact_base = self.best.is_some();
         for (owner, folders) in voters {
+            // An inaccessible or foreign journal stops a restore, but must not hide the store and the snapshots.
+            let mut without_log = owner.settings();
+            without_log.journal.dir.push_str("-ignored");
             for folder in folders {
-                self.salvage_copy(*owner, folder)?;
+                has_intact_base |= self
+                    .offer(assess(&without_log, folder, self.scratch))?
+                    .is_none();
+                self.offer(assess(&owner.settings(), folder, self.scratch))?;
             }
         }
-        let has_intact_base = self.best.is_some();
-        for (owner, folders) in voters {
-            for folder in folders {
-                self.offer(open_damaged_copy(*owner, folder, self.scratch))?;
-            }
-        }
-        if has_intact_base {
-            return Ok("");
-        }
+        let mut caveat = "";
         // The beginning of a log alone can be far older than the damaged tables.
-        let of_log = self.best.as_ref().map(|best| best.position);
-        for path in voters.values().flatten().flat_map(|dir| stores_in(dir)) {
-            let store = self.scratch.open_store(&path, METADATA_STORE);
-            let rows = store.map_err(Error::from);
-            self.offer(rows.and_then(|store| Ok(OfflineRows::of_store(&store)?)))?;
+        for folder in voters.values().flatten() {
+            for name in stores_in(folder) {
+                let store = self.scratch.open_store(&folder.join(name), METADATA_STORE);
+                let is_intact = store
+                    .as_ref()
+                    .is_ok_and(|store| verify_tables(store).is_ok());
+                if has_intact_base && !is_intact {
+                    continue;
+                }
+                let before = self.position();
+                let rows = store.map_err(Error::from);
+                self.offer(rows.and_then(|store| Ok(OfflineRows::of_store(&store)?)))?;
+                if !is_intact && self.position() != before {
+                    caveat = ", and so may earlier changes, because a table is damaged";
+                }
+            }
         }
-        if self.best.as_ref().map(|best| best.position) == of_log {
-            return Ok("");
-        }
-        Ok(", and so may earlier changes, because a table is damaged")
+        Ok(caveat)
     }
 
-    fn salvage_copy(&mut self, owner: Owner, folder: &PathBuf) -> Result<(), Fatal> {
-        let scratch = self.scratch;
-        let overlay = || Overlay::over(folder.clone(), scratch);
-        self.offer(open_copy(owner, overlay(), Some(folder), scratch))?;
-        for path in stores_in(folder) {
-            let open = || {
-                let store = scratch.open_store(&path, METADATA_STORE)?;
-                verify_tables(&store)?;
-                Ok(OfflineRows::of_store(&store)?)
-            };
-            self.offer(open())?;
-        }
-        let shelf = Shelf::open(overlay(), &owner.settings().snapshot_dir, owner.cluster);
-        for snapshot in shelf.iter().flat_map(Shelf::snapshots) {
-            if snapshot.meta().position > self.best.as_ref().map(|best| best.position) {
-                let stores = ScratchStores::over(None, scratch);
-                let rows = OfflineRows::of_snapshot(&snapshot, Overlay::empty(scratch), stores);
-                self.offer(rows.map_err(Error::from))?;
-            }
-        }
-        Ok(())
+    fn position(&self) -> Option<LogPosition> {
+        self.best.as_ref().map(|best| best.position)
     }
 }
 

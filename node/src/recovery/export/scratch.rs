@@ -17,6 +17,7 @@ use cairn_world::{Space, is_shortage, lock};
 
 use super::folder::unwritable;
 use crate::Fatal;
+use crate::data_dirs::stores_in;
 
 /// The settings of the index of a disk, and of the store of scanned records.
 pub(crate) const SMALL_STORE: LsmSettings = LsmSettings {
@@ -160,6 +161,13 @@ impl StoreFactory for ScratchStores {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
             _ => Ok(()),
         }
+    }
+
+    fn existing(&self) -> Vec<String> {
+        let mut names = self.source.as_deref().map(stores_in).unwrap_or_default();
+        names.retain(|name| !lock(&self.used).contains(name));
+        names.extend(stores_in(&self.dir));
+        names
     }
 
     fn row_cache_len(&self) -> usize {
