@@ -109,6 +109,13 @@ pub fn export(
     let reader = ObjectReader::new(Arc::clone(&rows), chunks, master_key);
     reader.report_imports(settings.bucket.as_deref(), &report);
 
+    let mut listing = listing.peekable();
+    if !settings.prefix.is_empty() && listing.peek().is_none() {
+        report.note(&format!(
+            "warning: no key in the bucket begins with {:?}. Check --prefix",
+            settings.prefix
+        ));
+    }
     let listing = Mutex::new(listing);
     let next = || lock(&listing).next();
     std::thread::scope(|threads| {
