@@ -157,7 +157,7 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
 const BLOCKED_MAX: Duration = Duration::from_secs(5);
 
 /// Runs a process on a runtime with one thread for each processor.
-fn block_on(process: impl Future<Output = Result<(), Fatal>>) -> Result<(), Fatal> {
+fn block_on<T>(process: impl Future<Output = Result<T, Fatal>>) -> Result<T, Fatal> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("cairn")

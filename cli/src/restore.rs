@@ -1,7 +1,9 @@
 //! `cairn restore`: the offline commands after a disaster, described in `docs/internals/restore.md`.
 
 mod absent;
+mod complete;
 
+use cairn_node::recovery::restore::in_place::Refilled;
 use cairn_node::recovery::restore::{self, Clock, LogPosition, Restored};
 use cairn_node::{damaged_metadata, master_key};
 use serde::Serialize;
@@ -27,6 +29,9 @@ enum Outcome {
         salvage_lost_changes: bool,
         /// `None` if the other directories were not looked at.
         absent_disks: Option<Vec<String>>,
+        /// What was copied from a complete backup.
+        #[serde(flatten)]
+        data: Option<Refilled>,
     },
 }
 
@@ -38,7 +43,18 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
                    and `cairn admin bucket restore` a folder or a bucket";
         return Err(Fatal::new("restore", why));
     }
-    console::report(&carry_out(args)?, |_| {});
+    if args.target.are_given() && !complete::is_named(args) {
+        let why = "--region and --thumbprint need the URL of a bucket in --backup";
+        return Err(Fatal::new("restore", why));
+    }
+    let outcome = carry_out(args)?;
+    console::report(&outcome, |_| {});
+    if let Outcome::Restore {
+        data: Some(data), ..
+    } = &outcome
+    {
+        complete::check(&args.dir, data)?;
+    }
     Ok(())
 }
 
@@ -90,7 +106,14 @@ fn restore_metadata(args: &RestoreArgs) -> Result<Outcome, Fatal> {
     };
     crate::block_on(restore::refuse_beside_majority(dir))?;
     let (generation, key) = (args.generation, key.as_ref());
+    let mut data = None;
     let (end, absent_disks, salvage_lost_changes) = match &args.backup {
+        Some(target) if complete::is_named(args) => {
+            let (restored, refilled) = complete::restore(args, target, key, clock)?;
+            complete::tell(dir, refilled.as_ref());
+            data = refilled;
+            (restored.end, restored.absent_disks, false)
+        }
         Some(backup) => {
             let restored = restore::from_backup(dir, backup, generation, key, clock)?;
             (restored.end, restored.absent_disks, false)
@@ -109,6 +132,7 @@ fn restore_metadata(args: &RestoreArgs) -> Result<Outcome, Fatal> {
         index: end.index,
         salvage_lost_changes,
         absent_disks: absent_disks.map(|disks| disks.iter().map(ToString::to_string).collect()),
+        data,
     })
 }
 

@@ -318,7 +318,7 @@ impl FoundCopies {
             (MirrorError::Missing, None) => Fatal::new(
                 "metadata",
                 format!(
-                    "{error}. Mount them. If they are lost and this is the only voter, restore a backup with `cairn restore --backup BACKUP {}`",
+                    "{error}. Mount them. If they are lost and this is the only voter, restore a complete backup or a metadata backup with `cairn restore --backup BACKUP {}`",
                     shell_word(self.data_dir(data))
                 ),
             ),
@@ -432,7 +432,7 @@ fn advice(damage: &Damage, dir: &Path, data: &[PathBuf]) -> String {
             describe(loss)
         ),
         (Remedy::Salvage | Remedy::Backup, _) => format!(
-            "{cause}. No usable state is left here, but the objects are still in the shards. {export}. If this is the only voter, restore a backup of the metadata: `cairn restore --backup BACKUP {dir}`"
+            "{cause}. No usable state is left here, but the objects are still in the shards. {export}. If this is the only voter, restore a complete backup or a metadata backup: `cairn restore --backup BACKUP {dir}`"
         ),
     }
 }

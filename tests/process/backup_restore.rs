@@ -1,6 +1,7 @@
 //! `cairn backup restore` and `cairn backup release`.
 
 mod full_store;
+mod in_place;
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;

@@ -78,7 +78,7 @@ pub(crate) struct LsArgs {
     pub(crate) access: AccessArgs,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct OutputArgs {
     /// Print only warnings and errors
     #[arg(long, short, alias = "only-show-errors")]

@@ -7,8 +7,9 @@ use cairn_model::typed;
 use cairn_rpc::quic::Roles;
 use clap::Parser;
 
+use super::proxy::ProxyArgs;
 use super::setting::Setting;
-use super::{ConnectArgs, FormatArgs, MasterKeyArgs, StoreArgs, parse};
+use super::{BucketArgs, ConnectArgs, FormatArgs, MasterKeyArgs, StoreArgs, parse};
 
 const HEALTH_DIR: &str = "Data directory of a local server or gateway, from which its address and self-signed certificate are read. Defaults to `CAIRN_DIR` or the current directory";
 
@@ -48,10 +49,14 @@ pub(crate) struct RestoreArgs {
     /// server's disks. If other disks have seen a later restore, choose a number higher than every generation used since
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) generation: u16,
-    /// Restore the metadata from this file or directory, written by `cairn admin backup`, instead of using the voter's
-    /// own copy. For the backup of a single server, the data directory may be empty
+    /// Restore this backup instead of the voter's own metadata: the directory or bucket URL of `cairn backup create`, or a
+    /// file or directory of `cairn admin backup`. A complete backup also supplies the data that a single server's disks
+    /// lack. For the metadata backup of a single server, the data directory may be empty
     #[arg(long, value_name = "PATH", conflicts_with_all = ["look", "disks_only"])]
     pub(crate) backup: Option<PathBuf>,
+    /// ID, number or date of the complete backup. Defaults to the newest good backup in the target
+    #[arg(long, value_name = "ID", requires = "backup")]
+    pub(crate) backup_id: Option<String>,
     /// Restore even if this machine's clock is behind the metadata. The store's time then stands still until the clock
     /// catches up
     #[arg(long, conflicts_with_all = ["look", "disks_only"])]
@@ -73,6 +78,10 @@ pub(crate) struct RestoreArgs {
     /// identity and shards. A voter needs --rejoin first
     #[arg(long, conflicts_with_all = ["generation", "backup", "clock_is_behind", "look", "disks_only"])]
     pub(crate) join_again: bool,
+    #[command(flatten)]
+    pub(crate) target: BucketArgs,
+    #[command(flatten)]
+    pub(crate) proxy: ProxyArgs,
     #[command(flatten)]
     pub(crate) format: FormatArgs,
 }

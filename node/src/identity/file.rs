@@ -115,7 +115,7 @@ pub(super) fn read(dir: &Path) -> Result<Option<Identity>, Fatal> {
         None if state(dir)? == FileState::Damaged => Err(Fatal::new(
             dir.join(FILE).display(),
             format!(
-                "the file is damaged or unreadable, and neither the shards nor the metadata in this directory say which store it belongs to. Check the disk. If the disk works, copy the file from another data directory of the store. Only if no directory has the metadata, restore a backup of the metadata with `cairn restore --backup BACKUP {}`",
+                "the file is damaged or unreadable, and neither the shards nor the metadata in this directory say which store it belongs to. Check the disk. If the disk works, copy the file from another data directory of the store. Only if no directory has the metadata, restore a backup with `cairn restore --backup BACKUP {}`",
                 files::pasteable(dir)
             ),
         )),

@@ -3,6 +3,7 @@
 //! ```text
 //!   restore_cluster   one voter's directory, or a copy ──> a cluster with this voter only, in the next generation
 //!   from_backup       the same, with the metadata of a backup instead of its own
+//!   in_place          the same with a complete backup, which also has the chunks that the disks lack
 //!   rejoin            the directories of the other voters ──> learners of the restored cluster at their next start
 //!   keep_disks_only   the same directories ──> storage nodes, their metadata put aside
 //!   join_again        a member that the backup does not know ──> asks to be admitted under its old identity
@@ -12,6 +13,8 @@
 
 mod backup_target;
 pub mod complete;
+pub mod in_place;
+mod refill;
 mod rejoin;
 mod salvage;
 
@@ -33,7 +36,7 @@ use cairn_world::real::{OsEntropy, RealClock, RealDisk};
 use cairn_world::{Clock as _, Disk, WallMillis};
 
 use crate::damaged_metadata::{FoundCopies, metadata_home};
-use crate::data_dirs::METADATA;
+use crate::data_dirs::{self, METADATA};
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{self, NodeDir, State};
 use crate::recovery::backup::MetadataBackup;
@@ -102,7 +105,7 @@ pub struct RestoredBackup {
 /// there is any. For the backup of a single server, `dir` may be empty.
 ///
 /// # Errors
-/// As [`restore_cluster`], a file that is not a complete backup of this cluster, and a directory in which metadata was put
+/// As [`restore_cluster`], a file that is not an intact backup of this cluster, and a directory in which metadata was put
 /// aside before. The directory is as before then.
 pub fn from_backup(
     dir: &Path,
@@ -111,37 +114,38 @@ pub fn from_backup(
     key: Option<&MasterKey>,
     clock: Clock,
 ) -> Result<RestoredBackup, Fatal> {
-    let refused = |why: &str| Fatal::new(dir.display(), why);
     file_permissions::check(&[dir.to_path_buf()])?;
     let snapshot = MetadataBackup::open(backup)?;
     let directories = backup_target::identify(dir, backup, &snapshot.origin)?;
-    let (old, aside) = (dir.join(METADATA), dir.join(PUT_ASIDE));
-    if old.exists() {
-        if aside.exists() {
-            let why = format!("move {PUT_ASIDE} away first: it has metadata of an earlier restore");
-            return Err(refused(&why));
-        }
-        Stopped::with_identity(dir, directories.clone(), || Ok(old.clone()))?.check_unused()?;
+    let is_new = !dir.exists();
+    let node = Stopped::create(dir, directories)?;
+    let rows = node.unpack(backup, snapshot).and_then(|()| {
+        let rows = BackupRows::read(dir, &node.disk, &node.settings())?;
+        rows.check(dir, backup, key).map(|()| rows)
+    });
+    let restored = replace_metadata(node, rows, generation, clock);
+    if restored.is_err() && is_new {
+        let _ = std::fs::remove_dir(dir);
     }
+    restored
+}
+
+/// Puts the metadata that `node` has unpacked in the place of the old metadata, or removes it after a failure.
+fn replace_metadata(
+    mut node: Stopped<'_>,
+    rows: Result<BackupRows, Fatal>,
+    generation: u16,
+    clock: Clock,
+) -> Result<RestoredBackup, Fatal> {
+    let (dir, directories) = (node.dir, node.directories.clone());
+    let [old, aside, unpacked] = [METADATA, PUT_ASIDE, UNPACKED].map(|name| dir.join(name));
     // Disks reject the writes of a generation below their fence, which an earlier restore has raised.
     let fence = highest_fence(&identity::with_siblings(dir));
     let generation = generation.max(fence.saturating_add(1));
-    let (unpacked, is_new) = (dir.join(UNPACKED), !dir.exists());
-    let mut node = Stopped::create(dir, directories.clone(), &unpacked)?;
-    let made = node.unpack(backup, snapshot).and_then(|()| {
-        let rows = BackupRows::read(dir, &node.disk, &node.settings())?;
-        rows.check(dir, backup, key)?;
-        Ok((node.become_only_voter(generation, clock)?, rows))
-    });
+    let made = rows.and_then(|rows| Ok((node.become_only_voter(generation, clock)?, rows)));
     drop(node);
-    if made.is_err() {
-        // It may need much space. If this fails, the next attempt removes it.
-        let _ = std::fs::remove_dir_all(&unpacked);
-        if is_new {
-            let _ = std::fs::remove_dir(dir);
-        }
-    }
-    let (end, rows) = made?;
+    // It may need much space. If the removal fails, the next attempt repeats it.
+    let (end, rows) = made.inspect_err(|_| drop(std::fs::remove_dir_all(&unpacked)))?;
     // Nothing has changed for a start until here. If the machine fails between the two steps, the next start says that
     // the metadata is lost, and the command can be repeated.
     let renamed = if old.exists() {
@@ -247,18 +251,33 @@ impl<'a> Stopped<'a> {
         })
     }
 
-    /// Opens the directory with new, empty metadata in `metadata`.
-    fn create(dir: &'a Path, directories: Directories, metadata: &Path) -> Result<Self, Fatal> {
+    /// Opens the directory with new, empty metadata beside its own.
+    fn create(dir: &'a Path, directories: Directories) -> Result<Self, Fatal> {
+        let (old, metadata) = (dir.join(METADATA), dir.join(UNPACKED));
+        if old.exists() {
+            if dir.join(PUT_ASIDE).exists() {
+                let why =
+                    format!("move {PUT_ASIDE} away first: it has metadata of an earlier restore");
+                return Err(Fatal::new(dir.display(), why));
+            }
+            Self::with_identity(dir, directories.clone(), || Ok(old))?.check_unused()?;
+        }
+        if data_dirs::is_in_use(dir) {
+            return Err(Fatal::new(
+                dir.display(),
+                "a running process uses it: stop that process first",
+            ));
+        }
         Self::with_identity(dir, directories, || {
             // An earlier attempt may have been interrupted.
-            match std::fs::remove_dir_all(metadata) {
+            match std::fs::remove_dir_all(&metadata) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     return Err(Fatal::new(metadata.display(), error));
                 }
                 _ => {}
             }
-            files::create_dir(metadata)?;
-            Ok(metadata.to_path_buf())
+            files::create_dir(&metadata)?;
+            Ok(metadata)
         })
     }
 

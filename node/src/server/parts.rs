@@ -167,11 +167,11 @@ pub(crate) fn lost(dir: &Path, state: Option<State>) -> Fatal {
     let command = format!("`cairn restore --backup BACKUP {}`", shell_word(dir));
     let why = if state.is_some() {
         format!(
-            "its metadata is lost, and it knows too few other voters to rebuild it: name the directories that hold it too. Otherwise follow the runbook \"Lost quorum\" on another voter, or, if none is left, restore a backup with {command}"
+            "its metadata is lost, and it knows too few other voters to rebuild it: name the directories that hold it too. Otherwise follow the runbook \"Lost quorum\" on another voter, or, if none is left, restore a complete backup or a metadata backup with {command}"
         )
     } else {
         format!(
-            "its metadata is lost. The objects are still in the shards: name the directories that hold it too, or restore a backup with {command}"
+            "its metadata is lost. The objects are still in the shards: name the directories that hold it too, or restore a complete backup or a metadata backup with {command}"
         )
     };
     Fatal::new(dir.display(), why)

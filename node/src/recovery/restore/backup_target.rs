@@ -173,7 +173,7 @@ impl BackupRows {
         Ok(rows)
     }
 
-    fn note(&mut self, key: &[u8], value: &[u8]) {
+    pub(super) fn note(&mut self, key: &[u8], value: &[u8]) {
         let value = || Bytes::copy_from_slice(value);
         match key {
             [ClusterKey::PREFIX] => {

@@ -7,10 +7,10 @@
 //!
 //! No server runs meanwhile, and `destination` keeps one from starting until the restore is complete.
 
-mod destination;
-mod rows;
-mod shards;
-mod source;
+pub(super) mod destination;
+pub(super) mod rows;
+pub(super) mod shards;
+pub(super) mod source;
 
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -22,11 +22,11 @@ use cairn_metadata::raft::{NewVoter, RaftSettings};
 use cairn_model::{Coding, NodeId};
 use cairn_placement::amounts::size;
 use cairn_state::keyspace::cluster::ClusterRow;
-use cairn_storage_node::Settings as StorageSettings;
+use cairn_storage_node::{Settings as StorageSettings, StorageNode};
 use cairn_store::Batch;
 use cairn_world::real::RealDisk;
 
-use super::{Clock, UNPACKED, behind};
+use super::{Clock, UNPACKED};
 use crate::budget::ProcessBudget;
 use crate::data_dirs::{self, StoreGenerations};
 use crate::fast_dirs::FastDirs;
@@ -112,14 +112,11 @@ async fn check_and_restore(
         Target::Bucket(_) => None,
     };
     let mut destination = Destination::check(&settings.dirs, target)?;
-    let source = Source::open(settings, world.clock.as_ref(), output).await?;
+    let (connection, id) = (&settings.connection, settings.backup.as_deref());
+    let source = Source::open(connection, id, "--backup", world.clock.as_ref(), output).await?;
     let info = source.backup.info().clone();
     let former = source.cluster_row().await?;
-    if settings.clock == Clock::MustBeRight
-        && let Some(why) = behind(info.time_ms, world.clock.wall())
-    {
-        return Err(Fatal::new(format!("backup {}", info.id), why));
-    }
+    source.check_clock(settings.clock)?;
     let identity = Identity {
         cluster: former
             .cluster
@@ -164,10 +161,7 @@ async fn write_store(
     world: &World,
 ) -> Result<RestoredStore, Fatal> {
     let coding = default_coding(directories.paths.len())?;
-    let fast = FastDirs::find(&FastDirSettings::default(), directories)?;
-    let scrub_period = StorageSettings::default().scrub_period;
-    let budget = ProcessBudget::offline();
-    let node = data_dirs::storage_node(directories, &fast, keep_free, scrub_period, budget, world)?;
+    let node = open_disks(directories, keep_free, world)?;
     let weights = DiskWeights::new(
         node.report()
             .into_iter()
@@ -210,7 +204,18 @@ async fn write_store(
     Ok(restored)
 }
 
-fn begin_voter(dir: &Path, directories: &Directories) -> Result<NewVoter, Fatal> {
+pub(super) fn open_disks(
+    directories: &Directories,
+    keep_free: u8,
+    world: &World,
+) -> Result<Arc<StorageNode>, Fatal> {
+    let fast = FastDirs::find(&FastDirSettings::default(), directories)?;
+    let scrub_period = StorageSettings::default().scrub_period;
+    let budget = ProcessBudget::offline();
+    data_dirs::storage_node(directories, &fast, keep_free, scrub_period, budget, world)
+}
+
+pub(super) fn begin_voter(dir: &Path, directories: &Directories) -> Result<NewVoter, Fatal> {
     files::create_dir(dir)?;
     let disk = RealDisk::open(dir).map_err(|error| Fatal::new(dir.display(), error))?;
     let settings = RaftSettings::new(directories.cluster, directories.node.0);
@@ -235,17 +240,14 @@ impl NewMetadata {
     }
 
     async fn copy_rows(&mut self, source: &Source<'_>) -> Result<(), Fatal> {
-        let (all, mut done) = (source.backup.info().counts.rows, 0);
-        let mut stream = source.backup.rows();
-        while let Some(page) = source.wait(stream.next()).await? {
-            done += page.len();
-            for (key, value) in page {
-                self.translation.row(&key, value, &mut self.batch)?;
-            }
-            self.commit()?;
-            source.show(|| format!("restoring the metadata: {done} of {all} rows"));
-        }
-        Ok(())
+        source
+            .copy_rows(|page| {
+                for (key, value) in page {
+                    self.translation.row(&key, value, &mut self.batch)?;
+                }
+                self.commit()
+            })
+            .await
     }
 
     async fn copy_chunks(
@@ -257,22 +259,13 @@ impl NewMetadata {
         let backup: &Backup = &source.backup;
         let (all, mut done) = (size(backup.info().counts.chunk_bytes), 0);
         let mut stream = source.wait(backup.chunks()).await?;
-        let (mut last_reason, mut reasons) = (String::new(), Vec::new());
         while let Some(read) = source.wait(stream.next()).await? {
             let length = u64::from(read.row.length);
             let chunk = self.translation.place(read.chunk, read.row);
             match read.stored {
                 Ok(stored) => writer.begin(chunk, stored.bytes, stored.frame_ends),
                 Err(loss) => {
-                    let reason = loss.to_string();
-                    if reason != last_reason {
-                        source.confirm_loss().await?;
-                        last_reason.clone_from(&reason);
-                    }
-                    if reasons.len() < LOSSES_TOLD && !reasons.contains(&reason) {
-                        source.output.note(&format!("Data is lost: {reason}"));
-                        reasons.push(reason);
-                    }
+                    source.tell_loss(&loss).await?;
                     restored.lost_chunks += 1;
                     restored.lost_bytes += length;
                     self.translation.chunk(chunk, None, &mut self.batch);

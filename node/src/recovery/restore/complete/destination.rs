@@ -89,7 +89,7 @@ impl Destination {
             let is_of = |mark: &Mark| found.is_some_and(|found| node_text(found.node) == mark.node);
             let is_unfinished = mark_in(dir).is_some() || marks.iter().any(is_of);
             if found.is_some() && !is_unfinished {
-                let why = "it belongs to a store, and a restore never overwrites a store. Name an empty directory, for example a new one inside of it";
+                let why = "it belongs to a store, and this command never overwrites a store. Name an empty directory, or restore the backup over the disks of its own store with `cairn restore --backup TARGET DIR`";
                 return Err(Fatal::new(dir.display(), why));
             }
             check_empty(dir, is_unfinished)?;
@@ -108,13 +108,7 @@ impl Destination {
             if self.locks.contains_key(dir) {
                 continue;
             }
-            let file = File::open(dir).map_err(|error| Fatal::new(dir.display(), error))?;
-            // Some network file systems cannot lock directories.
-            if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
-                let why = "another restore is writing to it, or it was named twice";
-                return Err(Fatal::new(dir.display(), why));
-            }
-            self.locks.insert(dir.clone(), file);
+            self.locks.insert(dir.clone(), lock(dir)?);
         }
         Ok(())
     }
@@ -196,6 +190,17 @@ impl Destination {
         }
         Ok(())
     }
+}
+
+/// Keeps a second restore out of a directory.
+pub(crate) fn lock(dir: &Path) -> Result<File, Fatal> {
+    let file = File::open(dir).map_err(|error| Fatal::new(dir.display(), error))?;
+    // Some network file systems cannot lock directories.
+    if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+        let why = "another restore is writing to it, or it was named twice";
+        return Err(Fatal::new(dir.display(), why));
+    }
+    Ok(file)
 }
 
 fn unless_absent(path: &Path, removed: std::io::Result<()>) -> Result<(), Fatal> {

@@ -35,7 +35,7 @@ const BACKUP_JOBS: [&str; 2] = ["backup", "backup-prune"];
 /// The beginning of the keys of the documents with which these jobs delay garbage collection.
 const BACKUP_HOLDS: &[u8] = b"\x62backups/holds/";
 /// Sessions begin at a random number below this, so that two restores of one backup draw different upload IDs.
-const FIRST_SESSIONS: u64 = 1 << (limits::GENERATION_SESSION_BITS - 1);
+pub(crate) const FIRST_SESSIONS: u64 = 1 << (limits::GENERATION_SESSION_BITS - 1);
 
 /// What happens to the rows of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,18 +43,14 @@ enum Fate {
     Copied,
     Dropped,
     Counters,
-    Document,
-    Job,
-    JobPage,
 }
 
 /// Decides about the kind of rows with this prefix. A test fails if the keyspace has a kind that is missing here.
 fn fate(prefix: u8) -> Option<Fate> {
     Some(match prefix {
         0x02 => Fate::Counters,
-        0x62 => Fate::Document,
-        0x64 => Fate::Job,
-        0x65 => Fate::JobPage,
+        // Documents and jobs.
+        0x62 | 0x64 | 0x65 => Fate::Copied,
         // Settings, accounts and keys.
         0x03 | 0x05 | 0x06 | 0x09..=0x0d => Fate::Copied,
         // Sessions and their staged pages, which hold references until garbage collection releases them.
@@ -78,7 +74,7 @@ fn unreadable(error: impl std::fmt::Display) -> Fatal {
     Fatal::new("the metadata in the backup", error)
 }
 
-fn failed(error: impl std::fmt::Display) -> Fatal {
+pub(crate) fn failed(error: impl std::fmt::Display) -> Fatal {
     Fatal::new("the restored metadata", error)
 }
 
@@ -87,7 +83,7 @@ fn put<K: KeyKind>(batch: &mut Batch, key: &K, row: &K::Row) {
 }
 
 /// Decodes the first row of a backup, and checks that this build understands the others.
-pub(super) fn former_cluster(key: &[u8], value: &Bytes) -> Result<ClusterRow, Fatal> {
+pub(crate) fn former_cluster(key: &[u8], value: &Bytes) -> Result<ClusterRow, Fatal> {
     ClusterKey::decode(key).map_err(unreadable)?;
     let row = ClusterKey::decode_row(value).map_err(unreadable)?;
     if row.layout != LAYOUT || !(LEVEL_OF_COMPLETE_BACKUPS..=FEATURE_LEVEL).contains(&row.level) {
@@ -99,28 +95,51 @@ pub(super) fn former_cluster(key: &[u8], value: &Bytes) -> Result<ClusterRow, Fa
     Ok(row)
 }
 
+/// The names of the backup jobs that were running, which no restore continues.
+#[derive(Debug, Default)]
+pub(crate) struct BackupJobs(BTreeSet<String>);
+
+impl BackupJobs {
+    /// Whether a row belongs to such a job. The rows must come in key order.
+    pub(crate) fn has_row(&mut self, key: &[u8], value: &Bytes) -> Result<bool, Fatal> {
+        Ok(match key {
+            [JobKey::PREFIX, ..] => {
+                let job = JobKey::decode_row(value).map_err(unreadable)?;
+                let is_running = job.ended_ms == 0 && BACKUP_JOBS.contains(&job.kind.as_str());
+                self.0.extend(is_running.then_some(job.name));
+                is_running
+            }
+            [JobPageKey::PREFIX, ..] => {
+                let page = JobPageKey::decode(key).map_err(unreadable)?;
+                self.0.contains(&page.job)
+            }
+            _ => key.starts_with(BACKUP_HOLDS),
+        })
+    }
+}
+
 /// A live chunk, and where its shards belong in the new store.
 #[derive(Clone, Debug)]
-pub(super) struct PlacedChunk {
-    pub(super) id: ChunkId,
+pub(crate) struct PlacedChunk {
+    pub(crate) id: ChunkId,
     /// The row in the backup.
-    pub(super) former: ChunkRow,
-    pub(super) incarnation: Incarnation,
-    pub(super) coding: Coding,
-    /// The disk of each shard.
-    pub(super) disks: Vec<DiskId>,
+    pub(crate) former: ChunkRow,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) coding: Coding,
+    /// The shards that are written, and their disks.
+    pub(crate) disks: Vec<(u8, DiskId)>,
 }
 
 /// The form in which the shards of a chunk were written. The backup may have another form than the chunk's row names.
 #[derive(Clone, Debug)]
-pub(super) struct WrittenForm {
-    pub(super) table_digest: [u8; 16],
-    pub(super) frame_ends: Vec<u32>,
+pub(crate) struct WrittenForm {
+    pub(crate) table_digest: [u8; 16],
+    pub(crate) frame_ends: Vec<u32>,
 }
 
 /// The rows of the new store, while they are being written.
 #[derive(Debug)]
-pub(super) struct Translation {
+pub(crate) struct Translation {
     cluster: ClusterRow,
     coding: Coding,
     /// The disks of each partition.
@@ -129,12 +148,12 @@ pub(super) struct Translation {
     last: Incarnation,
     now_ms: WallMillis,
     totals: BTreeMap<TotalKey, TotalRow>,
-    dropped_jobs: BTreeSet<String>,
+    backup_jobs: BackupJobs,
 }
 
 impl Translation {
     /// Begins with the rows that `init` gives a new store on the new disks, and puts them into `batch`.
-    pub(super) fn new(
+    pub(crate) fn new(
         former: ClusterRow,
         init: InitCluster,
         now_ms: WallMillis,
@@ -173,16 +192,16 @@ impl Translation {
             last,
             now_ms,
             totals: BTreeMap::new(),
-            dropped_jobs: BTreeSet::new(),
+            backup_jobs: BackupJobs::default(),
         })
     }
 
     /// Takes the next row of the backup.
-    pub(super) fn row(&mut self, key: &[u8], value: Bytes, batch: &mut Batch) -> Result<(), Fatal> {
+    pub(crate) fn row(&mut self, key: &[u8], value: Bytes, batch: &mut Batch) -> Result<(), Fatal> {
         let prefix = key.first().copied().unwrap_or_default();
         let unknown = || unreadable(format!("it has rows of the unknown kind {prefix:#04x}"));
         let is_copied = match fate(prefix).ok_or_else(unknown)? {
-            Fate::Copied => true,
+            Fate::Copied => !self.backup_jobs.has_row(key, &value)?,
             Fate::Dropped => false,
             Fate::Counters => {
                 let mut row = CountersKey::decode_row(&value).map_err(unreadable)?;
@@ -192,17 +211,6 @@ impl Translation {
                 put(batch, &CountersKey, &row);
                 false
             }
-            Fate::Document => !key.starts_with(BACKUP_HOLDS),
-            Fate::Job => {
-                let job = JobKey::decode_row(&value).map_err(unreadable)?;
-                let is_dropped = job.ended_ms == 0 && BACKUP_JOBS.contains(&job.kind.as_str());
-                self.dropped_jobs.extend(is_dropped.then_some(job.name));
-                !is_dropped
-            }
-            Fate::JobPage => {
-                let page = JobPageKey::decode(key).map_err(unreadable)?;
-                !self.dropped_jobs.contains(&page.job)
-            }
         };
         if is_copied {
             batch.put(key.to_vec(), value);
@@ -211,7 +219,7 @@ impl Translation {
     }
 
     /// Gives a live chunk of the backup a new incarnation.
-    pub(super) fn place(&mut self, id: ChunkId, former: ChunkRow) -> PlacedChunk {
+    pub(crate) fn place(&mut self, id: ChunkId, former: ChunkRow) -> PlacedChunk {
         self.last.counter += 1;
         let coding = self.coding.for_length(former.length.into());
         let partition = self.last.partition(self.cluster.partition_bits) as usize;
@@ -221,12 +229,12 @@ impl Translation {
             former,
             incarnation: self.last,
             coding,
-            disks: slots.copied().take(coding.shards()).collect(),
+            disks: (0..).zip(slots.copied()).take(coding.shards()).collect(),
         }
     }
 
     /// Adds the rows of a chunk. Without a form the chunk is lost: it lacks all shards, so that an upload replaces it.
-    pub(super) fn chunk(
+    pub(crate) fn chunk(
         &mut self,
         chunk: PlacedChunk,
         form: Option<WrittenForm>,
@@ -277,7 +285,7 @@ impl Translation {
 
     /// Completes the rows in `store`, which has all batches, and begins the new generation. If the audit finds a
     /// discrepancy, deletion stays frozen as after `cairn restore`.
-    pub(super) fn finish(
+    pub(crate) fn finish(
         self,
         store: &dyn OrderedStore,
         entropy: &dyn Entropy,
@@ -287,15 +295,7 @@ impl Translation {
             put(&mut batch, key, row);
         }
         store.commit(&batch).map_err(failed)?;
-        // There are no nodes whose votes could be removed.
-        let nobody = Member {
-            id: 0,
-            address: String::new(),
-        };
-        run(
-            store,
-            next_generation(&nobody, self.last.generation, entropy),
-        )?;
+        begin_generation(store, self.last.generation, entropy)?;
         let report = audit(store.view().as_ref()).map_err(failed)?;
         if report.is_clean() {
             // The disks have nothing but what the rows name, so there is nothing to compare.
@@ -360,7 +360,7 @@ fn cluster_row(former: ClusterRow, fresh: ClusterRow) -> ClusterRow {
 }
 
 /// An entry without a time stamp.
-fn entry(command: Command) -> Bytes {
+pub(crate) fn entry(command: Command) -> Bytes {
     let entry = Entry {
         command: Some(command),
         ..Entry::default()
@@ -368,7 +368,27 @@ fn entry(command: Command) -> Bytes {
     entry.to_bytes()
 }
 
-fn run(store: &dyn OrderedStore, entry: Bytes) -> Result<(), Fatal> {
+/// Begins a generation in a store without nodes, whose votes would have to be removed.
+pub(crate) fn begin_generation(
+    store: &dyn OrderedStore,
+    generation: u16,
+    entropy: &dyn Entropy,
+) -> Result<(), Fatal> {
+    let nobody = Member {
+        id: 0,
+        address: String::new(),
+    };
+    run(store, next_generation(&nobody, generation, entropy))
+}
+
+pub(crate) fn get<K: KeyKind>(store: &dyn OrderedStore, key: &K) -> Result<Option<K::Row>, Fatal> {
+    let value = store.view().get(&key.encode()).map_err(failed)?;
+    value
+        .map(|value| K::decode_row(&value).map_err(failed))
+        .transpose()
+}
+
+pub(crate) fn run(store: &dyn OrderedStore, entry: Bytes) -> Result<(), Fatal> {
     let applied = apply(store.view().as_ref(), &[entry]).map_err(failed)?;
     for one in applied {
         if one.reply.refusal() != Refusal::None {

@@ -1,4 +1,4 @@
-//! Encodes restored chunks, and writes their shards to the new disks.
+//! Encodes restored chunks, and writes their shards to the disks.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use futures_util::future::try_join_all;
 use tokio::task::JoinSet;
 
 use super::rows::{PlacedChunk, WrittenForm};
-use crate::{Fatal, data_dirs};
+use crate::Fatal;
 
 /// The most chunks that are written at the same time. A disk commits all that are waiting with one sync.
 const CHUNKS_AT_ONCE: usize = 128;
@@ -21,7 +21,7 @@ const CHUNKS_AT_ONCE: usize = 128;
 const BYTES_AT_ONCE: u64 = 32 << 20;
 
 /// A chunk whose shards are durable.
-pub(super) type Written = (PlacedChunk, WrittenForm);
+pub(crate) type Written = (PlacedChunk, WrittenForm);
 
 struct NewDisks {
     node: Arc<StorageNode>,
@@ -29,7 +29,7 @@ struct NewDisks {
 }
 
 /// Writes several chunks at the same time, in bounded memory.
-pub(super) struct ShardWriter {
+pub(crate) struct ShardWriter {
     disks: Arc<NewDisks>,
     running: JoinSet<Result<Written, Fatal>>,
     /// The plain lengths of the running chunks.
@@ -37,13 +37,14 @@ pub(super) struct ShardWriter {
 }
 
 impl ShardWriter {
-    /// `node` has opened all of `dirs`.
-    pub(super) fn new(node: &Arc<StorageNode>, dirs: &[PathBuf]) -> Self {
+    /// `node` was opened with `dirs`.
+    pub(crate) fn new(node: &Arc<StorageNode>, dirs: &[PathBuf]) -> Self {
         let disks = NewDisks {
             node: Arc::clone(node),
-            dirs: data_dirs::disks(node)
+            dirs: node
+                .disks()
                 .into_iter()
-                .zip(dirs.to_vec())
+                .filter_map(|status| Some((status.disk?, dirs.get(status.position)?.clone())))
                 .collect(),
         };
         Self {
@@ -54,12 +55,12 @@ impl ShardWriter {
     }
 
     /// Whether a running chunk has to end before the next one begins.
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.running.len() >= CHUNKS_AT_ONCE || self.bytes >= BYTES_AT_ONCE
     }
 
     /// Begins to write a chunk from its stored bytes.
-    pub(super) fn begin(&mut self, chunk: PlacedChunk, stored: Bytes, frame_ends: Vec<u32>) {
+    pub(crate) fn begin(&mut self, chunk: PlacedChunk, stored: Bytes, frame_ends: Vec<u32>) {
         self.bytes += u64::from(chunk.former.length);
         let disks = Arc::clone(&self.disks);
         self.running.spawn(async move {
@@ -72,7 +73,7 @@ impl ShardWriter {
     }
 
     /// Waits until a chunk has ended. Returns `None` if none is running.
-    pub(super) async fn next_written(&mut self) -> Result<Option<Written>, Fatal> {
+    pub(crate) async fn next_written(&mut self) -> Result<Option<Written>, Fatal> {
         let Some(ended) = self.running.join_next().await else {
             return Ok(None);
         };
@@ -89,13 +90,13 @@ async fn write(disks: &NewDisks, chunk: &PlacedChunk, stored: Bytes) -> Result<[
     let mut encoder = StripeEncoder::new(chunk.coding, chunk_len).map_err(fail)?;
     let stripes = encoder.push(stored).map_err(fail)?;
     let table = encoder.finish().map_err(fail)?;
-    let writes = (0..).zip(&chunk.disks).map(|(shard, disk)| {
+    let writes = chunk.disks.iter().map(|(shard, disk)| {
         let header = ShardHeader {
             disk: *disk,
             // The node has no partition table to compare it with.
             epoch: 0,
             incarnation: chunk.incarnation,
-            shard,
+            shard: *shard,
             coding: chunk.coding,
             chunk_len,
         };

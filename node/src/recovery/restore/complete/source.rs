@@ -1,18 +1,21 @@
 //! Chooses the backup that is restored, and reads it across outages of its target.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::time::Duration;
 
-use cairn_archive::{Archive, ArchiveError, Backup, BackupId, Connection, ErrorKind, ListedBackup};
+use cairn_archive::{
+    Archive, ArchiveError, Backup, BackupId, Connection, ErrorKind, ListedBackup, Loss, Row,
+};
 use cairn_objects::Timestamp;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::chunk::{ChunkKey, ChunkState};
 use cairn_state::keyspace::cluster::ClusterRow;
 use cairn_world::Clock;
 
-use super::{RestoreOutput, RestoreSettings, rows};
+use super::{LOSSES_TOLD, RestoreOutput, rows};
 use crate::Fatal;
+use crate::recovery::restore;
 
 /// How long a restore waits for a target that has stopped answering. Giving up would waste all its work.
 const OUTAGE_MAX: Duration = Duration::from_secs(6 * 3_600);
@@ -21,36 +24,43 @@ const SLOW_READ: Duration = Duration::from_secs(30);
 /// The time between two lines of progress.
 const PROGRESS_EVERY: Duration = Duration::from_millis(200);
 
-fn fatal(error: ArchiveError) -> Fatal {
+fn fatal(error: &ArchiveError, option: &str) -> Fatal {
     Fatal::from_text(match error.kind() {
         ErrorKind::Damaged => {
-            format!("{error}. An older backup may be intact: select it with `--backup ID`")
+            format!("{error}. An older backup may be intact: select it with `{option} ID`")
         }
         _ => error.to_string(),
     })
 }
 
 /// The backup that is restored.
-pub(super) struct Source<'a> {
-    pub(super) backup: Backup,
-    pub(super) output: &'a dyn RestoreOutput,
+pub(crate) struct Source<'a> {
+    pub(crate) backup: Backup,
+    pub(crate) output: &'a dyn RestoreOutput,
     connection: &'a Connection,
     clock: &'a dyn Clock,
     next_progress: Cell<Duration>,
+    /// The option with which the command selects a backup.
+    option: &'static str,
+    last_loss: Cell<String>,
+    told_losses: RefCell<Vec<String>>,
 }
 
 impl<'a> Source<'a> {
     /// Opens the backup. This proves the master key.
-    pub(super) async fn open(
-        settings: &'a RestoreSettings,
+    pub(crate) async fn open(
+        connection: &'a Connection,
+        id: Option<&str>,
+        option: &'static str,
         clock: &'a dyn Clock,
         output: &'a dyn RestoreOutput,
     ) -> Result<Self, Fatal> {
-        let archive = Archive::open(&settings.connection).await.map_err(fatal)?;
-        let mut id = settings.backup.clone();
+        let fatal = |error| fatal(&error, option);
+        let archive = Archive::open(connection).await.map_err(fatal)?;
+        let mut id = id.map(str::to_owned);
         if id.is_none() {
             let listed = archive.list().await.map_err(fatal)?;
-            id = choose(&listed, output)?.map(|id| id.to_string());
+            id = choose(&listed, option, output)?.map(|id| id.to_string());
         }
         let backup = archive.backup(id.as_deref()).await.map_err(fatal)?;
         archive.set_patience(OUTAGE_MAX);
@@ -66,21 +76,50 @@ impl<'a> Source<'a> {
         Ok(Self {
             backup,
             output,
-            connection: &settings.connection,
+            connection,
             clock,
             next_progress: Cell::default(),
+            option,
+            last_loss: Cell::default(),
+            told_losses: RefCell::default(),
         })
     }
 
     /// Reads the cluster row, which is the first row.
-    pub(super) async fn cluster_row(&self) -> Result<ClusterRow, Fatal> {
-        let page = self.backup.rows().next().await.map_err(fatal)?;
+    pub(crate) async fn cluster_row(&self) -> Result<ClusterRow, Fatal> {
+        let page = self.wait(self.backup.rows().next()).await?;
         let (key, value) = page.into_iter().flatten().next().unwrap_or_default();
         rows::former_cluster(&key, &value)
     }
 
+    /// Refuses a clock that is behind the backup.
+    pub(crate) fn check_clock(&self, clock: restore::Clock) -> Result<(), Fatal> {
+        let info = self.backup.info();
+        match (clock, restore::behind(info.time_ms, self.clock.wall())) {
+            (restore::Clock::MustBeRight, Some(why)) => {
+                Err(Fatal::new(format!("backup {}", info.id), why))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Passes all rows to `take`, in key order.
+    pub(crate) async fn copy_rows(
+        &self,
+        mut take: impl FnMut(Vec<Row>) -> Result<(), Fatal>,
+    ) -> Result<(), Fatal> {
+        let (all, mut done) = (self.backup.info().counts.rows, 0);
+        let mut stream = self.backup.rows();
+        while let Some(page) = self.wait(stream.next()).await? {
+            done += page.len();
+            take(page)?;
+            self.show(|| format!("restoring the metadata: {done} of {all} rows"));
+        }
+        Ok(())
+    }
+
     /// Adds up the lengths of the chunks after compression, which the manifest does not have.
-    pub(super) async fn stored_bytes(&self) -> Result<u64, Fatal> {
+    pub(crate) async fn stored_bytes(&self) -> Result<u64, Fatal> {
         let (mut stream, mut sum) = (self.backup.rows(), 0);
         self.output.status("measuring the backup");
         while let Some(page) = self.wait(stream.next()).await? {
@@ -93,10 +132,11 @@ impl<'a> Source<'a> {
     }
 
     /// Waits for a read, and says so if that takes long.
-    pub(super) async fn wait<T>(
+    pub(crate) async fn wait<T>(
         &self,
         read: impl Future<Output = Result<T, ArchiveError>>,
     ) -> Result<T, Fatal> {
+        let fatal = |error| fatal(&error, self.option);
         let mut read = pin!(read);
         tokio::select! {
             biased;
@@ -110,14 +150,23 @@ impl<'a> Source<'a> {
         read.await.map_err(fatal)
     }
 
-    /// Checks that the target is still there. The files of a disk that was unplugged look missing, but are not lost.
-    pub(super) async fn confirm_loss(&self) -> Result<(), Fatal> {
-        let gone = |error| Fatal::new("the target has become unreadable", error);
-        Archive::open(self.connection).await.map(drop).map_err(gone)
+    /// Says why a chunk is lost. Fails if the target is gone: the files of an unplugged disk look missing, but are not lost.
+    pub(crate) async fn tell_loss(&self, loss: &Loss) -> Result<(), Fatal> {
+        let reason = loss.to_string();
+        if self.last_loss.replace(reason.clone()) != reason {
+            let gone = |error| Fatal::new("the target has become unreadable", error);
+            Archive::open(self.connection).await.map_err(gone)?;
+        }
+        let mut told = self.told_losses.borrow_mut();
+        if told.len() < LOSSES_TOLD && !told.contains(&reason) {
+            self.output.note(&format!("Data is lost: {reason}"));
+            told.push(reason);
+        }
+        Ok(())
     }
 
     /// Shows the progress, a few times a second at most.
-    pub(super) fn show(&self, text: impl FnOnce() -> String) {
+    pub(crate) fn show(&self, text: impl FnOnce() -> String) {
         let now = self.clock.monotonic();
         if now >= self.next_progress.get() {
             self.next_progress.set(now + PROGRESS_EVERY);
@@ -127,7 +176,11 @@ impl<'a> Source<'a> {
 }
 
 /// Returns the newest backup without gaps, or else the newest one that can be read. Tells of newer ones.
-fn choose(listed: &[ListedBackup], output: &dyn RestoreOutput) -> Result<Option<BackupId>, Fatal> {
+fn choose(
+    listed: &[ListedBackup],
+    option: &str,
+    output: &dyn RestoreOutput,
+) -> Result<Option<BackupId>, Fatal> {
     let newest = |gaps_max: u64| {
         let fits = |one: &ListedBackup| {
             one.info
@@ -142,7 +195,7 @@ fn choose(listed: &[ListedBackup], output: &dyn RestoreOutput) -> Result<Option<
     for ListedBackup { id, info } in listed.iter().skip(at + 1) {
         output.note(&match info {
             Ok(info) => format!(
-                "Backup {id} of {} is newer, but lacks {} chunks. To restore it instead, add `--backup {id}`.",
+                "Backup {id} of {} is newer, but lacks {} chunks. To restore it instead, add `{option} {id}`.",
                 Timestamp::from_millis(info.time_ms).to_iso8601(),
                 info.counts.gaps
             ),
@@ -150,7 +203,7 @@ fn choose(listed: &[ListedBackup], output: &dyn RestoreOutput) -> Result<Option<
                 format!("Backup {id} is newer, but cannot be read: {error}")
             }
             // An outage or an old program is no reason to restore older data.
-            Err(error) => return Err(fatal(error.clone())),
+            Err(error) => return Err(fatal(error, option)),
         });
     }
     Ok(listed.get(at).map(|one| one.id))
