@@ -1,6 +1,6 @@
 //! Opens or begins a target, and lists its backups.
 
-use std::num::NonZeroU32;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,13 +8,15 @@ use cairn_boxed::boxed;
 use cairn_s3::Timestamp;
 
 use crate::context::{Context, Copies};
+use crate::damage::{Condition, KnownDamage};
 use crate::manifest::{Identity, Manifest, backup_ids};
 use crate::names::DESCRIPTION;
 use crate::tasks::Each;
 use crate::tuning::{self, Tuning};
+use crate::verify::{self, Share, VerifiedShare};
 use crate::{
     ArchiveError, Backup, BackupId, BackupInfo, BackupPlan, ChunkFinder, Connection, ErrorKind,
-    Fault, History, PruneMode, Pruned, Target, TargetId, Writer, prune,
+    Fault, History, PruneMode, Pruned, Retention, Target, TargetId, Writer, prune,
 };
 
 /// An open target.
@@ -31,6 +33,8 @@ pub struct ListedBackup {
     pub id: BackupId,
     /// The content of the manifest, or why it is unreadable.
     pub info: Result<BackupInfo, ArchiveError>,
+    /// Whether it can be restored.
+    pub condition: Condition,
 }
 
 /// Whether a file system, an operating system or a NAS creates a name in every directory.
@@ -162,6 +166,7 @@ impl Archive {
     #[boxed]
     pub async fn list(&self) -> Result<Vec<ListedBackup>, ArchiveError> {
         let (ids, context) = (self.backup_ids().await?, Arc::clone(&self.context));
+        let damaged = KnownDamage::verdict(&context, ids.last().copied()).await?;
         let mut reads = Each::new(ids, tuning::REQUESTS, move |id: BackupId| {
             let context = Arc::clone(&context);
             async move {
@@ -173,15 +178,49 @@ impl Archive {
                     {
                         Err(error)
                     }
-                    info => Ok(ListedBackup { id, info }),
+                    info => Ok((id, info)),
                 }
             }
         });
         let mut all = Vec::new();
-        while let Some(backup) = reads.next().await? {
-            all.push(backup);
+        while let Some((id, info)) = reads.next().await? {
+            let condition = match info.as_ref().ok().filter(|_| !damaged.contains(&id)) {
+                None => Condition::Damaged,
+                Some(info) if info.counts.gaps > 0 => Condition::Gaps,
+                Some(_) => Condition::Good,
+            };
+            all.push(ListedBackup {
+                id,
+                info,
+                condition,
+            });
         }
         Ok(all)
+    }
+
+    /// The backups that are known to be damaged. Without damage, this takes two listings.
+    ///
+    /// # Errors
+    /// The target cannot be read.
+    #[boxed]
+    pub async fn damaged_backups(&self) -> Result<BTreeSet<BackupId>, ArchiveError> {
+        let ids = self.backup_ids().await?;
+        let mut damaged = KnownDamage::verdict(&self.context, ids.last().copied()).await?;
+        damaged.retain(|id| ids.binary_search(id).is_ok());
+        Ok(damaged)
+    }
+
+    /// Reads a share of the data of all backups, and records the damage. `progress` gets the bytes so far.
+    ///
+    /// # Errors
+    /// The target cannot be read. Damage is in the result instead.
+    #[boxed]
+    pub async fn verify_share(
+        &self,
+        share: Share,
+        progress: &(dyn Fn(u64) + Send + Sync),
+    ) -> Result<VerifiedShare, ArchiveError> {
+        verify::verify_share(&self.context.fresh(self.id()), share, progress).await
     }
 
     /// Opens the backup with this ID or number, the newest backup up to this time in RFC 3339, or the newest backup.
@@ -268,13 +307,17 @@ impl Archive {
         Writer::begin(self.context.fresh(self.id()), plan).await
     }
 
-    /// Removes all backups before the newest `keep` backups without gaps, and the data that only they need.
+    /// Removes the expired backups, and all data that no other backup needs. A refused deletion is no error.
     ///
     /// # Errors
     /// `Damaged` if it is not certain what the remaining backups need, or the target fails. No error and no interruption
     /// harms those backups.
     #[boxed]
-    pub async fn prune(&self, keep: NonZeroU32, mode: PruneMode) -> Result<Pruned, ArchiveError> {
-        prune::prune(self.context.fresh(self.id()), keep, mode).await
+    pub async fn prune(
+        &self,
+        retention: &Retention,
+        mode: PruneMode,
+    ) -> Result<Pruned, ArchiveError> {
+        prune::prune(self.context.fresh(self.id()), retention, mode).await
     }
 }

@@ -8,6 +8,7 @@ use cairn_keyspace::chunk::ChunkRow;
 use cairn_model::ChunkId;
 
 use crate::context::{Context, Copies};
+use crate::damage::KnownDamage;
 use crate::error::Fuse;
 use crate::fetcher::{Check, Fetched, Fetcher};
 use crate::inventory::PackSet;
@@ -115,7 +116,7 @@ impl Backup {
     }
 
     /// Reads everything that the backup needs, and compares each chunk with its hash. `progress` gets the uncompressed
-    /// bytes of the chunks so far.
+    /// bytes of the chunks so far. The damage is recorded in the target, if that is possible.
     ///
     /// # Errors
     /// The target cannot be read. Damage is in the result instead.
@@ -129,6 +130,18 @@ impl Backup {
             manifest: Arc::clone(&self.manifest),
         };
         verify::verify(&backup, progress).await
+    }
+
+    /// Records the damage that reads of this backup have met, with its effect on all backups.
+    ///
+    /// # Errors
+    /// The target cannot be read or written.
+    #[boxed]
+    pub async fn record_damage(&self) -> Result<(), ArchiveError> {
+        self.check_exists().await?;
+        let mut damage = KnownDamage::load(&self.context).await?;
+        damage.report().await?;
+        damage.update().await
     }
 
     /// Fails if a prune has removed the backup, because its missing data is no damage then.

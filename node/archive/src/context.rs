@@ -8,6 +8,7 @@ use bytes::Bytes;
 use cairn_model::format_version;
 use cairn_world::{Clock, Entropy, lock};
 
+use crate::damage::Suspects;
 use crate::error::Read;
 use crate::files::{Files, Listing};
 use crate::sealed::{Keys, Unopened};
@@ -43,6 +44,7 @@ pub(crate) struct Context {
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) tuning: Tuning,
     findings: Arc<Mutex<Findings>>,
+    suspects: Arc<Mutex<Suspects>>,
 }
 
 impl Context {
@@ -57,6 +59,7 @@ impl Context {
             entropy: Arc::clone(&connection.entropy),
             tuning,
             findings: Arc::default(),
+            suspects: Arc::default(),
         })
     }
 
@@ -65,6 +68,7 @@ impl Context {
         Arc::new(Self {
             id,
             findings: Arc::default(),
+            suspects: Arc::default(),
             ..self.clone()
         })
     }
@@ -83,6 +87,7 @@ impl Context {
     }
 
     pub(crate) fn note(&self, name: &str, fault: Fault) {
+        lock(&self.suspects).note(name, fault);
         let (path, mut findings) = (self.path(name), lock(&self.findings));
         if findings.files.len() < tuning::NAMED_FILES {
             findings.files.insert(path, fault);
@@ -93,6 +98,10 @@ impl Context {
 
     pub(crate) fn take_findings(&self) -> Findings {
         std::mem::take(&mut *lock(&self.findings))
+    }
+
+    pub(crate) fn take_suspects(&self) -> Suspects {
+        std::mem::take(&mut *lock(&self.suspects))
     }
 
     pub(crate) fn list(&self, folder: &'static str) -> Listing {
@@ -144,14 +153,51 @@ impl Context {
         plain.map_err(|_| self.damage(stem, "both copies (.1 and .2) are damaged or missing"))
     }
 
-    /// Removes files, in any order.
-    pub(crate) async fn remove_all(&self, names: Vec<String>) -> Result<(), ArchiveError> {
-        let files = Arc::clone(&self.files);
+    /// Removes files in any order, and returns those that the target refuses to remove.
+    pub(crate) async fn remove_all(
+        &self,
+        names: Vec<String>,
+    ) -> Result<BTreeMap<String, ArchiveError>, ArchiveError> {
+        let (files, mut refused) = (Arc::clone(&self.files), BTreeMap::new());
         let mut removals = Each::new(names, tuning::REQUESTS, move |name: String| {
             let files = Arc::clone(&files);
-            async move { files.remove(&name).await }
+            async move {
+                let removed = files.remove(&name).await;
+                match removed {
+                    Err(error) if error.kind() == ErrorKind::Refused => Ok(Some((name, error))),
+                    removed => removed.map(|()| None),
+                }
+            }
         });
-        while removals.next().await?.is_some() {}
-        Ok(())
+        while let Some(refusal) = removals.next().await? {
+            refused.extend(refusal);
+        }
+        Ok(refused)
+    }
+
+    /// Removes leftover files in order, up to the first removal that fails or is slow. Returns whether all are gone.
+    pub(crate) async fn tidy(&self, names: Vec<String>) -> bool {
+        for name in names {
+            let is_gone = tokio::select! {
+                biased;
+                removed = self.files.remove(&name) => removed.is_ok(),
+                () = self.clock.sleep(tuning::TIDY_PATIENCE) => false,
+            };
+            if !is_gone {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Whether the target deletes a new index file. Some targets refuse only for files that exist, or that are recent.
+    pub(crate) async fn can_delete(&self) -> bool {
+        let probe = vec![names::PROBE.to_owned()];
+        if !self.tidy(probe.clone()).await {
+            return false;
+        }
+        // On a full target, the removal of the absent file has to suffice.
+        drop(self.files.write(names::PROBE, Bytes::new()).await);
+        self.tidy(probe).await
     }
 }

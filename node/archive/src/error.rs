@@ -65,6 +65,14 @@ impl ArchiveError {
     }
 }
 
+/// Turns damage into `None`, and passes on all other errors.
+pub(crate) fn unless_damaged<T>(read: Result<T, ArchiveError>) -> Result<Option<T>, ArchiveError> {
+    match read {
+        Err(error) if error.kind == ErrorKind::Damaged => Ok(None),
+        read => read.map(Some),
+    }
+}
+
 /// Keeps a stream from continuing after an error or a dropped call, which would silently skip items. Only damaged rows
 /// can be skipped, because their error reports the loss.
 #[derive(Debug, Default)]

@@ -4,6 +4,7 @@
 //! it from a few files at a time. So its memory does not depend on how many files overlap.
 
 pub(crate) mod compaction;
+mod repair;
 pub(crate) mod writer;
 
 use std::collections::BTreeSet;

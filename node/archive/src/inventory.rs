@@ -1,6 +1,8 @@
 //! The packs that exist. A run numbers its packs consecutively, so a set needs about half a byte for each pack.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::{Buf as _, BufMut as _};
 
 use crate::context::Context;
 use crate::names::{FileId, FileKind};
@@ -24,7 +26,7 @@ impl Block {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PackSet(BTreeMap<Block, u64>);
 
 impl PackSet {
@@ -37,6 +39,36 @@ impl PackSet {
         for (block, bits) in &other.0 {
             *self.0.entry(*block).or_default() |= bits;
         }
+    }
+
+    pub(crate) fn keep_only(&mut self, other: &Self) {
+        self.0.retain(|block, bits| {
+            *bits &= other.0.get(block).unwrap_or(&0);
+            *bits != 0
+        });
+    }
+
+    pub(crate) fn keep_runs(&mut self, runs: &BTreeSet<BackupId>) {
+        self.0.retain(|block, _| runs.contains(&block.run));
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        for (block, bits) in &self.0 {
+            block.run.write(&mut out);
+            out.put_u32(block.number);
+            out.put_u64(*bits);
+        }
+        out
+    }
+
+    pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let mut blocks = BTreeMap::new();
+        while !bytes.is_empty() {
+            let (run, number) = (BackupId::read(&mut bytes)?, bytes.try_get_u32().ok()?);
+            blocks.insert(Block { run, number }, bytes.try_get_u64().ok()?);
+        }
+        Some(Self(blocks))
     }
 
     pub(crate) fn contains(&self, pack: FileId) -> bool {
@@ -67,7 +99,7 @@ impl PackSet {
 pub(crate) struct Inventory {
     pub(crate) present: PackSet,
     /// The packs that do not have the length in their names. Some of their chunks may be readable.
-    wrong_length: PackSet,
+    pub(crate) wrong_length: PackSet,
 }
 
 impl Inventory {

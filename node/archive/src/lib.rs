@@ -17,6 +17,7 @@ mod backup;
 mod cache;
 mod container;
 mod context;
+mod damage;
 mod entry;
 mod error;
 mod fetcher;
@@ -41,6 +42,7 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 mod tuning;
+mod union;
 mod verify;
 mod writer;
 
@@ -49,6 +51,7 @@ pub use cairn_store::Row;
 
 pub use crate::archive::{Archive, ListedBackup};
 pub use crate::backup::{Backup, ChunkPlaces, ChunkStream, LocationStream, ReadChunk};
+pub use crate::damage::Condition;
 pub use crate::entry::{Location, StoredChunk};
 pub use crate::error::{ArchiveError, ErrorKind, Fault, Loss};
 pub use crate::finder::ChunkFinder;
@@ -59,5 +62,5 @@ pub use crate::retention::{PruneCandidate, Retention};
 pub use crate::row_reader::RowStream;
 pub use crate::row_view::{RowPieces, RowView};
 pub use crate::target::{BucketTarget, Connection, Target};
-pub use crate::verify::Verified;
+pub use crate::verify::{Share, Verified, VerifiedShare};
 pub use crate::writer::{BackupPlan, WantedChunk, Writer};

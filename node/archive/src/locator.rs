@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::entry::{Entry, Location};
 use crate::files::Listing;
 use crate::index::{Index, Matches, position};
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, PackSet};
 use crate::names::{FileId, FileKind};
 use crate::tasks::Each;
 use crate::{ArchiveError, ErrorKind, Fault, Loss, tuning};
@@ -59,8 +59,8 @@ pub(crate) struct Locator<T> {
     unindexed: Vec<Located<T>>,
     /// The number of chunks that only a search has found.
     pub(crate) recovered: u64,
-    /// A pack with an unreadable table, which may have a chunk that was not found.
-    pub(crate) doubtful: Option<FileId>,
+    /// The packs with unreadable tables, which may have a chunk that was not found.
+    pub(crate) doubtful: PackSet,
 }
 
 impl<T> Locator<T> {
@@ -75,7 +75,7 @@ impl<T> Locator<T> {
             reloads: 0,
             unindexed: Vec::new(),
             recovered: 0,
-            doubtful: None,
+            doubtful: PackSet::default(),
         })
     }
 
@@ -132,21 +132,20 @@ impl<T> Locator<T> {
         }
         all.sort_by_key(|located| located.sought.chunk);
         let chunks: Arc<[ChunkId]> = all.iter().map(|located| located.sought.chunk).collect();
-        let (mut found, mut unreadable) = (Matches::new(all.len()), None);
+        let (mut found, mut unreadable) = (Matches::new(all.len()), PackSet::default());
         let mut tables = PackTables::new(&self.context, chunks);
         while let Some((pack, matches)) = tables.next(|_| true).await? {
             match matches {
                 Ok(matches) => found.add(matches),
-                Err(_) => unreadable = Some(pack),
+                Err(_) => unreadable.insert(pack),
             }
         }
         for (located, places) in all.iter_mut().zip(found.finish()) {
-            if places.is_empty() {
-                self.doubtful = self.doubtful.or(unreadable);
-            } else {
-                self.recovered += 1;
-            }
+            self.recovered += u64::from(!places.is_empty());
             located.places = places;
+        }
+        if all.iter().any(|located| located.places.is_empty()) {
+            self.doubtful.add_all(&unreadable);
         }
         Ok(all)
     }

@@ -1,7 +1,7 @@
 //! The empty files that mark unfinished backups.
 //!
-//! A prune spares the files of a marked run, so that the next run can use them. A prune may still delete older data that
-//! the run has counted on. So it first adds a second marker, which forbids that run to write its manifest.
+//! A prune deletes what no manifest needs, also if a marked run has sent it or counts on it. So it first adds a second
+//! marker, which forbids that run to write its manifest.
 
 use bytes::Bytes;
 
@@ -26,6 +26,7 @@ pub(crate) struct Marker {
     pub(crate) modified_ms: u64,
 }
 
+/// The oldest run comes first, and its `.stopped` marker last. Removals in this order never let a stopped run finish.
 pub(crate) async fn list(context: &Context) -> Result<Vec<Marker>, ArchiveError> {
     let files = context.list(UNFINISHED).all().await?;
     let markers = files.into_iter().filter_map(|file| {
@@ -36,7 +37,9 @@ pub(crate) async fn list(context: &Context) -> Result<Vec<Marker>, ArchiveError>
             modified_ms: file.modified_ms,
         })
     });
-    Ok(markers.collect())
+    let mut markers: Vec<Marker> = markers.collect();
+    markers.sort_by_key(|marker| (marker.run, marker.name.len()));
+    Ok(markers)
 }
 
 /// Marks a run, and returns the name of the marker.
@@ -71,5 +74,6 @@ pub(crate) async fn remove_partial_files(context: &Context) -> Result<(), Archiv
     let files = context.list(TEMPORARY).all().await?;
     let mut names: Vec<String> = files.into_iter().map(|file| file.name).collect();
     names.retain(|name| name.ends_with(PARTIAL));
-    context.remove_all(names).await
+    context.tidy(names).await;
+    Ok(())
 }

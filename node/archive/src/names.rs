@@ -19,6 +19,10 @@ pub(crate) const BACKUPS: &str = "backups";
 pub(crate) const ROWS: &str = "rows";
 /// The folder of the markers of unfinished backups.
 pub(crate) const UNFINISHED: &str = "unfinished";
+/// The folder of the records of damage.
+pub(crate) const DAMAGE: &str = "damage";
+/// The empty file that tests whether index files can be deleted.
+pub(crate) const PROBE: &str = "index/probe";
 /// The folder of files that are being written.
 pub(crate) const TEMPORARY: &str = ".cairn-tmp";
 /// How the names of those files end.
@@ -101,7 +105,11 @@ impl BackupId {
     }
 
     pub(crate) fn of_manifest(name: &str) -> Option<Self> {
-        Self::parse(stem(name)?.strip_prefix(BACKUPS)?.strip_prefix('/')?)
+        Self::of_copy(name, BACKUPS)
+    }
+
+    pub(crate) fn of_copy(name: &str, folder: &str) -> Option<Self> {
+        Self::parse(stem(name)?.strip_prefix(folder)?.strip_prefix('/')?)
     }
 }
 
@@ -139,7 +147,7 @@ pub(crate) fn copies(stem: &str) -> [String; 2] {
     [format!("{stem}.1"), format!("{stem}.2")]
 }
 
-fn stem(name: &str) -> Option<&str> {
+pub(crate) fn stem(name: &str) -> Option<&str> {
     name.strip_suffix(".1").or_else(|| name.strip_suffix(".2"))
 }
 

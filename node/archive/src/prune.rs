@@ -1,8 +1,8 @@
 //! Removes old backups, and the data that only they need.
 //!
 //! ```text
-//!   1  count    the bytes that the kept backups use in each pack; stop if anything is in doubt
-//!   2  delete   the old manifests, the unused pieces and the unused packs. This needs no free space
+//!   1  select   the expired backups, check those that replace them, and delete their manifests
+//!   2  delete   the pieces and packs that no kept backup uses. This needs no free space
 //!   3  write    new packs with the used chunks of the sparse packs, and a new index
 //!   4  delete   the old index, and then the sparse packs
 //! ```
@@ -12,23 +12,25 @@
 //! After every single operation, each backup that still has a manifest is complete. An interruption leaves only unused
 //! files and chunks with two locations, which the next prune removes.
 
+mod backups;
 mod census;
 mod packs;
 mod pieces;
 
 use std::collections::BTreeSet;
-use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use self::census::Census;
-use crate::context::{Context, Copies};
+use crate::context::Context;
+use crate::damage::KnownDamage;
 use crate::files::Listed;
-use crate::inventory::Inventory;
+use crate::index::Index;
+use crate::inventory::{Inventory, PackSet};
 use crate::manifest::{Manifest, backup_ids};
-use crate::names::{self, BACKUPS};
-use crate::{ArchiveError, Backup, BackupId, ErrorKind, Fault, RowStream, markers};
+use crate::run::Run;
+use crate::{ArchiveError, BackupId, ErrorKind, Fault, Retention, markers};
 
 /// The damaged files that the result names.
 const NAMED_FILES: usize = 100;
@@ -49,6 +51,10 @@ pub struct Pruned {
     pub kept: Vec<BackupId>,
     /// The removed backups, the oldest first.
     pub removed: Vec<BackupId>,
+    /// Those of the remaining backups that have expired, but that the target refuses to delete.
+    pub retained: Vec<BackupId>,
+    /// The first refusal to delete a file.
+    pub refusal: Option<String>,
     /// How much smaller the target has become.
     pub freed_bytes: u64,
     /// The bytes that were copied into new packs.
@@ -59,23 +65,15 @@ pub struct Pruned {
     pub damaged_files: Vec<String>,
 }
 
-/// The number of the oldest backups that are removed, given the gaps of each backup.
-fn expired(gaps: &[u64], keep: NonZeroU32) -> usize {
-    let complete = gaps
-        .iter()
-        .enumerate()
-        .rev()
-        .filter(|(_, gaps)| **gaps == 0);
-    let mut positions = complete.map(|(at, _)| at);
-    positions.nth(keep.get() as usize - 1).unwrap_or(0)
-}
-
 struct Prune {
     context: Arc<Context>,
     mode: PruneMode,
-    /// The oldest first.
-    kept: Vec<Manifest>,
-    /// The runs of unfinished backups, whose files are spared.
+    /// The readable manifests of the backups that were not removed, the oldest first.
+    kept: Vec<Arc<Manifest>>,
+    /// The kept backups whose manifests or chunk rows are unreadable.
+    unreadable: BTreeSet<BackupId>,
+    damage: KnownDamage,
+    /// The runs that have failed since the newest backup.
     unfinished: BTreeSet<BackupId>,
     /// When the first of these runs began, by the target's clock.
     unfinished_since_ms: Option<u64>,
@@ -85,33 +83,42 @@ struct Prune {
     written: u64,
 }
 
-/// Says that nothing was deleted because of some damage.
-fn in_doubt(error: ArchiveError, advice: &str) -> ArchiveError {
-    match error.kind() {
-        ErrorKind::Damaged => error.and(format_args!("Nothing was pruned. {advice}")),
-        _ => error,
-    }
-}
-
 pub(crate) async fn prune(
     context: Arc<Context>,
-    keep: NonZeroU32,
+    retention: &Retention,
     mode: PruneMode,
 ) -> Result<Pruned, ArchiveError> {
-    let mut prune = Prune::begin(context, keep, mode).await?;
-    // Without a manifest, nothing tells which data is needed.
-    if prune.kept.is_empty() {
-        return Ok(prune.result);
+    let mut prune = Prune::begin(context, mode).await?;
+    let recorded = prune.damage.backups().clone();
+    prune.load_backups().await?;
+    let mut packs = Inventory::load(&prune.context).await?.present;
+    prune.repair_index(&packs).await?;
+    let expired = prune.select(retention).await?;
+    prune.remove_backups(expired).await?;
+    let doubt = prune.doubt(&recorded);
+    // Without the metadata of a backup, only a marker proves that a pack is a leftover.
+    if doubt.is_some() || prune.kept.is_empty() {
+        packs.keep_runs(&prune.unfinished);
     }
-    let packs = Inventory::load(&prune.context).await?.present;
     let scopes = packs.split(prune.context.tuning.blocks_per_pass);
     for (pass, scope) in scopes.into_iter().enumerate() {
         let census = Census::take(&prune, scope).await?;
-        if pass == 0 {
-            prune.remove_backups(&census).await?;
+        if pass == 0 && doubt.is_none() {
             prune.sweep_pieces().await?;
         }
         prune.collect_packs(&census).await?;
+    }
+    prune.damage.collect();
+    if mode == PruneMode::Delete && !prune.damage.is_empty() {
+        prune.damage.survey(None).await?;
+        prune.store_damage().await;
+    }
+    if let Some(id) = doubt {
+        let target = prune.context.target.arguments();
+        let why = format!(
+            "the metadata of the backup {id} is damaged, so the prune has kept all data that it may need. Run `cairn backup create {target}`, and then prune again"
+        );
+        return Err(prune.context.error(ErrorKind::Damaged, why));
     }
     let findings = prune.context.take_findings().files.into_iter();
     let damaged = findings.filter(|(_, fault)| *fault == Fault::Damaged);
@@ -123,17 +130,16 @@ pub(crate) async fn prune(
 }
 
 impl Prune {
-    /// Stops all running backups, and then selects the backups.
-    async fn begin(
-        context: Arc<Context>,
-        keep: NonZeroU32,
-        mode: PruneMode,
-    ) -> Result<Self, ArchiveError> {
-        let newest = backup_ids(&context).await?.last().map_or(0, |id| id.number);
+    /// Stops all running backups.
+    async fn begin(context: Arc<Context>, mode: PruneMode) -> Result<Self, ArchiveError> {
+        let ids = backup_ids(&context).await?;
+        let newest = ids.last().map_or(0, |id| id.number);
         let mut prune = Self {
             context: Arc::clone(&context),
             mode,
             kept: Vec::new(),
+            unreadable: BTreeSet::new(),
+            damage: KnownDamage::load(&context).await?,
             unfinished: BTreeSet::new(),
             unfinished_since_ms: None,
             known: BTreeSet::new(),
@@ -153,115 +159,66 @@ impl Prune {
         }
         if mode == PruneMode::Delete {
             markers::remove_partial_files(&context).await?;
-            context.remove_all(obsolete).await?;
-            for run in &prune.unfinished {
-                markers::stop(&context, *run).await?;
+            let is_tidy = context.tidy(obsolete).await;
+            let marked = if is_tidy {
+                &prune.unfinished
+            } else {
+                &prune.known
+            };
+            for run in marked {
+                if ids.binary_search(run).is_err() {
+                    markers::stop(&context, *run).await?;
+                }
             }
         }
-        let mut gaps = Vec::new();
-        let ids = backup_ids(&context).await?;
-        for id in &ids {
-            gaps.push(prune.manifest(*id).await?.info.counts.gaps);
-        }
-        let (removed, kept) = ids.split_at(expired(&gaps, keep));
-        for id in kept {
-            let manifest = prune.manifest(*id).await?;
-            prune.kept.push(manifest);
-        }
-        (prune.result.removed, prune.result.kept) = (removed.to_vec(), kept.to_vec());
-
         Ok(prune)
     }
 
-    async fn manifest(&self, id: BackupId) -> Result<Manifest, ArchiveError> {
-        let context = &self.context;
-        let manifest = match Manifest::read(context, id, Copies::AsNeeded).await {
-            Ok(manifest) if manifest.target != context.id => {
-                Err(context.damage(&id.manifest(), "it belongs to another target"))
-            }
-            manifest => manifest,
-        };
-        manifest.map_err(|error| in_doubt(error, &self.how_to_abandon(id)))
-    }
-
-    fn how_to_abandon(&self, id: BackupId) -> String {
-        let [first, second] = names::copies(&self.context.path(&id.manifest()));
-        format!("To discard the backup {id}, delete {first} and {second}")
-    }
-
-    /// The position of the newest backup without gaps.
-    fn newest_complete(&self) -> Option<usize> {
-        self.kept
-            .iter()
-            .rposition(|kept| kept.info.counts.gaps == 0)
-    }
-
-    /// An older backup may be the last one that can be restored, so the newest complete backup must be intact.
-    async fn remove_backups(&mut self, census: &Census) -> Result<(), ArchiveError> {
-        let newest = self.newest_complete().and_then(|at| self.kept.get(at));
-        let Some(newest) = newest.filter(|_| !self.result.removed.is_empty()) else {
+    /// A pack that has lost its index entries looks unused, but may have the intact copies of damaged chunks.
+    async fn repair_index(&mut self, packs: &PackSet) -> Result<(), ArchiveError> {
+        if self.mode == PruneMode::DryRun || self.damage.is_empty() {
             return Ok(());
-        };
-        let (id, target) = (newest.info.id, self.context.target.arguments());
-        if census.is_newest_incomplete {
-            let why = format!(
-                "packs of the backup {id} are missing or truncated. Nothing was pruned. Make a new backup first: `cairn backup create {target}`"
-            );
-            return Err(self.context.error(ErrorKind::Damaged, why));
         }
-        let mut rows = RowStream::new(&self.context, &newest.lists, Copies::AsNeeded);
-        let advice = self.how_to_abandon(id);
-        while rows
-            .next()
-            .await
-            .map_err(|error| in_doubt(error, &advice))?
-            .is_some()
-        {}
-        self.read_successor().await?;
-        let mut files = self.context.list(BACKUPS).all().await?;
-        let removed = &self.result.removed;
-        let is_removed = |id| removed.binary_search(&id).is_ok();
-        files.retain(|file| BackupId::of_manifest(&file.name).is_some_and(is_removed));
-        self.remove(files).await
+        let run = Run::new(&self.context, self.result.kept.last().copied(), None);
+        let repaired = Index::load(&self.context).await?.repair(&run, packs).await;
+        self.written += run.written();
+        match repaired {
+            Err(error) if error.kind() == ErrorKind::Full => Ok(()),
+            repaired => repaired.map(drop),
+        }
     }
 
-    /// Reads the packs that the oldest kept backup does not share with the oldest removed one, so that no intact backup gives
-    /// way to a damaged one. Regular prunes thus read each pack once.
-    async fn read_successor(&self) -> Result<(), ArchiveError> {
-        let (Some(removed), Some(kept)) = (self.result.removed.first(), self.kept.first()) else {
-            return Ok(());
-        };
-        let id = kept.info.id;
-        let backup = Backup::new(&self.context, self.manifest(id).await?);
-        let mut chunks = backup.chunks().await?;
-        chunks.only_runs = Some(removed.number.saturating_add(1)..=id.number);
-        let advice = self.how_to_abandon(id);
-        while let Some(read) = chunks
-            .next()
-            .await
-            .map_err(|error| in_doubt(error, &advice))?
-        {
-            if let Err(loss) = read.stored {
-                let target = self.context.target.arguments();
-                let why = format!(
-                    "the backup {id} is damaged: {loss}. Nothing was pruned. `cairn backup verify {target} --backup {id}` says how to repair it. {advice}"
-                );
-                return Err(self.context.error(ErrorKind::Damaged, why));
+    /// A prune must also work on a target that is too full for the record.
+    async fn store_damage(&mut self) {
+        if self.mode == PruneMode::Delete {
+            drop(self.damage.store().await);
+        }
+    }
+
+    /// Returns a backup whose unreadable metadata keeps all data alive. That lasts until an earlier command has `recorded`
+    /// the damage too and a newer backup is good, because one failed read proves no loss.
+    fn doubt(&self, recorded: &BTreeSet<BackupId>) -> Option<BackupId> {
+        let newest_good = self.kept.iter().rfind(|kept| self.is_good(kept));
+        let newest_good = newest_good.map(|kept| kept.info.id);
+        let mut unreadable = self.unreadable.iter().copied();
+        unreadable.find(|id| !recorded.contains(id) || Some(*id) > newest_good)
+    }
+
+    /// Deletes files, unless a backup has begun since the start and may count on them. Returns those that the target keeps.
+    async fn remove(&mut self, mut files: Vec<Listed>) -> Result<BTreeSet<String>, ArchiveError> {
+        let mut refused = BTreeSet::new();
+        if !files.is_empty() && self.mode == PruneMode::Delete {
+            self.check_alone().await?;
+            let names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
+            for (name, error) in self.context.remove_all(names).await? {
+                self.result.refusal.get_or_insert_with(|| error.to_string());
+                refused.insert(name);
             }
+            self.check_alone().await?;
         }
-        Ok(())
-    }
-
-    /// Deletes files, unless a backup has begun since the start and may count on them.
-    async fn remove(&mut self, files: Vec<Listed>) -> Result<(), ArchiveError> {
+        files.retain(|file| !refused.contains(&file.name));
         self.result.freed_bytes += files.iter().map(|file| file.len).sum::<u64>();
-        if files.is_empty() || self.mode == PruneMode::DryRun {
-            return Ok(());
-        }
-        self.check_alone().await?;
-        let names: Vec<String> = files.into_iter().map(|file| file.name).collect();
-        self.context.remove_all(names).await?;
-        self.check_alone().await
+        Ok(refused)
     }
 
     async fn check_alone(&self) -> Result<(), ArchiveError> {
@@ -279,30 +236,5 @@ impl Prune {
         }
         let why = "a backup has begun during the prune, so the prune has stopped. Repeat it later";
         Err(self.context.error(ErrorKind::Changed, why))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn backups_with_gaps_do_not_count_and_newer_ones_stay() {
-        for (gaps, keep, expected) in [
-            (&[][..], 1, 0),
-            (&[0, 0, 0], 1, 2),
-            (&[0, 0, 0], 3, 0),
-            (&[0, 0, 0], 4, 0),
-            (&[0, 0, 5, 5], 1, 1),
-            (&[5, 0, 5, 0], 2, 1),
-            (&[5, 0, 5], 2, 0),
-            (&[5, 5], 1, 0),
-        ] {
-            assert_eq!(
-                expired(gaps, NonZeroU32::new(keep).unwrap()),
-                expected,
-                "{gaps:?}"
-            );
-        }
     }
 }

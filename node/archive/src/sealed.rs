@@ -114,6 +114,11 @@ impl Keys {
         PieceId(hash.first_chunk().copied().unwrap_or_default())
     }
 
+    pub(crate) fn spare_piece_id(&self, spoilt: PieceId) -> PieceId {
+        let hash = self.derive(&[b"spare", &spoilt.0]);
+        PieceId(hash.first_chunk().copied().unwrap_or_default())
+    }
+
     pub(crate) fn seal(
         &self,
         name: &str,

@@ -27,6 +27,10 @@ pub(crate) const FIRST_CHECKPOINT: Duration = Duration::from_secs(5);
 pub(crate) const LISTED_GAPS: usize = 1_000;
 /// The damaged files that a report names.
 pub(crate) const NAMED_FILES: usize = 1_000;
+/// The faulty manifests and pieces that a record of damage names.
+pub(crate) const SUSPECT_PIECES: usize = 1 << 18;
+/// The time after which the removal of a leftover file is left to a later run.
+pub(crate) const TIDY_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The sizes that tests reduce.
 #[derive(Clone, Copy, Debug)]

@@ -1,12 +1,14 @@
-//! Proves that a backup can be restored, by reading all of it.
+//! Proves that a backup can be restored, by reading all of it, or reads a share of all backups.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::context::Copies;
+use crate::context::{Context, Copies};
+use crate::damage::KnownDamage;
 use crate::fetcher::Check;
 use crate::locator::PackTables;
 use crate::manifest::{Identity, Manifest};
-use crate::{ArchiveError, Backup, ChunkStream, ErrorKind, Fault, Loss, RowStream};
+use crate::{ArchiveError, Backup, BackupId, ChunkStream, ErrorKind, Fault, Loss, RowStream};
 
 /// The result of a verification.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub struct Verified {
     pub files: Vec<(String, Fault)>,
     /// Whether there are too many such files to name them all.
     pub has_more_files: bool,
+    /// Why the result could not be recorded in the target.
+    pub unrecorded: Option<ArchiveError>,
 }
 
 impl Verified {
@@ -93,5 +97,76 @@ pub(crate) async fn verify(
     let findings = context.take_findings();
     verified.files = findings.files.into_iter().collect();
     verified.has_more_files = findings.has_more;
+    let recorded = if verified.lost_chunks > 0 || verified.lost_pieces > 0 {
+        backup.record_damage().await
+    } else {
+        async { KnownDamage::load(context).await?.update().await }.await
+    };
+    verified.unrecorded = recorded.err();
     Ok(verified)
+}
+
+/// A part of the data of a target. Consecutive turns cover all of it in 100 / `percent` turns, rounded up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Share {
+    /// The size of the part.
+    pub percent: u8,
+    /// Rises by one with each verification.
+    pub turn: u64,
+}
+
+/// The result of the verification of a [`Share`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VerifiedShare {
+    /// The stored bytes that were read and are intact.
+    pub bytes: u64,
+    /// All backups that are known to be damaged, the oldest first.
+    pub damaged: Vec<BackupId>,
+    /// Why the result could not be recorded in the target.
+    pub unrecorded: Option<ArchiveError>,
+}
+
+/// A share that is being read.
+pub(crate) struct Sample<'a> {
+    share: Share,
+    bytes: AtomicU64,
+    progress: &'a (dyn Fn(u64) + Send + Sync),
+}
+
+impl Sample<'_> {
+    /// A share is a range of hashes. So a chunk keeps its turn when a prune moves it, and most reads are sequential.
+    pub(crate) fn has(&self, hash: &[u8]) -> bool {
+        let start = hash.first_chunk().copied().map_or(0, u16::from_be_bytes);
+        let (slot, percent) = (
+            (u64::from(start) * 100) >> 16,
+            u64::from(self.share.percent),
+        );
+        let first = self.share.turn % 100 * percent % 100;
+        (slot + 100 - first) % 100 < percent
+    }
+
+    pub(crate) fn count(&self, len: usize) {
+        let len = len as u64;
+        (self.progress)(self.bytes.fetch_add(len, Ordering::Relaxed) + len);
+    }
+}
+
+pub(crate) async fn verify_share(
+    context: &Arc<Context>,
+    share: Share,
+    progress: &(dyn Fn(u64) + Send + Sync),
+) -> Result<VerifiedShare, ArchiveError> {
+    let sample = Sample {
+        share,
+        bytes: AtomicU64::new(0),
+        progress,
+    };
+    let mut damage = KnownDamage::load(context).await?;
+    damage.survey(Some(&sample)).await?;
+    let unrecorded = damage.store().await.err();
+    Ok(VerifiedShare {
+        bytes: sample.bytes.into_inner(),
+        damaged: damage.backups().iter().copied().collect(),
+        unrecorded,
+    })
 }

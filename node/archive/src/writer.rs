@@ -15,6 +15,7 @@ use cairn_model::frame_index::FrameIndex;
 use cairn_world::lock;
 
 use crate::context::Context;
+use crate::damage::KnownDamage;
 use crate::index::Index;
 use crate::inventory::Inventory;
 use crate::manifest::{self, Identity, Manifest};
@@ -54,6 +55,8 @@ struct ChunkPhase {
     rows: Option<LiveChunks<ChunkRow>>,
     index: Index,
     inventory: Inventory,
+    damage: KnownDamage,
+    has_reported_loss: bool,
     lacking: VecDeque<WantedChunk>,
     /// The lengths of the chunks that the caller was asked for.
     pending: BTreeMap<ChunkId, u32>,
@@ -108,6 +111,13 @@ async fn confirm(context: &Context, identity: Identity) -> Result<(), ArchiveErr
 }
 
 impl ChunkPhase {
+    /// Records that a pack is missing or truncated, in case this run does not get to replace it.
+    async fn report_loss(&mut self) {
+        if !std::mem::replace(&mut self.has_reported_loss, true) {
+            drop(self.damage.report().await);
+        }
+    }
+
     /// Looks up the next window. Returns the bytes of the chunks that the target has.
     async fn look_up(&mut self, window_len: usize) -> Result<u64, ArchiveError> {
         let mut window = Vec::new();
@@ -122,7 +132,8 @@ impl ChunkPhase {
         let chunks: Arc<[ChunkId]> = window.iter().map(|wanted| wanted.chunk).collect();
         let found = self.index.lookup(chunks).await?;
         let mut present = 0;
-        for (wanted, locations) in window.into_iter().zip(found) {
+        for (wanted, mut locations) in window.into_iter().zip(found) {
+            locations.retain(|place| !self.damage.packs().contains(place.pack));
             if locations
                 .iter()
                 .any(|place| self.inventory.is_whole(place.pack))
@@ -130,6 +141,9 @@ impl ChunkPhase {
                 present += u64::from(wanted.row.length);
             } else {
                 self.lacking.push_back(wanted);
+                if !locations.is_empty() {
+                    self.report_loss().await;
+                }
             }
         }
         Ok(present)
@@ -170,8 +184,8 @@ impl Writer {
             gaps: BTreeSet::new(),
         };
         confirm(&context, manifest.identity()).await?;
-        markers::remove_partial_files(&context).await?;
-        manifest::restore_copies(&context).await?;
+        drop(markers::remove_partial_files(&context).await);
+        drop(manifest::restore_copies(&context).await);
         let earlier = markers::list(&context).await?;
         let mut markers: Vec<String> = earlier.into_iter().map(|marker| marker.name).collect();
         markers.push(markers::begin(&context, run.id).await?);
@@ -256,11 +270,19 @@ impl Writer {
         let (context, lists) = (&self.run.context, &self.manifest.lists);
         let index = Index::load(context).await?;
         let inventory = Inventory::load(context).await?;
-        let index = index.compact(&self.run, &inventory).await?;
+        let index = index.repair(&self.run, &inventory.whole()).await?;
+        let mut damage = KnownDamage::load(context).await?;
+        damage.mend_copies().await?;
+        let is_truncated = !inventory.wrong_length.is_within(damage.packs());
+        if is_truncated {
+            drop(damage.report().await);
+        }
         self.phase = Phase::Chunks(Box::new(ChunkPhase {
             rows: Some(LiveChunks::new(context, lists, tuning::PIECES, |row| row)),
             index,
             inventory,
+            damage,
+            has_reported_loss: is_truncated,
             lacking: VecDeque::new(),
             pending: BTreeMap::new(),
             packer: Packer::new(&self.run),
@@ -352,19 +374,22 @@ impl Writer {
             ..
         } = writer;
         let context = &run.context;
-        markers::check_running(context, run.id).await?;
         confirm(context, manifest.identity()).await?;
-        let now = Inventory::load(context).await?.whole();
+        let inventory = Inventory::load(context).await?;
+        let now = inventory.whole();
         if !phase.inventory.whole().is_within(&now) || !phase.packer.packs.is_within(&now) {
             let why = "packs were removed or truncated during the backup";
             return Err(context.error(ErrorKind::Changed, why));
         }
+        markers::check_running(context, run.id).await?;
         let content = manifest.encode();
         for name in names::copies(&run.id.manifest()) {
             run.write(&name, context.seal(&name, &content)?).await?;
         }
-        // The manifest has made the markers obsolete, and the credentials need not allow deletion.
-        drop(context.remove_all(markers).await);
+        // The backup exists. Whatever fails from here on is made up for by a later run.
+        context.tidy(markers).await;
+        drop(phase.damage.update().await);
+        drop(phase.index.compact(&run, &inventory).await);
         Ok(manifest.info)
     }
 

@@ -219,7 +219,8 @@ impl OpenTarget for OpenArchive {
         } else {
             PruneMode::Delete
         };
-        let pruned = self.archive.prune(keep, mode).await;
+        let retention = cairn_archive::Retention::last(keep.get().into());
+        let pruned = self.archive.prune(&retention, mode).await;
         let pruned = pruned.map_err(|error| error_of(self.archive.target(), &error))?;
         let named = pruned.removed.iter().take(Pruned::NAMED_MAX);
         Ok(Pruned {

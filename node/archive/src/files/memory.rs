@@ -22,7 +22,7 @@ pub(crate) struct State {
     pub(crate) crash_at: Option<u64>,
     /// A byte that no read can return.
     pub(crate) bad_sector: Option<(String, u64)>,
-    /// Whether each listing of packs, except for the first and the fourth one, is empty.
+    /// Whether each listing of packs, except for the first and the sixth one, is empty.
     pub(crate) hides_packs: bool,
     pack_listings: u64,
     pub(crate) is_offline: bool,
@@ -70,7 +70,7 @@ impl Files for Memory {
         let (mut state, start) = (self.state(), format!("{folder}/"));
         if state.hides_packs && folder == "packs" {
             state.pack_listings += u64::from(from.is_none());
-            if !matches!(state.pack_listings, 1 | 4) {
+            if !matches!(state.pack_listings, 1 | 6) {
                 return Ok(Page::default());
             }
         }

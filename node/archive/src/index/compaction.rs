@@ -7,7 +7,7 @@ use super::writer::IndexWriter;
 use super::{Index, Span, visit};
 use crate::entry::Entry;
 use crate::inventory::Inventory;
-use crate::names::{FileId, FileKind, TEMPORARY};
+use crate::names::{FileId, FileKind};
 use crate::run::Run;
 use crate::{ArchiveError, BackupId};
 
@@ -35,18 +35,17 @@ fn select(files: impl Iterator<Item = FileId>, runs_max: usize) -> BTreeSet<Back
 }
 
 impl Index {
-    /// Compacts the index if that is due, and returns the result.
+    /// Compacts the index if that is due.
     pub(crate) async fn compact(
         mut self,
         run: &Arc<Run>,
         inventory: &Inventory,
-    ) -> Result<Self, ArchiveError> {
+    ) -> Result<(), ArchiveError> {
         let context = Arc::clone(&self.context);
         let runs = select(self.files(), context.tuning.index_runs);
         // Without the permission to delete, each compaction would only add files.
-        let absent = format!("{TEMPORARY}/absent");
-        if runs.is_empty() || context.files.remove(&absent).await.is_err() {
-            return Ok(self);
+        if runs.is_empty() || !context.can_delete().await {
+            return Ok(());
         }
         self.files.retain(|(file, _)| runs.contains(&file.run));
         let (mut writer, mut after) = (IndexWriter::new(run), None);
@@ -62,8 +61,7 @@ impl Index {
         writer.flush().await?;
         let merged = self.files().filter(|file| !self.damaged.contains(file));
         let merged: Vec<String> = merged.map(|file| file.name(FileKind::Index)).collect();
-        context.remove_all(merged).await?;
-        Self::load(&context).await
+        context.remove_all(merged).await.map(drop)
     }
 
     /// Returns the next entries of all files in order.

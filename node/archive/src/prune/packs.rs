@@ -37,12 +37,12 @@ struct Replaced {
 
 impl Prune {
     pub(super) async fn collect_packs(&mut self, census: &Census) -> Result<(), ArchiveError> {
-        let (mut is_outdated, mut sparse_bytes, mut used_bytes) = (census.has_unindexed, 0, 0);
+        let (mut is_outdated, mut sparse_bytes, mut used_bytes) = (census.is_index_faulty, 0, 0);
         let mut listing = self.context.list(FileKind::Pack.folder());
         while let Some(mut page) = listing.next().await? {
             page.retain(|file| {
                 let pack = FileId::of_name(&file.name, FileKind::Pack);
-                let fate = pack.map_or(Fate::Keep, |pack| census.fate(self, pack));
+                let fate = pack.map_or(Fate::Keep, |pack| census.fate(pack));
                 if let Fate::Repack { used } = fate {
                     sparse_bytes += file.len;
                     used_bytes += u64::from(used);
@@ -57,7 +57,8 @@ impl Prune {
             self.result.freed_bytes += sparse_bytes.saturating_sub(used_bytes);
             return Ok(());
         }
-        if is_outdated {
+        // Where nothing can be deleted, copies would only add to the target.
+        if is_outdated && (self.result.freed_bytes > 0 || self.context.can_delete().await) {
             self.repack(census).await?;
         }
         Ok(())
@@ -87,7 +88,7 @@ impl Prune {
                 Err(error) if error.kind() == ErrorKind::Full => {
                     // The originals of these copies are all still there.
                     for kind in [FileKind::Index, FileKind::Pack] {
-                        let is_copy = |_: &Self, file: FileId| file.run == run.id;
+                        let is_copy = |file: FileId| file.run == run.id;
                         self.remove_selected(kind, is_copy).await?;
                     }
                     if round.used_bytes == 0 {
@@ -115,7 +116,7 @@ impl Prune {
         while let Some(page) = listing.next().await? {
             for file in page {
                 if let Some(pack) = FileId::of_name(&file.name, FileKind::Pack)
-                    && let Fate::Repack { used } = census.fate(self, pack)
+                    && let Fate::Repack { used } = census.fate(pack)
                     && !handled.contains(pack)
                 {
                     let (used, unused) = (u64::from(used), u64::from(pack.len - used));
@@ -137,24 +138,21 @@ impl Prune {
         census: &Census,
         replaced: &Replaced,
     ) -> Result<(), ArchiveError> {
-        let is_replaced = |_: &Self, file| replaced.index_files.contains(&file);
+        let is_replaced = |file| replaced.index_files.contains(&file);
         self.remove_selected(FileKind::Index, is_replaced).await?;
-        let is_emptied = |prune: &Self, pack| {
-            census.fate(prune, pack) != Fate::Keep && !replaced.referenced.contains(pack)
-        };
+        let is_emptied =
+            |pack| census.fate(pack) != Fate::Keep && !replaced.referenced.contains(pack);
         self.remove_selected(FileKind::Pack, is_emptied).await
     }
 
     async fn remove_selected(
         &mut self,
         kind: FileKind,
-        selects: impl Fn(&Self, FileId) -> bool,
+        selects: impl Fn(FileId) -> bool,
     ) -> Result<(), ArchiveError> {
         let mut listing = self.context.list(kind.folder());
         while let Some(mut page) = listing.next().await? {
-            page.retain(|file| {
-                FileId::of_name(&file.name, kind).is_some_and(|id| selects(self, id))
-            });
+            page.retain(|file| FileId::of_name(&file.name, kind).is_some_and(&selects));
             self.remove(page).await?;
         }
         Ok(())
@@ -169,7 +167,8 @@ impl Prune {
     ) -> Result<Replaced, ArchiveError> {
         let (mut index, mut packer) = (IndexWriter::new(run), Packer::new(run));
         let (mut needed, mut referenced) = (Needed::load(self).await?, PackSet::default());
-        let mut fetcher = Fetcher::new(&self.context, Check::Tag);
+        // A wrong chunk must not move from a suspect pack into a trusted one.
+        let mut fetcher = Fetcher::new(&self.context, Check::Hash);
         while let Some(all) = needed.next().await? {
             let (moving, mut staying): (Vec<_>, Vec<_>) = all.into_iter().partition(|located| {
                 matches!(located.places.as_slice(), [place] if emptied.contains(place.pack))
@@ -197,9 +196,10 @@ impl Prune {
             let why = "files have disappeared during the prune, so the prune has stopped";
             return Err(self.context.error(ErrorKind::Changed, why));
         }
-        let is_old = |file: &FileId| file.run != run.id && !self.unfinished.contains(&file.run);
+        let old = &needed.union.locator.index;
+        let files = old.files().chain(old.damaged.iter().copied());
         Ok(Replaced {
-            index_files: needed.locator.index.files().filter(is_old).collect(),
+            index_files: files.filter(|file| file.run != run.id).collect(),
             referenced,
         })
     }

@@ -1,10 +1,12 @@
 //! Deletes the pieces of rows that no kept backup names.
 
+use std::collections::BTreeMap;
+
 use super::Prune;
-use crate::ArchiveError;
 use crate::context::Copies;
 use crate::names::{PieceId, ROWS};
 use crate::row_reader::read_list;
+use crate::{ArchiveError, ErrorKind};
 
 /// Half of an ID is enough, because a collision only spares a file.
 fn mark(id: PieceId) -> u64 {
@@ -15,30 +17,35 @@ impl Prune {
     /// Each pass handles a part of the IDs, which limits the memory.
     pub(super) async fn sweep_pieces(&mut self) -> Result<(), ArchiveError> {
         let tuning = self.context.tuning;
-        let mut lists = Vec::new();
+        // Whether each list must be readable.
+        let mut lists = BTreeMap::<[u8; 16], bool>::new();
         for kept in &self.kept {
-            lists.extend_from_slice(&kept.lists);
+            for list in &kept.lists {
+                *lists.entry(list.0).or_default() |= !self.unreadable.contains(&kept.info.id);
+            }
         }
-        lists.sort_unstable_by_key(|list| list.0);
-        lists.dedup();
         let passes = (lists.len() * tuning.pieces_per_list).div_ceil(tuning.pieces_per_pass);
         let passes = passes.max(1) as u64;
         for pass in 0..passes {
             let mut marks = Vec::new();
-            for list in &lists {
-                let pieces = read_list(&self.context, *list, Copies::AsNeeded).await?;
-                let ids = pieces.into_iter().map(|(_, id)| id).chain([*list]);
+            for (list, is_required) in &lists {
+                let list = PieceId(*list);
+                let pieces = match read_list(&self.context, list, Copies::AsNeeded).await {
+                    Err(error) if error.kind() == ErrorKind::Damaged && !is_required => Vec::new(),
+                    pieces => pieces?,
+                };
+                let ids = pieces.into_iter().map(|(_, id)| id).chain([list]);
                 marks.extend(ids.map(mark).filter(|mark| mark % passes == pass));
             }
             marks.sort_unstable();
             let mut listing = self.context.list(ROWS);
             while let Some(mut page) = listing.next().await? {
                 page.retain(|file| {
-                    // The name of a piece does not tell which run has written it, but its time does.
+                    // Without any manifest, only its time proves that a failed run has left a piece.
                     let is_recent = |since| file.modified_ms >= since;
                     let is_unused =
                         |mark| mark % passes == pass && marks.binary_search(&mark).is_err();
-                    !self.unfinished_since_ms.is_some_and(is_recent)
+                    (!self.kept.is_empty() || self.unfinished_since_ms.is_some_and(is_recent))
                         && PieceId::of_name(&file.name)
                             .map(mark)
                             .is_some_and(is_unused)

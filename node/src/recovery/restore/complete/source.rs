@@ -192,7 +192,7 @@ fn choose(
     let Some(at) = newest(0).or_else(|| newest(u64::MAX)) else {
         return Ok(None);
     };
-    for ListedBackup { id, info } in listed.iter().skip(at + 1) {
+    for ListedBackup { id, info, .. } in listed.iter().skip(at + 1) {
         output.note(&match info {
             Ok(info) => format!(
                 "Backup {id} of {} is newer, but lacks {} chunks. To restore it instead, add `{option} {id}`.",
