@@ -1,6 +1,6 @@
 //! `cairn backup list`.
 
-use cairn_archive::{BackupInfo, ListedBackup};
+use cairn_archive::{BackupInfo, Condition, ListedBackup};
 use cairn_objects::Timestamp;
 use cairn_placement::amounts::size;
 use serde_json::json;
@@ -19,9 +19,14 @@ pub(super) async fn run(args: &ListBackupsArgs) -> Result<(), Fatal> {
         console::columns(&["backup", "time", "objects", "size", "sent", "state"]);
     }
     let mut unreadable = Vec::new();
-    for ListedBackup { id, info } in backups {
+    for ListedBackup {
+        id,
+        info,
+        condition,
+    } in backups
+    {
         match info {
-            Ok(info) => show(&info),
+            Ok(info) => show(&info, condition),
             Err(error) => {
                 if console::is_json() {
                     console::json(&json!({"id": id, "error": error.to_string()}));
@@ -39,7 +44,7 @@ pub(super) async fn run(args: &ListBackupsArgs) -> Result<(), Fatal> {
     }
 }
 
-fn show(info: &BackupInfo) {
+fn show(info: &BackupInfo, condition: Condition) {
     let (id, counts) = (info.id, info.counts);
     let time = Timestamp::from_millis(info.time_ms).to_iso8601();
     if console::is_json() {
@@ -50,13 +55,14 @@ fn show(info: &BackupInfo) {
             "generation": info.history.generation,
             "feature_level": info.feature_level,
             "counts": counts,
+            "damaged": condition == Condition::Damaged,
         }));
     }
-    let state = match counts.gaps {
-        0 if counts.importing_buckets > 0 => "import unfinished".to_owned(),
-        0 => "complete".to_owned(),
-        1 => "1 gap".to_owned(),
-        gaps => super::counted(gaps, "gap"),
+    let state = match condition {
+        Condition::Good if counts.importing_buckets > 0 => "import unfinished".to_owned(),
+        Condition::Good => "complete".to_owned(),
+        Condition::Gaps => super::counted(counts.gaps, "gap"),
+        Condition::Damaged => "damaged".to_owned(),
     };
     let (objects, sent) = (counts.objects, size(counts.sent_bytes));
     let size = size(counts.row_bytes.saturating_add(counts.chunk_bytes));

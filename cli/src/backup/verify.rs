@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use cairn_archive::{BackupInfo, Fault, Target, Verified};
+use cairn_archive::{BackupInfo, Target, Verified};
 use cairn_objects::Timestamp;
 use cairn_placement::amounts::size;
 use cairn_transfer::TransferOutput as _;
@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::counted;
 use super::fatal;
+use crate::admin::printable;
 use crate::args::VerifyBackupArgs;
 use crate::cp::TerminalOutput;
 use crate::{Fatal, console};
@@ -44,6 +45,12 @@ pub(super) async fn run(args: &VerifyBackupArgs) -> Result<(), Fatal> {
         console::json(&document(info, &time, &verified));
     }
     super::warn_of_imports(info.counts.importing_buckets);
+    if let Some(error) = &verified.unrecorded {
+        console::notice(format_args!(
+            "WARNING: the result could not be recorded, so the store and `cairn backup list` do not know it: {}",
+            printable(&error.to_string())
+        ));
+    }
     if verified.is_intact() {
         if !args.output.quiet {
             let objects = counted(info.counts.objects, "object");
@@ -77,6 +84,7 @@ fn document(info: &BackupInfo, time: &str, verified: &Verified) -> Value {
         "unindexed_chunks": verified.unindexed_chunks,
         "faulty_files": files.collect::<Vec<_>>(),
         "has_more_files": verified.has_more_files,
+        "recorded": verified.unrecorded.is_none(),
     })
 }
 
@@ -114,17 +122,17 @@ fn consequences(verified: &Verified) -> Vec<String> {
 
 fn remedies(verified: &Verified, target: &Target) -> Vec<String> {
     let (target, mut sentences) = (target.arguments(), Vec::new());
-    let create = format!("`cairn backup create {target}`, which sends again what the target lacks");
-    if verified
-        .files
-        .iter()
-        .any(|(_, fault)| *fault == Fault::Damaged)
-    {
-        sentences.push(format!(
-            "If the store is gone, keep the damaged files, because the rest of their content is still used. If the store still has its data, delete the damaged files and run {create}"
-        ));
-    } else {
-        sentences.push(format!("If the store has the data, run {create}"));
+    if verified.unrecorded.is_some() {
+        sentences.push(
+            "First repeat this command with write access to the target, and with free space in it"
+                .to_owned(),
+        );
+    }
+    sentences.push(format!(
+        "Run `cairn backup create {target}`, which sends the affected data again if the store still has it"
+    ));
+    if !verified.files.is_empty() {
+        sentences.push("Keep damaged files: their intact parts are still used, and a prune removes them once no backup needs them".to_owned());
     }
     if verified.unindexed_chunks > 0 {
         sentences.push(format!(
