@@ -35,7 +35,10 @@ impl CopyKeeper for Replicator {
         bucket: &wire::Bucket,
         version: &wire::Object,
     ) -> Result<Vec<Box<dyn SpareCopy + 'k>>, S3Error> {
-        self.require_released().await?;
+        // A rehearsal contacts no replication target, but may heal from backups.
+        if self.service.path.views.is_unreleased().await? {
+            return Ok(Vec::new());
+        }
         let query = wire::FindReplicas {
             bucket: bucket.id,
             key: version.key.clone(),

@@ -7,7 +7,9 @@ use crate::fakes::Site;
 use crate::fakes::keyspace::cluster::ClusterKey;
 
 const RELEASE: &str = "/v1/restore/release";
-const JOB: &str = r#"{"kind":"verify","specification":{"objects":{"bucket":"photos"}}}"#;
+const JOB: &str =
+    r#"{"kind":"tag","specification":{"objects":{"bucket":"photos"},"set":{"a":"b"}}}"#;
+const VERIFY: &str = r#"{"kind":"verify","specification":{"objects":{"bucket":"photos"}}}"#;
 
 #[tokio::test]
 async fn requests_that_need_a_job_or_another_server_name_the_release() {
@@ -34,6 +36,8 @@ async fn requests_that_need_a_job_or_another_server_name_the_release() {
             got.text()
         );
     }
+    let verify = call(Method::POST, "/v1/jobs", VERIFY).await;
+    assert!(verify.status.is_success(), "{}", verify.text());
     let shown = async || {
         let cluster = call(Method::GET, "/v1/cluster", "").await;
         serde_json::from_slice::<Value>(&cluster.body).unwrap()["restore_unreleased"].clone()

@@ -156,6 +156,10 @@ impl Kind for VerifyKind {
         Specification::NAME
     }
 
+    fn is_maintenance(&self) -> bool {
+        true
+    }
+
     fn keeps_counts_when_dropped(&self) -> bool {
         true
     }
