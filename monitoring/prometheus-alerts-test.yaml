@@ -647,6 +647,8 @@ tests:
       - {series: 'cairn_backup_failed{job="cairn",instance="gateway1",target="/daily"}', values: 1x60 0x20}
       - {series: 'cairn_backup_failed{job="cairn",instance="gateway2",target="/daily"}', values: 1x60 0x20}
       - {series: 'cairn_backup_age_seconds{job="cairn",instance="gateway1",target="/manual"}', values: 604800x19 777600x40 stale}
+      - {series: 'cairn_backup_damaged{job="cairn",instance="gateway1",target="/daily"}', values: 0x9 1x50 0x20}
+      - {series: 'cairn_backup_maintenance_failed{job="cairn",instance="gateway1",target="/daily"}', values: 0x9 1x50 0x20}
       # Nine days are no problem for a monthly backup.
       - {series: 'cairn_backup_age_seconds{job="cairn",instance="gateway1",target="/monthly"}', values: 777600x80}
       - {series: 'cairn_backup_interval_seconds{job="cairn",instance="gateway1",target="/monthly"}', values: 2592000x80}
@@ -671,11 +673,29 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, target: /daily}
             exp_annotations:
-              summary: The last backup to /daily has failed or has gaps.
+              summary: The last backup to /daily has failed, is incomplete or cannot be read.
               description: "`cairn backup schedule` shows the reason."
               runbook: docs/runbooks/failed-backup.md
       - {eval_time: 70m, alertname: CairnBackupTooOld, exp_alerts: []}
       - {eval_time: 70m, alertname: CairnBackupFailed, exp_alerts: []}
+      - eval_time: 50m
+        alertname: CairnBackupDamaged
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, target: /daily}
+            exp_annotations:
+              summary: Backups in /daily are damaged.
+              description: "`cairn backup list` shows them. Check the storage of the target."
+              runbook: docs/runbooks/failed-backup.md
+      - {eval_time: 70m, alertname: CairnBackupDamaged, exp_alerts: []}
+      - eval_time: 50m
+        alertname: CairnBackupMaintenanceFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, target: /daily}
+            exp_annotations:
+              summary: Pruning or verifying the backups in /daily has failed.
+              description: "`cairn backup schedule` shows the reason."
+              runbook: docs/runbooks/failed-backup.md
+      - {eval_time: 70m, alertname: CairnBackupMaintenanceFailed, exp_alerts: []}
 
   - name: a site catches up slowly, and has conflicts and shadowed buckets for a while
     interval: 1m

@@ -450,7 +450,25 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: The last backup to {{ $labels.target }} has failed or has gaps.
+          summary: The last backup to {{ $labels.target }} has failed, is incomplete or cannot be read.
+          description: "`cairn backup schedule` shows the reason."
+          runbook: docs/runbooks/failed-backup.md
+
+      # An old backup can stay damaged until it expires, so the alert ends after a day.
+      - alert: CairnBackupDamaged
+        expr: max by (job, target) (cairn_backup_damaged > min_over_time(cairn_backup_damaged[1d]))
+        labels: {severity: warning}
+        annotations:
+          summary: Backups in {{ $labels.target }} are damaged.
+          description: "`cairn backup list` shows them. Check the storage of the target."
+          runbook: docs/runbooks/failed-backup.md
+
+      - alert: CairnBackupMaintenanceFailed
+        expr: max by (job, target) (cairn_backup_maintenance_failed) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Pruning or verifying the backups in {{ $labels.target }} has failed.
           description: "`cairn backup schedule` shows the reason."
           runbook: docs/runbooks/failed-backup.md
 

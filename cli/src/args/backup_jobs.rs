@@ -14,6 +14,40 @@ pub(crate) struct BackupClientArgs {
     pub(crate) format: FormatArgs,
 }
 
+// Which backups stay.
+#[derive(Debug, Args)]
+pub(crate) struct KeepArgs {
+    /// Keep the newest N good backups. A backup stays if any --keep option selects it
+    #[arg(long, value_name = "N")]
+    pub(crate) keep: Option<u64>,
+    /// Keep the newest good backup of each of the last N days that have one, in UTC
+    #[arg(long, value_name = "N")]
+    pub(crate) keep_daily: Option<u64>,
+    /// Keep the newest good backup of each of the last N weeks that have one. Weeks begin on Monday
+    #[arg(long, value_name = "N")]
+    pub(crate) keep_weekly: Option<u64>,
+    /// Keep the newest good backup of each of the last N months that have one
+    #[arg(long, value_name = "N")]
+    pub(crate) keep_monthly: Option<u64>,
+}
+
+const KEEP_OPTIONS: [&str; 4] = ["keep", "keep_daily", "keep_weekly", "keep_monthly"];
+
+// How backups are written.
+#[derive(Debug, Args)]
+pub(crate) struct WriteBackupArgs {
+    /// Limit the transfer to this many bytes per second, for example 50MB
+    #[arg(long, value_name = "SIZE", value_parser = rate)]
+    pub(crate) rate: Option<u64>,
+    /// Protect all files of a backup with the bucket's Object Lock for at least this time, such as 30d. This cannot be undone
+    #[arg(long, value_name = "TIME", value_parser = lock_period)]
+    pub(crate) lock: Option<u64>,
+    /// Continue in a target whose newest backups this store does not know, as after a restore of an older state. These
+    /// backups stay until `cairn backup prune --abandoned`
+    #[arg(long)]
+    pub(crate) take_over: bool,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct CreateBackupArgs {
     /// Directory on the server, or the URL of a bucket with an optional prefix, such as
@@ -22,9 +56,8 @@ pub(crate) struct CreateBackupArgs {
     pub(crate) target: String,
     #[command(flatten)]
     pub(crate) bucket: BucketArgs,
-    /// Limit the transfer to this many bytes per second, for example 50MB
-    #[arg(long, value_name = "SIZE", value_parser = rate)]
-    pub(crate) rate: Option<u64>,
+    #[command(flatten)]
+    pub(crate) writing: WriteBackupArgs,
     #[command(flatten)]
     pub(crate) waiting: WaitArgs,
     #[command(flatten)]
@@ -32,12 +65,15 @@ pub(crate) struct CreateBackupArgs {
 }
 
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("rule").args(KEEP_OPTIONS).arg("abandoned").multiple(true).required(true)))]
 pub(crate) struct PruneBackupsArgs {
     /// Directory or URL to which the store has written backups
     pub(crate) target: String,
-    /// Number of the newest backups without gaps to keep
-    #[arg(long, value_name = "N")]
-    pub(crate) keep: u32,
+    #[command(flatten)]
+    pub(crate) retention: KeepArgs,
+    /// Delete the backups that --take-over has abandoned. They may have the only copy of some objects
+    #[arg(long)]
+    pub(crate) abandoned: bool,
     /// Show what would be deleted, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -49,20 +85,28 @@ pub(crate) struct PruneBackupsArgs {
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("change").args(["every", "off"]).requires("target")))]
+#[command(group(
+    ArgGroup::new("settings").args(KEEP_OPTIONS).args(["at", "verify", "rate", "lock", "take_over"])
+        .multiple(true).requires("every").conflicts_with("off")
+))]
 pub(crate) struct ScheduleBackupsArgs {
     /// Directory or URL, as for `cairn backup create`. Without a target, all targets are listed
     pub(crate) target: Option<String>,
     #[command(flatten)]
     pub(crate) bucket: BucketArgs,
-    /// Interval between backups, such as 12h or 1d. The first backup starts at once
-    #[arg(long, value_name = "TIME", requires = "keep", value_parser = interval)]
+    /// Interval between backups, such as 12h or 1d. The first backup starts at once. Without a --keep option, all backups stay
+    #[arg(long, value_name = "TIME", value_parser = interval)]
     pub(crate) every: Option<u64>,
-    /// Number of backups to keep. Older backups are pruned after each successful scheduled backup
-    #[arg(long, value_name = "N", requires = "every", conflicts_with = "off")]
-    pub(crate) keep: Option<u32>,
-    /// Limit the transfer to this many bytes per second, for example 50MB
-    #[arg(long, value_name = "SIZE", requires = "every", conflicts_with = "off", value_parser = rate)]
-    pub(crate) rate: Option<u64>,
+    /// Time of day of the later backups in UTC, such as 02:30
+    #[arg(long, value_name = "HH:MM")]
+    pub(crate) at: Option<String>,
+    #[command(flatten)]
+    pub(crate) retention: KeepArgs,
+    /// Verify this share of the target's data after each backup. With 5%, all data is read once in 20 backups
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    pub(crate) verify: Option<u8>,
+    #[command(flatten)]
+    pub(crate) writing: WriteBackupArgs,
     /// Remove the schedule. Existing backups are kept
     #[arg(long)]
     pub(crate) off: bool,
@@ -82,6 +126,23 @@ pub(crate) struct ForgetTargetArgs {
 fn rate(text: &str) -> Result<u64, String> {
     let text = typed::trim(text);
     typed::size(text.strip_suffix("/s").unwrap_or(text))
+}
+
+fn percent(text: &str) -> Result<u8, &'static str> {
+    let text = typed::trim(text);
+    let number = typed::trim(text.strip_suffix('%').unwrap_or(text))
+        .parse()
+        .ok();
+    let number = number.filter(|number| (1..=100).contains(number));
+    number.ok_or("expected a whole percentage from 1% to 100%")
+}
+
+/// A bare 30 would be seconds, and protect nothing.
+fn lock_period(text: &str) -> Result<u64, String> {
+    if !text.contains(char::is_alphabetic) {
+        return Err("the period needs a unit, as in 30d".to_owned());
+    }
+    typed::interval(text)
 }
 
 fn interval(text: &str) -> Result<u64, String> {
@@ -105,16 +166,24 @@ mod tests {
         let parse = |line: &str| Schedule::try_parse_from(line.split(' '));
         let set = parse("schedule /b --every 1d --keep 7 --rate 5MB/s").unwrap();
         assert_eq!(
-            (set.args.every, set.args.rate),
+            (set.args.every, set.args.writing.rate),
             (Some(86_400), Some(5_000_000))
         );
-        for good in ["schedule", "schedule /b", "schedule /b --off"] {
+        for good in [
+            "schedule",
+            "schedule /b",
+            "schedule /b --off",
+            "schedule /b --every 1d",
+            "schedule /b --every 1d --at 02:30 --keep-daily 7 --keep-weekly 4 --verify 5% --lock 30d",
+        ] {
             assert!(parse(good).is_ok(), "{good}");
         }
         for wrong in [
             "schedule --off",
             "schedule --every 1d --keep 7",
-            "schedule /b --every 1d",
+            "schedule /b --take-over",
+            "schedule /b --every 1d --lock 30",
+            "schedule /b --every 1d --verify 0%",
             "schedule /b --keep 7",
             "schedule /b --rate 5MB",
             "schedule /b --every 1M --keep 7",

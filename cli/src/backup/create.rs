@@ -6,6 +6,7 @@ use cairn_api::backups::{Details, NewBackup, Phase, PruneRequest, Pruned, Target
 use cairn_api::jobs::Job;
 use cairn_archive::Target;
 use cairn_node::text;
+use cairn_objects::Timestamp;
 use cairn_placement::amounts::{duration, rate, size};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -20,12 +21,15 @@ pub(super) fn create(args: &CreateBackupArgs) -> Result<(), Fatal> {
     let client = Client::new(&args.client.store)?;
     let request = NewBackup {
         target: describe(&client, &args.target, &args.bucket)?,
-        rate: args.rate,
+        rate: args.writing.rate,
+        lock_seconds: args.writing.lock,
+        take_over: args.writing.take_over,
     };
     let job = client.submit("POST", "/v1/backups", &request)?;
     warn_of_private_directory(&client, &args.target);
     follow(&client, &job, args.waiting, |job| {
-        if let Some(made) = details(job).backup {
+        let details = details(job);
+        if let Some(made) = details.backup {
             console::line(format_args!(
                 "backup {}: {}, {}, {} transferred ({} bytes)",
                 made.id,
@@ -36,6 +40,12 @@ pub(super) fn create(args: &CreateBackupArgs) -> Result<(), Fatal> {
             ));
             super::warn_of_imports(made.importing_buckets);
         }
+        if let Some(until) = details.locked_until_ms.map(Timestamp::from_millis) {
+            console::line(format_args!("locked until {}", until.to_iso8601()));
+        }
+        if let Some(warning) = details.warning {
+            console::notice(format_args!("warning: {}", printable(&warning)));
+        }
     })
 }
 
@@ -43,7 +53,11 @@ pub(super) fn prune(args: &PruneBackupsArgs) -> Result<(), Fatal> {
     let client = Client::new(&args.client.store)?;
     let request = PruneRequest {
         target: name_of(&args.target)?,
-        keep: Some(args.keep.into()),
+        keep: args.retention.keep,
+        keep_daily: args.retention.keep_daily,
+        keep_weekly: args.retention.keep_weekly,
+        keep_monthly: args.retention.keep_monthly,
+        abandoned: args.abandoned,
         dry_run: args.dry_run,
     };
     let job = client.submit("POST", "/v1/backups/prune", &request)?;
@@ -69,6 +83,15 @@ fn print_pruned(pruned: &Pruned, verb: &str) {
         size(pruned.freed_bytes),
         super::counted(pruned.kept, "backup")
     ));
+    if pruned.retained > 0 {
+        console::line(status::retained_text(pruned.retained));
+    }
+    if let Some(refusal) = &pruned.refusal {
+        console::notice(format_args!(
+            "warning: some files were not deleted: {}",
+            printable(refusal)
+        ));
+    }
     if pruned.unreclaimed_bytes > 0 {
         console::notice(format_args!(
             "warning: the target is too full to reclaim another {}. Free some space there, or lower --keep, and prune again",

@@ -34,6 +34,7 @@ fn release(client: &Client, args: &ReleaseArgs) -> Result<RestoreRelease, Fatal>
         ("the exchange with the sites", &held.sites),
         ("replication to", &held.replication_targets),
         ("notifications to", &held.notification_targets),
+        ("scheduled backups to", &held.backup_targets),
     ] {
         if !names.is_empty() {
             console::line(format_args!("  {what} {}", printable(&names.join(", "))));
@@ -50,7 +51,7 @@ fn release(client: &Client, args: &ReleaseArgs) -> Result<RestoreRelease, Fatal>
     }
     let released = client.call("POST", PATH, Vec::new())?;
     console::line(
-        "The store is released. The targets of the original take no backups of this store, so back it up to a new directory or prefix with `cairn backup create`.",
+        "The store is released. Backups continue in each target whose newest backup it knows. Other targets need `cairn backup create TARGET --take-over`.",
     );
     client::read(&released)
 }

@@ -23,8 +23,15 @@ pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {
             let schedule = NewBackupSchedule {
                 target: describe(&client, target, &args.bucket)?,
                 every: Some(format!("{seconds}s")),
-                keep: args.keep.map(u64::from),
-                rate: args.rate,
+                at: args.at.clone(),
+                keep: args.retention.keep,
+                keep_daily: args.retention.keep_daily,
+                keep_weekly: args.retention.keep_weekly,
+                keep_monthly: args.retention.keep_monthly,
+                verify_percent: args.verify,
+                rate: args.writing.rate,
+                lock_seconds: args.writing.lock,
+                take_over: args.writing.take_over,
             };
             let status = client.submit("PUT", "/v1/backups/schedule", &schedule)?;
             warn_of_private_directory(&client, target);

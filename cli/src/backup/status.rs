@@ -28,6 +28,8 @@ pub(super) fn doing(details: &Details) -> String {
                 size(chunks.total_bytes)
             )
         }
+        (Phase::Locking, _) => "locking".to_owned(),
+        (Phase::Verifying, _) => "verifying".to_owned(),
         (Phase::Pruning, _) => "pruning".to_owned(),
     }
 }
@@ -71,12 +73,58 @@ fn target_lines(target: &BackupTargetStatus) -> Vec<String> {
                 }
             }),
     );
+    if let Some(failure) = &target.maintenance_failure {
+        let message = printable(&failure.message);
+        lines.push(format!(
+            "WARNING: pruning or verifying {name} failed: {message}"
+        ));
+    }
+    if target.damaged_backups > 0 {
+        let damaged = super::counted(target.damaged_backups, "damaged backup");
+        lines.push(format!(
+            "WARNING: {name} has {damaged}: see `cairn backup list`"
+        ));
+    }
+    let warnings = target.warning.iter();
+    lines.extend(warnings.map(|text| format!("WARNING: {}", printable(text))));
+    if target.retained_backups > 0 {
+        let retained = retained_text(target.retained_backups);
+        lines.push(format!("backup {name}\t{retained}"));
+    }
+    if !target.abandoned.is_empty() {
+        let numbers = printable(&target.abandoned.join(", "));
+        lines.push(format!("backup {name}\tabandoned backups: {numbers}\tkept until `cairn backup prune --abandoned`"));
+    }
     lines
+}
+
+pub(super) fn retained_text(count: u64) -> String {
+    let backups = super::counted(count, "expired backup");
+    format!("{backups} kept by the target's locks or permissions")
 }
 
 fn schedule_text(schedule: &BackupSchedule) -> String {
     let every = duration(schedule.every_seconds);
-    let mut parts = vec![format!("every {every}, keep {}", schedule.keep)];
+    let mut parts = vec![format!("every {every}")];
+    parts.extend(schedule.at.iter().map(|at| format!("at {at} UTC")));
+    let rules = [
+        (schedule.keep, ""),
+        (schedule.keep_daily, " daily"),
+        (schedule.keep_weekly, " weekly"),
+        (schedule.keep_monthly, " monthly"),
+    ];
+    let rules = rules.iter().filter(|(count, _)| *count > 0);
+    let kept: Vec<_> = rules
+        .map(|(count, period)| format!("{count}{period}"))
+        .collect();
+    parts.push(if kept.is_empty() {
+        "keep all".to_owned()
+    } else {
+        format!("keep {}", kept.join(" + "))
+    });
+    let (share, lock) = (schedule.verify_percent, schedule.lock_seconds.map(duration));
+    parts.extend(share.map(|percent| format!("verify {percent}%")));
+    parts.extend(lock.map(|period| format!("lock for {period}")));
     parts.extend(
         schedule
             .rate

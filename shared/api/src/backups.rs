@@ -14,6 +14,12 @@ pub struct NewBackup {
     #[serde(default, deserialize_with = "crate::typed::size")]
     #[schema(schema_with = crate::typed::size_schema)]
     pub rate: Option<u64>,
+    /// For how long Object Lock protects all files of a backup. Locks cannot be shortened.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock_seconds: Option<u64>,
+    /// Whether the store continues in a target whose newest backup it does not know.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub take_over: bool,
 }
 
 /// Deletes old backups.
@@ -22,16 +28,27 @@ pub struct NewBackup {
 pub struct PruneRequest {
     /// The name of a known target.
     pub target: String,
-    /// The number of backups without gaps that stay.
-    #[serde(deserialize_with = "crate::typed::count")]
-    #[schema(required)]
+    /// The number of the newest good backups that stay.
+    #[serde(default, deserialize_with = "crate::typed::count")]
     pub keep: Option<u64>,
+    /// The number of days whose newest good backup stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_daily: Option<u64>,
+    /// The number of weeks whose newest good backup stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_weekly: Option<u64>,
+    /// The number of months whose newest good backup stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_monthly: Option<u64>,
+    /// Whether the backups that a takeover has abandoned are deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub abandoned: bool,
     /// Whether the result is only computed.
     #[serde(default)]
     pub dry_run: bool,
 }
 
-/// Sets the schedule of a target.
+/// Sets the schedule of a target. Without any of the `keep` fields, it deletes no backup.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewBackupSchedule {
@@ -41,10 +58,30 @@ pub struct NewBackupSchedule {
     #[serde(deserialize_with = "crate::typed::text")]
     #[schema(required)]
     pub every: Option<String>,
-    /// The number of backups without gaps that stay.
-    #[serde(deserialize_with = "crate::typed::count")]
-    #[schema(required)]
+    /// The time of day in UTC, such as `02:30`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<String>,
+    /// The number of the newest good backups that stay.
+    #[serde(default, deserialize_with = "crate::typed::count")]
     pub keep: Option<u64>,
+    /// The number of days whose newest good backup stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_daily: Option<u64>,
+    /// The number of weeks whose newest good backup stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_weekly: Option<u64>,
+    /// The number of months whose newest good backup stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_monthly: Option<u64>,
+    /// The percentage of the target's data that is verified after each backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verify_percent: Option<u8>,
+    /// For how long Object Lock protects all files of a backup. Locks cannot be shortened.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock_seconds: Option<u64>,
+    /// Whether the store continues in a target whose newest backup it does not know.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub take_over: bool,
     /// The limit in bytes per second.
     #[serde(default, deserialize_with = "crate::typed::size")]
     #[schema(schema_with = crate::typed::size_schema)]
@@ -63,14 +100,29 @@ pub struct BackupStatus {
 pub struct BackupTargetStatus {
     /// The name: a directory or a URL.
     pub target: String,
-    /// The newest backup without gaps. There is none while the target is known to be damaged.
+    /// The newest backup without gaps or known damage.
     pub last_backup: Option<LastBackup>,
     /// The age of that backup, or else the time since the target was added.
     pub age_seconds: u64,
     /// Whether the alert `CairnBackupTooOld` applies.
     pub overdue: bool,
-    /// The last attempt, if it has failed.
+    /// Why the last backup has failed, or why the target is unusable.
     pub failure: Option<BackupFailure>,
+    /// Why the last prune or scheduled verification has failed.
+    #[serde(default)]
+    pub maintenance_failure: Option<BackupFailure>,
+    /// The number of backups with known damage.
+    #[serde(default)]
+    pub damaged_backups: u64,
+    /// The number of expired backups that the target has refused to delete in the last prune.
+    #[serde(default)]
+    pub retained_backups: u64,
+    /// The numbers of the backups that takeovers have abandoned, such as `4` or `7-9`. No schedule prunes them.
+    #[serde(default)]
+    pub abandoned: Vec<String>,
+    /// What makes the target a poor place for backups.
+    #[serde(default)]
+    pub warning: Option<String>,
     /// The schedule.
     pub schedule: Option<BackupSchedule>,
     /// The job that works on the target.
@@ -105,8 +157,23 @@ pub struct BackupFailure {
 pub struct BackupSchedule {
     /// The interval.
     pub every_seconds: u64,
-    /// The number of backups without gaps that stay.
+    /// The time of day in UTC.
+    pub at: Option<String>,
+    /// The number of the newest good backups that stay. If all four numbers are 0, all backups stay.
     pub keep: u64,
+    /// The number of days whose newest good backup stays.
+    #[serde(default)]
+    pub keep_daily: u64,
+    /// The number of weeks whose newest good backup stays.
+    #[serde(default)]
+    pub keep_weekly: u64,
+    /// The number of months whose newest good backup stays.
+    #[serde(default)]
+    pub keep_monthly: u64,
+    /// The percentage of the target's data that is verified after each backup.
+    pub verify_percent: Option<u8>,
+    /// For how long each backup is locked.
+    pub lock_seconds: Option<u64>,
     /// The limit in bytes per second.
     pub rate: Option<u64>,
     /// When the next backup is due.
@@ -167,6 +234,9 @@ pub struct RestoreRelease {
     pub replication_targets: Vec<String>,
     /// The ARNs of the notification targets.
     pub notification_targets: Vec<String>,
+    /// The targets of scheduled backups.
+    #[serde(default)]
+    pub backup_targets: Vec<String>,
 }
 
 /// How a request names a target.
@@ -209,6 +279,12 @@ pub struct Details {
     pub hold_since_ms: Option<u64>,
     /// The backup that the job has written.
     pub backup: Option<WrittenBackup>,
+    /// Until when that backup is locked, in milliseconds since 1970.
+    pub locked_until_ms: Option<u64>,
+    /// What makes the target a poor place for backups.
+    pub warning: Option<String>,
+    /// The bytes of the target that the job has verified.
+    pub verified_bytes: u64,
     /// What the job has pruned.
     pub pruned: Option<Pruned>,
 }
@@ -225,6 +301,10 @@ pub enum Phase {
     Rows,
     /// It copies the chunks that the target lacks.
     Chunks,
+    /// It extends the locks of the backup's files.
+    Locking,
+    /// It reads a share of the target's data.
+    Verifying,
     /// It deletes old backups.
     Pruning,
 }
@@ -254,6 +334,12 @@ pub struct Pruned {
     pub unreclaimed_bytes: u64,
     /// Some of the files that were kept because they are damaged.
     pub damaged_files: Vec<String>,
+    /// The number of expired backups that stay, because the target refuses to delete them.
+    #[serde(default)]
+    pub retained: u64,
+    /// The first deletion that the target has refused.
+    #[serde(default)]
+    pub refusal: Option<String>,
 }
 
 impl Pruned {

@@ -196,11 +196,15 @@ catalog! {
     "Backups":
     "These metrics describe complete backups. The label `target` is the directory or URL that receives them." {
         BACKUP_AGE_SECONDS: Gauge "cairn_backup_age_seconds" ["target"]
-            "Age of the newest backup without gaps. Until there is such a backup, the time since the target was first used.";
+            "Age of the newest backup without gaps or known damage. Until there is such a backup, the time since the target was first used.";
         BACKUP_INTERVAL_SECONDS: Gauge "cairn_backup_interval_seconds" ["target"]
             "Time between scheduled backups. It is missing for a target without a schedule.";
         BACKUP_FAILED: Gauge "cairn_backup_failed" ["target"]
-            "1 if the last attempt failed or has gaps.";
+            "1 if the last backup failed, has gaps or is damaged, or if the target is unusable.";
+        BACKUP_DAMAGED: Gauge "cairn_backup_damaged" ["target"]
+            "Number of backups with known damage.";
+        BACKUP_MAINTENANCE_FAILED: Gauge "cairn_backup_maintenance_failed" ["target"]
+            "1 if the last prune or scheduled verification failed.";
         BACKUP_HOLD_SECONDS: Gauge "cairn_backup_hold_seconds" []
             "Time for which a running backup has delayed the deletion of chunks. 0 if no backup is running.";
         RESTORE_UNRELEASED: Gauge "cairn_restore_unreleased" []

@@ -10,18 +10,29 @@ const doing = ({ status, details }) => {
   return details.phase
 }
 
-const state = ({ running, failure, overdue, last_backup: last }) => {
+const state = ({ running, failure, overdue, last_backup: last, ...target }) => {
   if (running) {
     const notes = [running.hold_seconds !== null && `has delayed deletions for ${duration(running.hold_seconds)}`, running.problem]
     return [doing(running), notes.filter(Boolean).map((note) => h('div', { class: 'quiet small wrap' }, note))]
   }
   if (failure || overdue) return h('span', { class: 'badge bad' }, failure ? 'failed' : 'overdue')
+  if (target.damaged_backups) return h('span', { class: 'badge warn' }, `${number(target.damaged_backups)} damaged`)
+  if (target.maintenance_failure || target.warning) return h('span', { class: 'badge warn' }, 'warning')
   return last ? h('span', { class: 'badge good' }, 'ok') : '–'
 }
 
 const schedule = ({ schedule: plan }) => {
   if (!plan) return 'none'
-  return [`every ${duration(plan.every_seconds)}, keep ${number(plan.keep)}`, plan.next && h('div', { class: 'quiet small' }, `next: ${time(plan.next)}`)]
+  const rules = [[plan.keep, ''], [plan.keep_daily, ' daily'], [plan.keep_weekly, ' weekly'], [plan.keep_monthly, ' monthly']]
+  const kept = rules.filter(([count]) => count).map(([count, period]) => number(count) + period)
+  const parts = [
+    `every ${duration(plan.every_seconds)}`,
+    plan.at && `at ${plan.at} UTC`,
+    `keep ${kept.join(' + ') || 'all'}`,
+    plan.verify_percent && `verify ${plan.verify_percent}%`,
+    plan.lock_seconds && `lock for ${duration(plan.lock_seconds)}`,
+  ]
+  return [parts.filter(Boolean).join(', '), plan.next && h('div', { class: 'quiet small' }, `next: ${time(plan.next)}`)]
 }
 
 const COLUMNS = [

@@ -47,7 +47,7 @@ pub(crate) fn find(overview: &ClusterOverview, survival: Option<&Survival>) -> V
     }
     found.extend(of_store(overview));
     match &overview.backups {
-        Some(backups) => found.extend(backups.targets.iter().filter_map(of_backup)),
+        Some(backups) => found.extend(backups.targets.iter().flat_map(of_backup_target)),
         None => found.push(
             Problem::new(Warning, "The status of the backups cannot be read", "")
                 .with_command("cairn backup schedule"),
@@ -389,9 +389,30 @@ fn of_store(overview: &ClusterOverview) -> Vec<Problem> {
     found
 }
 
+fn of_backup_target(status: &BackupTargetStatus) -> Vec<Problem> {
+    let target = &status.target;
+    let mut found = Vec::from_iter(of_backup(status));
+    if let Some(failure) = &status.maintenance_failure {
+        let title = format!("Pruning or verifying backups failed: {target}");
+        found.push(Problem::new(Warning, title, sentence(&failure.message)));
+    }
+    // Damage in the newest backup is a failure. Older damage can remain until its backups expire.
+    if status.damaged_backups > 0 && status.failure.is_none() {
+        let title = format!("Damaged backups in {target}: {}", status.damaged_backups);
+        let text = "`cairn backup list` shows them. Their undamaged objects can still be restored. Check the storage of the target.";
+        found.push(Problem::new(Notice, title, text));
+    }
+    let warnings = status.warning.iter();
+    found.extend(warnings.map(|text| Problem::from_warning(Warning, text)));
+    found
+}
+
 fn of_backup(status: &BackupTargetStatus) -> Option<Problem> {
     let target = &status.target;
     let (state, text) = match (&status.failure, &status.running) {
+        (Some(failure), _) if failure.time.is_none() => {
+            ("target unusable", sentence(&failure.message))
+        }
         (Some(failure), _) => (
             "failed",
             paragraph(&[
