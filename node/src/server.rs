@@ -92,6 +92,7 @@ async fn run_until_stopped(
     let (services, parts) =
         parts::open(&directories, &settings, member, budget, master_key, &world).await?;
     let directories = directories.responding();
+    gateway.note_data_dirs(&directories.paths);
     if budget.preset == Preset::Production {
         dir_probe::on_each_responding(&directories.paths, development::unmark);
     }

@@ -96,10 +96,10 @@ impl Archive {
         Self::open_in(&context).await
     }
 
-    /// Opens a target, or begins one for this history if the place is empty.
+    /// Opens a target of this store, or begins one if the place is empty.
     ///
     /// # Errors
-    /// As [`Archive::open`], or the target cannot be written.
+    /// As [`Archive::open`], `OtherHistory`, or the target cannot be written.
     #[boxed]
     pub async fn create(connection: &Connection, history: History) -> Result<Self, ArchiveError> {
         let context = Context::new(connection, connection.files()?, Tuning::DEFAULT);
@@ -118,7 +118,8 @@ impl Archive {
     ) -> Result<Self, ArchiveError> {
         match Self::open_in(context).await {
             Err(error) if error.kind() == ErrorKind::NoTarget => {}
-            opened => return opened,
+            Err(error) => return Err(error),
+            Ok(archive) => return archive.check_store(history).map(|()| archive),
         }
         let mut target = TargetId([0; 16]);
         context.entropy.fill(&mut target.0);
@@ -144,10 +145,13 @@ impl Archive {
         self.identity.target
     }
 
-    /// The store that the target belongs to.
-    #[must_use]
-    pub fn history(&self) -> History {
-        self.identity.history
+    /// Refuses every store but the one that has begun the target. The generation does not matter.
+    fn check_store(&self, history: History) -> Result<(), ArchiveError> {
+        if history.cluster == self.identity.history.cluster {
+            return Ok(());
+        }
+        let why = "it has the backups of another store, which stay restorable. Use a new directory or prefix";
+        Err(self.context.error(ErrorKind::OtherHistory, why))
     }
 
     /// The IDs of all backups, from the oldest to the newest. No manifest is read.
@@ -293,17 +297,7 @@ impl Archive {
     /// `OtherHistory`, or the target cannot be written.
     #[boxed]
     pub async fn begin(&self, plan: BackupPlan) -> Result<Writer, ArchiveError> {
-        if plan.history != self.identity.history {
-            let owner = if plan.history.cluster == self.identity.history.cluster {
-                "this store before or after a restore"
-            } else {
-                "another store"
-            };
-            let why = format!(
-                "it has the backups of {owner}, which stay restorable. Use a new directory or prefix"
-            );
-            return Err(self.context.error(ErrorKind::OtherHistory, why));
-        }
+        self.check_store(plan.history)?;
         Writer::begin(self.context.fresh(self.id()), plan).await
     }
 

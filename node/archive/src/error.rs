@@ -24,7 +24,7 @@ pub enum ErrorKind {
     WrongKey,
     /// A later release has written the target.
     NewerFormat,
-    /// The target belongs to another store, or to another generation of this store.
+    /// The target belongs to another store.
     OtherHistory,
     /// The target does not have the requested backup.
     NoBackup,

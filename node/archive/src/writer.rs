@@ -97,13 +97,14 @@ async fn confirm(context: &Context, identity: Identity) -> Result<(), ArchiveErr
         Err(_) => {
             let found =
                 Identity::of_manifests(context, manifest::backup_ids(context).await?).await?;
-            if found == Some(identity) {
-                identity.write(context).await?;
+            if found.is_some_and(|found| found.target == identity.target) {
+                // A target may refuse to replace a damaged description, and the manifests serve as well.
+                identity.write(context).await.ok();
             }
             found
         }
     };
-    if found == Some(identity) {
+    if found.is_some_and(|found| found.target == identity.target) {
         return Ok(());
     }
     let why = "it has been removed or replaced. Check that the right disk is mounted";

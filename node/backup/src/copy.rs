@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use cairn_api::backups::ChunkProgress;
-use cairn_archive::{Archive, ArchiveError, BackupPlan, Row, WantedChunk, Writer};
+use cairn_archive::{Archive, ArchiveError, BackupId, BackupPlan, Row, WantedChunk, Writer};
 use cairn_backup_jobs::{BackupError, MadeBackup, Run};
 use cairn_data::window::{Load, TaskSet, Window};
 use cairn_service::Service;
 
 use crate::chunks::{self, ChunkSource};
 use crate::rows::Rows;
-use crate::targets::{error_of, name_of};
+use crate::targets::{backups_in, error_of, history_of, made_of, name_of};
 
 /// A backup that is being written.
 struct Copying<'a> {
@@ -29,12 +29,9 @@ pub(crate) async fn back_up(
     let time_ms = service.clock.wall();
     // They are read first, because an import can end after the rows were fixed.
     let importing_buckets = service.importing_buckets().await?.len() as u64;
-    let mut rows = Rows::begin(service).await?;
-    let first = rows.next().await?;
-    // It is read after the rows were fixed, so that its feature level is at least theirs.
     let cluster = service.cluster().read_cluster().await?;
     let plan = BackupPlan {
-        history: archive.history(),
+        history: history_of(&cluster.cluster, cluster.generation)?,
         time_ms,
         feature_level: cluster.feature_level,
         rate: run.rate(),
@@ -47,11 +44,20 @@ pub(crate) async fn back_up(
         run,
         reported_bytes: 0,
     };
+    // So the rows contain the name of their own backup.
+    announce(archive, run, copying.writer.id()).await?;
+    let mut rows = Rows::begin(service).await?;
+    let first = rows.next().await?;
+    let cluster = service.cluster().read_cluster().await?;
+    if cluster.feature_level != plan.feature_level {
+        let why = "the feature level has risen at the start of the backup";
+        return Err(BackupError::Passing(why.to_owned()));
+    }
     copying.copy_rows(first, rows).await?;
     let source = ChunkSource::new(Arc::clone(service), cluster.partition_bits);
     let mut copied = copying.copy_chunks(&Arc::new(source)).await;
     if copied.is_ok() {
-        copied = run.announce(&name_of(copying.writer.id())).await;
+        copied = announce(archive, run, copying.writer.id()).await;
     }
     if let Err(error) = copied {
         // The next attempt then need not send these chunks again. This does nothing if the target has failed.
@@ -65,14 +71,12 @@ pub(crate) async fn back_up(
             .sent_bytes
             .saturating_sub(copying.reported_bytes),
     );
-    Ok(MadeBackup {
-        name: name_of(info.id),
-        time_ms,
-        objects: info.counts.objects,
-        chunks: info.counts.chunks,
-        gaps: info.counts.gaps,
-        importing_buckets,
-    })
+    Ok(made_of(&info))
+}
+
+async fn announce(archive: &Archive, run: &Run, id: BackupId) -> Result<(), BackupError> {
+    run.announce(&name_of(id), &backups_in(archive).await?)
+        .await
 }
 
 impl Copying<'_> {

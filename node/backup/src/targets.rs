@@ -1,16 +1,17 @@
 //! Opens the targets that requests and jobs name.
 
-use std::num::NonZeroU32;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_api::backups::Pruned;
 use cairn_archive::{
-    Archive, ArchiveError, BackupId, ChunkFinder, Connection, ErrorKind, PruneMode, Secret, Target,
+    Archive, ArchiveError, BackupId, BackupInfo, ChunkFinder, Connection, ErrorKind, History,
+    PruneMode, Retention, Secret, Share, Target,
 };
 use cairn_backup_jobs::{
-    Archiver, BackupError, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder, Run,
+    Archiver, BackupError, BackupName, MadeBackup, OpenTarget, Opening, PrunePlan, Run,
     TargetAccess,
 };
 use cairn_boxed::boxed;
@@ -27,6 +28,10 @@ use crate::{copy, own_storage};
 const DIRECTORY_ADVICE: &str = "The directory is a path on the server, and the server's user must be able to write there. \
     Under systemd it must be in ReadWritePaths, and in a container it must be a volume: see docs/deployment/backup.md";
 
+/// What to do about a full target.
+const FULL_ADVICE: &str = "Add space to the target, or delete data from the store and run `cairn backup prune`, which also \
+    frees what failed backups have left. A schedule prunes and retries automatically";
+
 /// For how long a read for a lost chunk is repeated during an outage. A job may ask for many chunks.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -34,12 +39,14 @@ const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct StoreArchiver {
     store_marks: &'static [&'static str],
+    store_devices: Vec<u64>,
 }
 
-/// A target that belongs to this store.
+/// An open target.
 struct OpenArchive {
     service: Arc<Service>,
     archive: Archive,
+    store_devices: Vec<u64>,
     /// Is loaded for the first chunk.
     finder: Mutex<Option<ChunkFinder>>,
 }
@@ -51,12 +58,39 @@ pub(crate) fn name_of(id: BackupId) -> BackupName {
     }
 }
 
+pub(crate) fn made_of(info: &BackupInfo) -> MadeBackup {
+    MadeBackup {
+        name: name_of(info.id),
+        time_ms: info.time_ms,
+        objects: info.counts.objects,
+        chunks: info.counts.chunks,
+        gaps: info.counts.gaps,
+        importing_buckets: info.counts.importing_buckets,
+    }
+}
+
+pub(crate) fn history_of(cluster: &[u8], generation: u32) -> Result<History, BackupError> {
+    let unfounded = |_| BackupError::Refused("the store is not founded yet".to_owned());
+    let cluster = cluster.try_into().map_err(unfounded)?;
+    Ok(History {
+        cluster,
+        generation,
+    })
+}
+
+pub(crate) async fn backups_in(archive: &Archive) -> Result<Vec<BackupName>, BackupError> {
+    let ids = archive.backup_ids().await;
+    let ids = ids.map_err(|error| error_of(archive.target(), &error))?;
+    Ok(ids.into_iter().map(name_of).collect())
+}
+
 pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
     let text = error.to_string();
     let is_directory = matches!(target, Target::Directory(_));
     match error.kind() {
         ErrorKind::NoTarget | ErrorKind::NotEmpty => BackupError::Absent(text),
-        ErrorKind::Refused | ErrorKind::Full if is_directory => {
+        ErrorKind::Full => BackupError::Full(format!("{text}. {FULL_ADVICE}")),
+        ErrorKind::Refused if is_directory => {
             BackupError::Refused(format!("{text}. {DIRECTORY_ADVICE}"))
         }
         ErrorKind::Unavailable | ErrorKind::Changed => BackupError::Passing(text),
@@ -66,7 +100,6 @@ pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
         | ErrorKind::NewerFormat
         | ErrorKind::OtherHistory
         | ErrorKind::NoBackup
-        | ErrorKind::Full
         | ErrorKind::Refused => BackupError::Refused(text),
     }
 }
@@ -79,11 +112,29 @@ fn read_target(location: &Value) -> Result<Target, BackupError> {
     Ok(target)
 }
 
+pub(crate) async fn connection(
+    service: &Service,
+    access: &TargetAccess,
+) -> Result<Connection, BackupError> {
+    let secret_key = access.secret_key.as_ref();
+    Ok(Connection {
+        target: read_target(&access.location)?,
+        secret_key: secret_key.map(|key| Secret::new(&String::from_utf8_lossy(key.as_bytes()))),
+        master_key: service.identities.read_master_key().await?,
+        clock: Arc::clone(&service.clock),
+        entropy: Arc::clone(&service.entropy),
+    })
+}
+
 impl StoreArchiver {
-    /// Creates the archiver. `store_marks` are the names of the files by which the directories of a store are known.
+    /// Creates the archiver. `store_marks` are the names of the files by which the directories of a store are known, and
+    /// `store_devices` the device numbers of this server's data directories.
     #[must_use]
-    pub fn new(store_marks: &'static [&'static str]) -> Self {
-        Self { store_marks }
+    pub fn new(store_marks: &'static [&'static str], store_devices: Vec<u64>) -> Self {
+        Self {
+            store_marks,
+            store_devices,
+        }
     }
 
     async fn check_separate(
@@ -139,43 +190,32 @@ impl Archiver for StoreArchiver {
         &self,
         service: &Arc<Service>,
         access: &TargetAccess,
-        history: &History,
         opening: Opening,
     ) -> Result<Box<dyn OpenTarget>, BackupError> {
-        let mut own = cairn_archive::History {
-            cluster: [0; 16],
-            generation: history.generation,
-        };
-        let decoded = hex::decode_to_slice(&history.cluster, &mut own.cluster);
-        decoded.map_err(|_| BackupError::Refused("the store is not founded yet".to_owned()))?;
-        let secret_key = access.secret_key.as_ref();
-        let connection = Connection {
-            target: read_target(&access.location)?,
-            secret_key: secret_key.map(|key| Secret::new(&String::from_utf8_lossy(key.as_bytes()))),
-            master_key: service.identities.read_master_key().await?,
-            clock: Arc::clone(&service.clock),
-            entropy: Arc::clone(&service.entropy),
-        };
+        let connection = connection(service, access).await?;
         let target = &connection.target;
         let opened = match opening {
             Opening::Existing => Archive::open(&connection).await,
             Opening::OrCreate => {
                 self.check_separate(service, &connection).await?;
+                let cluster = service.cluster().read_cluster().await?;
+                let own = history_of(&cluster.cluster, cluster.generation)?;
                 Archive::create(&connection, own).await
             }
         };
         let archive = opened.map_err(|error| error_of(target, &error))?;
-        if archive.history() != own {
-            return Err(BackupError::Refused(format!(
-                "{target} belongs to another store, or to this store before a restore. Its backups can still be \
-                 restored, but new ones need another directory or prefix"
-            )));
-        }
         Ok(Box::new(OpenArchive {
             service: Arc::clone(service),
             archive,
+            store_devices: self.store_devices.clone(),
             finder: Mutex::default(),
         }))
+    }
+}
+
+impl OpenArchive {
+    fn failed(&self) -> impl Fn(ArchiveError) -> BackupError + '_ {
+        |error| error_of(self.archive.target(), &error)
     }
 }
 
@@ -185,10 +225,65 @@ impl OpenTarget for OpenArchive {
         self.archive.id().to_string()
     }
 
-    async fn newest(&self) -> Result<Option<BackupName>, BackupError> {
-        let ids = self.archive.backup_ids().await;
-        let mut ids = ids.map_err(|error| error_of(self.archive.target(), &error))?;
-        Ok(ids.pop().map(name_of))
+    async fn backups(&self) -> Result<Vec<BackupName>, BackupError> {
+        backups_in(&self.archive).await
+    }
+
+    async fn damaged(&self) -> Result<Vec<BackupName>, BackupError> {
+        let ids = self
+            .archive
+            .damaged_backups()
+            .await
+            .map_err(self.failed())?;
+        Ok(ids.into_iter().map(name_of).collect())
+    }
+
+    async fn describe(&self, backup: &BackupName) -> Result<MadeBackup, BackupError> {
+        let backup = self.archive.backup(Some(&backup.id)).await;
+        Ok(made_of(backup.map_err(self.failed())?.info()))
+    }
+
+    async fn warning(&self) -> Option<String> {
+        let target = self.archive.target();
+        let Target::Directory(path) = target.clone() else {
+            return self.archive.warning();
+        };
+        let found = tokio::task::spawn_blocking(move || path.metadata()).await;
+        self.store_devices.contains(&found.ok()?.ok()?.dev()).then(|| {
+            format!(
+                "the backup target {target} is on the same device as a data directory. They would fail together, so \
+                 check that the right disk is mounted there"
+            )
+        })
+    }
+
+    async fn check_lockable(&self) -> Result<(), BackupError> {
+        self.archive.check_lockable().await.map_err(self.failed())
+    }
+
+    async fn lock(
+        &self,
+        run: &Run,
+        backup: &BackupName,
+        period: Duration,
+    ) -> Result<u64, BackupError> {
+        let malformed =
+            |_| BackupError::Invalid(format!("{} is not the ID of a backup", backup.id));
+        let id: BackupId = backup.id.parse().map_err(malformed)?;
+        let locked = self.archive.lock(id, period, &|| run.note_progress()).await;
+        locked.map_err(self.failed())
+    }
+
+    async fn verify(&self, percent: u8, turn: u64) -> Result<u64, BackupError> {
+        let verified = self
+            .archive
+            .verify_share(Share { percent, turn }, &|_| ())
+            .await;
+        let verified = verified.map_err(self.failed())?;
+        verified.unrecorded.map_or(Ok(verified.bytes), |error| {
+            let why = format!("the verification has found damage, but cannot record it: {error}");
+            Err(BackupError::Damaged(why))
+        })
     }
 
     async fn back_up(&self, run: &Run) -> Result<MadeBackup, BackupError> {
@@ -211,17 +306,22 @@ impl OpenTarget for OpenArchive {
         Ok(read.map_err(failed)?.map_err(|loss| loss.to_string()))
     }
 
-    async fn prune(&self, order: PruneOrder) -> Result<Pruned, BackupError> {
-        let keep = u32::try_from(order.keep).ok().and_then(NonZeroU32::new);
-        let keep = keep.ok_or_else(|| BackupError::Invalid("keep is out of range".to_owned()))?;
-        let mode = if order.dry_run {
+    async fn prune(&self, plan: PrunePlan) -> Result<Pruned, BackupError> {
+        let retention = Retention {
+            last: plan.rule.keep,
+            daily: plan.rule.keep_daily,
+            weekly: plan.rule.keep_weekly,
+            monthly: plan.rule.keep_monthly,
+            spared: plan.spared,
+            discarded: plan.discarded,
+        };
+        let mode = if plan.dry_run {
             PruneMode::DryRun
         } else {
             PruneMode::Delete
         };
-        let retention = cairn_archive::Retention::last(keep.get().into());
         let pruned = self.archive.prune(&retention, mode).await;
-        let pruned = pruned.map_err(|error| error_of(self.archive.target(), &error))?;
+        let pruned = pruned.map_err(self.failed())?;
         let named = pruned.removed.iter().take(Pruned::NAMED_MAX);
         Ok(Pruned {
             kept: pruned.kept.len() as u64,
@@ -230,6 +330,8 @@ impl OpenTarget for OpenArchive {
             freed_bytes: pruned.freed_bytes,
             unreclaimed_bytes: pruned.unreclaimed_bytes,
             damaged_files: pruned.damaged_files,
+            retained: pruned.retained.len() as u64,
+            refusal: pruned.refusal,
         })
     }
 }
@@ -244,7 +346,7 @@ mod tests {
     fn the_secret_key_is_neither_in_the_name_nor_in_the_location() {
         let mut description = json!(Target::parse("https://s3.example/far/a").unwrap());
         description["bucket"]["access_key"] = json!("AK");
-        let archiver = StoreArchiver::new(&[]);
+        let archiver = StoreArchiver::new(&[], Vec::new());
         assert!(archiver.parse(description.clone()).is_err());
         description["bucket"]["secret_key"] = json!("very-secret");
         let access = archiver.parse(description).unwrap();

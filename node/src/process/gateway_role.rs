@@ -1,5 +1,6 @@
 //! The role that serves clients: its ports, and the gateway behind them.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::certificate::{self, Certificate};
 use crate::member::World;
 use crate::s3_port::S3Port;
 use crate::settings::ServeSettings;
-use crate::{Fatal, endpoint, fast_dirs, identity, metrics_token, notifications, vault};
+use crate::{Fatal, dir_probe, endpoint, fast_dirs, identity, metrics_token, notifications, vault};
 
 /// Where clients reach a process.
 pub(crate) struct ClientPort {
@@ -28,6 +29,8 @@ impl ClientPort {
 
 /// A gateway whose ports are bound, and which has no store yet.
 pub(crate) struct GatewayRole {
+    /// The devices of the data directories, which are poor places for a backup.
+    data_devices: Vec<u64>,
     pub(crate) settings: S3Settings,
     clients: ClientPort,
 }
@@ -43,7 +46,11 @@ impl GatewayRole {
             port: S3Port::bind(serve).await?,
             certificate: None,
         };
-        Ok(Self { settings, clients })
+        Ok(Self {
+            settings,
+            clients,
+            data_devices: Vec::new(),
+        })
     }
 
     /// Loads the certificate. A self-signed certificate is kept in `dirs`, so they must have their identity.
@@ -58,13 +65,19 @@ impl GatewayRole {
         Ok(())
     }
 
+    pub(crate) fn note_data_dirs(&mut self, dirs: &[PathBuf]) {
+        let found = dir_probe::on_each(dirs, |dir| dir.metadata().ok(), |_| true);
+        let found = found.into_iter().flatten().flatten();
+        self.data_devices = found.map(|dir| dir.dev()).collect();
+    }
+
     pub(super) fn open(self, backend: Backend<'_>, world: &World) -> (Gateway, ClientPort) {
         let gateway = match backend {
             Backend::Standalone(store) => store.gateway(self.settings, world),
             Backend::Cluster(node) => node.gateway(self.settings, world),
         };
         // A complete backup must not be written into a directory of a store.
-        let archiver = StoreArchiver::new(&[identity::FILE, fast_dirs::OWNER]);
+        let archiver = StoreArchiver::new(&[identity::FILE, fast_dirs::OWNER], self.data_devices);
         gateway.connect_archiver(Arc::new(archiver));
         (gateway, self.clients)
     }

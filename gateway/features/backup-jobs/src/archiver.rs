@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_api::backups::{Pruned, WrittenBackup};
@@ -12,7 +13,7 @@ use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{BackupError, Run};
+use crate::{BackupError, PrunePlan, Run};
 
 /// Opens the targets of backups.
 #[boxed]
@@ -23,15 +24,15 @@ pub trait Archiver: Debug + Send + Sync {
     /// `Invalid`.
     fn parse(&self, description: Value) -> Result<TargetAccess, BackupError>;
 
-    /// Opens a target that belongs to this history of the store.
+    /// Opens a target.
     ///
     /// # Errors
-    /// `Absent` if nothing is there and nothing may be created. `Refused` for the target of another history.
+    /// `Absent` if nothing is there and nothing may be created. With `OrCreate`, `Refused` for the target of
+    /// another store.
     async fn open(
         &self,
         service: &Arc<Service>,
         access: &TargetAccess,
-        history: &History,
         opening: Opening,
     ) -> Result<Box<dyn OpenTarget>, BackupError>;
 }
@@ -42,10 +43,35 @@ pub trait OpenTarget: Send + Sync {
     /// Returns the random ID that the target got when it was created.
     fn id(&self) -> String;
 
-    /// Returns the newest backup, also if it has gaps.
-    async fn newest(&self) -> Result<Option<BackupName>, BackupError>;
+    /// Returns all backups, the oldest first. It reads no manifest.
+    async fn backups(&self) -> Result<Vec<BackupName>, BackupError>;
 
-    /// Takes a backup with fresh rows. It calls [`Run::announce`] before it writes the manifest.
+    /// Returns the backups for which the target has a record of damage.
+    async fn damaged(&self) -> Result<Vec<BackupName>, BackupError>;
+
+    /// Reads the manifest of a backup. Fails with `Damaged` if that is unreadable.
+    async fn describe(&self, backup: &BackupName) -> Result<MadeBackup, BackupError>;
+
+    /// Returns what makes the target a poor place for backups. Some causes are known only after a backup.
+    async fn warning(&self) -> Option<String>;
+
+    /// Fails unless the target has Object Lock.
+    async fn check_lockable(&self) -> Result<(), BackupError>;
+
+    /// Locks all files of a backup for at least `period`, and returns the end of the locks in milliseconds since 1970.
+    async fn lock(
+        &self,
+        run: &Run,
+        backup: &BackupName,
+        period: Duration,
+    ) -> Result<u64, BackupError>;
+
+    /// Reads a share of the data, records any damage in the target, and returns the number of bytes. Consecutive turns cover
+    /// all data.
+    async fn verify(&self, percent: u8, turn: u64) -> Result<u64, BackupError>;
+
+    /// Takes a backup with fresh rows. It calls [`Run::announce`] before it takes the rows, and again before it writes the
+    /// manifest.
     async fn back_up(&self, run: &Run) -> Result<MadeBackup, BackupError>;
 
     /// Returns the verified content of a chunk, which has `length` bytes without compression, or why no backup has it.
@@ -56,7 +82,7 @@ pub trait OpenTarget: Send + Sync {
     ) -> Result<Result<Bytes, String>, BackupError>;
 
     /// Deletes old backups, and the data that only they need.
-    async fn prune(&self, order: PruneOrder) -> Result<Pruned, BackupError>;
+    async fn prune(&self, plan: PrunePlan) -> Result<Pruned, BackupError>;
 }
 
 /// What happens if there is no target yet.
@@ -81,11 +107,11 @@ pub struct TargetAccess {
 
 /// One line of states of a store. A restore begins a new history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct History {
+pub(crate) struct History {
     /// The ID of the cluster, in hexadecimal.
-    pub cluster: String,
+    pub(crate) cluster: String,
     /// Its generation.
-    pub generation: u32,
+    pub(crate) generation: u32,
 }
 
 impl History {
@@ -153,14 +179,4 @@ impl From<WrittenBackup> for MadeBackup {
             importing_buckets: written.importing_buckets,
         }
     }
-}
-
-/// Which backups are deleted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PruneOrder {
-    /// The number of the newest backups without gaps that stay.
-    pub keep: u64,
-    /// Whether the target stays as it is, and only the result is computed.
-    #[serde(default)]
-    pub dry_run: bool,
 }

@@ -21,6 +21,9 @@ pub enum BackupError {
     /// Files of the target are damaged or missing.
     #[error("{0}")]
     Damaged(String),
+    /// The target has no free space.
+    #[error("{0}")]
+    Full(String),
     /// Another attempt may succeed.
     #[error("{0}")]
     Passing(String),
@@ -40,6 +43,7 @@ impl BackupError {
             | Self::NoSuchTarget(_)
             | Self::Absent(_)
             | Self::Refused(_)
+            | Self::Full(_)
             | Self::Damaged(_) => false,
             Self::Passing(_) | Self::Outdated => true,
             Self::Store(error) => error.status() >= 500 && error.status() != 501,

@@ -2,19 +2,26 @@
 
 use std::ops::RangeInclusive;
 
+use cairn_api::backups::NewBackupSchedule;
 use cairn_model::typed;
 use serde::{Deserialize, Serialize};
 
 use crate::target::Failure;
-use crate::tuning;
+use crate::{BackupError, KeepRule, tuning};
 
-const INTERVALS: RangeInclusive<u64> = 60..=366 * 86_400;
+const DAY_SECONDS: u64 = 86_400;
+const INTERVALS: RangeInclusive<u64> = 60..=366 * DAY_SECONDS;
 
 /// When backups are taken, and how many are kept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schedule {
     pub(crate) every_seconds: u64,
-    pub(crate) keep: u64,
+    /// The time of day in minutes after midnight UTC.
+    pub(crate) at_minute: Option<u64>,
+    #[serde(flatten)]
+    pub(crate) rule: KeepRule,
+    pub(crate) verify_percent: Option<u8>,
+    pub(crate) lock_seconds: Option<u64>,
     /// The rate limit in bytes per second.
     pub(crate) rate: Option<u64>,
     /// The start of the first period. Later periods follow without drift.
@@ -39,7 +46,62 @@ pub fn parse_interval(text: &str) -> Result<u64, String> {
     Ok(seconds)
 }
 
+/// Reads `HH:MM`, and returns the minutes after midnight.
+fn parse_time_of_day(text: &str) -> Option<u64> {
+    let (hour, minute) = typed::trim(text).split_once(':')?;
+    let is_plain = minute.len() == 2 && !text.contains('+');
+    let (hour, minute) = (hour.parse::<u64>().ok()?, minute.parse::<u64>().ok()?);
+    (is_plain && hour < 24 && minute < 60).then(|| hour * 60 + minute)
+}
+
 impl Schedule {
+    /// Reads a request for a schedule that begins now.
+    pub(crate) fn read(new: &NewBackupSchedule, now_ms: u64) -> Result<Self, BackupError> {
+        let invalid = |why: &str| BackupError::Invalid(why.to_owned());
+        let every = parse_interval(new.every.as_deref().unwrap_or_default());
+        let every_seconds = every.map_err(|why| invalid(&format!("every: {why}")))?;
+        let no_time = || invalid("at: expected a time of day in UTC, such as 02:30");
+        let at_minute = new
+            .at
+            .as_deref()
+            .map(|at| parse_time_of_day(at).ok_or_else(no_time));
+        let at_minute = at_minute.transpose()?;
+        let fits_days =
+            every_seconds.is_multiple_of(DAY_SECONDS) || DAY_SECONDS.is_multiple_of(every_seconds);
+        if at_minute.is_some() && !fits_days {
+            return Err(invalid(
+                "at: the interval must be whole days or divide a day, such as 7d or 6h",
+            ));
+        }
+        if new
+            .verify_percent
+            .is_some_and(|percent| !(1..=100).contains(&percent))
+        {
+            return Err(invalid("verify_percent: expected a number from 1 to 100"));
+        }
+        let midnight_ms = now_ms - now_ms % (DAY_SECONDS * 1_000);
+        Ok(Self {
+            every_seconds,
+            at_minute,
+            rule: KeepRule::read([new.keep, new.keep_daily, new.keep_weekly, new.keep_monthly])?,
+            verify_percent: new.verify_percent,
+            lock_seconds: new.lock_seconds,
+            rate: new.rate,
+            since_ms: at_minute.map_or(now_ms, |minute| midnight_ms + minute * 60_000),
+            started_ms: None,
+        })
+    }
+
+    /// Continues the periods of the previous schedule, unless the timing has changed.
+    pub(crate) fn replacing(mut self, previous: Option<Self>) -> Self {
+        if let Some(previous) = previous
+            && (previous.every_seconds, previous.at_minute) == (self.every_seconds, self.at_minute)
+        {
+            (self.since_ms, self.started_ms) = (previous.since_ms, previous.started_ms);
+        }
+        self
+    }
+
     /// Returns the start of the period that contains a time.
     fn period_of(&self, time_ms: u64) -> i128 {
         let every_ms = i128::from(self.every_seconds.max(1)) * 1_000;
@@ -79,10 +141,9 @@ mod tests {
     fn daily(started_ms: Option<u64>) -> Schedule {
         Schedule {
             every_seconds: DAY / 1_000,
-            keep: 7,
-            rate: None,
             since_ms: SINCE,
             started_ms,
+            ..Schedule::default()
         }
     }
 
@@ -116,6 +177,39 @@ mod tests {
         assert_eq!(next_ms(SINCE, 3), time_ms + 20 * MINUTE);
         assert_eq!(next_ms(SINCE, u32::MAX), SINCE + DAY);
         assert_eq!(next_ms(time_ms + 1, 1), SINCE + DAY, "it was retried");
+    }
+
+    #[test]
+    fn a_time_of_day_applies_from_the_second_backup_on() {
+        let read = |every: &str, at: &str| {
+            let new = serde_json::json!({ "target": "/b", "every": every, "at": at });
+            Schedule::read(&serde_json::from_value(new).unwrap(), SINCE)
+        };
+        for (every, at, minutes) in [
+            ("1d", "2:30", 150),
+            ("1d", "00:05", 1_445),
+            ("6h", "19:00", 60),
+        ] {
+            let mut schedule = read(every, at).unwrap();
+            assert_eq!(schedule.next_ms(None, SINCE), SINCE);
+            schedule.started_ms = Some(SINCE);
+            assert_eq!(
+                schedule.next_ms(None, SINCE),
+                1_000 * DAY + minutes * MINUTE
+            );
+        }
+        for wrong in ["", "2", "24:00", "2:3", "2:60", "+02:00", "2:30pm"] {
+            assert!(read("1d", wrong).is_err(), "{wrong}");
+        }
+        assert!(read("7h", "02:30").is_err());
+    }
+
+    #[test]
+    fn a_schedule_of_an_older_release_keeps_its_meaning() {
+        let stored = r#"{"every_seconds":60,"keep":7,"rate":null,"since_ms":1,"started_ms":2}"#;
+        let schedule: Schedule = serde_json::from_str(stored).unwrap();
+        assert!(schedule.rule.is_plain());
+        assert_eq!(serde_json::json!(schedule)["keep"], 7);
     }
 
     #[test]

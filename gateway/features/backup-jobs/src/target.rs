@@ -1,15 +1,18 @@
 //! What the store remembers about a target, in one shared document.
 
-use cairn_api::backups::Pruned;
 use cairn_data::documents::StoredDocument;
 use cairn_digest::Sha256;
+use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::archiver::History;
+use crate::job::Task;
+use crate::retention::PruneOrder;
 use crate::schedule::Schedule;
-use crate::{BackupError, BackupName, History, MadeBackup, PruneOrder, TargetAccess, tuning};
+use crate::{BackupError, BackupName, MadeBackup, PrunePlan, TargetAccess, tuning};
 
 /// What the names of the documents begin with. A digest of the target's name follows.
 const TARGETS: &str = "backups/targets/";
@@ -24,6 +27,7 @@ pub(crate) struct Target {
     pub(crate) sealed_secret: String,
     /// The ID that was found in the target. A directory with another ID or none is not this target.
     pub(crate) id: String,
+    /// Only gateways of release 0.3.0 read it.
     pub(crate) history: History,
     pub(crate) added_ms: u64,
     /// A forgotten target keeps only its ID and the names of its newest backups, so that it can be used again.
@@ -34,18 +38,26 @@ pub(crate) struct Target {
     pub(crate) worker: Option<String>,
     /// Counts the claims, so that a job notices a claim that was made after it had looked.
     pub(crate) claims: u64,
-    /// The newest backup that this store has written.
+    /// The newest backup that this store has written or taken over.
     pub(crate) written: Option<BackupName>,
-    /// The backup whose manifest this store was about to write.
+    /// The backup that this store has begun last.
     pub(crate) announced: Option<BackupName>,
-    /// The newest backup without gaps.
+    /// The first and last numbers of each series of backups that another copy of the store has written.
+    pub(crate) abandoned: Vec<(u64, u64)>,
+    /// The newest backup of this store without gaps or known damage.
     pub(crate) last_good: Option<MadeBackup>,
-    /// The last attempt, if it has failed.
+    pub(crate) damaged_backups: u64,
+    /// The expired backups that the target has refused to delete.
+    pub(crate) retained_backups: u64,
+    /// The failure of the last backup, after which a schedule takes another.
     pub(crate) failure: Option<Failure>,
-    /// Whether the last prune was refused. A later backup may reuse the damaged files, so only a prune ends that failure.
-    pub(crate) is_doubted: bool,
-    /// The `keep` of a prune that has found damage. Later backups may share the damaged files, so none counts as good.
-    pub(crate) damaged_at_keep: Option<u64>,
+    /// The failure of the last prune or verification.
+    pub(crate) maintenance_failure: Option<Failure>,
+    /// Why the last check between jobs has failed.
+    pub(crate) unusable: Option<String>,
+    pub(crate) warning: Option<String>,
+    /// Counts the scheduled verifications, so that each reads another share.
+    pub(crate) verifications: u64,
     pub(crate) schedule: Option<Schedule>,
 }
 
@@ -56,6 +68,31 @@ pub(crate) struct Failure {
     pub(crate) message: String,
     /// The failures since the last success.
     pub(crate) count: u32,
+}
+
+impl Failure {
+    /// Replaces the last failure, and counts it.
+    pub(crate) fn note(last: &mut Option<Self>, error: &BackupError, time_ms: u64) {
+        let earlier = last.as_ref().map_or(0, |failure| failure.count);
+        *last = Some(Self {
+            time_ms,
+            message: message_of(error),
+            count: earlier.saturating_add(1),
+        });
+    }
+}
+
+/// The text may come from the target, and is shown in terminals.
+pub(crate) fn message_of(error: &BackupError) -> String {
+    let mut message = error.to_string().replace(char::is_control, " ");
+    shorten(&mut message, tuning::MESSAGE_LEN_MAX);
+    message
+}
+
+fn shorten(text: &mut String, length: usize) {
+    while text.len() > length {
+        text.pop();
+    }
 }
 
 /// Returns a short digest in hexadecimal, for the names of documents and jobs.
@@ -100,6 +137,7 @@ pub(crate) async fn update(
         let mut stored = stored(service, name).await?;
         let mut target = stored.document.clone();
         change(&mut target)?;
+        target.fit_into_row();
         if target == stored.document || service.documents.replace(&mut stored, target).await? {
             return Ok(stored.document);
         }
@@ -115,11 +153,16 @@ pub(crate) fn contended() -> BackupError {
 pub(crate) async fn record_failure(
     service: &Service,
     name: &str,
+    task: Task,
     error: &BackupError,
 ) -> Result<(), BackupError> {
-    let (message, now_ms) = (error.to_string(), service.clock.wall());
+    let now_ms = service.clock.wall();
     let record = |target: &mut Target| {
-        target.note_failure(&message, now_ms);
+        let last = match task {
+            Task::BackUp => &mut target.failure,
+            Task::Prune => &mut target.maintenance_failure,
+        };
+        Failure::note(last, error, now_ms);
         Ok(())
     };
     match update(service, name, &record).await {
@@ -156,19 +199,6 @@ impl Target {
         })
     }
 
-    /// Refuses a target from before a restore. A restored store never contacts it, because the original may still run.
-    pub(crate) fn check_history(&self, history: &History) -> Result<(), BackupError> {
-        if self.history == *history {
-            return Ok(());
-        }
-        Err(BackupError::Refused(format!(
-            "{} belongs to the store before its restore. Its backups can still be restored, but new ones need another \
-             directory or prefix. Remove it from the status with `cairn backup forget {}`",
-            self.name,
-            quoted(&self.name)
-        )))
-    }
-
     /// The error if this server finds another target in the place of this one, or none.
     pub(crate) fn absent(&self) -> BackupError {
         BackupError::Absent(format!(
@@ -180,93 +210,91 @@ impl Target {
         ))
     }
 
-    /// Refuses a target whose newest backup this store has not written. An older backup than expected is accepted: the
-    /// target has lost the later ones.
-    pub(crate) fn check_newest(&self, newest: Option<&BackupName>) -> Result<(), BackupError> {
-        let Some(newest) = newest else {
+    /// Returns whether the state of this store does not descend from a backup.
+    fn is_unknown(&self, backup: &BackupName) -> bool {
+        let (written, announced) = (self.written.as_ref(), self.announced.as_ref());
+        let is_older = written.is_some_and(|written| backup.sequence < written.sequence);
+        !is_older && written != Some(backup) && announced != Some(backup)
+    }
+
+    /// The rule of ownership: a store may change a target only if it knows the newest of its backups. An older backup than
+    /// expected is accepted, because the target has then lost the later ones.
+    pub(crate) fn check_owner(&self, backups: &[BackupName]) -> Result<(), BackupError> {
+        let Some(newest) = backups.last().filter(|newest| self.is_unknown(newest)) else {
             return Ok(());
         };
-        let (written, announced) = (self.written.as_ref(), self.announced.as_ref());
-        let is_older = written.is_some_and(|written| newest.sequence < written.sequence);
-        if is_older || written == Some(newest) || announced == Some(newest) {
-            return Ok(());
-        }
         Err(BackupError::Refused(format!(
-            "{} has the backup {}, which this store has not written: a clone of the store uses the target, or this store \
-             is an older copy. The backups there are unchanged and can be restored. Use another directory or prefix for \
-             this store",
-            self.name, newest.id
+            "{} has the backup {}, which this store has not written. If this store has gone back to an older state, \
+             continue with `cairn backup create {} --take-over`, which keeps all backups. If another copy of the store \
+             still uses the target, give this one another directory or prefix",
+            self.name,
+            newest.id,
+            quoted(&self.name)
         )))
     }
 
-    /// Continues after the newest backup that the target really has. Only the job with the claim may call this.
-    pub(crate) fn adopt(&mut self, newest: Option<&BackupName>) -> Result<(), BackupError> {
-        self.check_newest(newest)?;
-        self.written = newest.cloned();
-        self.last_good
-            .take_if(|good| newest.is_none_or(|newest| newest.sequence < good.name.sequence));
-        Ok(())
-    }
-
-    pub(crate) fn note_backup(&mut self, made: &MadeBackup) {
-        self.written = Some(made.name.clone());
-        self.announced = None;
-        if made.gaps == 0 {
-            self.last_good = Some(made.clone());
-        }
-    }
-
-    pub(crate) fn note_success(&mut self) {
-        if !self.is_doubted {
-            self.failure = None;
-        }
-    }
-
-    pub(crate) fn note_prune(&mut self, order: PruneOrder, outcome: &Result<Pruned, BackupError>) {
-        match outcome {
-            // A prune that keeps more backups and deletes none has not read the damaged files.
-            Ok(pruned)
-                if pruned.deleted == 0
-                    && self.damaged_at_keep.is_some_and(|keep| pruned.kept > keep) => {}
-            Ok(_) => {
-                self.damaged_at_keep = None;
-                if std::mem::take(&mut self.is_doubted) {
-                    self.failure = None;
-                }
-            }
-            Err(error) => {
-                self.is_doubted |= !error.may_pass();
-                if matches!(error, BackupError::Damaged(_)) {
-                    self.damaged_at_keep = Some(order.keep);
-                }
-            }
-        }
-    }
-
-    /// The newest backup without gaps, unless the target is known to be damaged.
-    pub(crate) fn good_backup(&self) -> Option<&MadeBackup> {
-        self.last_good
-            .as_ref()
-            .filter(|_| self.damaged_at_keep.is_none())
-    }
-
-    fn note_failure(&mut self, message: &str, time_ms: u64) {
-        let mut length = 0;
-        let fits = |letter: &char| {
-            length += match letter {
-                '"' | '\\' => 2,
-                letter => letter.len_utf8(),
-            };
-            length <= tuning::MESSAGE_LEN_MAX
-        };
-        // The text may come from the target, and is shown in terminals.
-        let shown = |letter: char| if letter.is_control() { ' ' } else { letter };
-        let earlier = self.failure.as_ref().map_or(0, |failure| failure.count);
-        self.failure = Some(Failure {
-            time_ms,
-            message: message.chars().map(shown).take_while(fits).collect(),
-            count: earlier.saturating_add(1),
+    /// Continues after the newest backup that the target really has, and abandons the backups that this store does not know.
+    /// Without a takeover, that happens only if two copies of the store have finished a backup at the same moment.
+    pub(crate) fn continue_after(&mut self, backups: &[BackupName]) {
+        let unknown = backups.iter().filter(|backup| self.is_unknown(backup));
+        let numbers = unknown.map(|backup| backup.sequence);
+        let range = numbers.clone().min().zip(numbers.max());
+        self.abandoned.extend(range);
+        let newest = backups.last().map_or(0, |newest| newest.sequence);
+        self.abandoned.retain_mut(|(first, last)| {
+            // The numbers of lost backups are used again.
+            *last = newest.min(*last);
+            backups
+                .iter()
+                .any(|backup| (*first..=*last).contains(&backup.sequence))
         });
+        self.abandoned.dedup();
+        if self.abandoned.len() > tuning::ABANDONED_RANGES_MAX
+            && let [oldest, next, ..] = self.abandoned.as_mut_slice()
+        {
+            next.0 = oldest.0;
+            self.abandoned.remove(0);
+        }
+        self.written = backups.last().cloned();
+    }
+
+    pub(crate) fn is_abandoned(&self, backup: &BackupName) -> bool {
+        let mut ranges = self.abandoned.iter();
+        ranges.any(|(first, last)| (*first..=*last).contains(&backup.sequence))
+    }
+
+    pub(crate) fn plan(&self, order: PruneOrder) -> PrunePlan {
+        let abandoned = self.abandoned.iter().map(|(first, last)| *first..=*last);
+        let (mut spared, discarded) = if order.abandoned {
+            (Vec::new(), abandoned.collect())
+        } else {
+            (abandoned.collect(), Vec::new())
+        };
+        // Another copy of the store may finish a backup before the prune lists the target.
+        let newest = self.written.as_ref().map_or(0, |newest| newest.sequence);
+        spared.push(newest.saturating_add(1)..=u64::MAX);
+        PrunePlan {
+            rule: order.rule,
+            spared,
+            discarded,
+            dry_run: order.dry_run,
+        }
+    }
+
+    /// Shortens the longest messages until the document can be stored.
+    pub(crate) fn fit_into_row(&mut self) {
+        while serde_json::to_vec(self).is_ok_and(|json| json.len() > limits::READER_LEN_MAX) {
+            let failures = self.failure.iter_mut().chain(&mut self.maintenance_failure);
+            let messages = failures.map(|failure| &mut failure.message);
+            let messages = messages.chain(&mut self.unusable).chain(&mut self.warning);
+            match messages.max_by_key(|message| message.len()) {
+                Some(longest) if !longest.is_empty() => {
+                    let length = longest.len() * 3 / 4;
+                    shorten(longest, length);
+                }
+                Some(_) | None => return,
+            }
+        }
     }
 
     /// Returns what is kept of a forgotten target.
@@ -279,7 +307,8 @@ impl Target {
             is_forgotten: true,
             written: self.written.clone(),
             announced: self.announced.clone(),
-            last_good: self.good_backup().cloned(),
+            abandoned: self.abandoned.clone(),
+            last_good: self.last_good.clone(),
             ..Self::default()
         }
     }
@@ -287,9 +316,8 @@ impl Target {
 
 #[cfg(test)]
 mod tests {
-    use cairn_model::limits;
-
     use super::*;
+    use crate::KeepRule;
 
     fn name(sequence: u64, id: &str) -> BackupName {
         let id = id.to_owned();
@@ -323,63 +351,44 @@ mod tests {
             (Some(name(6, "clone")), false),
             (Some(name(7, "clone")), false),
         ] {
-            let checked = target.check_newest(newest.as_ref());
+            let checked = target.check_owner(newest.as_slice());
             assert_eq!(checked.is_ok(), is_accepted, "{newest:?}");
         }
         let first = name(1, "original");
-        assert!(Target::default().check_newest(Some(&first)).is_err());
+        assert!(Target::default().check_owner(&[first]).is_err());
     }
 
     #[test]
-    fn the_last_good_backup_has_no_gaps_and_is_still_in_the_target() {
-        let mut target = Target::default();
-        target.note_backup(&made(name(2, "good"), 0));
-        target.note_backup(&made(name(3, "gaps"), 1));
-        target.adopt(Some(&name(3, "gaps"))).unwrap();
-        assert_eq!(target.last_good.as_ref().unwrap().name.id, "good");
-        target.adopt(Some(&name(1, "first"))).unwrap();
-        assert_eq!(target.last_good, None);
-    }
+    fn unknown_backups_are_abandoned_for_as_long_as_they_exist() {
+        let mut target = Target {
+            written: Some(name(2, "a")),
+            announced: Some(name(3, "a")),
+            ..Target::default()
+        };
+        let mut backups: Vec<_> = (1..=6).map(|number| name(number, "a")).collect();
+        target.continue_after(&backups);
+        assert_eq!(target.forgotten(0).abandoned, [(4, 6)]);
+        assert_eq!(
+            target.plan(PruneOrder::default()).spared,
+            [4..=6, 7..=u64::MAX]
+        );
+        backups.pop();
+        target.continue_after(&backups);
+        assert_eq!(target.abandoned, [(4, 5)]);
 
-    const KEEP_TWO: PruneOrder = PruneOrder {
-        keep: 2,
-        dry_run: false,
-    };
-
-    fn pruned(kept: u64, deleted: u64) -> Pruned {
-        Pruned {
-            kept,
-            deleted,
-            ..Pruned::default()
+        // Two copies have finished at the same moment.
+        backups.splice(3.., [name(6, "clone"), name(6, "own")]);
+        target.announced = Some(name(6, "own"));
+        target.check_owner(&backups).unwrap();
+        target.continue_after(&backups);
+        target.continue_after(&backups);
+        assert_eq!(target.abandoned, [(6, 6)]);
+        for number in 7..40 {
+            backups.push(name(number, "clone"));
+            target.continue_after(&backups);
         }
-    }
-
-    #[test]
-    fn only_a_prune_ends_the_failure_of_a_prune() {
-        let mut target = Target::default();
-        target.note_backup(&made(name(3, "good"), 0));
-        target.note_prune(KEEP_TWO, &Err(BackupError::Refused(String::new())));
-        target.note_failure("the target denies deletions", 1);
-        target.note_success();
-        assert!(target.failure.is_some() && target.good_backup().is_some());
-        target.note_prune(KEEP_TWO, &Ok(pruned(3, 0)));
-        assert_eq!(target.failure, None);
-    }
-
-    #[test]
-    fn no_backup_is_good_until_a_prune_has_got_past_the_damage() {
-        for repaired in [pruned(3, 1), pruned(2, 0)] {
-            let mut target = Target::default();
-            target.note_prune(KEEP_TWO, &Err(BackupError::Damaged(String::new())));
-            target.note_failure("a pack is damaged", 1);
-            target.note_backup(&made(name(4, "later"), 0));
-            target.note_success();
-            target.note_prune(KEEP_TWO, &Ok(pruned(4, 0)));
-            assert!(target.failure.is_some() && target.good_backup().is_none());
-            assert_eq!(target.forgotten(2).good_backup(), None);
-            target.note_prune(KEEP_TWO, &Ok(repaired));
-            assert!(target.failure.is_none() && target.good_backup().is_some());
-        }
+        assert_eq!(target.abandoned.len(), tuning::ABANDONED_RANGES_MAX);
+        assert!(backups[3..].iter().all(|one| target.is_abandoned(one)));
     }
 
     #[test]
@@ -396,20 +405,30 @@ mod tests {
             rate: Some(u64::MAX),
             worker: Some("a".repeat(limits::JOB_NAME_LEN_MAX)),
             claims: u64::MAX,
-            damaged_at_keep: Some(u64::MAX),
+            abandoned: vec![(u32::MAX.into(), u32::MAX.into()); tuning::ABANDONED_RANGES_MAX],
+            damaged_backups: u64::MAX,
+            verifications: u64::MAX,
+            unusable: Some("a".repeat(2_000)),
+            warning: Some("a".repeat(2_000)),
             written: Some(longest.clone()),
             announced: Some(longest.clone()),
             last_good: Some(made(longest, 0)),
             schedule: Some(Schedule {
                 every_seconds: u64::MAX,
-                keep: u64::MAX,
+                rule: KeepRule::read([Some(tuning::KEEP_MAX); 4]).unwrap(),
+                at_minute: Some(1_439),
+                verify_percent: Some(100),
+                lock_seconds: Some(u64::MAX),
                 rate: Some(u64::MAX),
                 since_ms: u64::MAX,
                 started_ms: Some(u64::MAX),
             }),
             ..Target::default()
         };
-        target.note_failure(&"\"\u{1b}ä".repeat(5_000), u64::MAX);
+        let error = BackupError::Refused("\"\u{1b}ä".repeat(5_000));
+        Failure::note(&mut target.failure, &error, u64::MAX);
+        Failure::note(&mut target.maintenance_failure, &error, u64::MAX);
+        target.fit_into_row();
         let length = serde_json::to_vec(&target).unwrap().len();
         assert!(length <= limits::READER_LEN_MAX, "{length}");
     }

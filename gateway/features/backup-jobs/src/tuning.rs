@@ -10,7 +10,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 pub(crate) const TARGETS_MAX: usize = 16;
 /// The longest name of a target, in bytes.
 pub(crate) const NAME_LEN_MAX: usize = 512;
-/// The longest stored message of a failure, as JSON.
+/// The longest stored message of a failure, in bytes.
 pub(crate) const MESSAGE_LEN_MAX: usize = 1_100;
 /// The longest name, location and secret of a target together, as JSON. The rest of the document is for results.
 pub(crate) const ACCESS_LEN_MAX: usize = limits::READER_LEN_MAX - MESSAGE_LEN_MAX - 1_200;
@@ -22,6 +22,10 @@ pub(crate) const RUNS_AT_ONCE: usize = 2;
 pub(crate) const RATE_MIN: u64 = 100_000;
 /// The most backups that can be kept by number.
 pub(crate) const KEEP_MAX: u64 = 10_000;
+/// The longest lock of a backup, in days.
+pub(crate) const LOCK_DAYS_MAX: u64 = 3_650;
+/// The ranges of abandoned backups in a target. Beyond that the oldest two merge, so that schedules prune less.
+pub(crate) const ABANDONED_RANGES_MAX: usize = 12;
 /// How often a conditional write of a document is tried.
 pub(crate) const WRITE_ATTEMPTS: usize = 8;
 
@@ -54,5 +58,11 @@ pub(crate) const ABSENT_MAX_MS: u64 = 3 * 60_000;
 
 /// How often a gateway looks at the schedules and updates the metrics.
 pub(crate) const SCHEDULES_EVERY: Duration = Duration::from_secs(15);
+/// How often a gateway checks a directory between jobs.
+pub(crate) const WATCH_DIRECTORY_EVERY: Duration = Duration::from_secs(30);
+/// The same for a bucket, whose requests may cost money.
+pub(crate) const WATCH_BUCKET_EVERY: Duration = MINUTE.saturating_mul(10);
+/// When such a check reports that the target hangs. The requests to a bucket are repeated for three minutes.
+pub(crate) const WATCH_WITHIN: Duration = MINUTE.saturating_mul(4);
 /// The pause after a failed scheduled backup. It doubles with each failure.
 pub(crate) const RETRY_MS: u64 = 5 * 60_000;

@@ -137,11 +137,20 @@ async fn no_manifest_follows_a_mistake_of_the_caller() {
 }
 
 #[tokio::test]
-async fn a_target_belongs_to_one_history_and_one_key() {
+async fn a_target_belongs_to_one_store_and_one_key() {
     let (mut rig, store) = (Rig::new().await, Store::of(0..3));
     store.back_up(&rig.archive).await.unwrap();
     let history = History {
         generation: 4,
+        ..HISTORY
+    };
+    let restored = store
+        .send(&rig.archive, BackupPlan { history, ..PLAN })
+        .await;
+    let info = restored.unwrap().finish().await.unwrap();
+    assert_eq!((info.history, info.counts.sent_chunks), (history, 0));
+    let history = History {
+        cluster: [0xee; 16],
         ..HISTORY
     };
     let refused = rig.archive.begin(BackupPlan { history, ..PLAN }).await;
