@@ -13,9 +13,10 @@ use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::requests::{check_keep, require_level};
+use crate::requests::{check_lock, require_level, require_retention_level};
+use crate::retention::PruneOrder;
 use crate::supervisor::Supervisor;
-use crate::{BackupError, Backups, History, PruneOrder, target, tuning};
+use crate::{BackupError, Backups, target, tuning};
 
 /// What a job does with its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +46,9 @@ pub(crate) struct Specification {
     /// What a job of the kind `backup-prune` deletes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) prune: Option<PruneOrder>,
+    /// For how long a backup is locked, unless a schedule says so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lock_seconds: Option<u64>,
 }
 
 impl Specification {
@@ -125,15 +129,19 @@ impl BackupJob {
         let service = &self.backups.service;
         require_level(service).await?;
         match (self.task, specification.prune) {
-            (Task::BackUp, None) => {}
-            (Task::Prune, Some(order)) => check_keep(order.keep)?,
+            (Task::BackUp, None) => check_lock(service, specification.lock_seconds).await?,
+            (Task::Prune, Some(order)) => {
+                order.check()?;
+                if order.abandoned || !order.rule.is_plain() {
+                    require_retention_level(service).await?;
+                }
+            }
             (Task::BackUp, Some(_)) | (Task::Prune, None) => {
                 let why = "a job has `prune` exactly if its kind is backup-prune";
                 return Err(BackupError::Invalid(why.to_owned()));
             }
         }
         let known = target::read(service, &specification.target).await?;
-        known.check_history(&History::of(service).await?)?;
         let open = open_jobs(service, &known.name).await?;
         if open.len() >= tuning::OPEN_JOBS_MAX {
             return Err(BackupError::Refused(format!(
@@ -178,7 +186,7 @@ impl Kind for BackupJob {
         false
     }
 
-    /// A backup writes no objects, and is pruned by number instead of age.
+    /// A backup writes no objects, and no rule prunes by the current time.
     fn waits_for_clock(&self) -> bool {
         false
     }
@@ -212,6 +220,7 @@ impl Kind for BackupJob {
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         let specification: Specification = work.specification()?;
         let name = specification.target.clone();
+        let is_dry_run = specification.prune.is_some_and(|order| order.dry_run);
         let supervisor = Supervisor::new(&self.backups, work, specification);
         let Err(error) = supervisor.carry_out().await else {
             return Ok(Step::done(Tally::default()));
@@ -221,9 +230,10 @@ impl Kind for BackupJob {
         {
             return Ok(rest);
         }
-        // A failed prune counts too, because it may have found that the last good backup is damaged.
-        let recorded = target::record_failure(work.service, &name, &error).await;
-        recorded.map_err(job_error)?;
+        if !is_dry_run {
+            let recorded = target::record_failure(work.service, &name, self.task, &error).await;
+            recorded.map_err(job_error)?;
+        }
         Err(final_error(error))
     }
 }

@@ -11,11 +11,13 @@
 //! [`Archiver`].
 
 mod archiver;
+mod attempt;
 mod error;
 mod hold;
 mod job;
 mod metrics;
 mod requests;
+mod retention;
 mod run;
 mod schedule;
 mod scheduler;
@@ -24,6 +26,7 @@ mod status;
 mod supervisor;
 mod target;
 mod tuning;
+mod watcher;
 
 use std::sync::{Arc, OnceLock};
 
@@ -31,12 +34,10 @@ use cairn_job_runner::Kind;
 use cairn_service::Service;
 use tokio::sync::Semaphore;
 
-pub use archiver::{
-    Archiver, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder, TargetAccess,
-};
+pub use archiver::{Archiver, BackupName, MadeBackup, OpenTarget, Opening, TargetAccess};
 pub use error::BackupError;
 pub use hold::HOLDS;
-pub use requests::NewSchedule;
+pub use retention::{KeepRule, PrunePlan};
 pub use run::Run;
 pub use schedule::parse_interval;
 

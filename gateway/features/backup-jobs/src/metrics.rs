@@ -8,7 +8,7 @@ use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 /// A gauge, and how to read its value. Without a value there is no series.
 type Series = (Metric<Gauge, 1>, fn(&BackupTargetStatus) -> Option<u64>);
 
-const OF_TARGETS: [Series; 3] = [
+const OF_TARGETS: [Series; 5] = [
     (catalog::BACKUP_AGE_SECONDS, |target| {
         Some(target.age_seconds)
     }),
@@ -17,6 +17,12 @@ const OF_TARGETS: [Series; 3] = [
     }),
     (catalog::BACKUP_FAILED, |target| {
         Some(u64::from(target.failure.is_some()))
+    }),
+    (catalog::BACKUP_DAMAGED, |target| {
+        Some(target.damaged_backups)
+    }),
+    (catalog::BACKUP_MAINTENANCE_FAILED, |target| {
+        Some(u64::from(target.maintenance_failure.is_some()))
     }),
 ];
 

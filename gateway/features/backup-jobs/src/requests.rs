@@ -1,32 +1,29 @@
 //! What the operator can ask for: a backup, pruning, a schedule, and that a target is forgotten.
 
-use cairn_api::backups::TargetChoice;
+use cairn_api::backups::{NewBackup, NewBackupSchedule, PruneRequest, TargetChoice};
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
 use cairn_job_runner::{JobInfo, Jobs};
-use cairn_model::format_version::LEVEL_OF_COMPLETE_BACKUPS;
+use cairn_model::format_version::{LEVEL_OF_BACKUP_RETENTION, LEVEL_OF_COMPLETE_BACKUPS};
 use cairn_objects::S3Error;
 use cairn_service::Service;
 use serde_json::json;
 
+use crate::archiver::History;
 use crate::job::{self, Specification, Task};
+use crate::retention::PruneOrder;
 use crate::schedule::Schedule;
 use crate::target::{self, Target, quoted};
 use crate::{
-    BackupError, BackupName, Backups, History, OpenTarget, Opening, PruneOrder, TargetAccess, hold,
-    tuning,
+    BackupError, BackupName, Backups, KeepRule, OpenTarget, Opening, TargetAccess, hold, tuning,
 };
 
-/// A schedule that is being set.
-#[derive(Clone, Copy, Debug)]
-pub struct NewSchedule {
-    /// The time between two backups, from [`parse_interval`](crate::parse_interval).
-    pub every_seconds: u64,
-    /// The number of good backups that are kept.
-    pub keep: u64,
-    /// The rate limit in bytes per second.
-    pub rate: Option<u64>,
+/// What a request for backups asks of its target.
+#[derive(Clone, Copy)]
+struct TargetOptions {
+    take_over: bool,
+    lock_seconds: Option<u64>,
 }
 
 /// A target as a request has found it.
@@ -34,7 +31,9 @@ struct Found {
     access: TargetAccess,
     history: History,
     id: String,
-    newest: Option<BackupName>,
+    backups: Vec<BackupName>,
+    warning: Option<String>,
+    take_over: bool,
 }
 
 pub(crate) async fn require_level(service: &Service) -> Result<(), S3Error> {
@@ -43,15 +42,31 @@ pub(crate) async fn require_level(service: &Service) -> Result<(), S3Error> {
     views
         .require_level(LEVEL_OF_COMPLETE_BACKUPS, what, refused)
         .await?;
-    views.require_released("touches no backup target").await
+    views.require_released("changes no backup target").await
 }
 
-pub(crate) fn check_keep(keep: u64) -> Result<(), BackupError> {
-    if (1..=tuning::KEEP_MAX).contains(&keep) {
+/// An older gateway would drop the settings that it does not know, and then prune backups that must stay.
+pub(crate) async fn require_retention_level(service: &Service) -> Result<(), S3Error> {
+    let what = "These backup options";
+    let refused = "anything but --every with --keep and --rate";
+    let views = &service.path.views;
+    views
+        .require_level(LEVEL_OF_BACKUP_RETENTION, what, refused)
+        .await
+}
+
+pub(crate) async fn check_lock(service: &Service, seconds: Option<u64>) -> Result<(), BackupError> {
+    let Some(seconds) = seconds else {
         return Ok(());
+    };
+    if !(1..=tuning::LOCK_DAYS_MAX * 86_400).contains(&seconds) {
+        let why = format!(
+            "lock: the period must be between 1s and {}d",
+            tuning::LOCK_DAYS_MAX
+        );
+        return Err(BackupError::Invalid(why));
     }
-    let why = format!("keep: from 1 to {} backups can be kept", tuning::KEEP_MAX);
-    Err(BackupError::Invalid(why))
+    Ok(require_retention_level(service).await?)
 }
 
 fn check_rate(rate: Option<u64>) -> Result<(), BackupError> {
@@ -103,26 +118,42 @@ impl Backups {
         &self,
         jobs: &Jobs,
         origin: &Origin,
-        choice: TargetChoice,
-        rate: Option<u64>,
+        new: NewBackup,
     ) -> Result<JobInfo, BackupError> {
+        let NewBackup {
+            target,
+            rate,
+            lock_seconds,
+            take_over,
+        } = new;
         check_rate(rate)?;
-        let access = self.access(choice).await?;
+        let options = TargetOptions {
+            take_over,
+            lock_seconds,
+        };
+        self.check_options(options).await?;
+        let access = self.access(target).await?;
         let name = access.name.clone();
         let submit = async {
-            self.register(access).await?;
+            self.register(access, options).await?;
             let limit = |target: &mut Target| {
                 target.rate = rate;
                 Ok(())
             };
             target::update(&self.service, &name, &limit).await?;
-            let job = Specification::of(&name).into_job(Task::BackUp);
+            let specification = Specification {
+                lock_seconds,
+                ..Specification::of(&name)
+            };
+            let job = specification.into_job(Task::BackUp);
             Ok::<_, BackupError>(jobs.submit(origin, job).await?)
         };
         let submitted = submit.await;
-        if let Err(error) = &submitted {
+        if let Err(error) = &submitted
+            && !matches!(error, BackupError::Invalid(_))
+        {
             // Nobody may be watching, as with a command from cron.
-            target::record_failure(&self.service, &name, error)
+            target::record_failure(&self.service, &name, Task::BackUp, error)
                 .await
                 .ok();
         }
@@ -138,10 +169,22 @@ impl Backups {
         &self,
         jobs: &Jobs,
         origin: &Origin,
-        name: &str,
-        order: PruneOrder,
+        request: PruneRequest,
     ) -> Result<JobInfo, BackupError> {
-        check_keep(order.keep)?;
+        let PruneRequest {
+            keep,
+            keep_daily,
+            keep_weekly,
+            keep_monthly,
+            ..
+        } = request;
+        let order = PruneOrder {
+            rule: KeepRule::read([keep, keep_daily, keep_weekly, keep_monthly])?,
+            abandoned: request.abandoned,
+            dry_run: request.dry_run,
+        };
+        order.check()?;
+        let name = &request.target;
         target::read(&self.service, name).await?;
         let specification = Specification {
             prune: Some(order),
@@ -151,8 +194,7 @@ impl Backups {
         Ok(jobs.submit(origin, job).await?)
     }
 
-    /// Sets the schedule of a target. With a new interval, the first backup starts at once. Nothing is pruned before the
-    /// next good backup.
+    /// Sets the schedule of a target. With a new interval or time of day, the first backup starts at once.
     ///
     /// # Errors
     /// See [`BackupError`].
@@ -160,27 +202,26 @@ impl Backups {
     pub async fn put_schedule(
         &self,
         jobs: &Jobs,
-        choice: TargetChoice,
-        new: NewSchedule,
+        new: NewBackupSchedule,
     ) -> Result<(), BackupError> {
-        check_keep(new.keep)?;
+        let schedule = Schedule::read(&new, self.service.clock.wall())?;
         check_rate(new.rate)?;
-        let access = self.access(choice).await?;
+        let options = TargetOptions {
+            take_over: new.take_over,
+            lock_seconds: new.lock_seconds,
+        };
+        self.check_options(options).await?;
+        if !schedule.rule.is_plain() || new.at.is_some() || new.verify_percent.is_some() {
+            require_retention_level(&self.service).await?;
+        }
+        let access = self.access(new.target).await?;
         let name = access.name.clone();
         cairn_identity::trail::target("backup-target", &name);
-        self.register(access).await?;
-        let now_ms = self.service.clock.wall();
+        self.register(access, options).await?;
         let set = |target: &mut Target| {
-            let same = target.schedule;
-            let same = same.filter(|old| old.every_seconds == new.every_seconds);
-            target.rate = new.rate;
-            target.schedule = Some(Schedule {
-                every_seconds: new.every_seconds,
-                keep: new.keep,
-                rate: new.rate,
-                since_ms: same.map_or(now_ms, |old| old.since_ms),
-                started_ms: same.and_then(|old| old.started_ms),
-            });
+            target.rate = schedule.rate;
+            let previous = target.schedule.filter(|_| !options.take_over);
+            target.schedule = Some(schedule.replacing(previous));
             Ok(())
         };
         target::update(&self.service, &name, &set).await?;
@@ -195,7 +236,7 @@ impl Backups {
     #[boxed]
     pub async fn delete_schedule(&self, name: &str) -> Result<(), BackupError> {
         let end = |target: &mut Target| {
-            target.schedule = None;
+            (target.schedule, target.unusable) = (None, None);
             Ok(())
         };
         target::update(&self.service, name, &end).await.map(drop)
@@ -209,10 +250,7 @@ impl Backups {
     pub async fn forget(&self, name: &str) -> Result<(), BackupError> {
         let service = &self.service;
         let known = target::read(service, name).await?;
-        // The jobs from before a restore never touch their target.
-        if known.history == History::of(service).await?
-            && let Some(job) = job::open_jobs(service, name).await?.first()
-        {
+        if let Some(job) = job::open_jobs(service, name).await?.first() {
             return Err(BackupError::Refused(format!(
                 "the job {job} works on {name}. Wait for it, or run `cairn admin job cancel {job}`"
             )));
@@ -235,9 +273,21 @@ impl Backups {
         Ok(())
     }
 
-    async fn access(&self, choice: TargetChoice) -> Result<TargetAccess, BackupError> {
+    async fn check_options(&self, options: TargetOptions) -> Result<(), BackupError> {
+        require_level(&self.service).await?;
+        if options.take_over {
+            require_retention_level(&self.service).await?;
+        }
+        check_lock(&self.service, options.lock_seconds).await
+    }
+
+    /// Returns how a target is reached. Any target may be read, so this checks no ownership.
+    ///
+    /// # Errors
+    /// `NoSuchTarget` or `Invalid`.
+    #[boxed]
+    pub async fn access(&self, choice: TargetChoice) -> Result<TargetAccess, BackupError> {
         let service = &self.service;
-        require_level(service).await?;
         let access = match choice {
             TargetChoice::Known(name) => {
                 target::read(service, &name).await?.access(service).await?
@@ -263,9 +313,8 @@ impl Backups {
         known: &Target,
         access: &TargetAccess,
     ) -> Result<Box<dyn OpenTarget>, BackupError> {
-        known.check_history(&History::of(&self.service).await?)?;
         let archiver = self.archiver()?;
-        let opened = archiver.open(&self.service, access, &known.history, Opening::Existing);
+        let opened = archiver.open(&self.service, access, Opening::Existing);
         match opened.await {
             Ok(open) if open.id() == known.id => Ok(open),
             Ok(_) | Err(BackupError::Absent(_)) => Err(known.absent()),
@@ -274,10 +323,14 @@ impl Backups {
     }
 
     /// Opens or creates a target, and stores how it is reached.
-    async fn register(&self, access: TargetAccess) -> Result<(), BackupError> {
+    async fn register(
+        &self,
+        access: TargetAccess,
+        options: TargetOptions,
+    ) -> Result<(), BackupError> {
         let silent = BackupError::Passing(format!("{} does not respond", access.name));
         let found = tokio::select! {
-            found = self.find(access) => found?,
+            found = self.find(access, options) => found?,
             () = self.service.clock.sleep(tuning::OPEN_WITHIN) => return Err(silent),
         };
         let sealed_secret = match &found.access.secret_key {
@@ -296,7 +349,11 @@ impl Backups {
         Err(target::contended())
     }
 
-    async fn find(&self, access: TargetAccess) -> Result<Found, BackupError> {
+    async fn find(
+        &self,
+        access: TargetAccess,
+        options: TargetOptions,
+    ) -> Result<Found, BackupError> {
         let service = &self.service;
         let history = History::of(service).await?;
         let open = match target::read(service, &access.name).await {
@@ -304,14 +361,17 @@ impl Backups {
             Err(BackupError::NoSuchTarget(_)) => {
                 check_count(&target::all(service).await?)?;
                 let archiver = self.archiver()?;
-                archiver
-                    .open(service, &access, &history, Opening::OrCreate)
-                    .await?
+                archiver.open(service, &access, Opening::OrCreate).await?
             }
             Err(error) => return Err(error),
         };
+        if options.lock_seconds.is_some() {
+            open.check_lockable().await?;
+        }
         Ok(Found {
-            newest: open.newest().await?,
+            backups: open.backups().await?,
+            warning: open.warning().await,
+            take_over: options.take_over,
             id: open.id(),
             access,
             history,
@@ -352,9 +412,15 @@ impl Backups {
             id: found.id.clone(),
             history: found.history.clone(),
             is_forgotten: false,
+            unusable: None,
+            warning: found.warning.clone().or(target.warning),
             ..target
         };
-        target.check_newest(found.newest.as_ref())?;
+        match target.check_owner(&found.backups) {
+            Err(_) if found.take_over => target.continue_after(&found.backups),
+            checked => checked?,
+        }
+        target.fit_into_row();
         if target != own.document && !service.documents.replace(&mut own, target).await? {
             return Ok(false);
         }

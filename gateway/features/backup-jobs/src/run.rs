@@ -83,13 +83,24 @@ impl Run {
         self.state().rate
     }
 
-    /// Records that the manifest of a backup is about to be written. After a crash, the store then knows it as its own.
+    /// Notes a sign of progress that has no number.
+    pub fn note_progress(&self) {
+        self.state().advances += 1;
+    }
+
+    /// Records a backup as this store's own, so that the store knows it after a crash, and also after a restore from that
+    /// very backup. `backups` are those that the target has now.
     ///
     /// # Errors
-    /// The metadata cannot be written, or another job has the target.
+    /// The metadata cannot be written, or another job or another copy of the store has the target.
     #[boxed]
-    pub async fn announce(&self, name: &BackupName) -> Result<(), BackupError> {
+    pub async fn announce(
+        &self,
+        name: &BackupName,
+        backups: &[BackupName],
+    ) -> Result<(), BackupError> {
         let announce = |target: &mut Target| {
+            target.check_owner(backups)?;
             target.announced = Some(name.clone());
             Ok(())
         };
@@ -106,6 +117,18 @@ impl Run {
             change(target)
         };
         target::update(&self.service, &self.target, &checked).await
+    }
+
+    /// As [`Run::update`], for a change that cannot be refused.
+    pub(crate) async fn record(
+        &self,
+        change: &(dyn Fn(&mut Target) + Sync),
+    ) -> Result<Target, BackupError> {
+        let change = |target: &mut Target| {
+            change(target);
+            Ok(())
+        };
+        self.update(&change).await
     }
 
     pub(crate) fn check_claim(&self, target: &Target) -> Result<(), BackupError> {

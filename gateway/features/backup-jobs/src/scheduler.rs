@@ -2,6 +2,7 @@
 //!
 //! Every gateway looks at the schedules, which only reads. A permanent job would write to an idle store.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
@@ -9,24 +10,35 @@ use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
 use cairn_job_runner::{JobError, Jobs, NewJob};
 use cairn_telemetry::Registry;
+use tokio::task::JoinSet;
 
 use crate::job::{Specification, Task};
 use crate::schedule::Schedule;
 use crate::target::{self, Target};
-use crate::{BackupError, Backups, History, metrics, status, tuning};
+use crate::watcher::TargetWatcher;
+use crate::{BackupError, Backups, metrics, status, tuning};
 
 /// The account of the operator, for whom scheduled backups are submitted.
 const OPERATOR: &str = "root";
 
 impl Backups {
-    /// Starts scheduled backups and updates the metrics, for as long as the future is polled.
+    /// Starts scheduled backups, watches the targets and updates the metrics, for as long as the future is polled.
     #[boxed]
-    pub async fn keep(&self, jobs: &Jobs, registry: &Registry) {
+    pub async fn keep(self: &Arc<Self>, jobs: &Jobs, registry: &Registry) {
         let task = self.service.tasks.task("backup-scheduler");
+        let (mut watchers, mut watched) = (JoinSet::<String>::new(), BTreeSet::<String>::new());
         loop {
+            while let Some(Ok(forgotten)) = watchers.try_join_next() {
+                watched.remove(&forgotten);
+            }
             // Without the metadata, the metrics keep their last values.
             if let Ok(status) = self.status().await {
                 metrics::show(registry, &status);
+                for one in status.targets {
+                    if watched.insert(one.target.clone()) {
+                        watchers.spawn(TargetWatcher::watch(Arc::clone(self), one.target));
+                    }
+                }
             }
             task.end_with(&self.start_due(jobs).await);
             self.service.clock.sleep(tuning::SCHEDULES_EVERY).await;
@@ -50,9 +62,7 @@ impl Backups {
         let now_ms = service.clock.wall();
         let is_due =
             |schedule: Schedule| schedule.next_ms(known.failure.as_ref(), now_ms) <= now_ms;
-        if !known.schedule.is_some_and(is_due)
-            || known.history != History::of(service).await?
-            || status::open_job(service, known).await?.is_some()
+        if !known.schedule.is_some_and(is_due) || status::open_job(service, known).await?.is_some()
         {
             return Ok(());
         }
@@ -83,7 +93,7 @@ impl Backups {
         };
         target::update(service, &known.name, &started).await?;
         match refusal {
-            Some(error) => target::record_failure(service, &known.name, &error).await,
+            Some(error) => target::record_failure(service, &known.name, Task::BackUp, &error).await,
             None => Ok(()),
         }
     }

@@ -16,7 +16,7 @@ use cairn_wire::metadata as wire;
 use tokio::sync::Mutex;
 
 use crate::target::{self, Target};
-use crate::{BackupError, Backups, History, OpenTarget, requests, tuning};
+use crate::{BackupError, Backups, OpenTarget, tuning};
 
 /// A target that was opened, or that has not responded.
 struct ReadTarget {
@@ -48,7 +48,6 @@ impl CopyKeeper for Backups {
         _: &wire::Bucket,
         _: &wire::Object,
     ) -> Result<Vec<Box<dyn SpareCopy + 'k>>, S3Error> {
-        requests::require_level(&self.service).await?;
         let mut copies: Vec<Box<dyn SpareCopy + 'k>> = Vec::new();
         for stored in target::all(&self.service).await? {
             if !stored.document.is_forgotten {
@@ -66,12 +65,6 @@ impl SpareBackup<'_> {
     async fn open(&self) -> Result<Arc<dyn OpenTarget>, String> {
         const SILENT: &str = "it does not respond";
         let (service, known) = (&self.backups.service, &self.known);
-        let history = History::of(service).await;
-        if history.map_err(|error| error.message().to_owned())? != known.history {
-            return Err(
-                "it belongs to the store before its restore, and is not contacted".to_owned(),
-            );
-        }
         let mut all = self.backups.read_targets.0.lock().await;
         let now = service.clock.monotonic();
         all.retain(|_, one| now < one.until);

@@ -10,8 +10,8 @@ use cairn_objects::{S3Error, Timestamp};
 use cairn_service::Service;
 use serde::Deserialize as _;
 
-use crate::target::{self, Target};
-use crate::{Backups, History};
+use crate::Backups;
+use crate::target::{self, Failure, Target};
 
 /// The age at which the backup of a target without a schedule is overdue. It allows for a weekly command from cron.
 const UNSCHEDULED_AGE_MAX: u64 = 8 * 86_400;
@@ -49,12 +49,27 @@ fn running(job: JobInfo, now_ms: u64) -> RunningBackup {
 }
 
 fn status_of(known: &Target, now_ms: u64) -> BackupTargetStatus {
-    let good = known.good_backup();
+    let good = known.last_good.as_ref();
     let since_ms = good.map_or(known.added_ms, |good| good.time_ms);
     let age_seconds = now_ms.saturating_sub(since_ms) / 1_000;
     let age_max = known.schedule.map_or(UNSCHEDULED_AGE_MAX, |schedule| {
         2 * schedule.every_seconds + 3_600
     });
+    let failed = |failure: &Failure| BackupFailure {
+        time: Some(time(failure.time_ms)),
+        message: failure.message.clone(),
+    };
+    let unusable = known.unusable.clone().map(|message| BackupFailure {
+        time: None,
+        message,
+    });
+    let numbers = |(first, last): &(u64, u64)| {
+        if first == last {
+            first.to_string()
+        } else {
+            format!("{first}-{last}")
+        }
+    };
     BackupTargetStatus {
         target: known.name.clone(),
         last_backup: good.map(|good| LastBackup {
@@ -64,13 +79,23 @@ fn status_of(known: &Target, now_ms: u64) -> BackupTargetStatus {
         }),
         age_seconds,
         overdue: age_seconds > age_max,
-        failure: known.failure.as_ref().map(|failure| BackupFailure {
-            time: Some(time(failure.time_ms)),
-            message: failure.message.clone(),
-        }),
+        failure: unusable.or_else(|| known.failure.as_ref().map(failed)),
+        maintenance_failure: known.maintenance_failure.as_ref().map(failed),
+        damaged_backups: known.damaged_backups,
+        retained_backups: known.retained_backups,
+        abandoned: known.abandoned.iter().map(numbers).collect(),
+        warning: known.warning.clone(),
         schedule: known.schedule.map(|schedule| BackupSchedule {
             every_seconds: schedule.every_seconds,
-            keep: schedule.keep,
+            at: schedule
+                .at_minute
+                .map(|at| format!("{:02}:{:02}", at / 60, at % 60)),
+            keep: schedule.rule.keep,
+            keep_daily: schedule.rule.keep_daily,
+            keep_weekly: schedule.rule.keep_weekly,
+            keep_monthly: schedule.rule.keep_monthly,
+            verify_percent: schedule.verify_percent,
+            lock_seconds: schedule.lock_seconds,
             rate: schedule.rate,
             next: Some(time(schedule.next_ms(known.failure.as_ref(), now_ms))),
         }),
@@ -78,19 +103,18 @@ fn status_of(known: &Target, now_ms: u64) -> BackupTargetStatus {
     }
 }
 
-/// Shows a target from before a restore. Its backups and its running job are not those of this store.
-fn disown(status: &mut BackupTargetStatus, message: String) {
-    status.last_backup = None;
-    status.failure = Some(BackupFailure {
-        time: None,
-        message,
-    });
-    if let Some(schedule) = &mut status.schedule {
-        schedule.next = None;
-    }
-}
-
 impl Backups {
+    /// Returns the names of the targets with a schedule, also in a restored store before its release.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn scheduled_targets(&self) -> Result<Vec<String>, S3Error> {
+        let all = target::all(&self.service).await?.into_iter();
+        let scheduled = all.filter(|stored| stored.document.schedule.is_some());
+        Ok(scheduled.map(|stored| stored.document.name).collect())
+    }
+
     /// Returns the status of all targets.
     ///
     /// # Errors
@@ -104,19 +128,13 @@ impl Backups {
         if all.is_empty() || service.path.views.is_unreleased().await? {
             return Ok(BackupStatus::default());
         }
-        let history = History::of(service).await?;
         let now_ms = service.clock.wall();
         let mut targets = Vec::new();
         for stored in all {
             let known = stored.document;
             let mut status = status_of(&known, now_ms);
-            match known.check_history(&history) {
-                Ok(()) => {
-                    let job = open_job(service, &known).await?;
-                    status.running = job.map(|job| running(job, now_ms));
-                }
-                Err(error) => disown(&mut status, error.to_string()),
-            }
+            let job = open_job(service, &known).await?;
+            status.running = job.map(|job| running(job, now_ms));
             targets.push(status);
         }
         targets.sort_by(|one, other| one.target.cmp(&other.target));

@@ -15,10 +15,11 @@ use cairn_service::cluster::SpaceWatch;
 use tokio::sync::SemaphorePermit;
 use tokio::task::JoinSet;
 
+use crate::attempt::Attempt;
 use crate::hold;
 use crate::job::Specification;
 use crate::target::{self, Target, quoted};
-use crate::{BackupError, Backups, History, MadeBackup, OpenTarget, PruneOrder, Run, tuning};
+use crate::{BackupError, Backups, Run, tuning};
 
 /// The step of a job.
 pub(crate) struct Supervisor<'a> {
@@ -100,10 +101,8 @@ impl<'a> Supervisor<'a> {
     /// Waits until no other job works on the target, and until the gateway has memory for another run.
     async fn claim(&self) -> Result<SemaphorePermit<'a>, BackupError> {
         let service = self.work.service;
-        let history = History::of(service).await?;
         loop {
             let known = target::read(service, &self.run.target).await?;
-            known.check_history(&history)?;
             let mut waits_for = None;
             if let Some(other) = known.worker.as_ref().filter(|job| **job != self.run.job) {
                 let job = describe_unchecked(service, other).await?;
@@ -205,12 +204,14 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    /// Shows that a target hangs, and later ends the job. Pruning reports no progress, and delays no deletion either.
+    /// Shows that a target hangs, and later ends the job. Verifying and pruning report no progress, and delay no deletion.
     fn check_stall(&self, silence: Duration) -> Result<(), BackupError> {
         let mut state = self.run.state();
         state.problem = None;
         let comparing = Duration::from_secs(state.details.rows / tuning::ROWS_PER_SECOND_MIN);
-        if state.details.phase == Phase::Pruning || silence < tuning::SILENCE_SHOWN + comparing {
+        if matches!(state.details.phase, Phase::Verifying | Phase::Pruning)
+            || silence < tuning::SILENCE_SHOWN + comparing
+        {
             return Ok(());
         }
         let why = format!(
@@ -231,85 +232,5 @@ impl<'a> Supervisor<'a> {
              space or raise the rate limit. `cairn backup create {}` then continues with the data that the target lacks",
             quoted(&self.run.target)
         ))
-    }
-}
-
-/// One attempt of a job that has the claim.
-struct Attempt {
-    backups: Arc<Backups>,
-    specification: Specification,
-    run: Arc<Run>,
-}
-
-impl Attempt {
-    async fn carry_out(&self) -> Result<(), BackupError> {
-        let run = &self.run;
-        let known = target::read(&run.service, &run.target).await?;
-        let open = self.backups.open_known(&known).await?;
-        let newest = open.newest().await?;
-        run.update(&|target| target.adopt(newest.as_ref())).await?;
-        if let Some(order) = self.specification.prune {
-            return self.prune(open.as_ref(), order).await;
-        }
-        // An earlier attempt may have failed only after its backup.
-        let earlier = run.state().details.backup.clone();
-        let made = match earlier {
-            Some(written) => written.into(),
-            None => self.back_up(open.as_ref()).await?,
-        };
-        let record = |target: &mut Target| {
-            target.note_backup(&made);
-            Ok(())
-        };
-        let schedule = run.update(&record).await?.schedule;
-        hold::remove(&run.service, &run.job).await?;
-        run.state().details.hold_since_ms = None;
-        if made.gaps > 0 {
-            return Err(BackupError::Refused(format!(
-                "the backup {} lacks {} of {} chunks, which could not be read. It has all other data, but counts neither \
-                 for --keep nor for the age. `cairn admin repair` shows the cause, and `cairn admin lost` lists lost objects",
-                made.name.id, made.gaps, made.chunks
-            )));
-        }
-        if let Some(schedule) = schedule.filter(|_| self.specification.scheduled) {
-            let order = PruneOrder {
-                keep: schedule.keep,
-                dry_run: false,
-            };
-            self.prune(open.as_ref(), order).await?;
-        }
-        let succeed = |target: &mut Target| {
-            target.note_success();
-            Ok(())
-        };
-        run.update(&succeed).await.map(drop)
-    }
-
-    async fn back_up(&self, open: &dyn OpenTarget) -> Result<MadeBackup, BackupError> {
-        let run = &self.run;
-        run.state().details.hold_since_ms = Some(run.service.clock.wall());
-        hold::place(&run.service, &run.job).await?;
-        run.note_rows(0);
-        let made = open.back_up(run).await?;
-        tracing::info!(
-            target_name = run.target,
-            backup = made.name.id,
-            gaps = made.gaps,
-            "a backup is written"
-        );
-        run.state().details.backup = Some(made.clone().into());
-        Ok(made)
-    }
-
-    async fn prune(&self, open: &dyn OpenTarget, order: PruneOrder) -> Result<(), BackupError> {
-        self.run.state().details.phase = Phase::Pruning;
-        let pruned = open.prune(order).await;
-        let note = |target: &mut Target| {
-            target.note_prune(order, &pruned);
-            Ok(())
-        };
-        self.run.update(&note).await?;
-        self.run.state().details.pruned = Some(pruned?);
-        Ok(())
     }
 }

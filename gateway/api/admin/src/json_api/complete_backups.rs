@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::State;
 use cairn_api::backups::{BackupStatus, NewBackup, NewBackupSchedule, PruneRequest};
 use cairn_api::jobs::Job;
-use cairn_backup_jobs::{BackupError, NewSchedule, PruneOrder, parse_interval};
+use cairn_backup_jobs::BackupError;
 use cairn_requests::{json, trail};
 use cairn_s3::Query;
 use http::{Request, Response, StatusCode};
@@ -26,9 +26,10 @@ impl From<BackupError> for ApiError {
             BackupError::Store(error) => return error.into(),
             BackupError::Invalid(why) => return Self::invalid(why),
             BackupError::NoSuchTarget(_) => (StatusCode::NOT_FOUND, "NoSuchTarget"),
-            BackupError::Absent(_) | BackupError::Refused(_) | BackupError::Damaged(_) => {
-                (StatusCode::CONFLICT, "BackupRefused")
-            }
+            BackupError::Absent(_)
+            | BackupError::Refused(_)
+            | BackupError::Full(_)
+            | BackupError::Damaged(_) => (StatusCode::CONFLICT, "BackupRefused"),
             BackupError::Passing(_) | BackupError::Outdated => {
                 (StatusCode::SERVICE_UNAVAILABLE, "TargetUnavailable")
             }
@@ -82,9 +83,8 @@ pub(crate) async fn create(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit_caller(&gateway, request).await?;
-    let NewBackup { target, rate } =
-        json::read(&document, "a backup").map_err(ApiError::invalid)?;
-    let job = gateway.backups.create(&gateway.jobs, &origin, target, rate);
+    let new: NewBackup = json::read(&document, "a backup").map_err(ApiError::invalid)?;
+    let job = gateway.backups.create(&gateway.jobs, &origin, new);
     reply(StatusCode::CREATED, &jobs::render(&job.await?))
 }
 
@@ -103,18 +103,14 @@ pub(crate) async fn prune(
     let (document, origin) = admit_caller(&gateway, request).await?;
     let document: PruneRequest =
         json::read(&document, "a request to prune").map_err(ApiError::invalid)?;
-    let order = PruneOrder {
-        keep: document.keep.unwrap_or_default(),
-        dry_run: document.dry_run,
-    };
     let backups = &gateway.backups;
-    let job = backups.prune(&gateway.jobs, &origin, &document.target, order);
+    let job = backups.prune(&gateway.jobs, &origin, document);
     reply(StatusCode::CREATED, &jobs::render(&job.await?))
 }
 
 /// Sets the schedule of a target
 ///
-/// With a new interval, the first backup starts at once.
+/// With a new interval or time of day, the first backup starts at once.
 #[utoipa::path(
     put, path = "/v1/backups/schedule", operation_id = "putBackupSchedule", tag = "backups",
     request_body(content = NewBackupSchedule, example = json!({"target": "/mnt/backup", "every": "1d", "keep": 7})),
@@ -127,16 +123,8 @@ pub(crate) async fn put_schedule(
     let document = admit(&gateway, request).await?;
     let document: NewBackupSchedule =
         json::read(&document, "a schedule").map_err(ApiError::invalid)?;
-    let every = parse_interval(&document.every.unwrap_or_default());
-    let schedule = NewSchedule {
-        every_seconds: every.map_err(|why| ApiError::invalid(format!("every: {why}")))?,
-        keep: document.keep.unwrap_or_default(),
-        rate: document.rate,
-    };
     let backups = &gateway.backups;
-    backups
-        .put_schedule(&gateway.jobs, document.target, schedule)
-        .await?;
+    backups.put_schedule(&gateway.jobs, document).await?;
     status(&gateway).await
 }
 

@@ -68,6 +68,7 @@ async fn answer(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
         let named = targets.map(|target| format!("{} ({})", target.name, target.url));
         held.replication_targets = named.collect();
         held.notification_targets = gateway.notifications.arns();
+        held.backup_targets = gateway.backups.scheduled_targets().await?;
     }
     reply(StatusCode::OK, &held)
 }

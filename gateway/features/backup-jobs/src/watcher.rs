@@ -1,0 +1,180 @@
+//! Checks each target between its jobs, so that the status shows a missing target, and the damage that others have recorded.
+//!
+//! A check only reads the target, and writes to the metadata only if its result has changed.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::Arc;
+
+use crate::target::{self, Failure, Target, quoted};
+use crate::{BackupError, BackupName, Backups, MadeBackup, OpenTarget, status, tuning};
+
+/// What the names, the records of damage and the newest manifests say about the backups of a target.
+#[derive(Debug)]
+pub(crate) struct TargetSurvey {
+    last_good: Option<MadeBackup>,
+    /// The ID of the store's newest backup, if that is damaged or gone.
+    lost: Option<String>,
+    damaged: BTreeSet<String>,
+}
+
+impl TargetSurvey {
+    pub(crate) async fn take(open: &dyn OpenTarget, known: &Target) -> Result<Self, BackupError> {
+        let mut backups = open.backups().await?;
+        known.check_owner(&backups)?;
+        let is_gone =
+            |written: &BackupName| backups.iter().all(|one| one.sequence < written.sequence);
+        let gone = known.written.clone().filter(is_gone);
+        backups.retain(|backup| !known.is_abandoned(backup));
+        let newest = backups.last().cloned();
+        let mut survey = Self {
+            last_good: None,
+            lost: None,
+            damaged: open
+                .damaged()
+                .await?
+                .into_iter()
+                .map(|name| name.id)
+                .collect(),
+        };
+        while survey.last_good.is_none()
+            && let Some(backup) = backups.pop()
+        {
+            if survey.damaged.contains(&backup.id) {
+                continue;
+            }
+            match open.describe(&backup).await {
+                Ok(made) => survey.last_good = (made.gaps == 0).then_some(made),
+                Err(BackupError::Damaged(_)) => survey.damaged.extend([backup.id]),
+                Err(error) => return Err(error),
+            }
+        }
+        let damaged = newest.filter(|newest| survey.damaged.contains(&newest.id));
+        survey.lost = gone.or(damaged).map(|backup| backup.id);
+        Ok(survey)
+    }
+
+    pub(crate) fn note_in(&self, target: &mut Target) {
+        target.last_good.clone_from(&self.last_good);
+        target.damaged_backups = self.damaged.len() as u64;
+        target.unusable = None;
+    }
+
+    /// A damaged newest backup counts as a failed one, so the retry of a schedule heals it.
+    pub(crate) fn check_newest(&self, target: &str) -> Result<(), BackupError> {
+        match &self.lost {
+            Some(id) => Err(BackupError::Damaged(format!(
+                "the backup {id} is damaged or missing. The next backup sends that data again. Check the storage of the \
+                 target, and look for more damage with `cairn backup verify {}`",
+                quoted(target)
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The task that checks one target for one gateway.
+pub(crate) struct TargetWatcher {
+    backups: Arc<Backups>,
+    /// Whether the previous check has reached the target.
+    had_contact: bool,
+}
+
+impl TargetWatcher {
+    /// Returns the name of the target once it is forgotten.
+    pub(crate) async fn watch(backups: Arc<Backups>, name: String) -> String {
+        let service = Arc::clone(&backups.service);
+        let mut watcher = Self {
+            backups,
+            had_contact: false,
+        };
+        loop {
+            let mut pause = tuning::WATCH_DIRECTORY_EVERY;
+            match target::read(&service, &name).await {
+                Ok(known) if matches!(status::open_job(&service, &known).await, Ok(None)) => {
+                    // The scheduler reports failures of the metadata.
+                    watcher.check(&known).await.ok();
+                    if !known.name.starts_with('/') {
+                        pause = tuning::WATCH_BUCKET_EVERY;
+                    }
+                }
+                Err(BackupError::NoSuchTarget(_)) => return name,
+                Ok(_) | Err(_) => {}
+            }
+            service.clock.sleep(pause).await;
+        }
+    }
+
+    async fn check(&mut self, known: &Target) -> Result<(), BackupError> {
+        let backups = Arc::clone(&self.backups);
+        let mut look = pin!(async {
+            let open = backups.open_known(known).await?;
+            Ok::<_, BackupError>(TargetSurvey::take(open.as_ref(), known).await)
+        });
+        let opened = tokio::select! {
+            biased;
+            opened = &mut look => opened,
+            () = backups.service.clock.sleep(tuning::WATCH_WITHIN) => {
+                let silent = BackupError::Passing(format!("{} does not respond", known.name));
+                self.note_unreachable(known, silent).await.ok();
+                // Each further check of a hung mount would block another thread.
+                look.await
+            }
+        };
+        match opened {
+            Ok(survey) => {
+                self.had_contact = true;
+                self.note(known, &survey).await
+            }
+            Err(error @ BackupError::Store(_)) => Err(error),
+            Err(error) => self.note_unreachable(known, error).await,
+        }
+    }
+
+    /// A disk without a schedule may be in a drawer. In a cluster, a gateway reports only that it has lost a target, because
+    /// it would otherwise contradict the gateways that have the target in every round.
+    async fn note_unreachable(
+        &mut self,
+        known: &Target,
+        error: BackupError,
+    ) -> Result<(), BackupError> {
+        let cluster = self.backups.service.cluster().read_cluster().await?;
+        if known.schedule.is_some() && (self.had_contact || cluster.nodes.is_empty()) {
+            self.note(known, &Err(error)).await?;
+        }
+        self.had_contact = false;
+        Ok(())
+    }
+
+    async fn note(
+        &self,
+        known: &Target,
+        survey: &Result<TargetSurvey, BackupError>,
+    ) -> Result<(), BackupError> {
+        let service = &self.backups.service;
+        let note = |target: &mut Target| {
+            // A job or a request may have changed the target during the check.
+            if *target != *known {
+                return Err(target::contended());
+            }
+            match survey {
+                Ok(survey) => {
+                    survey.note_in(target);
+                    if let (None, Err(error)) = (&known.failure, survey.check_newest(&known.name)) {
+                        Failure::note(&mut target.failure, &error, service.clock.wall());
+                    }
+                }
+                // The messages of an outage vary.
+                Err(error) if error.may_pass() && known.unusable.is_some() => {}
+                Err(error) => {
+                    target.unusable = Some(target::message_of(error));
+                    target
+                        .last_good
+                        .take_if(|_| matches!(error, BackupError::Absent(_)));
+                }
+            }
+            Ok(())
+        };
+        target::update(service, &known.name, &note).await.map(drop)
+    }
+}
