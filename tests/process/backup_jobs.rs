@@ -91,6 +91,7 @@ fn a_backup_in_a_directory_is_of_one_moment_and_the_next_one_sends_what_is_new()
         (10_000..TOTAL / 30).contains(&number(&second, "/bytes")),
         "{second}"
     );
+    assert!(must_run(&mut backup(&server, &["schedule"])).contains("same device"));
     verify(&site, target, "1");
 
     let prune = ["prune", target, "--keep", "1"];

@@ -160,9 +160,7 @@ fn everything_is_restored_on_other_disks_and_stays_quiet_until_the_release() {
     hook.must_be_called("the event is delivered");
     far.must_be_called("the new version is replicated");
     assert!(!must_run(&mut status).contains("not released"));
-    let refused = must_fail(backup(&server, "create").arg(&saved.target));
-    assert!(refused.contains("before its restore"), "{refused}");
-    must_run(backup(&server, "create").arg(site.home().join("new")));
+    must_run(backup(&server, "create").arg(&saved.target));
     server.stop();
 }
 

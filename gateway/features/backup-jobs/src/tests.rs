@@ -9,9 +9,10 @@ use cairn_objects::Code;
 use cairn_service_testing::origin_of;
 use cairn_telemetry::prometheus;
 use cairn_wire::metadata::entry::Command;
+use serde_json::json;
 use tokio::time::sleep;
 
-use self::fixture::{Fault, SECRET, Store, TAKES, TARGET, described};
+use self::fixture::{Fault, SECRET, Store, TAKES, TARGET, request};
 use super::*;
 use crate::job::{Specification, Task};
 
@@ -40,10 +41,7 @@ async fn a_backup_holds_deletions_only_while_it_runs() {
 async fn jobs_on_one_target_take_turns() {
     let store = Store::new();
     let mut jobs = vec![store.create().await.unwrap(), store.create().await.unwrap()];
-    let (root, dry_run) = (store.gateway.root().await, false);
-    let order = PruneOrder { keep: 1, dry_run };
-    let prune = store.backups.prune(&store.jobs, &root, TARGET, order);
-    jobs.push(prune.await.unwrap().name);
+    jobs.push(store.prune(json!({ "keep": 1 })).await.unwrap());
     jobs.push(store.create().await.unwrap());
     assert!(matches!(store.create().await, Err(BackupError::Store(_))));
     for job in jobs {
@@ -173,7 +171,7 @@ async fn a_target_has_one_name_and_a_store_few_targets() {
     let create = async |name: &str| {
         let created = store
             .backups
-            .create(&store.jobs, &root, described(name), None);
+            .create(&store.jobs, &root, request(name, json!({})));
         created.await.map_err(|error| error.to_string())
     };
     assert!(create("/link").await.unwrap_err().contains("as /backup"));
@@ -189,30 +187,105 @@ async fn a_target_has_one_name_and_a_store_few_targets() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restored_store_never_contacts_the_targets_of_the_original() {
+async fn an_older_copy_continues_after_a_takeover_and_spares_the_other_history() {
     let store = Store::new();
-    store.schedule(3).await;
+    store.schedule(1).await;
     sleep(MINUTE).await;
-    let disown = |target: &mut target::Target| {
-        target.history.generation -= 1;
-        Ok(())
-    };
-    target::update(&store.gateway.service, TARGET, &disown)
-        .await
-        .unwrap();
-    let opened = store.target().opened;
-    sleep(25 * MINUTE).await;
-    assert!(store.create().await.is_err());
-    assert_eq!(store.target().opened, opened);
-    let status = store.status().await;
-    assert!(status.last_backup.is_none());
+    let id = "2-other".to_owned();
+    store.target().backups.push(BackupName { sequence: 2, id });
+    sleep(MINUTE).await;
     assert!(
-        status
+        store
+            .status()
+            .await
             .failure
             .unwrap()
             .message
-            .contains("before its restore")
+            .contains("--take-over")
     );
+    let refused = store.prune(json!({ "keep": 1 })).await.unwrap();
+    assert_eq!(store.ended(&refused).await.status, JobStatus::Failed);
+
+    store
+        .schedule_with(json!({ "every": "20m", "keep": 1, "take_over": true }))
+        .await;
+    sleep(MINUTE).await;
+    let status = store.status().await;
+    assert!(status.failure.is_none() && status.maintenance_failure.is_none());
+    assert_eq!(status.last_backup.unwrap().id, "3-own");
+    assert_eq!(status.abandoned, ["2"]);
+    let plan = store.target().last_plan.take().unwrap();
+    assert_eq!(plan.spared, [2..=2, 4..=u64::MAX]);
+    assert!(store.prune(json!({})).await.is_err());
+    let job = store.prune(json!({ "abandoned": true })).await.unwrap();
+    store.ended(&job).await;
+    let plan = store.target().last_plan.take().unwrap();
+    assert!(plan.rule.keeps_all() && plan.discarded[0] == (2..=2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn damage_is_shown_and_healed_whoever_has_found_it() {
+    let store = Store::new();
+    let id = "2-own".to_owned();
+    store
+        .schedule_with(json!({ "every": "1d", "verify_percent": 5, "lock_seconds": 60 }))
+        .await;
+    sleep(MINUTE).await;
+    let first = store.target().backups.clone();
+    store.target().damaged = first;
+    store.target().rotten.push(BackupName { sequence: 2, id });
+    for (minutes, damaged) in [(1, 1), (6, 2)] {
+        sleep(minutes * MINUTE).await;
+        let status = store.status().await;
+        assert!(status.last_backup.is_none() && status.failure.is_some());
+        assert_eq!(status.damaged_backups, damaged);
+    }
+    sleep(11 * MINUTE).await;
+    let status = store.status().await;
+    assert!(status.failure.is_none());
+    assert_eq!(status.last_backup.unwrap().id, "3-own");
+    assert!(prometheus::render(&store.registry).contains("backup_damaged{target=\"/backup\"} 2"));
+    assert_eq!(store.target().verified_turns, [0, 1, 2]);
+    assert_eq!(store.target().locks, [MINUTE; 3]);
+    assert!(store.target().kept.is_empty(), "no rule, no prune");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_target_is_pruned_and_a_failed_prune_is_no_failed_backup() {
+    let store = Store::new();
+    store.target().faults = [Fault::Full].into();
+    store.schedule(3).await;
+    sleep(MINUTE).await;
+    assert_eq!(store.target().kept, [3]);
+    store.target().prune_error = Some(BackupError::Refused("denied".to_owned()));
+    sleep(18 * MINUTE).await;
+    let status = store.status().await;
+    assert!(status.failure.is_none() && status.maintenance_failure.is_some());
+    assert_eq!(status.last_backup.unwrap().id, "1-own");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_target_that_vanishes_or_hangs_is_noticed_between_backups() {
+    let store = Store::new();
+    store.schedule_with(json!({ "every": "1d" })).await;
+    let failure_after = async |minutes: u32| {
+        sleep(minutes * MINUTE).await;
+        store.status().await.failure.map(|failure| failure.message)
+    };
+    assert_eq!(failure_after(1).await, None);
+    let id = store.target().id.take();
+    assert!(failure_after(1).await.unwrap().contains("mounted"));
+    assert!(store.status().await.last_backup.is_none());
+    store.target().id = id;
+    assert_eq!(failure_after(1).await, None);
+    store.target().hangs_on_open = true;
+    let opened = store.target().opened;
+    assert!(failure_after(6).await.unwrap().contains("does not respond"));
+    assert_eq!(store.target().opened, opened + 1);
+    store.target().hangs_on_open = false;
+    assert_eq!(failure_after(1).await, None);
+    store.target().backups.clear();
+    assert!(failure_after(1).await.unwrap().contains("missing"));
 }
 
 #[tokio::test(start_paused = true)]

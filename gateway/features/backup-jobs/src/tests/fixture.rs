@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use cairn_api::backups::{BackupTargetStatus, Pruned, TargetChoice};
+use cairn_api::backups::{BackupTargetStatus, Pruned};
 use cairn_boxed::boxed;
 use cairn_job_runner::{JobInfo, Jobs, describe_unchecked};
 use cairn_objects::SecretKey;
@@ -17,8 +17,8 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::{
-    Archiver, BackupError, BackupName, Backups, HOLDS, History, MadeBackup, NewSchedule,
-    OpenTarget, Opening, PruneOrder, Run, TargetAccess,
+    Archiver, BackupError, BackupName, Backups, HOLDS, MadeBackup, OpenTarget, Opening, PrunePlan,
+    Run, TargetAccess,
 };
 
 pub(super) const TARGET: &str = "/backup";
@@ -33,6 +33,7 @@ pub(super) enum Fault {
     Hangs,
     Outdated,
     Gaps,
+    Full,
     /// The manifest is written, but the attempt fails.
     AfterManifest,
 }
@@ -45,6 +46,15 @@ pub(super) struct Contents {
     pub(super) faults: VecDeque<Fault>,
     /// The `keep` of each pruning.
     pub(super) kept: Vec<u64>,
+    pub(super) last_plan: Option<PrunePlan>,
+    pub(super) prune_error: Option<BackupError>,
+    pub(super) damaged: Vec<BackupName>,
+    /// Damage that the next verification finds.
+    pub(super) rotten: Vec<BackupName>,
+    pub(super) verified_turns: Vec<u64>,
+    pub(super) locks: Vec<Duration>,
+    pub(super) hangs_on_open: bool,
+    manifests: Vec<MadeBackup>,
     pub(super) opened: u32,
     pub(super) at_work: u32,
     pub(super) most_at_once: u32,
@@ -85,15 +95,17 @@ impl Archiver for FakeTarget {
         &self,
         _: &Arc<Service>,
         access: &TargetAccess,
-        _: &History,
         opening: Opening,
     ) -> Result<Box<dyn OpenTarget>, BackupError> {
         assert_eq!(
             access.secret_key.as_ref().unwrap().as_bytes(),
             SECRET.as_bytes()
         );
+        lock(&self.0).opened += 1;
+        while lock(&self.0).hangs_on_open {
+            sleep(TAKES).await;
+        }
         let mut contents = lock(&self.0);
-        contents.opened += 1;
         if contents.id.is_none() && opening == Opening::Existing {
             return Err(BackupError::Absent("it is empty".to_owned()));
         }
@@ -109,8 +121,38 @@ impl OpenTarget for FakeTarget {
         lock(&self.0).id.clone().unwrap_or_default()
     }
 
-    async fn newest(&self) -> Result<Option<BackupName>, BackupError> {
-        Ok(lock(&self.0).backups.last().cloned())
+    async fn backups(&self) -> Result<Vec<BackupName>, BackupError> {
+        Ok(lock(&self.0).backups.clone())
+    }
+
+    async fn damaged(&self) -> Result<Vec<BackupName>, BackupError> {
+        Ok(lock(&self.0).damaged.clone())
+    }
+
+    async fn describe(&self, backup: &BackupName) -> Result<MadeBackup, BackupError> {
+        let contents = lock(&self.0);
+        let found = contents.manifests.iter().rfind(|made| made.name == *backup);
+        Ok(found.unwrap().clone())
+    }
+
+    async fn warning(&self) -> Option<String> {
+        None
+    }
+
+    async fn check_lockable(&self) -> Result<(), BackupError> {
+        Ok(())
+    }
+
+    async fn lock(&self, _: &Run, _: &BackupName, period: Duration) -> Result<u64, BackupError> {
+        lock(&self.0).locks.push(period);
+        Ok(1)
+    }
+
+    async fn verify(&self, _: u8, turn: u64) -> Result<u64, BackupError> {
+        let contents = &mut *lock(&self.0);
+        contents.verified_turns.push(turn);
+        contents.damaged.append(&mut contents.rotten);
+        Ok(1)
     }
 
     async fn back_up(&self, run: &Run) -> Result<MadeBackup, BackupError> {
@@ -124,25 +166,28 @@ impl OpenTarget for FakeTarget {
         let offline = BackupError::Passing("the target is offline".to_owned());
         match fault {
             Some(Fault::Offline) => return Err(offline),
+            Some(Fault::Full) => return Err(BackupError::Full("it is full".to_owned())),
             Some(Fault::Outdated) => return Err(BackupError::Outdated),
             Some(Fault::Hangs | Fault::Gaps | Fault::AfterManifest) | None => run.note_sent(100),
         }
         let sequence = lock(&self.0).backups.len() as u64 + 1;
         let id = format!("{sequence}-own");
         let name = BackupName { sequence, id };
-        run.announce(&name).await?;
+        run.announce(&name, &self.backups().await?).await?;
         lock(&self.0).backups.push(name.clone());
-        if fault == Some(Fault::AfterManifest) {
-            return Err(offline);
-        }
-        Ok(MadeBackup {
+        let made = MadeBackup {
             name,
             time_ms,
             objects: 7,
             chunks: 7,
             gaps: u64::from(fault == Some(Fault::Gaps)),
             importing_buckets: 0,
-        })
+        };
+        lock(&self.0).manifests.push(made.clone());
+        if fault == Some(Fault::AfterManifest) {
+            return Err(offline);
+        }
+        Ok(made)
     }
 
     async fn chunk(
@@ -153,16 +198,23 @@ impl OpenTarget for FakeTarget {
         Ok(Err("this target keeps no chunks".to_owned()))
     }
 
-    async fn prune(&self, order: PruneOrder) -> Result<Pruned, BackupError> {
+    async fn prune(&self, plan: PrunePlan) -> Result<Pruned, BackupError> {
         let _at_work = self.work();
         sleep(TAKES).await;
-        lock(&self.0).kept.push(order.keep);
-        Ok(Pruned::default())
+        let mut contents = lock(&self.0);
+        contents.kept.push(plan.rule.keep);
+        contents.last_plan = Some(plan);
+        contents
+            .prune_error
+            .clone()
+            .map_or(Ok(Pruned::default()), Err)
     }
 }
 
-pub(super) fn described(name: &str) -> TargetChoice {
-    TargetChoice::Described(json!({ "directory": name }))
+/// A request for a directory.
+pub(super) fn request<T: serde::de::DeserializeOwned>(name: &str, mut options: Value) -> T {
+    options["target"] = json!({ "directory": name });
+    serde_json::from_value(options).unwrap()
 }
 
 pub(super) struct Store {
@@ -211,8 +263,17 @@ impl Store {
         let root = self.gateway.root().await;
         let job = self
             .backups
-            .create(&self.jobs, &root, described(TARGET), None);
+            .create(&self.jobs, &root, request(TARGET, json!({})));
         Ok(job.await?.name)
+    }
+
+    pub(super) async fn prune(&self, mut options: Value) -> Result<String, BackupError> {
+        options["target"] = json!(TARGET);
+        let (root, request) = (
+            self.gateway.root().await,
+            serde_json::from_value(options).unwrap(),
+        );
+        Ok(self.backups.prune(&self.jobs, &root, request).await?.name)
     }
 
     pub(super) async fn ended(&self, name: &str) -> JobInfo {
@@ -233,14 +294,14 @@ impl Store {
 
     /// Sets a schedule with a backup every 20 minutes.
     pub(super) async fn schedule(&self, keep: u64) {
-        let new = NewSchedule {
-            every_seconds: 1_200,
-            keep,
-            rate: None,
-        };
+        self.schedule_with(json!({ "every": "20m", "keep": keep }))
+            .await;
+    }
+
+    pub(super) async fn schedule_with(&self, options: Value) {
         let set = self
             .backups
-            .put_schedule(&self.jobs, described(TARGET), new);
+            .put_schedule(&self.jobs, request(TARGET, options));
         set.await.unwrap();
     }
 
