@@ -8,7 +8,7 @@ use std::fs::{self, DirBuilder, DirEntry, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::{Bytes, BytesMut};
 use cairn_boxed::boxed;
@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 
 use super::{Files, Listed, Page};
 use crate::error::Read;
-use crate::names::{PARTIAL, TEMPORARY};
+use crate::names::{BACKUPS, DESCRIPTION, PARTIAL, TEMPORARY};
 use crate::tasks::joined;
 use crate::{ArchiveError, ErrorKind, Fault};
 
@@ -31,6 +31,8 @@ pub(crate) struct Directory {
     root: PathBuf,
     entropy: Arc<dyn Entropy>,
     reads: Semaphore,
+    /// The file system on which the target was first seen.
+    device: Arc<OnceLock<u64>>,
     /// Opened for the first change.
     changes: Arc<Mutex<Option<Arc<Changes>>>>,
 }
@@ -106,6 +108,25 @@ fn entries(folder: &Path) -> io::Result<impl Iterator<Item = io::Result<DirEntry
     Ok(existing(fs::read_dir(folder))?.into_iter().flatten())
 }
 
+/// Fails if the target was there and is gone. On an unmounted or disconnected file system, every file looks missing or damaged.
+fn check_reachable(root: &Path, device: &OnceLock<u64>) -> Result<(), ArchiveError> {
+    // Unlike `stat`, opening a file makes a network file system ask its server.
+    let open = |name| File::open(root.join(name)).and_then(|_| root.metadata());
+    match open(DESCRIPTION).or_else(|_| open(BACKUPS)) {
+        Ok(found) if *device.get_or_init(|| found.dev()) == found.dev() => Ok(()),
+        Err(_) if device.get().is_none() => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(failure(root, &error)),
+        _ => {
+            let why = "it is no longer reachable. Check that its disk or network share is mounted, and try again";
+            Err(ArchiveError::new(
+                ErrorKind::Unavailable,
+                root.display(),
+                why,
+            ))
+        }
+    }
+}
+
 /// Lists the files of the folder itself, or those of its numbered folder `from`.
 fn list(path: &Path, folder: &str, from: Option<String>) -> io::Result<Page> {
     let mut page = Page::default();
@@ -140,6 +161,7 @@ fn list(path: &Path, folder: &str, from: Option<String>) -> io::Result<Page> {
             name: format!("{folder}/{name}"),
             len,
             modified_ms: u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000),
+            is_covered: false,
         });
     }
     Ok(page)
@@ -166,16 +188,24 @@ impl Directory {
             root: root.to_owned(),
             entropy,
             reads: Semaphore::new(READS),
+            device: Arc::default(),
             changes: Arc::default(),
         }
     }
 
-    /// Runs a blocking call for a path.
+    /// Runs a blocking call for a path. Its outcome counts only if the target is reachable before and after.
     async fn call<T: Send + 'static>(
+        &self,
         path: PathBuf,
         call: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> Result<T, ArchiveError> {
-        let call = move || call(&path).map_err(|error| failure(&path, &error));
+        let (root, device) = (self.root.clone(), Arc::clone(&self.device));
+        let call = move || {
+            check_reachable(&root, &device)?;
+            let outcome = call(&path);
+            check_reachable(&root, &device)?;
+            outcome.map_err(|error| failure(&path, &error))
+        };
         joined(tokio::task::spawn_blocking(call).await)?
     }
 
@@ -183,7 +213,9 @@ impl Directory {
         if let Some(changes) = lock(&self.changes).as_ref() {
             return Ok(Arc::clone(changes));
         }
-        let disk = Self::call(self.root.clone(), |root| RealDisk::open(root)).await?;
+        let disk = self
+            .call(self.root.clone(), |root| RealDisk::open(root))
+            .await?;
         let mut changes = lock(&self.changes);
         Ok(Arc::clone(
             changes.get_or_insert_with(|| Arc::new(Changes::new(disk))),
@@ -194,7 +226,7 @@ impl Directory {
 #[boxed]
 impl Files for Directory {
     async fn top(&self) -> Result<Vec<String>, ArchiveError> {
-        Self::call(self.root.clone(), |root| {
+        self.call(self.root.clone(), |root| {
             if root.is_file() {
                 return Err(io::ErrorKind::NotADirectory.into());
             }
@@ -209,34 +241,36 @@ impl Files for Directory {
 
     async fn list(&self, folder: &str, from: Option<String>) -> Result<Page, ArchiveError> {
         let (path, folder) = (self.root.join(folder), folder.to_owned());
-        Self::call(path, move |path| list(path, &folder, from)).await
+        self.call(path, move |path| list(path, &folder, from)).await
     }
 
     async fn length(&self, name: &str) -> Result<Option<u64>, ArchiveError> {
-        let found = Self::call(self.root.join(name), |path| existing(fs::metadata(path)));
+        let found = self.call(self.root.join(name), |path| existing(fs::metadata(path)));
         Ok(found.await?.map(|found| found.len()))
     }
 
     async fn read(&self, name: &str, offset: u64, len: usize) -> Read<BytesMut> {
         let _turn = self.reads.acquire().await;
-        Self::call(self.root.join(name), move |path| read(path, offset, len)).await
+        self.call(self.root.join(name), move |path| read(path, offset, len))
+            .await
     }
 
     async fn write(&self, name: &str, bytes: Bytes) -> Result<(), ArchiveError> {
         let (changes, unique) = (self.changes().await?, self.entropy.next_u64());
         let (path, name) = (self.root.join(name), name.to_owned());
-        Self::call(path, move |_| changes.write(&name, &bytes, unique)).await
+        self.call(path, move |_| changes.write(&name, &bytes, unique))
+            .await
     }
 
     async fn remove(&self, name: &str) -> Result<(), ArchiveError> {
         let changes = self.changes().await?;
         let (path, name) = (self.root.join(name), name.to_owned());
-        Self::call(path, move |_| changes.remove(&name)).await
+        self.call(path, move |_| changes.remove(&name)).await
     }
 
     /// The parent is not created, because it may be on a disk that is not mounted.
     async fn prepare(&self) -> Result<(), ArchiveError> {
-        Self::call(self.root.clone(), |root| {
+        self.call(self.root.clone(), |root| {
             let Some(parent) = root.parent().filter(|_| !root.is_dir()) else {
                 return Ok(());
             };

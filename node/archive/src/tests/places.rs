@@ -70,3 +70,23 @@ async fn a_directory_holds_long_chunks_beside_foreign_files() {
     assert!(foreign.iter().all(|name| home.path().join(name).exists()));
     assert!(!home.path().join(".cairn-tmp/1.part").exists());
 }
+
+#[tokio::test]
+async fn a_directory_that_vanishes_is_unreachable_and_not_damaged() {
+    let home = tempfile::tempdir().unwrap();
+    let (mount, away) = (home.path().join("mount"), home.path().join("away"));
+    let archive = Archive::create(&at(&mount), HISTORY).await.unwrap();
+    Store::of(1..9).back_up(&archive).await.unwrap();
+    let backup = archive.backup(None).await.unwrap();
+    let mut chunks = backup.chunks().await.unwrap();
+    fs::rename(&mount, &away).unwrap();
+    fs::create_dir(&mount).unwrap();
+    let unreachable = Some(ErrorKind::Unavailable);
+    assert_eq!(kind(chunks.next().await), unreachable);
+    assert_eq!(kind(backup.rows().next().await), unreachable);
+    assert_eq!(kind(backup.verify(&|_| {}).await), unreachable);
+    assert_eq!(kind(archive.list().await), unreachable);
+    assert_eq!(fs::read_dir(&mount).unwrap().count(), 0);
+    fs::rename(&away, &mount).unwrap();
+    assert!(backup.verify(&|_| {}).await.unwrap().is_intact());
+}
