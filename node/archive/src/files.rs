@@ -23,6 +23,8 @@ pub(crate) struct Listed {
     pub(crate) len: u64,
     /// By the target's clock, so it is only compared with the times of other files.
     pub(crate) modified_ms: u64,
+    /// Whether the file lies behind a delete marker or a newer version, where a lifecycle rule may expire it.
+    pub(crate) is_covered: bool,
 }
 
 /// A part of a listing.
@@ -50,7 +52,7 @@ pub(crate) trait Files: std::fmt::Debug + Send + Sync {
     /// Creates or replaces a file, atomically and durably.
     async fn write(&self, name: &str, bytes: Bytes) -> Result<(), ArchiveError>;
 
-    /// Removes a file durably, if it exists.
+    /// Removes a file durably, if it exists. Fails at once with `Refused` if the target protects the file.
     async fn remove(&self, name: &str) -> Result<(), ArchiveError>;
 
     /// Creates the place of a new target.
@@ -60,6 +62,39 @@ pub(crate) trait Files: std::fmt::Debug + Send + Sync {
 
     /// Sets for how long a request is repeated during an outage. A mounted file system has its own setting.
     fn set_patience(&self, _: Duration) {}
+
+    /// The versions and locks, if [`Files::top`] has found a bucket with Object Lock.
+    fn object_lock(&self) -> Option<&dyn ObjectLock> {
+        None
+    }
+
+    /// Whether a listing has shown a file in a storage class that cannot be read directly.
+    fn has_archived_files(&self) -> bool {
+        false
+    }
+}
+
+/// A bucket with Object Lock. A file is listed while any of its versions exists, and its removal deletes all versions.
+/// [`Files::read`] and [`Files::length`] see only the current version.
+#[boxed]
+pub(crate) trait ObjectLock: Send + Sync {
+    /// The IDs of a file's versions, the oldest first.
+    async fn versions(&self, name: &str) -> Result<Vec<String>, ArchiveError>;
+
+    /// As [`Files::read`].
+    async fn read_version(
+        &self,
+        name: &str,
+        version: &str,
+        offset: u64,
+        len: usize,
+    ) -> Read<BytesMut>;
+
+    /// When the lock of a file's oldest version ends, or 0.
+    async fn locked_until_ms(&self, name: &str) -> Result<u64, ArchiveError>;
+
+    /// Locks a file at least until this time.
+    async fn extend(&self, file: &Listed, until_ms: u64) -> Result<(), ArchiveError>;
 }
 
 /// The pages of a folder.

@@ -1,7 +1,9 @@
 //! A target in a bucket of any S3 store. Every request may be repeated, because a name always gets the same content.
 
+mod object_lock;
+
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -18,7 +20,7 @@ use cairn_world::{Clock, lock};
 use futures_util::StreamExt as _;
 use http::{HeaderValue, Method, StatusCode};
 
-use super::{Files, Listed, Page};
+use super::{Files, Listed, ObjectLock, Page};
 use crate::error::Read;
 use crate::tasks::joined;
 use crate::{ArchiveError, BucketTarget, ErrorKind, Fault};
@@ -30,6 +32,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(40);
 /// An attempt fails if neither a slice of its body is sent nor its response arrives for this long.
 const STALL: Duration = Duration::from_secs(60);
 const SLICE_LEN: usize = 128 << 10;
+/// The storage classes whose objects must be restored before a read, as a listing shows them.
+const ARCHIVE_CLASSES: [&str; 2] = ["<StorageClass>GLACIER<", "<StorageClass>DEEP_ARCHIVE<"];
+
+type Query<'a> = &'a [(&'static str, &'a str)];
 
 #[derive(Debug)]
 pub(crate) struct Bucket {
@@ -38,14 +44,24 @@ pub(crate) struct Bucket {
     clock: Arc<dyn Clock>,
     has_answered: AtomicBool,
     patience: Mutex<Duration>,
+    has_archived_files: AtomicBool,
+    /// The mode of new locks, if the bucket has Object Lock and the key may read versions.
+    lock_mode: OnceLock<&'static str>,
 }
 
 #[derive(Clone, Copy)]
 enum Request<'a> {
-    List(&'a [(&'static str, String)]),
+    /// A listing or a setting.
+    GetBucket,
     Head,
-    Get { offset: u64, len: usize },
-    Put { bytes: &'a Bytes, md5: &'a str },
+    Get {
+        offset: u64,
+        len: usize,
+    },
+    Put {
+        bytes: &'a Bytes,
+        md5: &'a str,
+    },
     Delete,
 }
 
@@ -53,9 +69,15 @@ enum Request<'a> {
 fn is_temporary(answer: &Answer) -> bool {
     match answer.status {
         StatusCode::NOT_IMPLEMENTED | StatusCode::INSUFFICIENT_STORAGE => false,
-        StatusCode::REQUEST_TIMEOUT | StatusCode::CONFLICT | StatusCode::TOO_MANY_REQUESTS => true,
-        StatusCode::BAD_REQUEST => {
-            let codes = ["RequestTimeout", "BadDigest", "IncompleteBody"];
+        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => true,
+        StatusCode::BAD_REQUEST | StatusCode::CONFLICT => {
+            let codes = [
+                "RequestTimeout",
+                "BadDigest",
+                "IncompleteBody",
+                "OperationAborted",
+                "ConditionalRequestConflict",
+            ];
             codes.contains(&client::error_code(&answer.body).as_str())
         }
         status => status.is_server_error(),
@@ -84,12 +106,15 @@ impl Bucket {
         };
         let secret = SecretKey::new(secret.as_str());
         let store = Store::new(address, secret, true, Arc::clone(&clock));
+        let store = store.map(Store::without_checksums);
         Ok(Self {
             store: store.map_err(|_| ArchiveError::invalid(target, "this is not a valid URL"))?,
             target: target.clone(),
             clock,
             has_answered: AtomicBool::new(false),
             patience: Mutex::new(PATIENCE),
+            has_archived_files: AtomicBool::new(false),
+            lock_mode: OnceLock::new(),
         })
     }
 
@@ -99,15 +124,16 @@ impl Bucket {
     }
 
     fn refusal(&self, name: &str, answer: &Answer) -> ArchiveError {
-        let why = describe(answer);
+        let (why, code) = (describe(answer), client::error_code(&answer.body));
         // Stores give a quota different statuses, but their codes for it have the same end.
-        if answer.status == StatusCode::INSUFFICIENT_STORAGE
-            || client::error_code(&answer.body).ends_with("QuotaExceeded")
-        {
+        if answer.status == StatusCode::INSUFFICIENT_STORAGE || code.ends_with("QuotaExceeded") {
             return self.error(ErrorKind::Full, name, &why);
         }
         let error = self.error(ErrorKind::Refused, name, &why);
         match answer.status.as_u16() {
+            _ if code == "InvalidObjectState" => error.and(
+                "The file is in an archive storage class. Restore the target's objects from that class first",
+            ),
             301 | 307 | 400 => error.and("Check the URL and --region"),
             401 | 403 => error.and(
                 "Check CAIRN_TARGET_ACCESS_KEY, CAIRN_TARGET_SECRET_KEY and the permissions of that key",
@@ -117,16 +143,34 @@ impl Bucket {
         }
     }
 
+    /// The error for a refused change of an existing file.
+    fn protection(&self, name: &str, action: &str, answer: &Answer) -> ArchiveError {
+        let error = self.error(ErrorKind::Refused, name, &describe(answer));
+        error.and(format_args!(
+            "The bucket protects the file, or the key lacks the permission {action}"
+        ))
+    }
+
     /// Repeats a request until its answer is final.
-    async fn send(&self, name: &str, request: Request<'_>) -> Result<Answer, ArchiveError> {
+    async fn send(
+        &self,
+        name: &str,
+        query: Query<'_>,
+        request: Request<'_>,
+    ) -> Result<Answer, ArchiveError> {
         let (mut first_failure, mut pause) = (None, FIRST_PAUSE);
         loop {
-            let (why, told) = match self.attempt(name, request).await {
+            let (why, told) = match self.attempt(name, query, request).await {
                 Ok(answer) if !is_temporary(&answer) => {
                     self.has_answered.store(true, Ordering::Relaxed);
                     return Ok(answer);
                 }
-                Ok(answer) => (describe(&answer), answer.retry_after(self.clock.wall())),
+                Ok(answer) => {
+                    // Throttling shows that the address is right.
+                    let is_busy = matches!(answer.status.as_u16(), 429 | 503);
+                    self.has_answered.fetch_or(is_busy, Ordering::Relaxed);
+                    (describe(&answer), answer.retry_after(self.clock.wall()))
+                }
                 Err(why) => (why, None),
             };
             let now = self.clock.monotonic();
@@ -144,16 +188,25 @@ impl Bucket {
         }
     }
 
-    async fn attempt(&self, name: &str, request: Request<'_>) -> Result<Answer, String> {
+    async fn attempt(
+        &self,
+        name: &str,
+        query: Query<'_>,
+        request: Request<'_>,
+    ) -> Result<Answer, String> {
         let has_moved = Arc::new(AtomicBool::new(false));
         let mut call = Call {
             bucket: self.target.bucket.clone(),
             key: Some(self.target.key(name)),
+            query: query
+                .iter()
+                .map(|(name, value)| (*name, (*value).to_owned()))
+                .collect(),
             ..Call::default()
         };
         match request {
-            Request::Get { offset, len } => return self.get(name, offset, len).await,
-            Request::List(query) => (call.key, call.query) = (None, query.to_vec()),
+            Request::Get { offset, len } => return self.get(name, query, offset, len).await,
+            Request::GetBucket => call.key = None,
             Request::Head => call.method = Method::HEAD,
             Request::Delete => call.method = Method::DELETE,
             Request::Put { bytes, md5 } => {
@@ -174,12 +227,19 @@ impl Bucket {
         }
     }
 
-    async fn get(&self, name: &str, offset: u64, len: usize) -> Result<Answer, String> {
+    async fn get(
+        &self,
+        name: &str,
+        query: Query<'_>,
+        offset: u64,
+        len: usize,
+    ) -> Result<Answer, String> {
         let key = self.target.key(name);
         let range = format!("bytes={offset}-{}", offset + len.max(1) as u64 - 1);
         let ask = Ask {
             bucket: &self.target.bucket,
             key: Some(&key),
+            query,
             headers: &[("range", &range)],
             ..Ask::default()
         };
@@ -211,23 +271,76 @@ impl Bucket {
     async fn page(
         &self,
         start: &str,
-        option: Option<(&'static str, String)>,
+        options: Query<'_>,
     ) -> Result<(client::Page, Option<String>), ArchiveError> {
-        let mut query = vec![
-            ("encoding-type", "url".to_owned()),
-            ("list-type", "2".to_owned()),
-            ("prefix", self.target.key(start)),
-        ];
-        query.extend(option);
+        let prefix = self.target.key(start);
+        let mut query = vec![("encoding-type", "url"), ("prefix", prefix.as_str())];
+        query.extend_from_slice(options);
         // Some stores refuse a parameter without a value.
-        query.retain(|(_, value)| !value.is_empty());
-        let answer = self.send("", Request::List(&query)).await?;
+        query.retain(|(name, value)| *name == "versions" || !value.is_empty());
+        let answer = self.send("", &query, Request::GetBucket).await?;
         if !answer.status.is_success() {
             return Err(self.refusal("", &answer));
         }
+        let text = String::from_utf8_lossy(&answer.body);
+        let is_archived = ARCHIVE_CLASSES.iter().any(|class| text.contains(class));
+        self.has_archived_files
+            .fetch_or(is_archived, Ordering::Relaxed);
         let page = client::parse_page(&answer.body);
         let page = page.map_err(|e| self.error(ErrorKind::Unavailable, "", e.message()))?;
         Ok((page, client::continuation_token(&answer.body)))
+    }
+
+    fn stuck_listing(&self, name: &str) -> ArchiveError {
+        self.error(
+            ErrorKind::Refused,
+            name,
+            "the store does not continue its listings",
+        )
+    }
+
+    async fn read_range(
+        &self,
+        name: &str,
+        query: Query<'_>,
+        offset: u64,
+        len: usize,
+    ) -> Read<BytesMut> {
+        let answer = self.send(name, query, Request::Get { offset, len }).await?;
+        match answer.status {
+            StatusCode::OK if offset > 0 => {
+                Err(self.error(ErrorKind::Refused, name, "the store ignores ranges"))
+            }
+            StatusCode::OK | StatusCode::PARTIAL_CONTENT => Ok(Ok(answer.body.into())),
+            StatusCode::RANGE_NOT_SATISFIABLE => Ok(Ok(BytesMut::new())),
+            StatusCode::NOT_FOUND if client::error_code(&answer.body) != "NoSuchBucket" => {
+                Ok(Err(Fault::Missing))
+            }
+            _ => Err(self.refusal(name, &answer)),
+        }
+    }
+
+    /// A bucket with Object Lock requires the MD5.
+    async fn put(
+        &self,
+        name: &str,
+        query: Query<'_>,
+        bytes: &Bytes,
+    ) -> Result<Answer, ArchiveError> {
+        let hashed = bytes.clone();
+        let md5 = joined(tokio::task::spawn_blocking(move || Md5::of(hashed)).await)?;
+        let md5 = &STANDARD.encode(md5);
+        self.send(name, query, Request::Put { bytes, md5 }).await
+    }
+
+    async fn delete(&self, name: &str, version: Option<&str>) -> Result<(), ArchiveError> {
+        let query = version.map(|id| ("versionId", id));
+        let answer = self.send(name, query.as_slice(), Request::Delete).await?;
+        if answer.status.is_success() || answer.status == StatusCode::NOT_FOUND {
+            return Ok(());
+        }
+        let action = version.map_or("s3:DeleteObject", |_| "s3:DeleteObjectVersion");
+        Err(self.protection(name, action, &answer))
     }
 
     fn name_of<'k>(&self, key: &'k str) -> Option<&'k str> {
@@ -257,8 +370,19 @@ impl Files for Bucket {
         *lock(&self.patience) = patience;
     }
 
+    fn object_lock(&self) -> Option<&dyn ObjectLock> {
+        self.lock_mode.get().map(|_| self as &dyn ObjectLock)
+    }
+
+    fn has_archived_files(&self) -> bool {
+        self.has_archived_files.load(Ordering::Relaxed)
+    }
+
     async fn top(&self) -> Result<Vec<String>, ArchiveError> {
-        let (page, _) = self.page("", Some(("delimiter", "/".to_owned()))).await?;
+        let (page, _) = self
+            .page("", &[("list-type", "2"), ("delimiter", "/")])
+            .await?;
+        self.detect_object_lock().await?;
         let keys = page.versions.iter().map(|object| &object.key);
         let names = keys
             .chain(&page.common_prefixes)
@@ -268,18 +392,22 @@ impl Files for Bucket {
     }
 
     async fn list(&self, folder: &str, from: Option<String>) -> Result<Page, ArchiveError> {
-        let token = from.clone().map(|token| ("continuation-token", token));
-        let (page, next) = self.page(&format!("{folder}/"), token).await?;
+        let after = from.as_deref().unwrap_or_default();
+        if self.object_lock().is_some() {
+            return self.list_versioned(folder, after).await;
+        }
+        let options = [("list-type", "2"), ("continuation-token", after)];
+        let (page, next) = self.page(&format!("{folder}/"), &options).await?;
         let next = next.filter(|token| page.is_truncated && !token.is_empty());
         if page.is_truncated && (next.is_none() || next == from) {
-            let why = "the store does not continue its listings";
-            return Err(self.error(ErrorKind::Refused, folder, why));
+            return Err(self.stuck_listing(folder));
         }
         let files = page.versions.iter().filter_map(|object| {
             Some(Listed {
                 name: self.name_of(&object.key)?.to_owned(),
                 len: object.length,
                 modified_ms: object.modified.millis(),
+                is_covered: false,
             })
         });
         let files = files.collect();
@@ -287,7 +415,7 @@ impl Files for Bucket {
     }
 
     async fn length(&self, name: &str) -> Result<Option<u64>, ArchiveError> {
-        let answer = self.send(name, Request::Head).await?;
+        let answer = self.send(name, &[], Request::Head).await?;
         match answer.status {
             StatusCode::OK => Ok(Some(answer::length(&answer.headers).unwrap_or(0))),
             StatusCode::NOT_FOUND => Ok(None),
@@ -296,37 +424,29 @@ impl Files for Bucket {
     }
 
     async fn read(&self, name: &str, offset: u64, len: usize) -> Read<BytesMut> {
-        let answer = self.send(name, Request::Get { offset, len }).await?;
-        match answer.status {
-            StatusCode::OK if offset > 0 => {
-                Err(self.error(ErrorKind::Refused, name, "the store ignores ranges"))
-            }
-            StatusCode::OK | StatusCode::PARTIAL_CONTENT => Ok(Ok(answer.body.into())),
-            StatusCode::RANGE_NOT_SATISFIABLE => Ok(Ok(BytesMut::new())),
-            StatusCode::NOT_FOUND => Ok(Err(Fault::Missing)),
-            _ => Err(self.refusal(name, &answer)),
-        }
+        self.read_range(name, &[], offset, len).await
     }
 
-    /// A bucket with Object Lock requires the MD5.
     async fn write(&self, name: &str, bytes: Bytes) -> Result<(), ArchiveError> {
-        let hashed = bytes.clone();
-        let md5 = joined(tokio::task::spawn_blocking(move || Md5::of(hashed)).await)?;
-        let (bytes, md5) = (&bytes, &STANDARD.encode(md5));
-        let answer = self.send(name, Request::Put { bytes, md5 }).await?;
+        let answer = self.put(name, &[], &bytes).await?;
         if answer.status.is_success() {
-            Ok(())
-        } else {
-            Err(self.refusal(name, &answer))
+            return Ok(());
+        }
+        let refusal = self.refusal(name, &answer);
+        // A bucket that replaces no file also refuses the retry of a write whose response was lost.
+        match self.read(name, 0, bytes.len() + 1).await {
+            Ok(Ok(stored)) if stored == bytes => Ok(()),
+            Ok(Ok(_)) if refusal.kind() == ErrorKind::Refused => {
+                Err(self.protection(name, "s3:PutObject", &answer))
+            }
+            _ => Err(refusal),
         }
     }
 
     async fn remove(&self, name: &str) -> Result<(), ArchiveError> {
-        let answer = self.send(name, Request::Delete).await?;
-        if answer.status.is_success() || answer.status == StatusCode::NOT_FOUND {
-            Ok(())
-        } else {
-            Err(self.refusal(name, &answer))
+        match self.object_lock() {
+            Some(_) => self.remove_versions(name).await,
+            None => self.delete(name, None).await,
         }
     }
 }
@@ -342,13 +462,15 @@ mod tests {
     use crate::Target;
     use crate::files::Listing;
 
-    fn response(status: u16, body: &str) -> String {
+    pub(super) fn response(status: u16, body: &str) -> String {
         let len = body.len();
         format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {len}\r\n\r\n{body}")
     }
 
     /// A store that gives these responses in order. Its task returns the heads of the requests.
-    async fn scripted(responses: Vec<String>) -> (Arc<dyn Files>, JoinHandle<Vec<String>>) {
+    pub(super) async fn scripted(
+        responses: Vec<String>,
+    ) -> (Arc<dyn Files>, JoinHandle<Vec<String>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/b/p", listener.local_addr().unwrap());
         let Ok(Target::Bucket(target)) = Target::parse(&url) else {
@@ -361,6 +483,11 @@ mod tests {
                 while !head.ends_with("\r\n\r\n") {
                     head.push(socket.read_u8().await.unwrap().into());
                 }
+                let len = head
+                    .lines()
+                    .find_map(|line| line.strip_prefix("content-length: "));
+                let mut body = vec![0; len.map_or(0, |len| len.parse().unwrap())];
+                socket.read_exact(&mut body).await.unwrap();
                 socket.write_all(response.as_bytes()).await.unwrap();
                 heads.push(head);
             }
@@ -406,5 +533,49 @@ mod tests {
         let heads = server.await.unwrap();
         assert!(heads[1].contains("continuation-token=t"), "{heads:?}");
         assert!(heads[4].starts_with("GET /b/p/a ") && heads[4].contains("bytes=5-7"));
+        assert!(!heads[4].contains("checksum-mode"));
+    }
+
+    fn error(status: u16, code: &str) -> String {
+        response(status, &format!("<Error><Code>{code}</Code></Error>"))
+    }
+
+    #[tokio::test]
+    async fn retention_is_final_and_a_repeated_write_is_done_if_the_file_is_there() {
+        for status in [403, 409] {
+            let (refusal, file) = (|| error(status, "Retained"), || response(206, "abc"));
+            let (files, _server) =
+                scripted(vec![refusal(), refusal(), file(), refusal(), file()]).await;
+            assert_eq!(
+                files.remove("a").await.unwrap_err().kind(),
+                ErrorKind::Refused
+            );
+            files.write("a", "abc".into()).await.unwrap();
+            assert_eq!(
+                files.write("a", "xyz".into()).await.unwrap_err().kind(),
+                ErrorKind::Refused
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn throttling_archived_files_and_a_missing_bucket_are_no_damage() {
+        let (files, _server) = scripted(vec![
+            error(503, "SlowDown"),
+            error(503, "SlowDown"),
+            response(200, "<R><StorageClass>GLACIER_IR</StorageClass></R>"),
+            response(200, "<R><StorageClass>DEEP_ARCHIVE</StorageClass></R>"),
+            error(403, "InvalidObjectState"),
+            error(404, "NoSuchBucket"),
+        ])
+        .await;
+        for is_archived in [false, true] {
+            files.list("packs", None).await.unwrap();
+            assert_eq!(files.has_archived_files(), is_archived);
+        }
+        for advice in ["archive storage class", "The bucket must exist"] {
+            let text = files.read("a", 0, 1).await.unwrap_err().to_string();
+            assert!(text.contains(advice), "{text}");
+        }
     }
 }
