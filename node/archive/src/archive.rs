@@ -16,7 +16,7 @@ use crate::tuning::{self, Tuning};
 use crate::verify::{self, Share, VerifiedShare};
 use crate::{
     ArchiveError, Backup, BackupId, BackupInfo, BackupPlan, ChunkFinder, Connection, ErrorKind,
-    Fault, History, PruneMode, Pruned, Retention, Target, TargetId, Writer, prune,
+    Fault, History, PruneMode, Pruned, Retention, Target, TargetId, Writer, locks, prune,
 };
 
 /// An open target.
@@ -170,7 +170,8 @@ impl Archive {
     #[boxed]
     pub async fn list(&self) -> Result<Vec<ListedBackup>, ArchiveError> {
         let (ids, context) = (self.backup_ids().await?, Arc::clone(&self.context));
-        let damaged = KnownDamage::verdict(&context, ids.last().copied()).await?;
+        let mut damaged = KnownDamage::verdict(&context, ids.last().copied()).await?;
+        damaged.extend(KnownDamage::among_covered(&context).await?);
         let mut reads = Each::new(ids, tuning::REQUESTS, move |id: BackupId| {
             let context = Arc::clone(&context);
             async move {
@@ -210,7 +211,9 @@ impl Archive {
     pub async fn damaged_backups(&self) -> Result<BTreeSet<BackupId>, ArchiveError> {
         let ids = self.backup_ids().await?;
         let mut damaged = KnownDamage::verdict(&self.context, ids.last().copied()).await?;
-        damaged.retain(|id| ids.binary_search(id).is_ok());
+        // A backup that was pruned with delete markers is expected to lose its data.
+        let covered = locks::covered_backups(&self.context).await?;
+        damaged.retain(|id| ids.binary_search(id).is_ok() && !covered.contains(id));
         Ok(damaged)
     }
 
@@ -280,6 +283,38 @@ impl Archive {
             time.to_iso8601()
         );
         Err(context.error(ErrorKind::NoBackup, why))
+    }
+
+    /// Checks that [`Archive::lock`] can be used.
+    ///
+    /// # Errors
+    /// `Invalid`.
+    #[boxed]
+    pub async fn check_lockable(&self) -> Result<(), ArchiveError> {
+        locks::require(&self.context).map(drop)
+    }
+
+    /// Locks all files that a backup needs for `period`, and up to a quarter longer. Returns when the locks end.
+    ///
+    /// # Errors
+    /// `Invalid` if the target has no Object Lock, or the target fails.
+    #[boxed]
+    pub async fn lock(
+        &self,
+        id: BackupId,
+        period: Duration,
+        progress: &(dyn Fn() + Send + Sync),
+    ) -> Result<u64, ArchiveError> {
+        locks::lock(&self.context.fresh(self.id()), id, period, progress).await
+    }
+
+    /// Returns a warning if the listings so far have shown files that a restore cannot read.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        self.context.files.has_archived_files().then(|| format!(
+            "{} has files in an archive storage class, which a restore cannot read. Remove the lifecycle rule, and move the files back",
+            self.target()
+        ))
     }
 
     /// Prepares reads of single chunks.

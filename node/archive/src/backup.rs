@@ -148,7 +148,9 @@ impl Backup {
     pub(crate) async fn check_exists(&self) -> Result<(), ArchiveError> {
         let id = self.info().id;
         for name in names::copies(&id.manifest()) {
-            if self.context.files.length(&name).await?.is_some() {
+            if self.context.files.length(&name).await?.is_some()
+                || !self.context.versions(&name).await?.is_empty()
+            {
                 return Ok(());
             }
         }

@@ -141,58 +141,62 @@ impl<'a> ContainerReader<'a> {
         })
     }
 
-    async fn read(&self, offset: u32, end: u32) -> Read<BytesMut> {
+    async fn read(&self, version: Option<&str>, offset: u32, end: u32) -> Read<BytesMut> {
         let len = end.saturating_sub(offset).max(1) as usize;
         self.context
-            .files
-            .read(&self.name, offset.into(), len)
+            .read(&self.name, version, offset.into(), len)
             .await
     }
 
-    fn damaged(&self) -> Fault {
-        self.context.note(&self.name, Fault::Damaged);
-        Fault::Damaged
-    }
-
     /// A missing file is not noted, because a prune may have replaced it.
-    fn noted(&self, fault: Fault) -> Fault {
-        match fault {
-            Fault::Damaged => self.damaged(),
-            Fault::Missing => fault,
+    fn note(&self, fault: Fault) {
+        if fault == Fault::Damaged {
+            self.context.note(&self.name, fault);
         }
     }
 
     pub(crate) async fn trailer(&self) -> Read<Bytes> {
+        let mut trailer = self.trailer_of(None).await?;
+        if trailer.is_err() {
+            for version in self.context.versions(&self.name).await? {
+                trailer = self.trailer_of(Some(&version)).await?;
+                if trailer.is_ok() {
+                    break;
+                }
+            }
+        }
+        Ok(trailer.inspect_err(|fault| self.note(*fault)))
+    }
+
+    async fn trailer_of(&self, version: Option<&str>) -> Read<Bytes> {
         let mut start = self.len.saturating_sub(TAIL_LEN);
         loop {
-            let mut tail = match self.read(start, self.len).await? {
+            let mut tail = match self.read(version, start, self.len).await? {
                 Ok(tail) => tail,
-                Err(fault) => return Ok(Err(self.noted(fault))),
+                Err(fault) => return Ok(Err(fault)),
             };
             let is_whole = tail.len() == (self.len - start) as usize;
             let len = tail.last_chunk().map(|len| u32::from_be_bytes(*len));
             let len = len.filter(|len| is_whole && *len <= TRAILER_LEN_MAX);
             let Some(offset) = len.and_then(|len| self.len.checked_sub(len + 4)) else {
-                return Ok(Err(self.damaged()));
+                return Ok(Err(Fault::Damaged));
             };
             if offset >= start {
                 tail.truncate(tail.len() - 4);
                 tail.advance((offset - start) as usize);
                 let trailer = self.cipher.open(offset, TRAILER, tail);
-                return Ok(trailer.ok_or_else(|| self.damaged()));
+                return Ok(trailer.ok_or(Fault::Damaged));
             }
             start = offset;
         }
     }
 
     pub(crate) async fn part(&self, part: Part) -> Read<Bytes> {
-        let sealed = self.read(part.offset, part.end()).await?;
-        let open = |sealed| {
-            self.cipher
-                .open(part.offset, &[], sealed)
-                .ok_or(Fault::Damaged)
-        };
-        Ok(sealed.and_then(open).map_err(|fault| self.noted(fault)))
+        Ok(self
+            .parts(&[part])
+            .await?
+            .pop()
+            .unwrap_or(Err(Fault::Missing)))
     }
 
     /// Reads ascending parts with one request.
@@ -200,27 +204,59 @@ impl<'a> ContainerReader<'a> {
         &self,
         parts: &[Part],
     ) -> Result<Vec<Result<Bytes, Fault>>, ArchiveError> {
+        let mut all = self.parts_of(None, parts).await?;
+        if all.iter().any(Result::is_err) {
+            for version in self.context.versions(&self.name).await? {
+                let others = self.parts_of(Some(&version), parts).await?;
+                all = all
+                    .into_iter()
+                    .zip(others)
+                    .map(|(part, other)| part.or(other))
+                    .collect();
+                if all.iter().all(Result::is_ok) {
+                    break;
+                }
+            }
+        }
+        if all.contains(&Err(Fault::Damaged)) {
+            self.note(Fault::Damaged);
+        }
+        Ok(all)
+    }
+
+    async fn parts_of(
+        &self,
+        version: Option<&str>,
+        parts: &[Part],
+    ) -> Result<Vec<Result<Bytes, Fault>>, ArchiveError> {
         let (Some(first), Some(last)) = (parts.first(), parts.last()) else {
             return Ok(Vec::new());
         };
         let mut all = Vec::with_capacity(parts.len());
-        match self.read(first.offset, last.end()).await? {
+        match self.read(version, first.offset, last.end()).await? {
             Ok(mut rest) => {
                 let mut at = first.offset;
                 for part in parts {
                     rest.advance(rest.len().min(part.offset.saturating_sub(at) as usize));
                     let sealed = rest.split_to(rest.len().min(part.len as usize));
                     let plain = self.cipher.open(part.offset, &[], sealed);
-                    all.push(plain.ok_or_else(|| self.damaged()));
+                    all.push(plain.ok_or(Fault::Damaged));
                     at = part.end();
                 }
             }
+            Err(Fault::Damaged) if parts.len() == 1 => all.push(Err(Fault::Damaged)),
             Err(Fault::Missing) => all.resize(parts.len(), Err(Fault::Missing)),
             // One bad sector has failed the whole read.
             Err(Fault::Damaged) => {
-                self.damaged();
+                self.note(Fault::Damaged);
                 for part in parts {
-                    all.push(self.part(*part).await?);
+                    let sealed = self.read(version, part.offset, part.end()).await?;
+                    let open = |sealed| {
+                        self.cipher
+                            .open(part.offset, &[], sealed)
+                            .ok_or(Fault::Damaged)
+                    };
+                    all.push(sealed.and_then(open));
                 }
             }
         }

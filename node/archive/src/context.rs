@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use cairn_model::format_version;
 use cairn_world::{Clock, Entropy, lock};
 
@@ -18,6 +18,7 @@ use crate::{ArchiveError, Connection, ErrorKind, Fault, Target, TargetId, names}
 
 /// The longest content of a sealed file, also after decompression.
 pub(crate) const CONTENT_LEN_MAX: usize = 32 << 20;
+const UNIDENTIFIED: TargetId = TargetId([0; 16]);
 
 /// Which copies of a manifest or a piece are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +53,7 @@ impl Context {
     pub(crate) fn new(connection: &Connection, files: Arc<dyn Files>, tuning: Tuning) -> Arc<Self> {
         Arc::new(Self {
             target: connection.target.clone(),
-            id: TargetId([0; 16]),
+            id: UNIDENTIFIED,
             files,
             keys: Keys::new(&connection.master_key),
             clock: Arc::clone(&connection.clock),
@@ -112,9 +113,61 @@ impl Context {
         self.keys.seal(name, plain, self.entropy.as_ref())
     }
 
+    /// The versions that are tried if the current one is missing or not authentic, the oldest first.
+    pub(crate) async fn versions(&self, name: &str) -> Result<Vec<String>, ArchiveError> {
+        match self.files.object_lock() {
+            Some(bucket) => bucket.versions(name).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Reads a range of one of the [`Context::versions`], or of the current version.
+    pub(crate) async fn read(
+        &self,
+        name: &str,
+        version: Option<&str>,
+        offset: u64,
+        len: usize,
+    ) -> Read<BytesMut> {
+        match self.files.object_lock().zip(version) {
+            Some((bucket, version)) => bucket.read_version(name, version, offset, len).await,
+            None => self.files.read(name, offset, len).await,
+        }
+    }
+
     /// Reads a sealed file, and notes its fault.
     pub(crate) async fn read_sealed(&self, name: &str) -> Read<Bytes> {
-        let file = self.files.read(name, 0, CONTENT_LEN_MAX).await?;
+        let mut opened = self.open(name, self.files.read(name, 0, CONTENT_LEN_MAX).await?);
+        if matches!(opened, Ok(Ok(_))) {
+            return opened;
+        }
+        // If a prefix was used twice, the newest description is the right one.
+        for version in self.versions(name).await?.iter().rev() {
+            match self.open(
+                name,
+                self.read(name, Some(version), 0, CONTENT_LEN_MAX).await?,
+            ) {
+                Ok(Ok(plain)) => return Ok(Ok(plain)),
+                other => opened = opened.and(other),
+            }
+        }
+        // Anybody can forge a header that names another key or format. That must not block the locked backups.
+        if opened.is_err() && self.id != UNIDENTIFIED && self.files.object_lock().is_some() {
+            opened = Ok(Err(Fault::Damaged));
+        }
+        Ok(opened?.inspect_err(|fault| self.note(name, *fault)))
+    }
+
+    /// Fails if the current description names a newer format, although an older version of it is readable.
+    pub(crate) async fn check_current_format(&self) -> Result<(), ArchiveError> {
+        let file = self
+            .files
+            .read(names::DESCRIPTION, 0, CONTENT_LEN_MAX)
+            .await?;
+        self.open(names::DESCRIPTION, file).map(drop)
+    }
+
+    fn open(&self, name: &str, file: Result<BytesMut, Fault>) -> Read<Bytes> {
         let fault = match file.map(|file| self.keys.open(name, file)) {
             Ok(Ok(plain)) => return Ok(Ok(plain)),
             Err(fault) => fault,
@@ -135,7 +188,6 @@ impl Context {
                 ));
             }
         };
-        self.note(name, fault);
         Ok(Err(fault))
     }
 

@@ -18,7 +18,7 @@ use crate::inventory::PackSet;
 use crate::manifest::backup_ids;
 use crate::names::{self, FileId, FileKind};
 use crate::verify::Sample;
-use crate::{ArchiveError, BackupId, ErrorKind, Fault, tuning};
+use crate::{ArchiveError, BackupId, ErrorKind, Fault, locks, tuning};
 
 /// Whether a backup can be restored, as far as is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +91,19 @@ impl KnownDamage {
             known.refresh().await?;
         }
         Ok(known.record.damaged)
+    }
+
+    /// Returns the covered backups that lack files. No record can tell, because a lifecycle rule may be expiring them.
+    pub(crate) async fn among_covered(
+        context: &Context,
+    ) -> Result<BTreeSet<BackupId>, ArchiveError> {
+        let ids = Vec::from_iter(locks::covered_backups(context).await?);
+        if ids.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let survey =
+            Survey::take(&context.fresh(context.id), &ids, &Suspects::default(), None).await?;
+        Ok(survey.damaged)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -104,6 +104,8 @@ pub(crate) struct Index {
     files: Vec<(FileId, Span)>,
     /// The files of which an unreadable part was met.
     pub(crate) damaged: BTreeSet<FileId>,
+    /// The newest files that have the newest location of a chunk that was looked up.
+    pub(crate) used: BTreeSet<FileId>,
     /// Whether a compaction has replaced a file since the index was loaded.
     pub(crate) is_outdated: bool,
 }
@@ -114,6 +116,7 @@ impl Index {
             context: Arc::clone(context),
             files: Vec::new(),
             damaged: BTreeSet::new(),
+            used: BTreeSet::new(),
             is_outdated: false,
         };
         let mut listing = context.list(FileKind::Index.folder());
@@ -153,13 +156,14 @@ impl Index {
         chunks: Arc<[ChunkId]>,
     ) -> Result<Vec<Vec<Location>>, ArchiveError> {
         let mut found = Matches::new(chunks.len());
+        let mut newest = vec![None::<(FileId, FileId)>; chunks.len()];
         let files = self.files.iter().filter(|(_, span)| span.meets(&chunks));
         let files: Vec<FileId> = files.map(|(file, _)| *file).collect();
         let context = Arc::clone(&self.context);
         let mut reads = Each::new(files, tuning::INDEX_READS, move |file: FileId| {
             let (context, chunks) = (Arc::clone(&context), Arc::clone(&chunks));
             async move {
-                let mut matches = Vec::new();
+                let mut matches = Vec::<(usize, Location)>::new();
                 let see = |entry| matches.extend(position(&chunks, entry));
                 let fault = visit(&context, file, |span| span.meets(&chunks), see).await?;
                 Ok((file, fault, matches))
@@ -167,8 +171,15 @@ impl Index {
         });
         while let Some((file, fault, matches)) = reads.next().await? {
             self.record(file, fault);
+            for (at, location) in &matches {
+                if let Some(newest) = newest.get_mut(*at) {
+                    *newest = Some((location.pack, file)).max(*newest);
+                }
+            }
             found.add(matches);
         }
+        self.used
+            .extend(newest.into_iter().flatten().map(|(_, file)| file));
         Ok(found.finish())
     }
 }

@@ -100,6 +100,8 @@ pub(crate) struct Inventory {
     pub(crate) present: PackSet,
     /// The packs that do not have the length in their names. Some of their chunks may be readable.
     pub(crate) wrong_length: PackSet,
+    /// The packs that a lifecycle rule may expire as noncurrent versions. No new backup relies on them.
+    pub(crate) covered: PackSet,
 }
 
 impl Inventory {
@@ -112,6 +114,9 @@ impl Inventory {
                     continue;
                 };
                 inventory.present.insert(pack);
+                if file.is_covered {
+                    inventory.covered.insert(pack);
+                }
                 if file.len != u64::from(pack.len) {
                     inventory.wrong_length.insert(pack);
                 }

@@ -26,6 +26,7 @@ mod finder;
 mod index;
 mod inventory;
 mod locator;
+mod locks;
 mod manifest;
 mod markers;
 mod names;

@@ -30,7 +30,7 @@ use crate::index::Index;
 use crate::inventory::{Inventory, PackSet};
 use crate::manifest::{Manifest, backup_ids};
 use crate::run::Run;
-use crate::{ArchiveError, BackupId, ErrorKind, Fault, Retention, markers};
+use crate::{ArchiveError, BackupId, ErrorKind, Fault, Retention, locks, markers};
 
 /// The damaged files that the result names.
 const NAMED_FILES: usize = 100;
@@ -72,6 +72,8 @@ struct Prune {
     kept: Vec<Arc<Manifest>>,
     /// The kept backups whose manifests or chunk rows are unreadable.
     unreadable: BTreeSet<BackupId>,
+    /// The backups behind delete markers or newer versions.
+    covered: BTreeSet<BackupId>,
     damage: KnownDamage,
     /// The runs that have failed since the newest backup.
     unfinished: BTreeSet<BackupId>,
@@ -132,6 +134,7 @@ pub(crate) async fn prune(
 impl Prune {
     /// Stops all running backups.
     async fn begin(context: Arc<Context>, mode: PruneMode) -> Result<Self, ArchiveError> {
+        context.check_current_format().await?;
         let ids = backup_ids(&context).await?;
         let newest = ids.last().map_or(0, |id| id.number);
         let mut prune = Self {
@@ -139,6 +142,7 @@ impl Prune {
             mode,
             kept: Vec::new(),
             unreadable: BTreeSet::new(),
+            covered: locks::covered_backups(&context).await?,
             damage: KnownDamage::load(&context).await?,
             unfinished: BTreeSet::new(),
             unfinished_since_ms: None,
@@ -200,7 +204,9 @@ impl Prune {
     fn doubt(&self, recorded: &BTreeSet<BackupId>) -> Option<BackupId> {
         let newest_good = self.kept.iter().rfind(|kept| self.is_good(kept));
         let newest_good = newest_good.map(|kept| kept.info.id);
-        let mut unreadable = self.unreadable.iter().copied();
+        let was_pruned =
+            |id: &BackupId| self.covered.contains(id) && self.result.retained.contains(id);
+        let mut unreadable = self.unreadable.iter().copied().filter(|id| !was_pruned(id));
         unreadable.find(|id| !recorded.contains(id) || Some(*id) > newest_good)
     }
 

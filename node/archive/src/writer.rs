@@ -135,6 +135,7 @@ impl ChunkPhase {
         let mut present = 0;
         for (wanted, mut locations) in window.into_iter().zip(found) {
             locations.retain(|place| !self.damage.packs().contains(place.pack));
+            locations.retain(|place| !self.inventory.covered.contains(place.pack));
             if locations
                 .iter()
                 .any(|place| self.inventory.is_whole(place.pack))

@@ -15,7 +15,7 @@ use crate::row_reader::read_list;
 use crate::tasks::Each;
 use crate::union::ChunkUnion;
 use crate::verify::Sample;
-use crate::{ArchiveError, BackupId, ErrorKind, Fault, tuning};
+use crate::{ArchiveError, BackupId, ErrorKind, Fault, locks, tuning};
 
 #[derive(Default)]
 pub(super) struct Survey {
@@ -23,6 +23,8 @@ pub(super) struct Survey {
     /// The damaged backups of which it is unknown which chunks they need.
     pub(super) unreadable: BTreeSet<BackupId>,
     pub(super) inventory: Inventory,
+    /// The backups that a prune may have deleted, together with any of their pieces.
+    covered: BTreeSet<BackupId>,
     /// Whether each piece that was read has an intact copy.
     pieces: BTreeMap<[u8; 16], bool>,
 }
@@ -35,14 +37,17 @@ impl Survey {
         sample: Option<&Sample<'_>>,
     ) -> Result<Self, ArchiveError> {
         let (mut survey, mut manifests) = (Self::default(), Vec::new());
+        survey.covered = locks::covered_backups(context).await?;
         for id in ids {
             match unless_damaged(Manifest::read(context, *id, Copies::Both).await)? {
-                Some(manifest) if manifest.target != context.id => {}
+                Some(manifest) if manifest.target != context.id => {
+                    survey.damaged.extend(survey.covered.get(id))
+                }
                 Some(manifest) => manifests.push(Arc::new(manifest)),
                 None => drop(survey.unreadable.insert(*id)),
             }
         }
-        if sample.is_some() || !suspects.stems.is_empty() {
+        if sample.is_some() || !suspects.stems.is_empty() || !survey.covered.is_empty() {
             for manifest in &manifests {
                 survey.rows(context, manifest, suspects, sample).await?;
             }
@@ -67,7 +72,9 @@ impl Survey {
                 continue;
             };
             // While a list was unreadable, a prune may have deleted its pieces.
-            let is_suspect = stems.contains(&id.manifest()) || stems.contains(&list.stem());
+            let is_suspect = self.covered.contains(&id)
+                || stems.contains(&id.manifest())
+                || stems.contains(&list.stem());
             let mut unread: Vec<PieceId> = pieces.iter().map(|(_, piece)| *piece).collect();
             unread.retain(|piece| {
                 let is_sampled = sample.is_some_and(|sample| sample.has(&piece.0));

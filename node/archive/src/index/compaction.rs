@@ -9,7 +9,7 @@ use crate::entry::Entry;
 use crate::inventory::Inventory;
 use crate::names::{FileId, FileKind};
 use crate::run::Run;
-use crate::{ArchiveError, BackupId};
+use crate::{ArchiveError, BackupId, locks};
 
 /// Selects the smallest runs if there are too many, and further runs while they are no larger than the selection. So an
 /// entry is rewritten only a few times.
@@ -44,7 +44,10 @@ impl Index {
         let context = Arc::clone(&self.context);
         let runs = select(self.files(), context.tuning.index_runs);
         // Without the permission to delete, each compaction would only add files.
-        if runs.is_empty() || !context.can_delete().await {
+        if runs.is_empty()
+            || !context.can_delete().await
+            || !locks::may_rewrite_index(&context, Some(run.id)).await?
+        {
             return Ok(());
         }
         self.files.retain(|(file, _)| runs.contains(&file.run));

@@ -1,6 +1,6 @@
 //! Selects the backups that have expired, and deletes their manifests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::context::Copies;
 use crate::error::unless_damaged;
 use crate::manifest::{Manifest, backup_ids};
 use crate::names::{self, BACKUPS};
-use crate::{ArchiveError, Backup, BackupId, ErrorKind, PruneCandidate, Retention};
+use crate::{ArchiveError, Backup, BackupId, ErrorKind, PruneCandidate, Retention, locks};
 
 impl Prune {
     pub(super) fn is_good(&self, manifest: &Manifest) -> bool {
@@ -21,6 +21,8 @@ impl Prune {
         self.result.kept = backup_ids(context).await?;
         for id in &self.result.kept {
             match unless_damaged(Manifest::read(context, *id, Copies::AsNeeded).await)? {
+                // The prefix was emptied with delete markers, and then used again.
+                Some(manifest) if manifest.target != context.id && self.covered.contains(id) => {}
                 Some(manifest) if manifest.target != context.id => {
                     let why = "it belongs to another target. Nothing was pruned. Move the files of that target to a directory or prefix of their own";
                     return Err(context.damage(&id.manifest(), why));
@@ -104,18 +106,24 @@ impl Prune {
         Ok(None)
     }
 
-    /// A backup stays, with all that it needs, if the target refuses to delete a copy of its manifest.
+    /// A backup stays, with all that it needs, if it is locked or the target refuses to delete a copy of its manifest.
     pub(super) async fn remove_backups(
         &mut self,
         expired: Vec<BackupId>,
     ) -> Result<(), ArchiveError> {
+        let mut locked = BTreeSet::new();
+        for id in &expired {
+            if locks::locked_until_ms(&self.context, *id).await? > self.context.clock.wall() {
+                locked.insert(*id);
+            }
+        }
         let mut files = self.context.list(BACKUPS).all().await?;
-        let is_expired = |id| expired.binary_search(&id).is_ok();
+        let is_expired = |id| expired.binary_search(&id).is_ok() && !locked.contains(&id);
         files.retain(|file| BackupId::of_manifest(&file.name).is_some_and(is_expired));
         let refused = self.remove(files).await?;
         let is_refused = |id: &BackupId| {
             let copies = names::copies(&id.manifest());
-            copies.iter().any(|name| refused.contains(name))
+            locked.contains(id) || copies.iter().any(|name| refused.contains(name))
         };
         let result = &mut self.result;
         (result.retained, result.removed) = expired.into_iter().partition(is_refused);

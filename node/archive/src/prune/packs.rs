@@ -13,7 +13,7 @@ use crate::locator::Located;
 use crate::names::{FileId, FileKind};
 use crate::packer::Packer;
 use crate::run::Run;
-use crate::{ArchiveError, ErrorKind};
+use crate::{ArchiveError, ErrorKind, locks};
 
 /// The most rounds of a pass. Each round reads the whole index, and can copy at least half as much again as the last one.
 const ROUNDS_MAX: usize = 32;
@@ -58,7 +58,10 @@ impl Prune {
             return Ok(());
         }
         // Where nothing can be deleted, copies would only add to the target.
-        if is_outdated && (self.result.freed_bytes > 0 || self.context.can_delete().await) {
+        if is_outdated
+            && (self.result.freed_bytes > 0 || self.context.can_delete().await)
+            && locks::may_rewrite_index(&self.context, None).await?
+        {
             self.repack(census).await?;
         }
         Ok(())
