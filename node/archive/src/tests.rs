@@ -2,6 +2,7 @@
 
 mod backups;
 mod damage;
+mod locking;
 mod places;
 mod pruning;
 
