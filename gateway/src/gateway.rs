@@ -15,7 +15,7 @@ use cairn_catalog::Catalog;
 use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
 use cairn_exchange::Exchange;
-use cairn_import::{Compare, Import, ImportSettings};
+use cairn_import::{Compare, Import, ImportSettings, Recovery};
 use cairn_jobs::{Jobs, Kind, Notifications};
 use cairn_model::{NodeId, limits};
 use cairn_receipts::{Receipts, ReceiptsJob};
@@ -88,6 +88,7 @@ fn kinds(
     let mut kinds = cairn_jobs::kinds(&[replicator.clone(), backups.clone()]);
     kinds.extend(backups.kinds());
     kinds.push(import.clone());
+    kinds.push(Arc::new(Recovery::new(Arc::clone(backups))));
     kinds.push(Arc::new(Compare::new(Arc::clone(import))));
     kinds.push(Arc::new(Compare::deleting(Arc::clone(import))));
     kinds.push(Arc::new(ReceiptsJob(Arc::clone(receipts))));

@@ -57,7 +57,7 @@ const OF_A_FEATURE: &str = "
 /// They need an operator action, as the routes do that are marked so.
 const OF_THE_OPERATOR: &str = "
     ListenNotification, job backup, job backup-prune, job import, job import-delete, job compare, mc info, mc datausageinfo,
-    mc set-bucket-quota, mc get-bucket-quota, mc trace";
+    job backup-recover, mc set-bucket-quota, mc get-bucket-quota, mc trace";
 
 /// It makes the decisions of the restore of a version, which is in the table. `admin::tests::objects` covers the lock.
 const LIKE_A_RESTORE: &str = "POST /v1/buckets/{bucket}/metadata";

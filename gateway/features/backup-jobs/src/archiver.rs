@@ -13,7 +13,7 @@ use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{BackupError, PrunePlan, Run};
+use crate::{BackupContents, BackupError, PrunePlan, Run};
 
 /// Opens the targets of backups.
 #[boxed]
@@ -23,6 +23,18 @@ pub trait Archiver: Debug + Send + Sync {
     /// # Errors
     /// `Invalid`.
     fn parse(&self, description: Value) -> Result<TargetAccess, BackupError>;
+
+    /// See [`Backups::contents`](crate::Backups::contents).
+    async fn contents(
+        &self,
+        _service: &Service,
+        _access: &TargetAccess,
+        _backup: Option<&str>,
+    ) -> Result<BackupContents, BackupError> {
+        Err(BackupError::Refused(
+            "this gateway cannot read backups".to_owned(),
+        ))
+    }
 
     /// Opens a target.
     ///

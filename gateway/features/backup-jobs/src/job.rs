@@ -109,7 +109,8 @@ fn final_error(error: BackupError) -> S3Error {
 }
 
 /// Returns an error after which a step is repeated, if that can help.
-fn job_error(error: BackupError) -> S3Error {
+#[must_use]
+pub fn job_error(error: BackupError) -> S3Error {
     if error.may_pass() {
         S3Error::because(Code::ServiceUnavailable, error.to_string())
     } else {

@@ -12,6 +12,7 @@
 
 mod archiver;
 mod attempt;
+mod contents;
 mod error;
 mod hold;
 mod job;
@@ -35,8 +36,10 @@ use cairn_service::Service;
 use tokio::sync::Semaphore;
 
 pub use archiver::{Archiver, BackupName, MadeBackup, OpenTarget, Opening, TargetAccess};
+pub use contents::BackupContents;
 pub use error::BackupError;
 pub use hold::HOLDS;
+pub use job::job_error;
 pub use retention::{KeepRule, PrunePlan};
 pub use run::Run;
 pub use schedule::parse_interval;

@@ -1,0 +1,452 @@
+//! Imports objects from a complete backup: the job of `cairn backup recover`.
+//!
+//! It is a kind of its own, so that the right to import gives no access to backups. Also, an import makes a bucket follow its
+//! source and respects later deletions, whereas a recovery undoes deletions and respects current objects ([`plan`]).
+//!
+//! The store itself writes the objects, for the account that owned them.
+
+mod key;
+mod plan;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use cairn_api::backups::TargetChoice;
+use cairn_backup_jobs::{BackupContents, BackupError, Backups, TargetAccess, job_error};
+use cairn_boxed::boxed;
+use cairn_data::window::{Load, Task};
+use cairn_identity::{OperatorAction, Origin, User, owner_of};
+use cairn_job_runner::{
+    CancelledJob, Destination, Kind, Next, Prepared, Step, Submission, Tally, Work,
+};
+use cairn_model::format_version::LEVEL_OF_DECLARED_BUCKETS;
+use cairn_model::limits::{CHUNK_LEN_DEFAULT, LIST_KEYS_MAX};
+use cairn_s3::{BucketName, Code, S3Error, Timestamp};
+use cairn_service::Service;
+use cairn_service::access::{BucketRequest, Entry};
+use cairn_wire::metadata as wire;
+use cairn_world::lock;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use self::key::RecoveryStep;
+use crate::{may_pass, uploads};
+
+/// The backups that a gateway keeps open between steps, with their caches.
+const OPEN_MAX: usize = 4;
+/// How long a job looks for its target, which another gateway may have, or which may not be mounted yet.
+const ABSENT_MAX_MS: u64 = 180_000;
+/// The unit of the random rest after which any gateway takes such a job. The longest rest is about ten seconds.
+const REST_UNIT_MS: u64 = 40;
+
+/// The kind of job.
+#[derive(Debug)]
+pub struct Recovery {
+    backups: Arc<Backups>,
+    /// By the name and the submission of their jobs.
+    open: Mutex<BTreeMap<(Timestamp, String), BackupContents>>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Specification {
+    /// The stored form has only the name of the target. The secret key is in the data of the job.
+    target: TargetChoice,
+    #[serde(default)]
+    location: Value,
+    /// An ID, a number or a time. The stored form has the ID.
+    backup: Option<String>,
+    bucket: String,
+    /// A key of the backup, or else the beginning of keys.
+    #[serde(default)]
+    prefix: String,
+    /// The destination, if it is another bucket.
+    #[serde(default)]
+    to: String,
+    #[serde(default)]
+    overwrite: bool,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Cursor {
+    /// The last key that is complete.
+    after: String,
+    absent_since_ms: Option<u64>,
+}
+
+fn refusal(message: String) -> S3Error {
+    S3Error::because(Code::InvalidRequest, message)
+}
+
+fn store_origin() -> Origin {
+    Origin {
+        user: Arc::new(User::cluster()),
+        conditions: Arc::new(cairn_policy::Unknown),
+    }
+}
+
+impl Specification {
+    fn not_found(&self, backup: &BackupContents) -> S3Error {
+        refusal(format!(
+            "the backup {} of {} has no objects in s3://{}/{}. `cairn backup ls` shows its contents, and --backup chooses another backup",
+            backup.id,
+            backup.time.to_iso8601(),
+            self.bucket,
+            self.prefix
+        ))
+    }
+
+    /// Returns the bucket and its settings as the backup has them.
+    async fn original(
+        &self,
+        backup: &BackupContents,
+    ) -> Result<(wire::Bucket, Vec<wire::BucketSetting>), S3Error> {
+        let query = wire::GetBucket {
+            name: self.bucket.clone(),
+            known_settings: Some(Bytes::new()),
+        };
+        let mut found = backup.store.bucket(query).await?;
+        Ok((
+            found.buckets.pop().ok_or_else(|| self.not_found(backup))?,
+            found.settings,
+        ))
+    }
+
+    /// Returns one version for each of the next keys, with the length of the longest.
+    async fn keys(
+        &self,
+        backup: &BackupContents,
+        bucket: u64,
+        after: &str,
+    ) -> Result<wire::VersionsAnswer, S3Error> {
+        let query = wire::ListVersions {
+            bucket,
+            prefix: self.prefix.clone().into(),
+            after_key: after.to_owned().into(),
+            limit: LIST_KEYS_MAX,
+            ..Default::default()
+        };
+        let mut page = backup.store.versions(query).await?;
+        page.versions
+            .sort_by(|a, b| (&a.key, b.length).cmp(&(&b.key, a.length)));
+        page.versions.dedup_by(|a, b| a.key == b.key);
+        if !self.prefix.ends_with('/')
+            && page
+                .versions
+                .first()
+                .is_some_and(|first| first.key == self.prefix)
+        {
+            page.versions.truncate(1);
+            page.truncated = false;
+        }
+        Ok(page)
+    }
+
+    /// Refuses to give objects to another account than their owner. Only the root user may fetch them into a bucket of its own.
+    async fn check_destination(
+        &self,
+        service: &Service,
+        origin: &Origin,
+        original: &wire::Bucket,
+        existing: Option<&wire::Bucket>,
+    ) -> Result<(), S3Error> {
+        let (to, owner) = (&self.to, &original.owner);
+        let Some(bucket) = existing else {
+            let user = service.identities.present_user(owner, "").await?;
+            if user.is_some_and(|user| user.account() == owner_of(original)) {
+                return Ok(());
+            }
+            return Err(refusal(format!(
+                "the account {owner}, which owned the bucket, no longer exists. As the root user, create another bucket and name it with --to"
+            )));
+        };
+        let has_same_owner = bucket.owner == *owner && owner_of(bucket) == owner_of(original);
+        let is_fetched = *to != self.bucket && bucket.owner == origin.user.id;
+        if !has_same_owner && !is_fetched {
+            return Err(refusal(format!(
+                "the bucket {to} does not belong to the account that owned the objects. Name a new bucket with --to"
+            )));
+        }
+        service.require_imported(bucket, "a recovery").await
+    }
+
+    async fn abort_uploads(&self, service: &Service) -> Result<(), S3Error> {
+        let (origin, to) = (store_origin(), BucketName::parse(&self.to)?);
+        let request = BucketRequest {
+            entry: Entry::Store,
+            ..BucketRequest::new(&origin, &to)
+        };
+        match uploads::abort(service, &request, &self.prefix).await {
+            Err(error) if error.code() == Code::NoSuchBucket => Ok(()),
+            aborted => aborted,
+        }
+    }
+}
+
+impl Recovery {
+    /// Prepares recoveries from the targets that `backups` can reach.
+    #[must_use]
+    pub fn new(backups: Arc<Backups>) -> Self {
+        Self {
+            backups,
+            open: Mutex::default(),
+        }
+    }
+
+    async fn open(
+        &self,
+        work: &Work<'_>,
+        specification: &Specification,
+    ) -> Result<BackupContents, BackupError> {
+        let TargetChoice::Known(name) = specification.target.clone() else {
+            return Err(BackupError::Invalid("the job has no target".to_owned()));
+        };
+        let sealed = work.data(0).await?;
+        let secret_key = if sealed.is_empty() {
+            None
+        } else {
+            Some(work.service.identities.open_foreign(&name, sealed).await?)
+        };
+        let access = TargetAccess {
+            name,
+            location: specification.location.clone(),
+            secret_key,
+        };
+        self.backups
+            .contents(&access, specification.backup.as_deref())
+            .await
+    }
+}
+
+/// Finds or creates the destination. Each step checks it again, because its name can change hands.
+async fn begin_step(
+    work: &Work<'_>,
+    backup: &BackupContents,
+    after: &str,
+) -> Result<Arc<RecoveryStep>, S3Error> {
+    let (service, specification) = (work.service, work.specification::<Specification>()?);
+    let (original, settings) = specification.original(backup).await?;
+    let (origin, to) = (store_origin(), BucketName::parse(&specification.to)?);
+    if work.dry_run.is_none() && after.is_empty() && service.bucket(&to).await?.is_none() {
+        specification
+            .check_destination(service, work.origin, &original, None)
+            .await?;
+        match service.recreate_bucket(&to, &original, settings).await {
+            Err(error) if error.code() == Code::BucketAlreadyExists => {}
+            created => created?,
+        }
+    }
+    let access = match service.open_bucket(&BucketRequest::new(&origin, &to)).await {
+        Err(error) if error.code() == Code::NoSuchBucket && work.dry_run.is_some() => None,
+        opened => Some(opened?.for_store()),
+    };
+    let existing = access.as_ref().map(|access| access.bucket());
+    specification
+        .check_destination(service, work.origin, &original, existing)
+        .await?;
+    Ok(Arc::new(RecoveryStep {
+        work: Arc::clone(work.shared),
+        specification,
+        store: Arc::clone(&backup.store),
+        original,
+        access,
+    }))
+}
+
+/// Recovers the keys of at most one page.
+async fn recover_page(
+    work: &Work<'_>,
+    backup: &BackupContents,
+    after: &str,
+) -> Result<Step, S3Error> {
+    let step = begin_step(work, backup, after).await?;
+    let page = step
+        .specification
+        .keys(backup, step.original.id, after)
+        .await?;
+    let task = |one: &wire::ListedVersion| {
+        // A whole chunk is in memory, also as plaintext, besides the buffers of the upload.
+        let load = Load::of_chunk(3 * one.length.min(CHUNK_LEN_DEFAULT));
+        Task::new(load, Arc::clone(&step).recover(one.key.clone()))
+    };
+    let results = work
+        .window
+        .run(&page.versions, work.admission(), task, Result::is_err)
+        .await;
+    let is_done = !page.truncated && results.len() == page.versions.len();
+    let (mut cursor, mut tally) = (Cursor::default(), Tally::default());
+    for (listed, result) in page.versions.iter().zip(results) {
+        let done = match result {
+            Ok(done) => done,
+            Err(error) if cursor.after.is_empty() => return Err(error),
+            Err(_) => return Step::interrupted(&cursor, tally),
+        };
+        tally.objects += done.objects;
+        tally.bytes += done.bytes;
+        tally.skipped += done.skipped;
+        tally.failures.extend(done.failures);
+        tally.changes.extend(done.changes);
+        cursor.after = String::from_utf8_lossy(&listed.key).into_owned();
+    }
+    if is_done {
+        return Ok(Step::done(tally));
+    }
+    // This pauses for the share of the job.
+    work.goes_on().await;
+    Step::onward(&cursor, tally)
+}
+
+/// Leaves the job to whichever gateway finds the target first.
+fn await_target(work: &Work<'_>, mut cursor: Cursor, why: String) -> Result<Step, S3Error> {
+    let (now_ms, mut random) = (work.service.clock.wall(), [0]);
+    if now_ms.abs_diff(*cursor.absent_since_ms.get_or_insert(now_ms)) >= ABSENT_MAX_MS {
+        return Err(refusal(why));
+    }
+    // A rest discards the counts and the failures, so the keys are compared again from the start.
+    cursor.after.clear();
+    work.service.entropy.fill(&mut random);
+    let until_ms = now_ms + u64::from(u8::from_be_bytes(random)) * REST_UNIT_MS;
+    Step::rest(&cursor, Timestamp::from_millis(until_ms), Tally::default())
+}
+
+#[boxed]
+impl Kind for Recovery {
+    fn name(&self) -> &'static str {
+        "backup-recover"
+    }
+
+    fn operator_action(&self) -> Option<OperatorAction> {
+        Some(OperatorAction::ControlBackups)
+    }
+
+    fn has_dry_run(&self) -> bool {
+        true
+    }
+
+    fn changes_objects(&self) -> bool {
+        true
+    }
+
+    fn exclusive_keys(&self, specification: &Value) -> Option<Destination> {
+        let Specification { to, prefix, .. } = Specification::deserialize(specification).ok()?;
+        Some(Destination { bucket: to, prefix })
+    }
+
+    fn cancellation_problem(&self) -> Option<&'static str> {
+        Some("objects can be missing or outdated until the recovery is repeated")
+    }
+
+    async fn prepare(
+        &self,
+        service: &Service,
+        submission: &Submission<'_>,
+    ) -> Result<Prepared, S3Error> {
+        let views = &service.path.views;
+        views
+            .require_level(
+                LEVEL_OF_DECLARED_BUCKETS,
+                "Recoveries from backups",
+                "starting one",
+            )
+            .await?;
+        let mut asked: Specification = submission.read()?;
+        if asked.to.is_empty() {
+            asked.to.clone_from(&asked.bucket);
+        }
+        // No policy applies to a recovery, so these options would read or replace any object.
+        if (asked.overwrite || asked.to != asked.bucket) && !submission.origin.user.is_operator() {
+            let message =
+                "Only the root user may overwrite objects, or recover them into another bucket.";
+            return Err(S3Error::because(Code::AccessDenied, message));
+        }
+        let to = BucketName::parse(&asked.to)?;
+        if to.snapshot().is_some() {
+            return Err(refusal("a snapshot cannot be the destination".to_owned()));
+        }
+        let access = self
+            .backups
+            .access(asked.target.clone())
+            .await
+            .map_err(job_error)?;
+        let backup = self
+            .backups
+            .contents(&access, asked.backup.as_deref())
+            .await
+            .map_err(job_error)?;
+        let (original, _) = asked.original(&backup).await?;
+        if asked
+            .keys(&backup, original.id, "")
+            .await?
+            .versions
+            .is_empty()
+        {
+            return Err(asked.not_found(&backup));
+        }
+        let existing = service.bucket(&to).await?;
+        asked
+            .check_destination(service, submission.origin, &original, existing.as_ref())
+            .await?;
+        let sealed = match &access.secret_key {
+            Some(secret) => {
+                service
+                    .identities
+                    .seal_foreign(&access.name, &String::from_utf8_lossy(secret.as_bytes()))
+                    .await?
+            }
+            None => Bytes::new(),
+        };
+        let stored = Specification {
+            target: TargetChoice::Known(access.name),
+            location: access.location,
+            backup: Some(backup.id),
+            ..asked
+        };
+        Prepared::of(sealed, &stored)
+    }
+
+    async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
+        // The first step does not wait for other recoveries of the same keys.
+        let Some(cursor) = work.cursor::<Cursor>()? else {
+            return Step::onward(&Cursor::default(), Tally::default());
+        };
+        let (specification, job) = (
+            work.specification()?,
+            (work.submitted, work.name.to_owned()),
+        );
+        let kept = lock(&self.open).remove(&job);
+        let opened = match kept {
+            Some(backup) => Ok(backup),
+            None => self.open(work, &specification).await,
+        };
+        let backup = match opened {
+            Err(BackupError::Absent(why)) => return await_target(work, cursor, why),
+            opened => opened.map_err(job_error)?,
+        };
+        let step = recover_page(work, &backup, &cursor.after).await;
+        if work.dry_run.is_some() {
+            return step;
+        }
+        if step
+            .as_ref()
+            .map_or_else(may_pass, |step| !matches!(step.next, Next::Done))
+        {
+            let mut open = lock(&self.open);
+            if open.len() >= OPEN_MAX {
+                open.pop_first();
+            }
+            open.insert(job, backup);
+        } else {
+            specification.abort_uploads(work.service).await?;
+        }
+        step
+    }
+
+    async fn clean_up(&self, service: &Service, job: &CancelledJob<'_>) -> Result<(), S3Error> {
+        lock(&self.open).clear();
+        match Specification::deserialize(job.specification) {
+            Ok(own) if !job.remains.is_continued(&own.prefix) => own.abort_uploads(service).await,
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+}
