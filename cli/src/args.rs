@@ -3,6 +3,7 @@
 mod accounts;
 mod admin;
 mod backup;
+mod backup_contents;
 mod backup_jobs;
 mod backup_restore;
 mod bench;
@@ -66,6 +67,7 @@ pub(crate) use admin::{
 pub(crate) use backup::{
     BackupCommand, BucketArgs, ListBackupsArgs, OpenTargetArgs, ReadBackupsArgs, VerifyBackupArgs,
 };
+pub(crate) use backup_contents::{ListContentsArgs, RecoverArgs};
 pub(crate) use backup_jobs::{
     CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
 };

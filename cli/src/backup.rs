@@ -1,7 +1,9 @@
 //! `cairn backup`: complete backups. The crate `cairn-archive` has their format.
 
+mod contents;
 mod create;
 mod list;
+mod recover;
 mod release;
 mod restore;
 mod schedule;
@@ -26,6 +28,8 @@ pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
         BackupCommand::Prune(args) => create::prune(&args),
         BackupCommand::Forget(args) => schedule::forget(&args),
         BackupCommand::List(args) => block_on(list::run(&args)),
+        BackupCommand::Ls(args) => block_on(contents::run(&args)),
+        BackupCommand::Recover(args) => recover::run(&args),
         BackupCommand::Verify(args) => block_on(verify::run(&args)),
         BackupCommand::Restore(args) => block_on(restore::run(args)),
         BackupCommand::Release(args) => release::run(&args),

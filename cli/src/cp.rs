@@ -27,8 +27,8 @@ use cairn_transfer::{
 use serde::Serialize;
 
 use self::connection::SignedLine;
-pub(crate) use self::find::{find, show_sizes};
-pub(crate) use self::ls::list;
+pub(crate) use self::find::{entry_line, find, show_sizes};
+pub(crate) use self::ls::{bucket_line, lines_of, list, print};
 pub(crate) use self::mv::rename;
 pub(crate) use self::output::TerminalOutput;
 use crate::admin::printable;

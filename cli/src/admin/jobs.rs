@@ -9,7 +9,8 @@ use cairn_api::jobs::{Job, JobList, NewJob, ReportDestination};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-pub(super) use self::dry_run::{dry_run, list_changes};
+pub(crate) use self::dry_run::dry_run;
+pub(super) use self::dry_run::list_changes;
 use self::text::Reader;
 pub(crate) use self::text::progress;
 pub(crate) use self::waiting::{poll, wait};
@@ -152,7 +153,7 @@ fn submit(client: &Client, operation: Operation) -> Result<(), Fatal> {
 }
 
 /// Follows a job that was just submitted, or else prints its name.
-pub(super) fn attend(client: &Client, job: &Job, waits: bool) -> Result<(), Fatal> {
+pub(crate) fn attend(client: &Client, job: &Job, waits: bool) -> Result<(), Fatal> {
     warn(job.warning.as_deref());
     if waits {
         return follow(client, &job.name);

@@ -9,12 +9,13 @@ use cairn_node::text;
 use cairn_world::real::{OsEntropy, RealClock};
 use clap::{Args, Subcommand};
 
+use super::backup_contents::{ListContentsArgs, RecoverArgs};
 use super::backup_jobs::{
     CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
 };
 use super::backup_restore::{ReleaseArgs, RestoreBackupArgs};
 use super::proxy::ProxyArgs;
-use super::{FormatArgs, OutputArgs, setting};
+use super::{FormatArgs, OutputArgs, parse, setting};
 use crate::Fatal;
 use crate::backup::fatal;
 
@@ -30,6 +31,10 @@ pub(crate) enum BackupCommand {
     Forget(ForgetTargetArgs),
     /// List the backups in a target, without a server. Exits with 1 if a manifest is unreadable
     List(ListBackupsArgs),
+    /// List the buckets, objects or versions in a backup, without a server
+    Ls(ListContentsArgs),
+    /// Bring a bucket, a prefix or an object back from a backup into the running store, and wait for the result. Existing objects are kept
+    Recover(RecoverArgs),
     /// Read a whole backup and check every byte, without a server. Exits with 1 if it has gaps or damage
     Verify(VerifyBackupArgs),
     /// Restore a backup on empty directories, as a new single server. Exits with 1 if the backup lacks some data
@@ -44,9 +49,11 @@ impl BackupCommand {
             Self::Create(CreateBackupArgs { client, .. })
             | Self::Schedule(ScheduleBackupsArgs { client, .. })
             | Self::Prune(PruneBackupsArgs { client, .. })
+            | Self::Recover(RecoverArgs { client, .. })
             | Self::Forget(ForgetTargetArgs { client, .. })
             | Self::Release(ReleaseArgs { client, .. }) => client.format,
             Self::List(ListBackupsArgs { format, .. })
+            | Self::Ls(ListContentsArgs { format, .. })
             | Self::Verify(VerifyBackupArgs { format, .. })
             | Self::Restore(RestoreBackupArgs { format, .. }) => *format,
         }
@@ -161,8 +168,8 @@ pub(crate) struct ListBackupsArgs {
 pub(crate) struct VerifyBackupArgs {
     #[command(flatten)]
     pub(crate) source: ReadBackupsArgs,
-    /// ID or number of the backup. Defaults to the newest backup
-    #[arg(long, value_name = "ID")]
+    /// ID or number of the backup, or a time such as 2026-03-01 or "7d ago". Defaults to the newest backup
+    #[arg(long, value_name = "ID", value_parser = parse::backup)]
     pub(crate) backup: Option<String>,
     #[command(flatten)]
     pub(crate) output: OutputArgs,

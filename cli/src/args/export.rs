@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 use super::proxy::ProxyArgs;
-use super::{BucketArgs, FormatArgs, MasterKeyArgs, OutputArgs};
+use super::{BucketArgs, FormatArgs, MasterKeyArgs, OutputArgs, parse};
 
 #[derive(Debug, Parser)]
 pub(crate) struct ExportArgs {
@@ -18,8 +18,8 @@ pub(crate) struct ExportArgs {
     /// command resumes the export
     #[arg(long, value_name = "FOLDER")]
     pub(crate) to: PathBuf,
-    /// ID or number of the complete backup to export. Defaults to the newest backup in the target
-    #[arg(long, value_name = "ID")]
+    /// ID or number of the complete backup to export, or a time such as 2026-03-01 or "7d ago". Defaults to the newest backup in the target
+    #[arg(long, value_name = "ID", value_parser = parse::backup)]
     pub(crate) backup: Option<String>,
     /// Export only this bucket
     #[arg(long, value_name = "NAME")]

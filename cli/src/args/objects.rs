@@ -181,7 +181,7 @@ impl PresentAccessArgs {
 }
 
 /// Demands the scheme, so that nobody takes the argument for a local path.
-fn stored(text: &str) -> Result<ObjectName, String> {
+pub(super) fn stored(text: &str) -> Result<ObjectName, String> {
     match place(text)? {
         Place::Stored(name) => Ok(name),
         Place::Local(_) | Place::Stream => Err("it must begin with s3://".to_owned()),
@@ -197,7 +197,7 @@ fn object(text: &str) -> Result<ObjectName, String> {
     }
 }
 
-fn whole_bucket(name: ObjectName) -> Result<String, String> {
+pub(super) fn whole_bucket(name: ObjectName) -> Result<String, String> {
     if name.bucket.is_empty() || !name.key.is_empty() {
         return Err("a bucket without a key, such as s3://photos".to_owned());
     }

@@ -14,7 +14,7 @@ use cairn_placement::DomainLevel;
 use cairn_rpc::quic::{Role, Roles, TcpPort};
 
 use super::jobs::Location;
-pub(super) use times::{duration, duration_in, expiry, time, time_or_any_number};
+pub(super) use times::{backup, duration, duration_in, expiry, time, time_or_any_number};
 
 /// Parses an erasure code such as `4+2`.
 pub(super) fn coding(text: &str) -> Result<Coding, String> {

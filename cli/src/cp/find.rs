@@ -128,7 +128,7 @@ pub(crate) fn find(args: &FindArgs) -> Result<(), Fatal> {
         let lines: String = page
             .entries
             .iter()
-            .map(|entry| entry_line(entry, args))
+            .map(|entry| entry_line(entry, args.json, args.human_readable))
             .collect();
         Ok(print(&lines)? && left > 0)
     })
@@ -144,7 +144,7 @@ fn sort_here(args: &FindArgs, query: &CatalogQuery) -> Result<(), Fatal> {
     let mut all = Vec::new();
     search(&args.search, Purpose::Names, query, |page| {
         all.extend(page.entries.into_iter().map(|entry| Found {
-            line: entry_line(&entry, args),
+            line: entry_line(&entry, args.json, args.human_readable),
             size: entry.size,
             modified: entry.modified,
         }));
@@ -161,14 +161,14 @@ fn sort_here(args: &FindArgs, query: &CatalogQuery) -> Result<(), Fatal> {
     print(&all.into_iter().map(|found| found.line).collect::<String>()).map(drop)
 }
 
-fn entry_line(entry: &CatalogEntry, args: &FindArgs) -> String {
-    if args.json {
+pub(crate) fn entry_line(entry: &CatalogEntry, is_json: bool, human_readable: bool) -> String {
+    if is_json {
         return format!("{}\n", json!(entry));
     }
     let size = if entry.delete_marker == Some(true) {
         "DEL".to_owned()
     } else {
-        SizeArgs::new(args.human_readable).format(entry.size)
+        SizeArgs::new(human_readable).format(entry.size)
     };
     let version = entry.version_id.as_ref();
     let version = version.map(|id| format!("\t{id}")).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use std::io::{ErrorKind, Write as _};
 
-use cairn_transfer::{ListingPage, RemoteStore};
+use cairn_transfer::{ListedObject, RemoteStore};
 use serde_json::json;
 
 use super::connection::SignedLine;
@@ -31,7 +31,7 @@ pub(crate) fn list(args: &LsArgs) -> Result<(), Fatal> {
         let page = store
             .page(&args.prefix, args.recursive, token.as_deref())
             .map_err(|error| fatal(&error))?;
-        let lines = lines_of(&page, args);
+        let lines = lines_of(&page.folders, &page.objects, args.json, args.human_readable);
         is_empty &= lines.is_empty();
         token = page.next;
         if !print(&lines)? || token.is_none() {
@@ -54,28 +54,33 @@ fn buckets(store: &RemoteStore<'_>, args: &LsArgs) -> Result<(), Fatal> {
     );
     let mut lines = String::new();
     for bucket in store.buckets().map_err(|error| fatal(&error))? {
-        lines += &if args.json {
-            format!(
-                "{}\n",
-                json!({ "bucket": bucket.name, "created": bucket.creation_date })
-            )
-        } else {
-            format!("{}\t{}\n", bucket.creation_date, printable(&bucket.name))
-        };
+        lines += &bucket_line(&bucket.name, &bucket.creation_date, args.json);
     }
     print(&lines).map(drop)
 }
 
-fn lines_of(page: &ListingPage, args: &LsArgs) -> String {
-    let is_json = args.json;
-    let folders = page.folders.iter().map(|prefix| {
+pub(crate) fn bucket_line(name: &str, created: &str, is_json: bool) -> String {
+    if is_json {
+        format!("{}\n", json!({ "bucket": name, "created": created }))
+    } else {
+        format!("{created}\t{}\n", printable(name))
+    }
+}
+
+pub(crate) fn lines_of(
+    folders: &[String],
+    objects: &[ListedObject],
+    is_json: bool,
+    human_readable: bool,
+) -> String {
+    let folders = folders.iter().map(|prefix| {
         if is_json {
             json!({ "prefix": prefix }).to_string()
         } else {
             format!("{:24}\tPRE\t{}", "", printable(prefix))
         }
     });
-    let objects = page.objects.iter().map(|one| {
+    let objects = objects.iter().map(|one| {
         if is_json {
             let document = json!({
                 "key": one.key, "size": one.size, "modified": one.last_modified,
@@ -86,7 +91,7 @@ fn lines_of(page: &ListingPage, args: &LsArgs) -> String {
             format!(
                 "{}\t{}\t{}",
                 one.last_modified,
-                SizeArgs::new(args.human_readable).format(one.size),
+                SizeArgs::new(human_readable).format(one.size),
                 printable(&one.key)
             )
         }
@@ -95,7 +100,7 @@ fn lines_of(page: &ListingPage, args: &LsArgs) -> String {
 }
 
 /// Returns whether anybody is still reading.
-pub(super) fn print(lines: &str) -> Result<bool, Fatal> {
+pub(crate) fn print(lines: &str) -> Result<bool, Fatal> {
     if console::is_for_people() {
         lines.lines().for_each(console::line);
         console::show_rows();

@@ -318,12 +318,9 @@ impl Archive {
     }
 
     /// Prepares reads of single chunks.
-    ///
-    /// # Errors
-    /// The target cannot be listed.
-    #[boxed]
-    pub async fn finder(&self) -> Result<ChunkFinder, ArchiveError> {
-        Ok(ChunkFinder::new(self.context.fresh(self.id())))
+    #[must_use]
+    pub fn finder(&self) -> ChunkFinder {
+        ChunkFinder::new(self.context.fresh(self.id()))
     }
 
     /// Begins a backup, which uses whatever earlier runs have sent.

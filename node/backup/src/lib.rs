@@ -14,7 +14,9 @@ mod chunks;
 mod copy;
 mod outage;
 mod own_storage;
+mod reader;
 mod rows;
 mod targets;
 
+pub use reader::BackupReader;
 pub use targets::StoreArchiver;

@@ -11,18 +11,17 @@ use cairn_archive::{
     PruneMode, Retention, Secret, Share, Target,
 };
 use cairn_backup_jobs::{
-    Archiver, BackupError, BackupName, MadeBackup, OpenTarget, Opening, PrunePlan, Run,
-    TargetAccess,
+    Archiver, BackupContents, BackupError, BackupName, MadeBackup, OpenTarget, Opening, PrunePlan,
+    Run, TargetAccess,
 };
 use cairn_boxed::boxed;
 use cairn_model::ChunkId;
-use cairn_objects::SecretKey;
+use cairn_objects::{SecretKey, Timestamp};
 use cairn_service::Service;
 use serde::Deserialize as _;
 use serde_json::Value;
-use tokio::sync::Mutex;
 
-use crate::{copy, own_storage};
+use crate::{BackupReader, copy, own_storage};
 
 /// What to check if the server cannot use a directory.
 const DIRECTORY_ADVICE: &str = "The directory is a path on the server, and the server's user must be able to write there. \
@@ -47,8 +46,7 @@ struct OpenArchive {
     service: Arc<Service>,
     archive: Archive,
     store_devices: Vec<u64>,
-    /// Is loaded for the first chunk.
-    finder: Mutex<Option<ChunkFinder>>,
+    finder: ChunkFinder,
 }
 
 pub(crate) fn name_of(id: BackupId) -> BackupName {
@@ -186,6 +184,25 @@ impl Archiver for StoreArchiver {
         })
     }
 
+    async fn contents(
+        &self,
+        service: &Service,
+        access: &TargetAccess,
+        backup: Option<&str>,
+    ) -> Result<BackupContents, BackupError> {
+        let connection = connection(service, access).await?;
+        let failed = |error: ArchiveError| error_of(&connection.target, &error);
+        let archive = Archive::open(&connection).await.map_err(failed)?;
+        // The job shows an outage as its problem, and repeats the step.
+        archive.set_patience(CHUNK_PATIENCE);
+        let backup = archive.backup(backup).await.map_err(failed)?;
+        Ok(BackupContents {
+            id: backup.info().id.to_string(),
+            time: Timestamp::from_millis(backup.info().time_ms),
+            store: Arc::new(BackupReader::open(&backup).await?),
+        })
+    }
+
     async fn open(
         &self,
         service: &Arc<Service>,
@@ -205,10 +222,10 @@ impl Archiver for StoreArchiver {
         };
         let archive = opened.map_err(|error| error_of(target, &error))?;
         Ok(Box::new(OpenArchive {
+            finder: archive.finder(),
             service: Arc::clone(service),
             archive,
             store_devices: self.store_devices.clone(),
-            finder: Mutex::default(),
         }))
     }
 }
@@ -297,12 +314,7 @@ impl OpenTarget for OpenArchive {
     ) -> Result<Result<Bytes, String>, BackupError> {
         let failed = |error: ArchiveError| error_of(self.archive.target(), &error);
         self.archive.set_patience(CHUNK_PATIENCE);
-        let mut loaded = self.finder.lock().await;
-        let finder = match loaded.take() {
-            Some(finder) => finder,
-            None => self.archive.finder().await.map_err(failed)?,
-        };
-        let read = loaded.insert(finder).read(chunk, length).await;
+        let read = self.finder.read(chunk, length).await;
         Ok(read.map_err(failed)?.map_err(|loss| loss.to_string()))
     }
 

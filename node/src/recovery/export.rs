@@ -7,7 +7,7 @@
 //!                                       and decrypts           report: what went wrong
 //! ```
 //!
-//! The rows are a [`cairn_store::View`] and the chunks a [`chunks::ChunkSource`], so the later steps do not depend on
+//! The rows are a [`View`] and the chunks a [`chunks::ChunkSource`], so the later steps do not depend on
 //! the kind of source.
 //!
 //! The metadata is opened by the code of a server's start, which writes. No file of a source is opened for writing:
@@ -31,11 +31,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use cairn_keys::MasterKey;
+use cairn_objects::Timestamp;
+use cairn_store::View;
 use cairn_world::lock;
 
 use crate::Fatal;
 use chunks::{ChunkSource, DiskChunks};
-use complete_backup::BackupChunks;
 pub use complete_backup::CompleteBackup;
 use folder::{Failure, Folder};
 use listing::Listed;
@@ -90,21 +91,34 @@ pub fn export(
     let report = Report::new(output, &folder, interrupted);
 
     output.status("reading the metadata");
-    let backup = backup.map(|backup| BackupChunks::open(backup, &scratch, &report));
-    let backup = backup.transpose()?;
-    let rows = match &backup {
-        Some(backup) => backup.rows(),
+    let rows: Arc<dyn View> = match &backup {
+        Some(backup) => {
+            let (id, time) = (
+                backup.info.id,
+                Timestamp::from_millis(backup.info.time_ms).to_iso8601(),
+            );
+            report.note(&format!(
+                "backup {id} has the objects as they were at {time}"
+            ));
+            backup.rows.clone()
+        }
         None => {
             let rows = rows::open(&sources, &scratch, &report)?;
             rollback::check(&sources, rows.as_ref(), &scratch, &report);
             rows
         }
     };
-    let listing = listing::list(rows.as_ref(), settings.bucket.as_deref(), &settings.prefix)?;
+    let report_unread = || {
+        backup
+            .iter()
+            .try_for_each(|backup| backup.report_unread(&report))
+    };
+    let listing = listing::list(rows.as_ref(), settings.bucket.as_deref(), &settings.prefix);
+    let listing = listing.or_else(|error| report_unread().and(Err(error)))?;
     let master_key = sources.master_key(settings.master_key.as_ref(), rows.as_ref())?;
-    let chunks: Arc<dyn ChunkSource> = match backup {
-        Some(backup) => Arc::new(backup),
-        None => Arc::new(DiskChunks::open(&sources, &scratch, &report)?),
+    let chunks = match &backup {
+        Some(backup) => ChunkSource::Backup(backup.reader.clone()),
+        None => ChunkSource::Disks(Box::new(DiskChunks::open(&sources, &scratch, &report)?)),
     };
     let reader = ObjectReader::new(Arc::clone(&rows), chunks, master_key);
     reader.report_imports(settings.bucket.as_deref(), &report);
@@ -132,21 +146,19 @@ pub fn export(
             });
         }
     });
+    report_unread()?;
     report.finish()
 }
 
 fn export_object(listed: &Listed, reader: &ObjectReader, folder: &Folder, report: &Report<'_>) {
     let place = || folder.place(&listed.file(), &reader.content(listed, report));
-    let had_searched = reader.chunks().has_searched();
+    let unsearched = reader.disks().filter(|disks| !disks.has_searched());
     let mut placed = place();
-    if matches!(placed, Err(Failure::Lost)) && !had_searched {
-        placed = match reader.chunks().search(report) {
+    if let (Err(Failure::Lost), Some(disks)) = (&placed, unsearched) {
+        placed = match disks.search(report) {
             Ok(()) => place(),
             Err(error) => Err(Failure::Fatal(error)),
         };
-    }
-    if matches!(placed, Err(Failure::Lost)) {
-        placed = Err(reader.chunks().explain_loss());
     }
     report.object(listed, placed);
 }

@@ -10,7 +10,7 @@ use crate::{Fatal, console};
 ///
 /// # Errors
 /// The server would refuse the job, or the job would fail for some objects.
-pub(in crate::admin) fn dry_run(client: &Client, job: NewJob) -> Result<(), Fatal> {
+pub(crate) fn dry_run(client: &Client, job: NewJob) -> Result<(), Fatal> {
     let totals = list_changes(client, job)?;
     console::notice(format_args!("nothing was changed; {}", summary(totals)));
     match totals.failed {

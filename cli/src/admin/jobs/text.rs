@@ -85,6 +85,7 @@ pub(super) fn changes(job: &Job) -> Option<String> {
     let written = job.objects.saturating_sub(deleted);
     let mut text = match job.kind.as_str() {
         "restore" => format!("{written} restored, {replaced} replaced, {deleted} deleted"),
+        "backup-recover" => format!("{written} recovered, {replaced} replaced"),
         "copy" => format!("{written} copied, {replaced} replaced"),
         "move" => format!("{written} moved, {replaced} replaced"),
         "delete" | "import-delete" => format!("{deleted} deleted"),

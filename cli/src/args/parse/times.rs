@@ -65,6 +65,23 @@ pub(crate) fn expiry(text: &str) -> Result<String, String> {
     }
 }
 
+/// Parses the choice of a backup. A day stands for its end. An ID or a number stays as it is, and so does any other text,
+/// for which the target reports that it has no such backup.
+pub(crate) fn backup(text: &str) -> Result<String, String> {
+    let text = typed::trim(text);
+    let is_id = text.parse::<cairn_archive::BackupId>().is_ok()
+        || text.parse().is_ok_and(|number: u64| number < SECONDS_FROM);
+    if is_id {
+        return Ok(text.to_owned());
+    }
+    Ok(
+        match Timestamp::from_rfc3339(&format!("{text}T23:59:59Z")) {
+            Some(end_of_day) => end_of_day.to_iso8601(),
+            None => time(text).unwrap_or_else(|_| text.to_owned()),
+        },
+    )
+}
+
 fn now() -> Timestamp {
     Timestamp::from_millis(RealClock::new().wall())
 }

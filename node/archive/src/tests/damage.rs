@@ -196,7 +196,7 @@ async fn a_single_chunk_is_found_without_an_index_and_is_never_returned_damaged(
     let chunk = store.add_row(&text, ChunkState::Live);
     store.back_up(&rig.archive).await.unwrap();
     let read = async |chunk: ChunkId| {
-        let mut finder = rig.archive.finder().await.unwrap();
+        let finder = rig.archive.finder();
         finder.read(chunk, text.len() as u64).await.unwrap()
     };
     assert_eq!(read(chunk).await.unwrap(), text);

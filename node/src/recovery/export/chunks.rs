@@ -1,11 +1,11 @@
 //! Where the stored bytes of chunks come from.
 
-use std::fmt::Debug;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use cairn_data::archived::ArchivedStore;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_model::{ChunkId, DomainId, Incarnation, Sha256};
 use cairn_rpc::{ShardCells, ShardError, ShardRead};
@@ -13,7 +13,6 @@ use cairn_storage_node::{OfflineDisk, OfflineShards, ScanEvent, ScanScope};
 use cairn_store::{LsmStore, OrderedStore, StoreError};
 use cairn_wire::metadata as wire;
 
-use super::folder::Failure;
 use super::overlay::Overlay;
 use super::report::Report;
 use super::scratch::{SMALL_STORE, Scratch};
@@ -21,27 +20,13 @@ use super::sources::Sources;
 use crate::Fatal;
 use crate::data_dirs::{INDEX, SHARDS};
 
-/// The chunks that an export can read. All calls block.
-pub(crate) trait ChunkSource: Debug + Send + Sync {
-    /// Changes the row of a chunk if this source has the chunk in another form than the row says.
-    fn locate(&self, row: &mut wire::Chunk);
-
-    /// Reads verified cells of a shard.
-    fn read(&self, read: &ShardRead) -> Result<ShardCells, ShardError>;
-
-    /// Looks everywhere, because a chunk was not found. This may take long, and happens only once.
-    fn search(&self, report: &Report<'_>) -> Result<(), Fatal>;
-
-    /// Whether that search is complete.
-    fn has_searched(&self) -> bool;
-
-    /// Why this thread could not read the data of its last object.
-    fn explain_loss(&self) -> Failure {
-        Failure::Lost
-    }
+/// The chunks that an export can read.
+pub(crate) enum ChunkSource {
+    Disks(Box<DiskChunks>),
+    Backup(Arc<dyn ArchivedStore>),
 }
 
-/// The shards in data directories.
+/// The shards in data directories. All calls block.
 #[derive(Debug)]
 pub(crate) struct DiskChunks {
     shards: OfflineShards,
@@ -133,20 +118,21 @@ impl DiskChunks {
         };
         ChunkRow::read(&successor).map(|_| *row = successor)
     }
-}
 
-impl ChunkSource for DiskChunks {
-    fn locate(&self, row: &mut wire::Chunk) {
+    /// Changes the row of a chunk if the disks have the chunk in another form than the row says.
+    pub(crate) fn locate(&self, row: &mut wire::Chunk) {
         if self.has_searched() {
             self.adopt_successor(row);
         }
     }
 
-    fn read(&self, read: &ShardRead) -> Result<ShardCells, ShardError> {
+    /// Reads verified cells of a shard.
+    pub(crate) fn read(&self, read: &ShardRead) -> Result<ShardCells, ShardError> {
         self.shards.read(read)
     }
 
-    fn search(&self, report: &Report<'_>) -> Result<(), Fatal> {
+    /// Looks everywhere, because a chunk was not found. This may take long, and happens only once.
+    pub(crate) fn search(&self, report: &Report<'_>) -> Result<(), Fatal> {
         let searched = self.searched.get_or_init(|| {
             if !self.folders.is_empty() {
                 report.note("some shards were not found, so all segments are scanned");
@@ -160,7 +146,8 @@ impl ChunkSource for DiskChunks {
             .map_err(|error| self.scratch.failure(&error))
     }
 
-    fn has_searched(&self) -> bool {
+    /// Whether that search is complete.
+    pub(crate) fn has_searched(&self) -> bool {
         self.searched.get().is_some()
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::ReadError;
+use cairn_data::archived::{ArchivedBody, ArchivedStore};
 use cairn_data::hashing::Hashing;
 use cairn_data::memory::RequestMemory;
 use cairn_data::reader::Reader;
@@ -18,7 +19,7 @@ use cairn_model::kms_key::is_in_vault;
 use cairn_model::{Coding, DiskId, DomainId, limits};
 use cairn_objects::digest::EtagKind;
 use cairn_objects::settings::ImportSource;
-use cairn_objects::{BucketName, ObjectKey, S3Error, Timestamp};
+use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_rpc::{
     MetadataError, MetadataService, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead,
     ShardService, ShardUpload,
@@ -38,17 +39,18 @@ use cairn_wire::metadata::query::Query;
 use cairn_world::real::{OsEntropy, RealClock};
 use tokio::runtime::Handle;
 
-use super::chunks::ChunkSource;
+use super::chunks::{ChunkSource, DiskChunks};
 use super::folder::{Content, Failure, Sink};
 use super::listing::Listed;
 use super::report::Report;
+use crate::Fatal;
 
 const READ_ONLY: &str = "an export only reads";
 
 /// The source, as the metadata service and the disks that the gateway calls.
 struct StoppedStore {
     rows: Arc<dyn View>,
-    chunks: Arc<dyn ChunkSource>,
+    chunks: ChunkSource,
     master_key: Option<MasterKey>,
 }
 
@@ -122,12 +124,14 @@ impl MetadataService for StoppedStore {
                     .answer
             }
         };
-        if let Some(Answer::Chunks(found)) = &mut answer {
+        if let (Some(Answer::Chunks(found)), ChunkSource::Disks(disks)) =
+            (&mut answer, &self.chunks)
+        {
             for row in &mut found.chunks {
                 // Each shard is looked for, and the reader does not try to report damage.
                 row.missing.clear();
                 row.suspect = true;
-                self.chunks.locate(row);
+                disks.locate(row);
             }
         }
         Ok(wire::Answer { answer })
@@ -145,7 +149,10 @@ impl ShardService for StoppedStore {
     }
 
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
-        self.chunks.read(&read)
+        match &self.chunks {
+            ChunkSource::Disks(disks) => disks.read(&read),
+            ChunkSource::Backup(_) => Err(ShardError::Missing),
+        }
     }
 
     async fn delete(&self, _: DiskId, _: u16, _: &[ShardDelete]) -> Result<(), ShardError> {
@@ -191,7 +198,7 @@ pub(crate) struct ObjectReader {
 impl ObjectReader {
     pub(crate) fn new(
         rows: Arc<dyn View>,
-        chunks: Arc<dyn ChunkSource>,
+        chunks: ChunkSource,
         master_key: Option<MasterKey>,
     ) -> Self {
         let store = Arc::new(StoppedStore {
@@ -221,8 +228,11 @@ impl ObjectReader {
         }
     }
 
-    pub(crate) fn chunks(&self) -> &dyn ChunkSource {
-        self.store.chunks.as_ref()
+    pub(crate) fn disks(&self) -> Option<&DiskChunks> {
+        match &self.store.chunks {
+            ChunkSource::Disks(disks) => Some(disks),
+            ChunkSource::Backup(_) => None,
+        }
     }
 
     /// Reports the buckets whose objects were not all in this store yet.
@@ -285,7 +295,7 @@ impl ObjectReader {
         }
     }
 
-    async fn open(&self, listed: &Listed) -> Result<Reader, String> {
+    async fn open(&self, listed: &Listed) -> Result<(wire::Object, Option<DataKey>), String> {
         let Listed { bucket, key, .. } = listed;
         let path = &self.service.path;
         let query = wire::GetObject {
@@ -300,10 +310,7 @@ impl ObjectReader {
             Some(row) => Some(self.data_key(&bucket.name, row).await?),
             None => None,
         };
-        let session = self.service.enter().await;
-        let session = session.map_err(|error| error.message().to_owned())?;
-        let domain = DomainId(bucket.domain);
-        Ok(Reader::new(path, session, domain, &object, 0..object.length).with_key(data_key))
+        Ok((*object, data_key))
     }
 }
 
@@ -313,11 +320,55 @@ struct ObjectContent<'a> {
     report: &'a Report<'a>,
 }
 
+impl ObjectContent<'_> {
+    fn pass_on(&self, pieces: Vec<Bytes>, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        self.report.check_running().map_err(Failure::Fatal)?;
+        for piece in pieces {
+            sink(&piece)?;
+            self.report.add_read(piece.len());
+        }
+        Ok(())
+    }
+
+    fn read_backup(
+        &self,
+        store: &Arc<dyn ArchivedStore>,
+        object: &wire::Object,
+        key: Option<&DataKey>,
+        sink: &mut Sink<'_>,
+    ) -> Result<(), Failure> {
+        let (runtime, domain) = (&self.reader.runtime, DomainId(self.listed.bucket.domain));
+        let failure = |error: S3Error| match error.code() {
+            Code::DataLost => Failure::Object(error.message().to_owned()),
+            _ => Failure::Fatal(Fatal::new("export", error.message())),
+        };
+        for body in runtime.block_on(store.bodies(object)).map_err(failure)? {
+            let mut body = ArchivedBody::new(store, domain, body, key).map_err(failure)?;
+            while let Some(pieces) = runtime.block_on(body.next()).map_err(failure)? {
+                self.pass_on(pieces, sink)?;
+            }
+        }
+        Ok(())
+    }
+}
+
 impl Content for ObjectContent<'_> {
     fn read(&self, sink: &mut Sink<'_>) -> Result<(), Failure> {
-        let runtime = &self.reader.runtime;
+        let ObjectReader {
+            service,
+            store,
+            runtime,
+        } = self.reader;
         let opened = runtime.block_on(self.reader.open(self.listed));
-        let mut reader = opened.map_err(Failure::Object)?;
+        let (object, key) = opened.map_err(Failure::Object)?;
+        if let ChunkSource::Backup(backup) = &store.chunks {
+            return self.read_backup(backup, &object, key.as_ref(), sink);
+        }
+        let session = runtime.block_on(service.enter());
+        let session = session.map_err(|error| Failure::Object(error.message().to_owned()))?;
+        let domain = DomainId(self.listed.bucket.domain);
+        let mut reader =
+            Reader::new(&service.path, session, domain, &object, 0..object.length).with_key(key);
         let failure = |error| {
             if let ReadError::Query(_) = error {
                 Failure::Object("its metadata is damaged".to_owned())
@@ -326,11 +377,7 @@ impl Content for ObjectContent<'_> {
             }
         };
         while let Some(pieces) = runtime.block_on(reader.next()).map_err(failure)? {
-            self.report.check_running().map_err(Failure::Fatal)?;
-            for piece in pieces {
-                sink(&piece)?;
-                self.report.add_read(piece.len());
-            }
+            self.pass_on(pieces, sink)?;
         }
         Ok(())
     }
