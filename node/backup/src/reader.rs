@@ -20,6 +20,7 @@ use cairn_wire::metadata::query::Query;
 /// Reads only those rows and chunks of a backup that are requested.
 #[derive(Debug)]
 pub struct BackupReader {
+    backup: Backup,
     rows: Arc<RowPieces>,
     chunks: ChunkFinder,
 }
@@ -48,6 +49,7 @@ impl BackupReader {
             return Err(S3Error::because(Code::OperationAborted, why));
         }
         Ok(Self {
+            backup: backup.clone(),
             rows: RowPieces::load(backup).await.map_err(failure)?,
             chunks: ChunkFinder::of_backup(backup),
         })
@@ -99,6 +101,10 @@ impl ArchivedStore for BackupReader {
         let query = wire::Query { query: Some(query) };
         self.read(move |view| cairn_state::query::answer(view, query).ok()?.answer)
             .await
+    }
+
+    async fn record_damage(&self) {
+        self.backup.record_damage().await.ok();
     }
 
     async fn chunk(&self, chunk: ChunkId, length: u64) -> Result<Bytes, S3Error> {

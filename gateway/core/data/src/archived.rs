@@ -27,6 +27,9 @@ pub trait ArchivedStore: Debug + Send + Sync {
 
     /// Returns the verified content of a chunk, which has `length` bytes without compression.
     async fn chunk(&self, chunk: ChunkId, length: u64) -> Result<Bytes, S3Error>;
+
+    /// Records in the target the damage that reads have met, if the target allows it.
+    async fn record_damage(&self);
 }
 
 /// Returns the error for rows of a backup that do not fit together.

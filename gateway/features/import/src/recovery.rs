@@ -437,6 +437,13 @@ impl Kind for Recovery {
             }
             open.insert(job, backup);
         } else {
+            if work.failed > 0
+                || !step
+                    .as_ref()
+                    .is_ok_and(|step| step.tally.failures.is_empty())
+            {
+                backup.store.record_damage().await;
+            }
             specification.abort_uploads(work.service).await?;
         }
         step
