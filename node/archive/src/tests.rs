@@ -3,6 +3,7 @@
 mod backups;
 mod damage;
 mod locking;
+mod lookups;
 mod places;
 mod pruning;
 

@@ -103,6 +103,54 @@ fn a_complete_backup_is_verified_and_exported_also_with_damage() {
 }
 
 #[test]
+fn a_deleted_object_is_recovered_as_it_was_and_a_newer_object_is_kept() {
+    let site = Site::new(1);
+    let (server, target) = (site.start(), site.home().join("backups"));
+    let run = |words: &[&str]| backup(words, target.as_os_str(), &site.directories[0]);
+    let (client, mut objects) = (&server.client, Sums::new());
+    make_bucket(client, "files");
+    let headers = [
+        ("content-type", "application/pdf"),
+        ("x-amz-meta-owner", "7"),
+        ("x-amz-tagging", "class=private"),
+        (ENCRYPTION, "aws:kms"),
+    ];
+    put(client, &mut objects, "files/deleted", SHARDED, &headers);
+    put(client, &mut objects, "files/changed", INLINE, &[]);
+    let state = |path: &str| {
+        let response = send(client, Call::new("GET", path), &[]);
+        let names = [
+            "content-type",
+            "etag",
+            "last-modified",
+            "x-amz-meta-owner",
+            "x-amz-tagging-count",
+            ENCRYPTION,
+        ];
+        let headers = names.map(|name| format!("{:?}", response.header(name)));
+        (headers, sha256_hex(&response.body))
+    };
+    let before = [state("files/deleted"), state("files/changed")];
+    must_run(&mut run(&["create"]));
+    send(client, Call::new("DELETE", "files/deleted"), &[]);
+    put(client, &mut objects, "files/changed", INLINE, &[]);
+    let changed = state("files/changed");
+
+    assert!(must_run(run(&["ls"]).arg("s3://files")).contains("\t700000\tdeleted"));
+    let planned = must_run(run(&["recover", "--dry-run"]).arg("s3://files"));
+    assert!(
+        planned.contains("create\tdeleted") && planned.contains("keep\tchanged"),
+        "{planned}"
+    );
+    assert!(must_fail(run(&["recover"]).arg("s3://files/typo")).contains("has no objects"));
+    must_run(run(&["recover"]).arg("s3://files"));
+    assert_eq!(state("files/deleted"), before[0]);
+    assert_eq!(state("files/changed"), changed);
+    must_run(run(&["recover", "--overwrite"]).arg("s3://files/changed"));
+    assert_eq!(state("files/changed"), before[1]);
+}
+
+#[test]
 fn a_backup_in_a_locked_bucket_of_minio_is_verified_and_exported() {
     let (site, home) = (Site::new(1), tempfile::tempdir().unwrap());
     let Some(minio) = Minio::start(home.path()) else {
