@@ -2,6 +2,7 @@
 
 mod backups;
 mod damage;
+mod life;
 mod locking;
 mod lookups;
 mod places;
@@ -114,7 +115,10 @@ impl Store {
 
     /// Does everything but the last step of a backup.
     async fn send(&self, archive: &Archive, plan: BackupPlan) -> Result<Writer, ArchiveError> {
-        let mut writer = archive.begin(plan).await?;
+        self.send_with(archive.begin(plan).await?).await
+    }
+
+    async fn send_with(&self, mut writer: Writer) -> Result<Writer, ArchiveError> {
         for page in self.all_rows().chunks(9) {
             writer.push_rows(page).await?;
         }
