@@ -2,6 +2,7 @@
 
 mod backups;
 mod damage;
+mod healing;
 mod life;
 mod locking;
 mod lookups;
@@ -9,7 +10,6 @@ mod places;
 mod pruning;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -254,8 +254,20 @@ impl Rig {
     }
 
     async fn prune(&self, keep: u32) -> Result<Pruned, ArchiveError> {
-        let keep = NonZeroU32::new(keep).unwrap();
-        self.archive.prune(keep, PruneMode::Delete).await
+        let retention = Retention::last(keep.into());
+        self.archive.prune(&retention, PruneMode::Delete).await
+    }
+
+    async fn conditions(&self) -> Vec<Condition> {
+        let listed = self.archive.list().await.unwrap();
+        listed.iter().map(|one| one.condition).collect()
+    }
+
+    /// Changes the first byte of each file whose name begins with `folder` and contains `part`.
+    fn rot(&self, folder: &str, part: &str) {
+        for name in self.names(folder).iter().filter(|name| name.contains(part)) {
+            self.edit(name, |bytes| bytes[0] ^= 1);
+        }
     }
 
     async fn verify(&self) -> Verified {

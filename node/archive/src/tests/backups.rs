@@ -71,7 +71,8 @@ async fn the_index_of_a_target_that_is_never_pruned_stays_small() {
             assert_eq!(info.counts.sent_chunks, 3);
             last = Some(info.id);
         }
-        let names = rig.names("index/");
+        let mut names = rig.names("index/");
+        names.retain(|name| name != "index/probe");
         let runs: BTreeSet<_> = names.iter().map(|name| name.split('-').next()).collect();
         assert!(
             if denies_removal {

@@ -52,9 +52,11 @@ async fn damage_costs_only_what_it_touches_and_the_next_backup_heals_it() {
             let is_nameless = harm == Removal && name.starts_with("index/");
             assert!(is_nameless || named == [name.as_str()], "{case}: {named:?}");
 
-            Removal.apply(&rig, &name);
             rig.memory.state().bad_sector = None;
             store.back_up(&archive).await.unwrap();
+            if name.starts_with("index/") {
+                rig.prune(2).await.unwrap();
+            }
             let healed = archive.backup(Some(&id.to_string())).await.unwrap();
             let verified = healed.verify(&|_| {}).await.unwrap();
             assert!(verified.is_intact(), "{case}: {verified:?}");
@@ -133,7 +135,9 @@ async fn the_packs_replace_the_whole_index() {
     rig.delete("cairn-target");
     store.assert_is_in(&rig.open().await.unwrap(), id).await;
     assert_eq!(rig.verify().await.unindexed_chunks, 60);
-    rig.prune(1).await.unwrap();
+    let pruned = rig.copy().await;
+    pruned.prune(1).await.unwrap();
+    assert_eq!(pruned.verify().await.unindexed_chunks, 0);
     assert_eq!(
         store
             .back_up(&rig.archive)

@@ -60,7 +60,7 @@ async fn a_directory_holds_long_chunks_beside_foreign_files() {
     let second = new.back_up(&archive).await.unwrap();
     assert_eq!(second.counts.sent_chunks, 20);
     let pruned = archive
-        .prune(NonZeroU32::MIN, PruneMode::Delete)
+        .prune(&Retention::last(1), PruneMode::Delete)
         .await
         .unwrap();
     assert!(pruned.freed_bytes > 9 << 20);

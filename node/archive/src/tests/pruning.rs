@@ -30,7 +30,7 @@ async fn a_prune_frees_what_its_dry_run_announces() {
     let (before, changes) = (rig.bytes(""), rig.memory.state().changes);
     let planned = rig
         .archive
-        .prune(NonZeroU32::MIN, PruneMode::DryRun)
+        .prune(&Retention::last(1), PruneMode::DryRun)
         .await
         .unwrap();
     assert_eq!(rig.memory.state().changes, changes);
@@ -92,18 +92,21 @@ async fn a_prune_in_doubt_deletes_nothing() {
             rig.edit(&name, |bytes| bytes.truncate(bytes.len() - 1));
         }
     };
-    for case in ["backups/1-", "backups/3-", "index/1-", "rows/", "packs/"] {
+    for case in ["backups/3-", "rows/"] {
         let rig = original.copy().await;
         damage(&rig, case);
-        let names = rig.names("");
-        assert_eq!(kind(rig.prune(1).await), Some(ErrorKind::Damaged), "{case}");
-        assert_eq!(rig.names(""), names, "{case}");
+        for _ in 0..2 {
+            assert_eq!(kind(rig.prune(2).await), Some(ErrorKind::Damaged), "{case}");
+        }
+        rig.delete("damage/");
+        assert_eq!(rig.names(""), original.names(""), "{case}");
     }
     // Nothing but their tables would tell that these packs are needed.
     let rig = original.copy().await;
     rig.delete("index/");
     damage(&rig, "packs/");
-    assert_eq!(kind(rig.prune(3).await), Some(ErrorKind::Damaged));
+    assert_eq!(rig.prune(1).await.unwrap().removed, []);
+    assert_eq!(rig.names("packs/"), original.names("packs/"));
     let rig = original.copy().await;
     rig.delete("backups/");
     rig.prune(1).await.unwrap();
@@ -121,12 +124,13 @@ async fn no_intact_backup_gives_way_to_a_damaged_one() {
         {
             let rig = original.copy().await;
             rig.edit(name, |bytes| bytes[0] ^= 1);
-            assert_eq!(
-                kind(rig.prune(keep).await),
-                Some(ErrorKind::Damaged),
+            rig.prune(keep).await.unwrap();
+            assert!(
+                rig.conditions().await.contains(&Condition::Damaged),
                 "{name}"
             );
-            backups[0].1.assert_is_in(&rig.archive, backups[0].0).await;
+            let (id, store) = &backups[2 - keep as usize];
+            store.assert_is_in(&rig.archive, *id).await;
         }
     }
 }
@@ -140,7 +144,7 @@ async fn a_later_backup_that_reuses_a_damaged_pack_does_not_hide_it() {
     let pack = packs.iter().find(|name| name.contains("/2-")).unwrap();
     rig.edit(pack, |bytes| bytes[0] ^= 1);
     store.back_up(&rig.archive).await.unwrap();
-    assert_eq!(kind(rig.prune(1).await), Some(ErrorKind::Damaged));
+    assert_eq!(rig.prune(1).await.unwrap().removed, []);
 }
 
 #[tokio::test]
@@ -153,7 +157,7 @@ async fn a_sparse_pack_with_an_unreadable_chunk_stays() {
     {
         rig.edit(name, |bytes| bytes[0] ^= 1);
     }
-    let lost = rig.verify().await.lost_chunks;
+    let lost = rig.copy().await.verify().await.lost_chunks;
     assert!(!rig.prune(1).await.unwrap().damaged_files.is_empty());
     let verified = rig.verify().await;
     assert_eq!(verified.lost_chunks, lost);
@@ -172,6 +176,7 @@ async fn of_two_copies_of_a_chunk_the_intact_one_stays() {
     let first = rig.memory.state().files.clone();
     let packs = rig.names("packs/");
     rig.delete("index/");
+    rig.delete("packs/");
     let id = store.back_up(&rig.archive).await.unwrap().id;
     rig.memory.state().files.extend(first);
     for name in rig
@@ -187,7 +192,7 @@ async fn of_two_copies_of_a_chunk_the_intact_one_stays() {
 }
 
 #[tokio::test]
-async fn a_prune_stops_a_running_backup_and_spares_what_it_has_sent() {
+async fn a_prune_stops_a_running_backup_and_frees_what_it_has_sent() {
     let (rig, backups) = three_backups().await;
     let store = Store::of((0..30).chain(100..130));
     let running = store.send(&rig.archive, PLAN).await.unwrap();
@@ -204,9 +209,9 @@ async fn a_prune_stops_a_running_backup_and_spares_what_it_has_sent() {
     rig.prune(1).await.unwrap();
     assert_eq!(kind(running.finish().await), Some(ErrorKind::Changed));
     assert_eq!(assert_listed_are_whole(&rig, &backups).await, 1);
-    assert!(!sent.is_empty() && sent.iter().all(|name| !rig.names(name).is_empty()));
+    assert!(!sent.is_empty() && sent.iter().all(|name| rig.names(name).is_empty()));
     let resumed = store.back_up(&rig.archive).await.unwrap();
-    assert!(resumed.counts.sent_chunks <= 22);
+    assert!(resumed.counts.sent_chunks >= 30);
     store.assert_is_in(&rig.archive, resumed.id).await;
     assert!(rig.names("unfinished/").is_empty());
 }
@@ -271,4 +276,56 @@ async fn a_pack_that_a_listing_omits_is_not_taken_for_unused() {
     assert_eq!(kind(rig.prune(1).await), Some(ErrorKind::Changed));
     rig.memory.state().hides_packs = false;
     store.assert_is_in(&rig.archive, id).await;
+}
+
+#[tokio::test]
+async fn a_target_that_the_first_backup_has_filled_is_freed() {
+    let rig = Rig::new().await;
+    rig.memory.state().capacity = Some(30_000);
+    assert_eq!(
+        kind(Store::of(0..80).back_up(&rig.archive).await),
+        Some(ErrorKind::Full)
+    );
+    assert!(rig.bytes("packs/") > 0);
+    rig.memory.state().capacity = Some(0);
+    rig.prune(1).await.unwrap();
+    assert_eq!(rig.names(""), ["cairn-target"]);
+}
+
+#[tokio::test]
+async fn refused_deletions_harm_no_backup_and_add_no_data() {
+    let (rig, mut backups) = three_backups().await;
+    rig.memory.state().denies_removal = true;
+    let store = Store::of(0..3);
+    let overtaken = store.send(&rig.archive, PLAN).await.unwrap();
+    backups.push((store.back_up(&rig.archive).await.unwrap().id, store));
+    assert_eq!(rig.prune(9).await.unwrap().refusal, None);
+    assert_eq!(kind(overtaken.finish().await), Some(ErrorKind::Changed));
+    let failed = Store::of(50..60).send(&rig.archive, PLAN).await.unwrap();
+    failed.suspend().await.unwrap();
+    let before = rig.bytes("");
+    let pruned = rig.prune(1).await.unwrap();
+    assert!(pruned.refusal.is_some() && pruned.removed.is_empty());
+    assert_eq!((pruned.retained.len(), rig.bytes("")), (3, before));
+    assert_eq!(assert_listed_are_whole(&rig, &backups).await, 4);
+}
+
+#[tokio::test]
+async fn a_backup_between_two_others_is_removed() {
+    let (rig, backups) = three_backups().await;
+    let mut retention = Retention::last(1);
+    retention.spared.push(1..=1);
+    let pruned = rig.archive.prune(&retention, PruneMode::Delete).await;
+    assert_eq!(pruned.unwrap().removed, [backups[1].0]);
+    assert_eq!(assert_listed_are_whole(&rig, &backups).await, 2);
+}
+
+#[tokio::test]
+async fn a_lost_manifest_stops_only_the_prune_that_finds_it() {
+    let (rig, mut backups) = three_backups().await;
+    rig.rot("backups/", "/2-");
+    assert_eq!(kind(rig.prune(2).await), Some(ErrorKind::Damaged));
+    assert!(rig.prune(2).await.unwrap().freed_bytes > 0);
+    backups.remove(1);
+    assert_eq!(assert_listed_are_whole(&rig, &backups).await, 3);
 }
