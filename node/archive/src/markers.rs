@@ -11,7 +11,7 @@ use crate::{ArchiveError, BackupId, ErrorKind};
 
 const STOPPED: &str = ".stopped";
 
-fn begun(run: BackupId) -> String {
+pub(crate) fn begun(run: BackupId) -> String {
     format!("{UNFINISHED}/{run}")
 }
 
@@ -65,7 +65,7 @@ pub(crate) async fn check_running(context: &Context, run: BackupId) -> Result<()
     if files.length(&begun(run)).await?.is_some() && files.length(&stopped(run)).await?.is_none() {
         return Ok(());
     }
-    let why = "a prune or another backup has changed the target during this backup. The next backup continues from what was sent";
+    let why = "another backup or prune has changed the target meanwhile. Repeat the command";
     Err(context.error(ErrorKind::Changed, why))
 }
 

@@ -81,6 +81,8 @@ struct Prune {
     unfinished_since_ms: Option<u64>,
     /// All runs that had a marker at the start.
     known: BTreeSet<BackupId>,
+    /// The marked run that is copying chunks. Another prune stops it before it takes the copies for unused.
+    copying: Option<BackupId>,
     result: Pruned,
     written: u64,
 }
@@ -94,6 +96,9 @@ pub(crate) async fn prune(
     let recorded = prune.damage.backups().clone();
     prune.load_backups().await?;
     let mut packs = Inventory::load(&prune.context).await?.present;
+    if mode == PruneMode::Delete {
+        prune.check_alone().await?;
+    }
     prune.repair_index(&packs).await?;
     let expired = prune.select(retention).await?;
     prune.remove_backups(expired).await?;
@@ -147,6 +152,7 @@ impl Prune {
             unfinished: BTreeSet::new(),
             unfinished_since_ms: None,
             known: BTreeSet::new(),
+            copying: None,
             result: Pruned::default(),
             written: 0,
         };
@@ -227,7 +233,10 @@ impl Prune {
         Ok(refused)
     }
 
-    async fn check_alone(&self) -> Result<(), ArchiveError> {
+    async fn check_alone(&mut self) -> Result<(), ArchiveError> {
+        if let Some(run) = self.copying {
+            markers::check_running(&self.context, run).await?;
+        }
         let mut is_alone = true;
         for marker in markers::list(&self.context).await? {
             if !self.known.contains(&marker.run) {
@@ -237,10 +246,13 @@ impl Prune {
         }
         let (ids, Pruned { kept, removed, .. }) = (backup_ids(&self.context).await?, &self.result);
         let is_known = |id| kept.binary_search(id).is_ok() || removed.binary_search(id).is_ok();
-        if is_alone && ids.iter().all(is_known) {
+        if !ids.iter().all(is_known) {
+            // The new backup may count on files that were just deleted.
+            drop(self.damage.report().await);
+        } else if is_alone {
             return Ok(());
         }
-        let why = "a backup has begun during the prune, so the prune has stopped. Repeat it later";
+        let why = "a backup or another prune has begun during the prune, so the prune has stopped. Repeat it later";
         Err(self.context.error(ErrorKind::Changed, why))
     }
 }

@@ -389,6 +389,10 @@ impl Writer {
             run.write(&name, context.seal(&name, &content)?).await?;
         }
         // The backup exists. Whatever fails from here on is made up for by a later run.
+        if markers::check_running(context, run.id).await.is_err() {
+            // A prune of another copy of the store may have deleted packs since the last check.
+            drop(phase.damage.report().await);
+        }
         context.tidy(markers).await;
         drop(phase.damage.update().await);
         drop(phase.index.compact(&run, &inventory).await);

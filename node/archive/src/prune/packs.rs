@@ -13,7 +13,7 @@ use crate::locator::Located;
 use crate::names::{FileId, FileKind};
 use crate::packer::Packer;
 use crate::run::Run;
-use crate::{ArchiveError, ErrorKind, locks};
+use crate::{ArchiveError, BackupId, ErrorKind, locks, markers};
 
 /// The most rounds of a pass. Each round reads the whole index, and can copy at least half as much again as the last one.
 const ROUNDS_MAX: usize = 32;
@@ -63,6 +63,7 @@ impl Prune {
             && locks::may_rewrite_index(&self.context, None).await?
         {
             self.repack(census).await?;
+            self.unmark().await;
         }
         Ok(())
     }
@@ -76,7 +77,10 @@ impl Prune {
                 break;
             }
             let run = Run::new(&self.context, self.result.kept.last().copied(), None);
-            let rewritten = self.rewrite(census, &round.packs, &run).await;
+            let rewritten = match self.mark(run.id, &round).await {
+                Ok(()) => self.rewrite(census, &round.packs, &run).await,
+                Err(error) => Err(error),
+            };
             self.written += run.written();
             match rewritten {
                 Ok(replaced) => {
@@ -105,6 +109,23 @@ impl Prune {
         let rest = self.plan_round(census, &handled, 0).await?;
         self.result.unreclaimed_bytes += rest.deferred_bytes;
         Ok(())
+    }
+
+    /// Makes a round that copies chunks visible to other prunes.
+    async fn mark(&mut self, run: BackupId, round: &Round) -> Result<(), ArchiveError> {
+        self.unmark().await;
+        if round.used_bytes > 0 {
+            self.known.insert(run);
+            markers::begin(&self.context, run).await?;
+            self.copying = Some(run);
+        }
+        Ok(())
+    }
+
+    async fn unmark(&mut self) {
+        if let Some(run) = self.copying.take() {
+            self.context.tidy(vec![markers::begun(run)]).await;
+        }
     }
 
     /// Selects sparse packs whose used bytes fit into `budget`. A pack is `handled` once, although it can stay.

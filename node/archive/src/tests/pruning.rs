@@ -329,3 +329,19 @@ async fn a_lost_manifest_stops_only_the_prune_that_finds_it() {
     backups.remove(1);
     assert_eq!(assert_listed_are_whole(&rig, &backups).await, 3);
 }
+
+#[tokio::test]
+async fn two_prunes_at_once_harm_no_backup() {
+    let (original, backups) = three_backups().await;
+    for delay in (0..120).step_by(5) {
+        let rig = original.copy().await;
+        let late = async {
+            for _ in 0..delay {
+                tokio::task::yield_now().await;
+            }
+            rig.prune(1).await
+        };
+        drop(tokio::join!(rig.prune(1), late));
+        assert!(assert_listed_are_whole(&rig, &backups).await >= 1);
+    }
+}
