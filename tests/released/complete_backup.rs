@@ -3,17 +3,19 @@
 //! `level-20/complete-backup.tar.gz` has the target and the master key that [`a_new_store_is_backed_up`] leaves. With an
 //! absolute path in `CAIRN_ARCHIVE`, the test packs them into this file.
 
+use std::path::Path;
 use std::process::Command;
 
 use cairn_compat_suite::Call;
-use cairn_tests::backups::SavedStore;
+use cairn_tests::backups::{SavedStore, backup};
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{must_put, put};
 use cairn_tests::server::Site;
 use cairn_tests::tools::must_run;
 use cairn_tests::{log_files, s3};
 
-use crate::release;
 use crate::versions::send;
+use crate::{clock, release};
 
 const LENGTHS: [usize; 3] = [0, 100, 5_000];
 
@@ -82,4 +84,50 @@ fn the_stored_backups_are_restored() {
     let home = Site::new(0);
     release::unpack("../level-20/complete-backup.tar.gz", home.home());
     must_restore(&SavedStore::at(home.home()));
+}
+
+fn pack_bytes(target: &Path) -> u64 {
+    let entries = |folder: &Path| {
+        std::fs::read_dir(folder)
+            .expect("the folder exists")
+            .map(Result::unwrap)
+    };
+    let packs = entries(&target.join("packs")).flat_map(|folder| entries(&folder.path()));
+    packs
+        .map(|pack| pack.metadata().expect("the pack exists").len())
+        .sum()
+}
+
+#[test]
+#[ignore = "full check: slow"]
+fn the_stored_target_continues_without_a_second_copy() {
+    let home = Site::new(0);
+    release::unpack("../level-20/complete-backup.tar.gz", home.home());
+    let saved = SavedStore::at(home.home());
+    let (site, before) = (saved.new_site(1), pack_bytes(&saved.target));
+    must_run(saved.restore(&site).arg("--clock-is-behind"));
+    let server = site.start();
+    // The store knows the target under the path at which the archive was made.
+    must_run(backup(&server, "forget").arg("/tmp/cairn-test-WA9fFI/backup"));
+    must_run(&mut backup(&server, "release"));
+    clock::accept(&server.client);
+    must_put(&server.client, "kept/new", &content(10_000));
+    let mut create = backup(&server, "create");
+    create.arg(&saved.target).arg("--take-over");
+    eventually("the feature level allows a takeover", HANG_LIMIT, || {
+        let output = create.output().unwrap();
+        let why = String::from_utf8_lossy(&output.stderr).into_owned();
+        output.status.success().then_some(()).ok_or(why)
+    });
+    server.stop();
+    let added = pack_bytes(&saved.target) - before;
+    assert!(added < before / 10, "{added} bytes were added to {before}");
+
+    let site = saved.new_site(1);
+    must_run(saved.restore(&site).arg("--clock-is-behind"));
+    let server = site.start();
+    let get = |path: &str| send(&server.client, &Call::new("GET", path), 200).body;
+    assert!(get("kept/new") == content(10_000));
+    assert_eq!(get("logs/again").len(), 3_000_001);
+    server.stop();
 }

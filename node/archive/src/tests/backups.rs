@@ -236,15 +236,39 @@ async fn the_files_reveal_neither_content_nor_hashes() {
 }
 
 /// The file has the name and the hexadecimal content of each file of a target. It must never change.
-#[tokio::test]
-async fn a_target_of_version_1_stays_readable() {
+async fn target_of_version_1() -> Rig {
     let memory = Memory::default();
     for line in include_str!("version-1.tsv").lines() {
         let (name, content) = line.split_once('\t').unwrap();
         let file = (hex::decode(content).unwrap().into(), 0);
         memory.state().files.insert(name.to_owned(), file);
     }
-    let rig = Rig::on(Arc::new(memory), connection(Target::Directory("/b".into()))).await;
+    Rig::on(Arc::new(memory), connection(Target::Directory("/b".into()))).await
+}
+
+#[tokio::test]
+async fn a_restored_store_sends_no_chunk_of_version_1_again() {
+    let (rig, mut plan) = (target_of_version_1().await, PLAN);
+    plan.history.generation += 1;
+    let (backup, mut store) = (rig.archive.backup(None).await.unwrap(), Store::of(901..902));
+    let mut chunks = backup.chunks().await.unwrap();
+    while let Some(ReadChunk { chunk, row, stored }) = chunks.next().await.unwrap() {
+        if let Ok(stored) = stored {
+            let key = ChunkKey(chunk).encode().into();
+            store.rows.insert(key, ChunkKey::encode_row(&row));
+            store.chunks.insert(chunk, stored);
+        }
+    }
+    let writer = store.send(&rig.archive, plan).await.unwrap();
+    let info = writer.finish().await.unwrap();
+    assert_eq!((info.counts.chunks, info.counts.sent_chunks), (3, 1));
+    rig.prune(1).await.unwrap();
+    store.assert_is_in(&rig.archive, info.id).await;
+}
+
+#[tokio::test]
+async fn a_target_of_version_1_stays_readable() {
+    let rig = target_of_version_1().await;
     let backup = rig.archive.backup(None).await.unwrap();
     assert_eq!(
         (backup.info().history, backup.info().time_ms),
