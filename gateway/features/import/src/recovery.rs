@@ -419,11 +419,11 @@ impl Kind for Recovery {
             Some(backup) => Ok(backup),
             None => self.open(work, &specification).await,
         };
-        let backup = match opened {
-            Err(BackupError::Absent(why)) => return await_target(work, cursor, why),
-            opened => opened.map_err(job_error)?,
+        let step = match &opened {
+            Ok(backup) => recover_page(work, backup, &cursor.after).await,
+            Err(BackupError::Absent(why)) => await_target(work, cursor, why.clone()),
+            Err(error) => Err(job_error(error.clone())),
         };
-        let step = recover_page(work, &backup, &cursor.after).await;
         if work.dry_run.is_some() {
             return step;
         }
@@ -435,13 +435,13 @@ impl Kind for Recovery {
             if open.len() >= OPEN_MAX {
                 open.pop_first();
             }
-            open.insert(job, backup);
+            open.extend(opened.ok().map(|backup| (job, backup)));
         } else {
-            if work.failed > 0
-                || !step
+            let is_flawless = work.failed == 0
+                && step
                     .as_ref()
-                    .is_ok_and(|step| step.tally.failures.is_empty())
-            {
+                    .is_ok_and(|step| step.tally.failures.is_empty());
+            if !is_flawless && let Ok(backup) = opened {
                 backup.store.record_damage().await;
             }
             specification.abort_uploads(work.service).await?;
