@@ -192,7 +192,7 @@ fn last_backup(target: &BackupTargetStatus) -> String {
             duration(target.age_seconds)
         ),
         Some(_) => format!("{} ago", duration(target.age_seconds)),
-        None => "no good backup yet".to_owned(),
+        None => "no good backup".to_owned(),
     };
     let running = target
         .running

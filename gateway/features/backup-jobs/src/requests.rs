@@ -417,7 +417,10 @@ impl Backups {
             ..target
         };
         match target.check_owner(&found.backups) {
-            Err(_) if found.take_over => target.continue_after(&found.backups),
+            Err(_) if found.take_over => {
+                target.continue_after(&found.backups);
+                target.maintenance_failure = None;
+            }
             checked => checked?,
         }
         target.fit_into_row();

@@ -203,6 +203,7 @@ async fn an_older_copy_continues_after_a_takeover_and_spares_the_other_history()
             .message
             .contains("--take-over")
     );
+    assert!(store.status().await.last_backup.is_none());
     let refused = store.prune(json!({ "keep": 1 })).await.unwrap();
     assert_eq!(store.ended(&refused).await.status, JobStatus::Failed);
 

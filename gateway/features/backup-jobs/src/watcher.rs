@@ -168,9 +168,8 @@ impl TargetWatcher {
                 Err(error) if error.may_pass() && known.unusable.is_some() => {}
                 Err(error) => {
                     target.unusable = Some(target::message_of(error));
-                    target
-                        .last_good
-                        .take_if(|_| matches!(error, BackupError::Absent(_)));
+                    // The backup may be gone, also because another copy of the store has pruned it.
+                    target.last_good.take_if(|_| !error.may_pass());
                 }
             }
             Ok(())
