@@ -19,7 +19,7 @@ pub(crate) struct RestoreBackupArgs {
     /// File containing the master key of the store that was backed up. Alternatively, set `CAIRN_MASTER_KEY`
     #[arg(long, value_name = "FILE", env = "CAIRN_MASTER_KEY_FILE", value_parser = setting::path())]
     pub(crate) master_key_file: Option<PathBuf>,
-    /// ID or number of the backup, as `cairn backup list` shows it, or a time such as 2026-03-01 or "7d ago". Defaults to the newest backup without gaps
+    /// ID or number of the backup, as `cairn backup list` shows it, or a time such as 2026-03-01 or "7d ago". Defaults to the newest good backup
     #[arg(long, value_name = "ID", value_parser = parse::backup)]
     pub(crate) backup: Option<String>,
     /// Percentage of each file system that stays free, as for `cairn server`

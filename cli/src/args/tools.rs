@@ -54,7 +54,7 @@ pub(crate) struct RestoreArgs {
     /// lack. For the metadata backup of a single server, the data directory may be empty
     #[arg(long, value_name = "PATH", conflicts_with_all = ["look", "disks_only"])]
     pub(crate) backup: Option<PathBuf>,
-    /// ID, number or date of the complete backup. Defaults to the newest good backup in the target
+    /// ID, number or date of the complete backup. Defaults to the newest backup in the target
     #[arg(long, value_name = "ID", requires = "backup", value_parser = parse::backup)]
     pub(crate) backup_id: Option<String>,
     /// Restore even if this machine's clock is behind the metadata. The store's time then stands still until the clock

@@ -39,7 +39,7 @@ use destination::Destination;
 pub(crate) use destination::refuse_unfinished;
 use rows::Translation;
 use shards::ShardWriter;
-use source::Source;
+use source::{Disks, Source};
 
 /// The rows of chunks that are committed together.
 const BATCH_ROWS: usize = 1_024;
@@ -51,7 +51,7 @@ const LOSSES_TOLD: usize = 20;
 pub struct RestoreSettings {
     /// The target of the backups, and the master key.
     pub connection: Connection,
-    /// The ID or the number of the backup. Without it, the newest backup without gaps is taken.
+    /// The ID or the number of the backup. Without it, the newest good backup is taken.
     pub backup: Option<String>,
     /// The data directories of the new server.
     pub dirs: Vec<PathBuf>,
@@ -113,7 +113,7 @@ async fn check_and_restore(
     };
     let mut destination = Destination::check(&settings.dirs, target)?;
     let (connection, id) = (&settings.connection, settings.backup.as_deref());
-    let source = Source::open(connection, id, "--backup", world.clock.as_ref(), output).await?;
+    let source = Source::open(connection, id, Disks::Empty, world.clock.as_ref(), output).await?;
     let info = source.backup.info().clone();
     let former = source.cluster_row().await?;
     source.check_clock(settings.clock)?;
@@ -187,6 +187,7 @@ async fn write_store(
     metadata.copy_rows(source).await?;
     let writer = ShardWriter::new(&node, &directories.paths);
     metadata.copy_chunks(source, writer, &mut restored).await?;
+    source.record_losses().await;
     data_dirs::close(None, node).await?;
 
     source.output.status("checking the metadata");

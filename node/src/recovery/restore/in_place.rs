@@ -13,7 +13,7 @@ use cairn_wire::metadata::Role;
 
 use super::backup_target::{BackupRows, own_identity};
 use super::complete::rows::{BackupJobs, failed, get};
-use super::complete::source::Source;
+use super::complete::source::{Disks, Source};
 use super::complete::{RestoreOutput, begin_voter, destination};
 use super::{Clock, RestoredBackup, Stopped, UNPACKED, is_member, refill, replace_metadata};
 use crate::data_dirs::SHARDS;
@@ -31,7 +31,7 @@ const RAFT_ROWS: u8 = 0x00;
 pub struct InPlaceSettings {
     /// The target of the backups, and the master key.
     pub connection: Connection,
-    /// The backup, unless it is the newest good one.
+    /// The backup, unless it is the newest one.
     pub backup: Option<String>,
     /// The data directory that gets the metadata.
     pub dir: PathBuf,
@@ -61,7 +61,7 @@ pub async fn restore(
     let (dir, connection, world) = (settings.dir.as_path(), &settings.connection, World::real());
     file_permissions::check(&[dir.to_path_buf()])?;
     let id = settings.backup.as_deref();
-    let source = Source::open(connection, id, "--backup-id", world.clock.as_ref(), output).await?;
+    let source = Source::open(connection, id, Disks::Own, world.clock.as_ref(), output).await?;
     source.check_clock(settings.clock)?;
     let cluster = source.cluster_row().await?;
     let mut disks = identity::with_siblings(dir);
@@ -88,6 +88,7 @@ pub async fn restore(
             let disks = Directories::new(own, disks);
             refilled = Some(refill::run(&source, voter.store(), cluster, &disks, &world).await?);
         }
+        source.record_losses().await;
         voter.finish(world.entropy.as_ref()).map_err(failed)?;
         Ok(rows)
     };

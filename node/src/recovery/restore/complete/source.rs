@@ -5,7 +5,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use cairn_archive::{
-    Archive, ArchiveError, Backup, BackupId, Connection, ErrorKind, ListedBackup, Loss, Row,
+    Archive, ArchiveError, Backup, BackupId, Condition, Connection, ErrorKind, ListedBackup, Loss,
+    Row,
 };
 use cairn_objects::Timestamp;
 use cairn_state::keyspace::KeyKind as _;
@@ -24,12 +25,23 @@ const SLOW_READ: Duration = Duration::from_secs(30);
 /// The time between two lines of progress.
 const PROGRESS_EVERY: Duration = Duration::from_millis(200);
 
-fn fatal(error: &ArchiveError, option: &str) -> Fatal {
-    Fatal::from_text(match error.kind() {
-        ErrorKind::Damaged => {
-            format!("{error}. An older backup may be intact: select it with `{option} ID`")
-        }
-        _ => error.to_string(),
+/// The disks that a backup is restored on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disks {
+    Empty,
+    /// They may have what the newest backup lacks, and an older backup would discard more objects.
+    Own,
+}
+
+fn fatal(error: &ArchiveError, disks: Disks) -> Fatal {
+    let mut text = error.to_string();
+    if error.kind() == ErrorKind::Damaged {
+        text += ". An older backup may be intact: select it with `--backup ID`";
+    }
+    Fatal::from_text(match disks {
+        Disks::Empty => text,
+        // `cairn restore` has another name for the option, which the archive's own advice mentions too.
+        Disks::Own => text.replace("`--backup ", "`--backup-id "),
     })
 }
 
@@ -40,8 +52,7 @@ pub(crate) struct Source<'a> {
     connection: &'a Connection,
     clock: &'a dyn Clock,
     next_progress: Cell<Duration>,
-    /// The option with which the command selects a backup.
-    option: &'static str,
+    disks: Disks,
     last_loss: Cell<String>,
     told_losses: RefCell<Vec<String>>,
 }
@@ -51,16 +62,16 @@ impl<'a> Source<'a> {
     pub(crate) async fn open(
         connection: &'a Connection,
         id: Option<&str>,
-        option: &'static str,
+        disks: Disks,
         clock: &'a dyn Clock,
         output: &'a dyn RestoreOutput,
     ) -> Result<Self, Fatal> {
-        let fatal = |error| fatal(&error, option);
+        let fatal = |error| fatal(&error, disks);
         let archive = Archive::open(connection).await.map_err(fatal)?;
         let mut id = id.map(str::to_owned);
-        if id.is_none() {
+        if id.is_none() && disks == Disks::Empty {
             let listed = archive.list().await.map_err(fatal)?;
-            id = choose(&listed, option, output)?.map(|id| id.to_string());
+            id = choose(&listed, output)?.map(|id| id.to_string());
         }
         let backup = archive.backup(id.as_deref()).await.map_err(fatal)?;
         archive.set_patience(OUTAGE_MAX);
@@ -79,7 +90,7 @@ impl<'a> Source<'a> {
             connection,
             clock,
             next_progress: Cell::default(),
-            option,
+            disks,
             last_loss: Cell::default(),
             told_losses: RefCell::default(),
         })
@@ -136,7 +147,7 @@ impl<'a> Source<'a> {
         &self,
         read: impl Future<Output = Result<T, ArchiveError>>,
     ) -> Result<T, Fatal> {
-        let fatal = |error| fatal(&error, self.option);
+        let fatal = |error| fatal(&error, self.disks);
         let mut read = pin!(read);
         tokio::select! {
             biased;
@@ -165,6 +176,16 @@ impl<'a> Source<'a> {
         Ok(())
     }
 
+    /// Records the damage that the restore has met in the target, so that later backups do not rely on those files.
+    pub(crate) async fn record_losses(&self) {
+        let has_losses = !self.told_losses.borrow().is_empty();
+        if has_losses && let Err(error) = self.backup.record_damage().await {
+            self.output.note(&format!(
+                "The damage could not be recorded in the target: {error}"
+            ));
+        }
+    }
+
     /// Shows the progress, a few times a second at most.
     pub(crate) fn show(&self, text: impl FnOnce() -> String) {
         let now = self.clock.monotonic();
@@ -175,35 +196,25 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Returns the newest backup without gaps, or else the newest one that can be read. Tells of newer ones.
-fn choose(
-    listed: &[ListedBackup],
-    option: &str,
-    output: &dyn RestoreOutput,
-) -> Result<Option<BackupId>, Fatal> {
-    let newest = |gaps_max: u64| {
-        let fits = |one: &ListedBackup| {
-            one.info
-                .as_ref()
-                .is_ok_and(|info| info.counts.gaps <= gaps_max)
-        };
-        listed.iter().rposition(fits)
-    };
-    let Some(at) = newest(0).or_else(|| newest(u64::MAX)) else {
+/// Returns the newest good backup, or else the newest one that can be read. Tells of newer ones.
+fn choose(listed: &[ListedBackup], output: &dyn RestoreOutput) -> Result<Option<BackupId>, Fatal> {
+    let good = listed
+        .iter()
+        .rposition(|one| one.condition == Condition::Good);
+    let Some(at) = good.or_else(|| listed.iter().rposition(|one| one.info.is_ok())) else {
         return Ok(None);
     };
     for ListedBackup { id, info, .. } in listed.iter().skip(at + 1) {
         output.note(&match info {
             Ok(info) => format!(
-                "Backup {id} of {} is newer, but lacks {} chunks. To restore it instead, add `{option} {id}`.",
+                "Backup {id} of {} is newer, but has gaps or is damaged. To restore it instead, add `--backup {id}`.",
                 Timestamp::from_millis(info.time_ms).to_iso8601(),
-                info.counts.gaps
             ),
             Err(error) if error.kind() == ErrorKind::Damaged => {
                 format!("Backup {id} is newer, but cannot be read: {error}")
             }
             // An outage or an old program is no reason to restore older data.
-            Err(error) => return Err(fatal(error, option)),
+            Err(error) => return Err(fatal(error, Disks::Empty)),
         });
     }
     Ok(listed.get(at).map(|one| one.id))
