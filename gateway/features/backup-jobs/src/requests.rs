@@ -419,7 +419,7 @@ impl Backups {
         match target.check_owner(&found.backups) {
             Err(_) if found.take_over => {
                 target.continue_after(&found.backups);
-                target.maintenance_failure = None;
+                (target.failure, target.maintenance_failure) = (None, None);
             }
             checked => checked?,
         }
