@@ -124,6 +124,11 @@ impl KnownDamage {
         self.record.needs_survey |= self.record.suspects.add_all(&found);
     }
 
+    /// Makes the next survey read all rows of a backup.
+    pub(crate) fn suspect_rows(&mut self, id: BackupId) {
+        self.record.suspects.stems.insert(id.manifest());
+    }
+
     /// Records at once that something is lost. Until a survey is stored, each reader makes its own.
     pub(crate) async fn report(&mut self) -> Result<(), ArchiveError> {
         self.collect();

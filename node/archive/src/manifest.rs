@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::context::{Context, Copies};
 use crate::error::Read;
 use crate::names::{self, BACKUPS, DESCRIPTION, PieceId};
-use crate::{ArchiveError, BackupId, ErrorKind, Fault, TargetId};
+use crate::{ArchiveError, BackupId, ErrorKind, Fault, TargetId, markers};
 
 /// One history of one store. A restore begins a new generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -234,8 +234,9 @@ pub(crate) async fn backup_ids(context: &Context) -> Result<Vec<BackupId>, Archi
     Ok(ids.collect::<BTreeSet<_>>().into_iter().collect())
 }
 
-/// Writes the second copy of each manifest that has only one.
-pub(crate) async fn restore_copies(context: &Context) -> Result<(), ArchiveError> {
+/// Writes the second copy of each manifest that has only one. A prune of another copy of the store may be deleting that
+/// manifest, so `run` must have its marker, and a copy must not outlive its source.
+pub(crate) async fn restore_copies(context: &Context, run: BackupId) -> Result<(), ArchiveError> {
     let files = context.list(BACKUPS).all().await?;
     let present: BTreeSet<String> = files.into_iter().map(|file| file.name).collect();
     for name in &present {
@@ -246,10 +247,15 @@ pub(crate) async fn restore_copies(context: &Context) -> Result<(), ArchiveError
             if !present.contains(&copy)
                 && let Ok(content) = context.read_sealed(name).await?
             {
+                markers::check_running(context, run).await?;
                 context
                     .files
                     .write(&copy, context.seal(&copy, &content)?)
                     .await?;
+                let files = context.list(BACKUPS).all().await?;
+                if files.iter().all(|file| file.name != *name) {
+                    context.files.remove(&copy).await?;
+                }
             }
         }
     }

@@ -248,6 +248,9 @@ impl Prune {
         let is_known = |id| kept.binary_search(id).is_ok() || removed.binary_search(id).is_ok();
         if !ids.iter().all(is_known) {
             // The new backup may count on files that were just deleted.
+            for id in ids.iter().filter(|id| !is_known(*id)) {
+                self.damage.suspect_rows(*id);
+            }
             drop(self.damage.report().await);
         } else if is_alone {
             return Ok(());

@@ -187,10 +187,10 @@ impl Writer {
         };
         confirm(&context, manifest.identity()).await?;
         drop(markers::remove_partial_files(&context).await);
-        drop(manifest::restore_copies(&context).await);
         let earlier = markers::list(&context).await?;
         let mut markers: Vec<String> = earlier.into_iter().map(|marker| marker.name).collect();
         markers.push(markers::begin(&context, run.id).await?);
+        drop(manifest::restore_copies(&context, run.id).await);
         Ok(Self {
             phase: Phase::Rows(Box::new(RowWriter::new(&run))),
             run,
@@ -390,7 +390,8 @@ impl Writer {
         }
         // The backup exists. Whatever fails from here on is made up for by a later run.
         if markers::check_running(context, run.id).await.is_err() {
-            // A prune of another copy of the store may have deleted packs since the last check.
+            // A prune of another copy of the store may have deleted files since the last check.
+            phase.damage.suspect_rows(run.id);
             drop(phase.damage.report().await);
         }
         context.tidy(markers).await;

@@ -345,3 +345,16 @@ async fn two_prunes_at_once_harm_no_backup() {
         assert!(assert_listed_are_whole(&rig, &backups).await >= 1);
     }
 }
+
+#[tokio::test]
+async fn a_stopped_backup_does_not_revive_a_half_deleted_manifest() {
+    let (rig, backups) = three_backups().await;
+    let run = rig.archive.begin(PLAN).await.unwrap().id();
+    let context = Context::new(&rig.connection, rig.memory.clone(), SMALL);
+    markers::stop(&context, run).await.unwrap();
+    let [first, _] = names::copies(&backups[0].0.manifest());
+    rig.delete(&first);
+    let restored = manifest::restore_copies(&context, run).await;
+    assert_eq!(kind(restored), Some(ErrorKind::Changed));
+    assert!(rig.names(&first).is_empty());
+}
