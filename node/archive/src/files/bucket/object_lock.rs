@@ -19,6 +19,26 @@ const VERSIONS_MAX: usize = 1_000;
 const COMPLIANCE: &str = "COMPLIANCE";
 const GOVERNANCE: &str = "GOVERNANCE";
 
+struct VersionLock {
+    /// Is 0 if the store shows no lock.
+    until_ms: u64,
+    mode: Option<&'static str>,
+}
+
+fn mode_named(name: &str) -> &'static str {
+    if name == GOVERNANCE {
+        GOVERNANCE
+    } else {
+        COMPLIANCE
+    }
+}
+
+fn retention_document(mode: &str, until: &str) -> Bytes {
+    Bytes::from(format!(
+        "<Retention><Mode>{mode}</Mode><RetainUntilDate>{until}</RetainUntilDate></Retention>"
+    ))
+}
+
 fn id_of(version: &StoredVersion) -> &str {
     version.version_id.as_deref().unwrap_or("null")
 }
@@ -44,11 +64,8 @@ impl Bucket {
             probed => probed?,
         }
         // Changing the mode that the default retention has set would need the permission to bypass it.
-        self.lock_mode
-            .get_or_init(|| match element(&configuration, "Mode").as_deref() {
-                Some(GOVERNANCE) => GOVERNANCE,
-                _ => COMPLIANCE,
-            });
+        let mode = element(&configuration, "Mode").unwrap_or_default();
+        self.lock_mode.get_or_init(|| mode_named(&mode));
         Ok(())
     }
 
@@ -134,29 +151,39 @@ impl Bucket {
             let Err(error) = self.delete(name, Some(id_of(version))).await else {
                 continue;
             };
-            // If the key may not delete versions, a lifecycle rule can expire the file behind a delete marker.
-            if error.kind() == ErrorKind::Refused
-                && markers.is_empty()
-                && self.retention_ms(name, Some(id_of(version))).await? < self.clock.wall()
-            {
-                self.delete(name, None).await?;
+            if error.kind() == ErrorKind::Refused {
+                let until_ms = self.retention(name, Some(id_of(version))).await?.until_ms;
+                if until_ms > self.clock.wall() {
+                    let until = Timestamp::from_millis(until_ms).to_iso8601();
+                    let why = format!("it is locked until {until}. A later prune deletes it");
+                    return Err(self.error(ErrorKind::Refused, name, &why));
+                }
+                // If the key may not delete versions, a lifecycle rule can expire the file behind a delete marker.
+                if markers.is_empty() {
+                    self.delete(name, None).await?;
+                }
             }
             return Err(error);
         }
         Ok(())
     }
 
-    /// When the lock of a version ends, or 0 if the store shows none.
-    async fn retention_ms(&self, name: &str, version: Option<&str>) -> Result<u64, ArchiveError> {
+    async fn retention(
+        &self,
+        name: &str,
+        version: Option<&str>,
+    ) -> Result<VersionLock, ArchiveError> {
         let query = version.map(|id| ("versionId", id));
         let answer = self.send(name, query.as_slice(), Request::Head).await?;
         if !matches!(answer.status, StatusCode::OK | StatusCode::NOT_FOUND) {
             return Err(self.refusal(name, &answer));
         }
         let until = answer.header("x-amz-object-lock-retain-until-date");
-        Ok(until
-            .and_then(Timestamp::from_any_zone)
-            .map_or(0, |until| until.millis()))
+        let until = until.and_then(Timestamp::from_any_zone);
+        Ok(VersionLock {
+            until_ms: until.map_or(0, |until| until.millis()),
+            mode: answer.header("x-amz-object-lock-mode").map(mode_named),
+        })
     }
 
     async fn put_retention(
@@ -165,16 +192,26 @@ impl Bucket {
         version: Option<&str>,
         until_ms: u64,
     ) -> Result<(), ArchiveError> {
-        let mode = self.lock_mode.get().unwrap_or(&COMPLIANCE);
+        let mode = self.lock_mode.get().copied().unwrap_or(COMPLIANCE);
         let until = Timestamp::from_millis(until_ms).to_iso8601();
-        let document = Bytes::from(format!(
-            "<Retention><Mode>{mode}</Mode><RetainUntilDate>{until}</RetainUntilDate></Retention>"
-        ));
         let mut query = vec![("retention", "")];
         query.extend(version.map(|id| ("versionId", id)));
-        let answer = self.put(name, &query, &document).await?;
-        // A store refuses to shorten a lock.
-        if answer.status.is_success() || self.retention_ms(name, version).await? >= until_ms {
+        let mut answer = self
+            .put(name, &query, &retention_document(mode, &until))
+            .await?;
+        // A store refuses to shorten a lock, and to change its mode.
+        if !answer.status.is_success() {
+            let existing = self.retention(name, version).await?;
+            if existing.until_ms >= until_ms {
+                return Ok(());
+            }
+            if let Some(other) = existing.mode.filter(|other| *other != mode) {
+                answer = self
+                    .put(name, &query, &retention_document(other, &until))
+                    .await?;
+            }
+        }
+        if answer.status.is_success() {
             return Ok(());
         }
         let why = format!(
@@ -211,7 +248,7 @@ impl ObjectLock for Bucket {
 
     async fn locked_until_ms(&self, name: &str) -> Result<u64, ArchiveError> {
         match self.versions(name).await?.first() {
-            Some(oldest) => self.retention_ms(name, Some(oldest)).await,
+            Some(oldest) => Ok(self.retention(name, Some(oldest)).await?.until_ms),
             None => Ok(0),
         }
     }
@@ -274,6 +311,25 @@ mod tests {
         for (head, id) in server.await.unwrap()[7..].iter().zip([2, 9, 0]) {
             assert!(head.starts_with(&format!("DELETE /b/p/index/b?versionId={id} ")));
         }
+    }
+
+    #[tokio::test]
+    async fn a_refused_lock_is_retried_in_the_mode_of_the_existing_lock() {
+        let headers = "x-amz-object-lock-mode: GOVERNANCE\r\nconnection:";
+        let (files, _server) = scripted(vec![
+            page(&[], false),
+            response(200, ENABLED),
+            page(&[], false),
+            page(&[("a", 1)], false),
+            response(403, ""),
+            response(200, "").replace("connection:", headers),
+            response(200, ""),
+        ])
+        .await;
+        files.top().await.unwrap();
+        let listed = files.list("index", None).await.unwrap().files;
+        let bucket = files.object_lock().unwrap();
+        assert_eq!(bucket.extend(&listed[0], 1_000).await, Ok(()));
     }
 
     #[tokio::test]
