@@ -62,7 +62,7 @@ pub(super) fn own_identity(dir: &Path, cluster: &[u8]) -> Result<Option<Identity
     };
     if let Some(own) = own.filter(|own| own.cluster != cluster) {
         let why = format!(
-            "it belongs to {own}, but the backup to store {}: name a directory of that store, or an empty one",
+            "it belongs to {own}, but the backup to store {}: name a directory of that store. If none has survived, use empty directories: with `cairn backup restore` for a complete backup, or with this command for a metadata backup",
             hex::encode(cluster)
         );
         return Err(Fatal::new(dir.display(), why));
