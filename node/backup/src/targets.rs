@@ -33,6 +33,8 @@ const FULL_ADVICE: &str = "Add space to the target, or delete data from the stor
 
 /// For how long a read for a lost chunk is repeated during an outage. A job may ask for many chunks.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
+/// How long a recovery waits to learn whether its backup is damaged.
+const VERDICT_WITHIN: Duration = Duration::from_secs(5);
 
 /// Writes the backups of the store in which it runs.
 #[derive(Debug)]
@@ -196,7 +198,13 @@ impl Archiver for StoreArchiver {
         // The job shows an outage as its problem, and repeats the step.
         archive.set_patience(CHUNK_PATIENCE);
         let backup = archive.backup(backup).await.map_err(failed)?;
+        // This can need a long survey, and only serves a warning.
+        let is_damaged = tokio::select! {
+            all = archive.damaged_backups() => all.is_ok_and(|all| all.contains(&backup.info().id)),
+            () = service.clock.sleep(VERDICT_WITHIN) => false,
+        };
         Ok(BackupContents {
+            is_damaged,
             id: backup.info().id.to_string(),
             time: Timestamp::from_millis(backup.info().time_ms),
             store: Arc::new(BackupReader::open(&backup).await?),

@@ -148,6 +148,74 @@ fn a_deleted_object_is_recovered_as_it_was_and_a_newer_object_is_kept() {
     assert_eq!(state("files/changed"), changed);
     must_run(run(&["recover", "--overwrite"]).arg("s3://files/changed"));
     assert_eq!(state("files/changed"), before[1]);
+
+    send(
+        client,
+        Call::new("DELETE", "files/deleted").query("tagging", ""),
+        &[],
+    );
+    put(
+        client,
+        &mut objects,
+        "files/changed",
+        INLINE,
+        &[(ENCRYPTION, "AES256")],
+    );
+    must_run(run(&["recover", "--overwrite"]).arg("s3://files"));
+    assert_eq!(state("files/deleted"), before[0]);
+    let (headers, sum) = state("files/changed");
+    assert!(sum == before[1].1 && headers.concat().contains("AES256"));
+}
+
+#[test]
+fn a_recovery_of_versions_heeds_markers_quotas_and_suspended_versioning() {
+    let site = Site::new(1);
+    let (server, target) = (site.start(), site.home().join("backups"));
+    let run = |words: &[&str]| backup(words, target.as_os_str(), &site.directories[0]);
+    let client = &server.client;
+    let set_versioning = |bucket: &str, status: &str| {
+        let body =
+            format!("<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>");
+        send(
+            client,
+            Call::new("PUT", bucket).query("versioning", "").body(body),
+            &[],
+        );
+    };
+    let versions = |bucket: &str| {
+        let listing = send(client, Call::new("GET", bucket).query("versions", ""), &[]);
+        listing.text().matches("<Version>").count()
+    };
+    for bucket in ["files", "copy", "small"] {
+        make_bucket(client, bucket);
+        set_versioning(bucket, "Enabled");
+    }
+    for number in 0..60 {
+        send(client, s3::put("files/key", vec![number; 9]), &[]);
+    }
+    must_run(&mut run(&["create"]));
+    send(client, Call::new("DELETE", "files/key"), &[]);
+    for _ in 0..2 {
+        must_run(run(&["recover"]).arg("s3://files"));
+        assert_eq!(versions("files"), 61);
+    }
+
+    must_run(&mut server.admin(&["bucket", "quota", "small", "--bytes", "100"]));
+    let planned = must_fail(run(&["recover", "--dry-run", "--to", "small"]).arg("s3://files"));
+    assert!(planned.contains("would fail for 49"), "{planned}");
+
+    let output = std::thread::scope(|scope| {
+        let job = scope.spawn(|| run(&["recover", "--to", "copy"]).arg("s3://files").output());
+        while versions("copy") == 0 && !job.is_finished() {}
+        set_versioning("copy", "Suspended");
+        job.join().unwrap().unwrap()
+    });
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let count = versions("copy");
+    assert!(said.contains(&format!(": {count} recovered")), "{said}");
+    // The job can also finish first.
+    let status = send_when_available(client, &Call::new("GET", "copy/key")).status;
+    assert_eq!([output.status.success(), status == 200], [count == 60; 2]);
 }
 
 #[test]

@@ -79,10 +79,9 @@ pub(super) fn explain(client: &Client, job: &Job) {
 
 fn reasons(report: &str) -> Vec<String> {
     let (mut lines, mut kept) = (Vec::new(), BTreeMap::<String, u64>::new());
-    for Entry {
-        key, code, message, ..
-    } in entries(report)
-    {
+    for entry in entries(report) {
+        let (mut key, code, message) = (entry.key, entry.code, entry.message);
+        key.extend(entry.version_id.map(|id| format!(" (version {id})")));
         match code {
             "Kept" => *kept.entry(message).or_default() += 1,
             "Healed" => {}
@@ -111,7 +110,10 @@ mod tests {
                       b,d,,Kept,\"why\"\n";
         assert_eq!(
             reasons(report),
-            ["failed: a,\\n: AccessDenied: no, \"never\"", "kept 2: why"]
+            [
+                "failed: a,\\n (version 7): AccessDenied: no, \"never\"",
+                "kept 2: why"
+            ]
         );
     }
 }

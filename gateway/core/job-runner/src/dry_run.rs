@@ -12,8 +12,8 @@ use cairn_data::window::Window;
 use cairn_identity::Origin;
 use cairn_model::limits;
 use cairn_objects::{ObjectKey, S3Error, Timestamp};
+use cairn_service::Service;
 use cairn_service::usage::PlannedUsage;
-use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -52,13 +52,13 @@ impl DryRun {
     pub async fn add_version(
         &self,
         service: &Service,
-        access: &BucketAccess,
+        bucket: &wire::Bucket,
         key: &ObjectKey,
         source: &wire::Object,
     ) -> Result<(), S3Error> {
         let mut planned = self.planned.lock().await;
         service
-            .plan_version(access, &mut planned, key, source)
+            .plan_version(bucket, &mut planned, key, source)
             .await
     }
 }

@@ -10,6 +10,7 @@ use cairn_data::window::{Admission, Window};
 use cairn_identity::{OperatorAction, Origin};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::{Service, accesses};
+use cairn_wire::metadata::JobState;
 use cairn_world::lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -21,7 +22,7 @@ use super::finished::{Finished, Repetition};
 use super::pace::Pace;
 use super::progress::Destination;
 use super::rivals::Remains;
-use super::{pages, tuning};
+use super::{pages, rows, tuning};
 
 const LOG_TARGET: &str = "cairn_jobs::kind";
 
@@ -368,6 +369,13 @@ impl Work<'_> {
     /// if the step is dropped or fails. A step that returns must still have them in its own [`Tally`].
     pub fn note_finished(&self, tally: &Tally, repetition: Repetition) {
         lock(&self.shared.finished).add(tally, repetition);
+    }
+
+    /// Returns whether the runner has noticed that the job is cancelled.
+    #[boxed]
+    pub async fn is_cancelled(&self) -> bool {
+        self.shared.pace.is_stopped()
+            && matches!(rows::one(self.service, self.name).await, Ok(Some(job)) if job.state() == JobState::Cancelled)
     }
 
     /// Returns which items the window starts before the step has to ask [`Work::goes_on`].

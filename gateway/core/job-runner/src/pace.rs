@@ -46,6 +46,10 @@ impl Pace {
         self.is_stopped.send_replace(true);
     }
 
+    pub(super) fn is_stopped(&self) -> bool {
+        *self.is_stopped.borrow()
+    }
+
     /// Pauses after a piece of work, so that the job works for at most `most` percent of the time. Returns whether the
     /// step has time for more.
     pub(super) async fn goes_on(&self, most: u32, clock: &dyn Clock) -> bool {

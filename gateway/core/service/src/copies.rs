@@ -24,7 +24,7 @@ use cairn_objects::{Timestamp, VersionId};
 
 pub use object::CopyObject;
 pub use part::CopyPart;
-pub use recovered::ArchivedVersion;
+pub use recovered::{ArchivedVersion, find_archived};
 pub use source::{CopyFrom, OnTransfer};
 
 /// An object or a part that was copied.

@@ -355,12 +355,11 @@ impl Service {
     #[boxed]
     pub async fn plan_version(
         &self,
-        access: &BucketAccess,
+        bucket: &wire::Bucket,
         planned: &mut PlannedUsage,
         key: &ObjectKey,
         source: &wire::Object,
     ) -> Result<(), S3Error> {
-        let bucket = access.bucket();
         let Some(usages) = self.limited_usages(bucket).await? else {
             return Ok(());
         };

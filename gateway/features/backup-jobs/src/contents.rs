@@ -15,6 +15,8 @@ pub struct BackupContents {
     pub id: String,
     /// When its rows were taken.
     pub time: Timestamp,
+    /// Whether the target has a record of damage to it.
+    pub is_damaged: bool,
     /// Its rows and chunks.
     pub store: Arc<dyn ArchivedStore>,
 }

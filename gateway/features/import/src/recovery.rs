@@ -66,6 +66,9 @@ struct Specification {
     to: String,
     #[serde(default)]
     overwrite: bool,
+    /// Whether the backup was known to be damaged. The submission sets this.
+    #[serde(default)]
+    damaged: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -73,6 +76,8 @@ struct Cursor {
     /// The last key that is complete.
     after: String,
     absent_since_ms: Option<u64>,
+    /// When the job had waited for other recoveries of its keys, or 0 until then.
+    began_ms: u64,
 }
 
 fn refusal(message: String) -> S3Error {
@@ -223,12 +228,12 @@ impl Recovery {
 async fn begin_step(
     work: &Work<'_>,
     backup: &BackupContents,
-    after: &str,
+    from: &Cursor,
 ) -> Result<Arc<RecoveryStep>, S3Error> {
     let (service, specification) = (work.service, work.specification::<Specification>()?);
     let (original, settings) = specification.original(backup).await?;
     let (origin, to) = (store_origin(), BucketName::parse(&specification.to)?);
-    if work.dry_run.is_none() && after.is_empty() && service.bucket(&to).await?.is_none() {
+    if work.dry_run.is_none() && from.after.is_empty() && service.bucket(&to).await?.is_none() {
         specification
             .check_destination(service, work.origin, &original, None)
             .await?;
@@ -251,6 +256,7 @@ async fn begin_step(
         store: Arc::clone(&backup.store),
         original,
         access,
+        began_ms: from.began_ms,
     }))
 }
 
@@ -258,12 +264,12 @@ async fn begin_step(
 async fn recover_page(
     work: &Work<'_>,
     backup: &BackupContents,
-    after: &str,
+    from: &Cursor,
 ) -> Result<Step, S3Error> {
-    let step = begin_step(work, backup, after).await?;
+    let step = begin_step(work, backup, from).await?;
     let page = step
         .specification
-        .keys(backup, step.original.id, after)
+        .keys(backup, step.original.id, &from.after)
         .await?;
     let task = |one: &wire::ListedVersion| {
         // A whole chunk is in memory, also as plaintext, besides the buffers of the upload.
@@ -276,6 +282,7 @@ async fn recover_page(
         .await;
     let is_done = !page.truncated && results.len() == page.versions.len();
     let (mut cursor, mut tally) = (Cursor::default(), Tally::default());
+    cursor.began_ms = from.began_ms;
     for (listed, result) in page.versions.iter().zip(results) {
         let done = match result {
             Ok(done) => done,
@@ -400,16 +407,37 @@ impl Kind for Recovery {
             target: TargetChoice::Known(access.name),
             location: access.location,
             backup: Some(backup.id),
+            damaged: backup.is_damaged,
             ..asked
         };
         Prepared::of(sealed, &stored)
     }
 
+    async fn warning(&self, service: &Service, prepared: &Submission<'_>) -> Option<String> {
+        let Specification { to, damaged, .. } = prepared.read().ok()?;
+        let mut warnings = Vec::new();
+        if damaged {
+            warnings.push("The backup is damaged, so objects can fail that a dry run lists. `cairn backup list` shows the other backups.");
+        }
+        if let Ok(Some(bucket)) = service.bucket(&BucketName::parse(&to).ok()?).await
+            && let Ok(settings) = service.settings(&bucket).await
+            && settings.has_public_policy()
+        {
+            warnings
+                .push("The bucket has a public policy, which can expose the recovered objects.");
+        }
+        (!warnings.is_empty()).then(|| warnings.join(" "))
+    }
+
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         // The first step does not wait for other recoveries of the same keys.
-        let Some(cursor) = work.cursor::<Cursor>()? else {
+        let Some(mut cursor) = work.cursor::<Cursor>()? else {
             return Step::onward(&Cursor::default(), Tally::default());
         };
+        if cursor.began_ms == 0 {
+            cursor.began_ms = work.service.cluster().cluster_clock().await?.time.millis();
+            return Step::onward(&cursor, Tally::default());
+        }
         let (specification, job) = (
             work.specification()?,
             (work.submitted, work.name.to_owned()),
@@ -420,7 +448,7 @@ impl Kind for Recovery {
             None => self.open(work, &specification).await,
         };
         let step = match &opened {
-            Ok(backup) => recover_page(work, backup, &cursor.after).await,
+            Ok(backup) => recover_page(work, backup, &cursor).await,
             Err(BackupError::Absent(why)) => await_target(work, cursor, why.clone()),
             Err(error) => Err(job_error(error.clone())),
         };

@@ -134,7 +134,7 @@ impl Service {
     }
 
     /// Creates a bucket for the objects of `original`, a bucket in a backup with these `settings`. It gets the owner, the
-    /// versioning and the default encryption, but nothing that grants access or deletes objects.
+    /// versioning, the default encryption and the restrictions, but nothing that grants access or deletes objects.
     ///
     /// # Errors
     /// `BucketAlreadyExists`, `ServiceUnavailable`.
@@ -145,9 +145,15 @@ impl Service {
         original: &wire::Bucket,
         mut settings: Vec<wire::BucketSetting>,
     ) -> Result<(), S3Error> {
+        let kept = [
+            Kind::BucketEncryption,
+            Kind::OwnershipControls,
+            Kind::PublicAccessBlock,
+        ];
         settings
-            .retain(|one| one.kind == Kind::BucketEncryption.number() && !one.document.is_empty());
+            .retain(|one| kept.map(Kind::number).contains(&one.kind) && !one.document.is_empty());
         if self.blocks_public_access().await? {
+            settings.retain(|one| one.kind != Kind::PublicAccessBlock.number());
             settings.push(to_row(&Setting::PublicAccessBlock(
                 PublicAccessBlock::of_everything(),
             ))?);

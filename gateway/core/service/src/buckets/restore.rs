@@ -307,7 +307,7 @@ impl Service {
                 && outcome.is_ok()
                 && let Ok(Step::Copy(then, _)) = step
                 && let Err(error) = self
-                    .plan_version(access, &mut cursor.planned, key, then)
+                    .plan_version(access.bucket(), &mut cursor.planned, key, then)
                     .await
             {
                 *outcome = Err(error);

@@ -10,9 +10,10 @@ use cairn_data::{error, writer};
 use cairn_model::{DomainId, limits};
 use cairn_objects::conditions::WriteConditions;
 use cairn_objects::digest::{Algorithm, MultipartChecksum};
+use cairn_objects::encryption::RequestedEncryption;
 use cairn_objects::object_headers::{Imported, ObjectHeaders};
 use cairn_objects::parts::CompletedPart;
-use cairn_objects::{AnnotationName, ObjectKey, ObjectLock, S3Error, VersionId};
+use cairn_objects::{AnnotationName, ObjectKey, ObjectLock, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::find_version::Which;
@@ -35,10 +36,61 @@ pub struct ArchivedVersion<'a> {
     pub object: wire::Object,
     row: wire::Attributes,
     encryption: Option<RecoveredKey>,
+    /// The encryption that the copy gets instead.
+    pub stronger: Option<RequestedEncryption>,
+    written: Timestamp,
+}
+
+/// Returns the row of a listed version in a backup.
+///
+/// # Errors
+/// Those of the backup.
+#[boxed]
+pub async fn find_archived(
+    store: &Arc<dyn ArchivedStore>,
+    bucket: &wire::Bucket,
+    listed: &wire::ListedVersion,
+) -> Result<wire::Object, S3Error> {
+    let id = VersionId::of_row(listed.versioned, &listed.version);
+    let query = wire::FindVersion {
+        bucket: bucket.name.clone(),
+        key: listed.key.clone(),
+        which: Some(Which::Version(to_row_version(id))),
+        ..Default::default()
+    };
+    let found = store.find_version(query).await?;
+    Ok(*found.object.ok_or_else(malformed)?)
 }
 
 impl Service {
-    /// Finds a listed version in a backup, and decrypts its data key with today's KMS keys.
+    /// Returns whether the object `now` has the content, the metadata and the protection of `then`, a version in a backup.
+    #[must_use]
+    pub fn is_recovered(
+        &self,
+        access: &StoreAccess,
+        then: &wire::Object,
+        now: &wire::Object,
+    ) -> bool {
+        let (Some(old), Some(new)) = (&then.attributes, &now.attributes) else {
+            return false;
+        };
+        let metadata = |object: &wire::Object, row: &wire::Attributes| {
+            let row = attributes::from_headers(attributes::to_headers(row));
+            let annotations = object
+                .annotations
+                .as_ref()
+                .map(|all| (all.count, all.length));
+            (row.headers, row.user_metadata, row.tags, annotations)
+        };
+        let (needed, lock) = (self.remaining_lock(access, old), attributes::lock(new));
+        (then.length, &old.etag) == (now.length, &new.etag)
+            && metadata(then, old) == metadata(now, new)
+            && (old.encryption.is_none() || new.encryption.is_some())
+            && (!needed.legal_hold || lock.legal_hold)
+            && needed.retention.map(|one| one.until) <= lock.retention.map(|one| one.until)
+    }
+
+    /// Finds a listed version in a backup, and decrypts its data key with today's KMS keys. Its copy gets the listed time.
     ///
     /// # Errors
     /// Those of the backup and of the KMS key, and `InvalidRequest` for SSE-C.
@@ -49,18 +101,7 @@ impl Service {
         key: &'a ObjectKey,
         listed: &wire::ListedVersion,
     ) -> Result<ArchivedVersion<'a>, S3Error> {
-        let id = VersionId::of_row(listed.versioned, &listed.version);
-        let query = wire::FindVersion {
-            bucket: bucket.name.clone(),
-            key: to_bytes(key),
-            which: Some(Which::Version(to_row_version(id))),
-            ..Default::default()
-        };
-        let object = *store
-            .find_version(query)
-            .await?
-            .object
-            .ok_or_else(malformed)?;
+        let object = find_archived(store, bucket, listed).await?;
         let row = object.attributes.clone().unwrap_or_default();
         let encryption = match &row.encryption {
             Some(row) => Some(self.recover_key(bucket, row).await?),
@@ -73,6 +114,8 @@ impl Service {
             object,
             row,
             encryption,
+            stronger: None,
+            written: Timestamp::from_millis(listed.modified_ms),
         })
     }
 
@@ -91,14 +134,14 @@ impl Service {
     ) -> Result<VersionId, S3Error> {
         let headers = ObjectHeaders {
             imported: Some(Imported {
-                written: attributes::modified(&source.object),
+                written: source.written,
                 awaits_newer,
                 skips_default_retention: access.bucket().object_lock,
             }),
             // A locked version cannot be annotated.
             lock: match source.object.annotations {
                 Some(_) => ObjectLock::default(),
-                None => self.remaining_lock(access, source),
+                None => self.remaining_lock(access, &source.row),
             },
             ..attributes::to_headers(&source.row)
         };
@@ -147,7 +190,7 @@ impl Service {
             self.copy_archived_annotations(access, source, object)
                 .await?;
         }
-        let lock = self.remaining_lock(access, source);
+        let lock = self.remaining_lock(access, &source.row);
         if lock.retention.is_some() {
             self.put_retention(access, object, lock.retention, false)
                 .await?;
@@ -192,11 +235,11 @@ impl Service {
         Ok(())
     }
 
-    fn remaining_lock(&self, access: &StoreAccess, source: &ArchivedVersion<'_>) -> ObjectLock {
+    fn remaining_lock(&self, access: &StoreAccess, row: &wire::Attributes) -> ObjectLock {
         if !access.bucket().object_lock {
             return ObjectLock::default();
         }
-        let mut lock = attributes::lock(&source.row);
+        let mut lock = attributes::lock(row);
         lock.retention
             .take_if(|one| one.until.millis() <= self.clock.wall());
         lock
@@ -239,8 +282,9 @@ impl Service {
             // An ETag of SSE-KMS depends on the data key and the ID of the body, so both stay. The same plaintext
             // gives the same ciphertext again.
             Some(known) => {
+                let requested = source.stronger.as_ref().unwrap_or(&known.requested);
                 let new = self
-                    .encrypt_key(access, &known.requested, known.data_key.clone())
+                    .encrypt_key(access, requested, known.data_key.clone())
                     .await?;
                 let form = match source.object.body.as_ref().try_into() {
                     Ok(body) => crypto::form_of_body(&new, body)?,
@@ -249,7 +293,9 @@ impl Service {
                 (Some(new.row), form)
             }
             None => {
-                let new = self.new_encryption(access, None).await?;
+                let new = self
+                    .new_encryption(access, source.stronger.as_ref())
+                    .await?;
                 let form = crypto::stored_form(new.as_deref(), self.entropy.as_ref())?;
                 (new.map(|new| new.row), form)
             }
@@ -305,10 +351,8 @@ impl Service {
             MultipartChecksum::new(Some(shown.checksum.algorithm()), Some(shown.kind)).ok()
         });
         let checksum = rule.unwrap_or(MultipartChecksum::new(None, None)?);
-        let encryption = source
-            .encryption
-            .as_ref()
-            .map(|known| known.requested.clone());
+        let own = source.encryption.as_ref().map(|known| &known.requested);
+        let encryption = source.stronger.as_ref().or(own).cloned();
         let create = CreateUpload {
             key,
             headers,

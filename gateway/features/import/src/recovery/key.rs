@@ -8,13 +8,12 @@ use cairn_data::error;
 use cairn_job_runner::{Effect, Failure, ObjectChange, SharedWork, Tally};
 use cairn_model::RowVersion;
 use cairn_model::limits::LIST_KEYS_MAX;
-use cairn_s3::conditions::DeleteConditions;
-use cairn_s3::{Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_service::Service;
 use cairn_service::access::StoreAccess;
-use cairn_service::copies::ArchivedVersion;
+use cairn_service::copies::{ArchivedVersion, find_archived};
 use cairn_service::listings::is_imported;
-use cairn_service::objects::{DeleteObject, to_bytes};
+use cairn_service::objects::to_bytes;
 use cairn_wire::metadata::{self as wire, ListedVersion, Versioning};
 
 use super::Specification;
@@ -26,6 +25,10 @@ const VERSIONS_MAX: usize = 100_000;
 /// Most keys have few versions, and the rest of a page would be longer keys.
 const FIRST_PAGE_LEN: u32 = 4;
 
+const SUSPENDED: &str =
+    "Versioning was suspended before all versions were recovered. Repeat the recovery.";
+const CANCELLED: &str = "The job was cancelled before all versions were recovered.";
+
 /// What the tasks of one step share.
 pub(super) struct RecoveryStep {
     pub(super) work: Arc<SharedWork>,
@@ -35,6 +38,8 @@ pub(super) struct RecoveryStep {
     pub(super) original: wire::Bucket,
     /// The destination, unless a dry run has not created it.
     pub(super) access: Option<StoreAccess>,
+    /// Imported versions with a later commit are the job's own.
+    pub(super) began_ms: u64,
 }
 
 /// Returns whether an error concerns more than one object, so that the step ends.
@@ -49,11 +54,6 @@ fn is_conflict(error: &S3Error) -> bool {
 
 fn id_of(version: &ListedVersion) -> VersionId {
     VersionId::of_row(version.versioned, &version.version)
-}
-
-fn newest_after(version: Option<&ListedVersion>) -> Newest {
-    let object = version.filter(|one| !one.delete_marker);
-    object.map_or(Newest::Nothing, |one| Newest::Object(one.etag.clone()))
 }
 
 /// Returns the versions of a key, from the oldest to the newest.
@@ -94,6 +94,11 @@ where
 }
 
 impl RecoveryStep {
+    fn has_written(&self, version: &ListedVersion) -> bool {
+        let commit = RowVersion::from_bytes(&version.version).and_then(RowVersion::timed);
+        is_imported(version) && commit.is_some_and(|commit| commit.time_ms > self.began_ms)
+    }
+
     /// Recovers a key. Failures of the key itself are in the result.
     pub(super) async fn recover(self: Arc<Self>, key: Bytes) -> Result<Tally, S3Error> {
         let key = ObjectKey::parse(String::from_utf8_lossy(&key).into_owned())?;
@@ -103,6 +108,7 @@ impl RecoveryStep {
             service: work.service,
             key: &key,
             writable: self.access.as_ref().filter(|_| work.dry_run.is_none()),
+            here: Vec::new(),
             tally: Tally::default(),
         };
         match recovery.run().await {
@@ -123,6 +129,8 @@ struct KeyRecovery<'a> {
     key: &'a ObjectKey,
     /// The destination, except in a dry run.
     writable: Option<&'a StoreAccess>,
+    /// The versions that the destination had before, the oldest first.
+    here: Vec<ListedVersion>,
     tally: Tally,
 }
 
@@ -133,39 +141,18 @@ impl<'a> KeyRecovery<'a> {
             step.store.versions(query)
         })
         .await?;
-        let (here, versioning) = match &step.access {
-            Some(access) => {
-                let list =
-                    |query| async move { metadata.versions(query).await.map_err(error::of_query) };
-                (
-                    history(access.bucket().id, self.key, list).await?,
-                    access.bucket().versioning(),
-                )
-            }
-            None => (Vec::new(), Versioning::Enabled),
-        };
-        self.resume(&saved, &here).await?;
-        let rule = self.rule(&saved, &here).await?;
-        let KeyPlan {
-            mut writes,
-            markers,
-            caveat,
-        } = plan::plan(&saved, &here, versioning, rule);
-        if !markers.is_empty()
-            && let Some(newest) = saved.last()
-        {
-            match self.remove(markers).await {
-                Ok(()) => self.count(newest, Effect::Created),
-                // A snapshot holds a marker.
-                Err(error)
-                    if error.code() == Code::AccessDenied && versioning == Versioning::Enabled =>
-                {
-                    writes.push(newest)
-                }
-                Err(error) => return Err(error),
-            }
+        if let Some(access) = &step.access {
+            let list =
+                |query| async move { metadata.versions(query).await.map_err(error::of_query) };
+            self.here = history(access.bucket().id, self.key, list).await?;
         }
-        self.write_all(&writes, here.last(), rule).await?;
+        self.resume(&saved).await?;
+        let versioning = self.destination().await?.versioning();
+        let rule = self.rule(&saved, versioning).await?;
+        let KeyPlan { writes, caveat } = plan::plan(&saved, &self.here, versioning, rule);
+        let dated = |one| plan::dated(one, &self.here, versioning, step.began_ms);
+        let writes = writes.into_iter().map(dated).collect();
+        self.write_all(writes, rule).await?;
         if let Some(caveat) = caveat {
             self.keep(caveat);
         } else if plan::current(&saved).is_none() && self.key.as_str() == step.specification.prefix
@@ -177,24 +164,29 @@ impl<'a> KeyRecovery<'a> {
         Ok(())
     }
 
+    /// Reads the bucket again, because its versioning can change during a step. For a dry run, a missing bucket is empty.
+    async fn destination(&self) -> Result<wire::Bucket, S3Error> {
+        let name = &self.step.specification.to;
+        let found = self.service.bucket(&BucketName::parse(name)?).await?;
+        Ok(found.unwrap_or_else(|| wire::Bucket {
+            id: u64::MAX,
+            name: name.clone(),
+            versioning: Versioning::Enabled.into(),
+            ..self.step.original.clone()
+        }))
+    }
+
     /// Counts the versions that an interrupted step has written, and completes the last one.
-    async fn resume(
-        &mut self,
-        saved: &[ListedVersion],
-        here: &[ListedVersion],
-    ) -> Result<(), S3Error> {
-        let submitted_ms = self.step.work.work().submitted.millis();
-        for version in here.iter().rev() {
-            let commit = RowVersion::from_bytes(&version.version).and_then(RowVersion::timed);
-            if !is_imported(version) || commit.is_none_or(|commit| commit.time_ms <= submitted_ms) {
-                break;
-            }
+    async fn resume(&mut self, saved: &[ListedVersion]) -> Result<(), S3Error> {
+        let (step, here) = (self.step, &self.here);
+        for version in here.iter().rev().take_while(|one| step.has_written(one)) {
             self.tally.objects += 1;
             self.tally.bytes += version.length;
         }
         if self.tally.objects > 0
             && let (Some(access), Some(last)) = (self.writable, plan::current(here))
-            && let Some(original) = saved.iter().find(|one| plan::is_same(one, last))
+            && let same = saved.iter().find(|one| plan::is_same(one, last))
+            && let Some(original) = same.or(plan::current(saved))
         {
             let source = self.open(original).await?;
             self.service
@@ -207,94 +199,90 @@ impl<'a> KeyRecovery<'a> {
     async fn rule(
         &self,
         saved: &[ListedVersion],
-        here: &[ListedVersion],
+        versioning: Versioning,
     ) -> Result<CurrentObject, S3Error> {
-        if let (Some(access), Some(last)) = (&self.step.access, plan::current(here))
-            && saved
-                .iter()
-                .any(|one| !one.latest && plan::is_same(one, last) && one.version != last.version)
-        {
+        let (step, service) = (self.step, self.service);
+        if let (Some(access), Some(last)) = (&step.access, plan::current(&self.here)) {
             let query = wire::GetObject {
                 bucket: access.bucket().id,
                 key: to_bytes(self.key),
             };
-            let found = self
-                .service
-                .path
-                .metadata
-                .object(query)
-                .await
-                .map_err(error::of_query)?;
-            if found
-                .object
-                .and_then(|object| object.attributes)
-                .is_some_and(|row| row.awaits_newer)
+            let found = service.path.metadata.object(query).await;
+            let now = found.map_err(error::of_query)?.object.unwrap_or_default();
+            // If another job wrote the version, a client may have made it current by deleting the newer ones.
+            if (step.has_written(last) || step.specification.overwrite)
+                && versioning == Versioning::Enabled
+                && now.attributes.as_ref().is_some_and(|row| row.awaits_newer)
+                && saved.iter().any(|one| {
+                    !one.latest && plan::is_same(one, last) && one.version != last.version
+                })
             {
                 return Ok(CurrentObject::Intermediate);
             }
+            if let Some(newest) = plan::current(saved) {
+                let then = find_archived(&step.store, &step.original, newest).await?;
+                if service.is_recovered(access, &then, &now) {
+                    return Ok(CurrentObject::Matches);
+                }
+            }
         }
-        Ok(if self.step.specification.overwrite {
+        Ok(if step.specification.overwrite {
             CurrentObject::MayBeReplaced
         } else {
             CurrentObject::Stays
         })
     }
 
-    async fn remove(&self, markers: &[ListedVersion]) -> Result<(), S3Error> {
-        let Some(access) = self.writable else {
-            return Ok(());
-        };
-        for marker in markers {
-            let id = id_of(marker).to_string();
-            let delete = DeleteObject {
-                key: self.key,
-                version_id: Some(&id),
-                conditions: &DeleteConditions::default(),
-                bypass_governance: false,
-            };
-            self.service.delete_object(access, delete).await?;
-        }
-        Ok(())
-    }
-
     async fn write_all(
         &mut self,
-        writes: &[&ListedVersion],
-        last: Option<&ListedVersion>,
+        writes: Vec<ListedVersion>,
         rule: CurrentObject,
     ) -> Result<(), S3Error> {
-        let mut newest = newest_after(last);
-        let had_object = newest != Newest::Nothing && rule != CurrentObject::Intermediate;
-        for &version in writes {
-            let error = match self.write(version, &newest).await {
-                Ok(()) => {
-                    newest = newest_after(Some(version));
-                    self.count(
-                        version,
-                        if had_object {
-                            Effect::Replaced
-                        } else {
-                            Effect::Created
-                        },
-                    );
+        let mut current = plan::current(&self.here).cloned();
+        let had_object = current.is_some() && rule != CurrentObject::Intermediate;
+        let effect = if had_object {
+            Effect::Replaced
+        } else {
+            Effect::Created
+        };
+        for version in &writes {
+            let error = match self.write(version, current.as_ref()).await {
+                Ok(is_versioned) => {
+                    current = (!version.delete_marker).then(|| version.clone());
+                    if !version.latest && !is_versioned {
+                        self.hide(current).await?;
+                        return Err(S3Error::because(Code::InvalidBucketState, SUSPENDED));
+                    }
+                    self.count(version, effect);
+                    if !version.latest && self.step.work.work().is_cancelled().await {
+                        self.hide(current).await?;
+                        return Err(S3Error::because(Code::InvalidRequest, CANCELLED));
+                    }
                     continue;
                 }
                 Err(error) if error.status() > 501 || is_conflict(&error) => return Err(error),
                 Err(error) => error,
             };
-            // As in an import, a delete marker keeps the version before from passing for the object.
-            if !had_object && newest != Newest::Nothing {
-                let stand_in = ListedVersion {
-                    delete_marker: true,
-                    ..version.clone()
-                };
-                self.write(&stand_in, &newest).await?;
-                newest = Newest::Nothing;
+            if !had_object {
+                self.hide(current.take()).await?;
             }
             if ends_step(&error) {
                 return Err(error);
             }
             self.fail(Some(version), error);
+        }
+        Ok(())
+    }
+
+    /// As in an import, a delete marker keeps an older version from passing for the object.
+    async fn hide(&mut self, current: Option<ListedVersion>) -> Result<(), S3Error> {
+        if let Some(older) = &current {
+            let marker = ListedVersion {
+                delete_marker: true,
+                modified_ms: older.modified_ms + 1,
+                ..Default::default()
+            };
+            self.write(&marker, Some(older)).await?;
         }
         Ok(())
     }
@@ -305,21 +293,42 @@ impl<'a> KeyRecovery<'a> {
             .await
     }
 
-    async fn write(&mut self, version: &ListedVersion, newest: &Newest) -> Result<(), S3Error> {
-        let (service, conditions) = (self.service, unchanged(newest));
-        let source = if version.delete_marker {
-            None
-        } else {
-            Some(self.open(version).await?)
-        };
+    /// Writes a version on top of the object `current`. Returns whether it got a version ID, so that the next write keeps it.
+    async fn write(
+        &mut self,
+        version: &ListedVersion,
+        current: Option<&ListedVersion>,
+    ) -> Result<bool, S3Error> {
+        let newest = current.map_or(Newest::Nothing, |one| Newest::Object(one.etag.clone()));
+        let (step, service, conditions) = (self.step, self.service, unchanged(&newest));
+        if version.delete_marker {
+            if let Some(access) = self.writable {
+                let time = Timestamp::from_millis(version.modified_ms);
+                service
+                    .import_delete_marker(access, self.key, &conditions, time)
+                    .await?;
+            }
+            return Ok(self.destination().await?.versioning() == Versioning::Enabled);
+        }
+        let mut source = self.open(version).await?;
+        // A key that is gone returns with exactly the encryption of each version.
+        if let Some(access) = step.access.as_ref().filter(|_| !self.here.is_empty()) {
+            source.stronger = service
+                .stronger_encryption(access, self.key, &source.object)
+                .await?;
+        }
+        if let Some(dry_run) = step.work.work().dry_run {
+            dry_run
+                .add_version(
+                    service,
+                    &self.destination().await?,
+                    self.key,
+                    &source.object,
+                )
+                .await?;
+        }
         let Some(access) = self.writable else {
-            return Ok(());
-        };
-        let Some(source) = source else {
-            let time = Timestamp::from_millis(version.modified_ms);
-            return service
-                .import_delete_marker(access, self.key, &conditions, time)
-                .await;
+            return Ok(true);
         };
         let id = service
             .recover_version(access, &source, &conditions, !version.latest)
@@ -331,10 +340,10 @@ impl<'a> KeyRecovery<'a> {
                     error.message()
                 );
                 self.fail(Some(version), S3Error::because(error.code(), message));
-                Ok(())
             }
-            annotated => annotated,
+            annotated => annotated?,
         }
+        Ok(id != VersionId::Null)
     }
 
     fn note(&mut self, version: Option<&ListedVersion>, effect: Effect) {

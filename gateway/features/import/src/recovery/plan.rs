@@ -1,20 +1,22 @@
 //! Decides what a recovery does with one key. Nothing here does I/O.
 //!
 //! A version can only be added on top of its key. So older versions return only where no current object would be hidden,
-//! and only together with the backup's newest version.
+//! and only together with the backup's newest version. Delete markers are never removed: replicas would not follow, and the
+//! uncovered version would keep its age and any later ACL.
 
 use std::collections::BTreeMap;
 
 use cairn_wire::metadata::{ListedVersion, Versioning};
 
-pub(super) const DIFFERS: &str =
-    "the key has another object now. Use --overwrite to replace it, or --to for another bucket";
+pub(super) const DIFFERS: &str = "the current object or its metadata differs from the backup. Use --overwrite to replace it, or --to for another bucket";
 pub(super) const LACKS_OLDER: &str =
     "older versions cannot be added here. Use --to with a new bucket to get them";
 
 /// What may happen to the current object of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CurrentObject {
+    /// It has the content and the metadata of the backup's current object.
+    Matches,
     Stays,
     MayBeReplaced,
     /// It is an older version on which an interrupted recovery has stopped.
@@ -26,8 +28,6 @@ pub(super) enum CurrentObject {
 pub(super) struct KeyPlan<'a> {
     /// The versions of the backup to write, the oldest first.
     pub(super) writes: Vec<&'a ListedVersion>,
-    /// The delete markers that hide the backup's current object.
-    pub(super) markers: &'a [ListedVersion],
     /// Why the key will still differ from the backup.
     pub(super) caveat: Option<&'static str>,
 }
@@ -69,7 +69,7 @@ fn missing<'a>(saved: &'a [ListedVersion], here: &[ListedVersion]) -> Vec<&'a Li
 /// Compares the versions of a key in the backup and in the store. Both lists begin with the oldest version.
 pub(super) fn plan<'a>(
     saved: &'a [ListedVersion],
-    here: &'a [ListedVersion],
+    here: &[ListedVersion],
     versioning: Versioning,
     rule: CurrentObject,
 ) -> KeyPlan<'a> {
@@ -83,7 +83,7 @@ pub(super) fn plan<'a>(
         .is_some();
     let lacks_older = older.iter().any(|one| !one.delete_marker);
     let keeps_versions = versioning == Versioning::Enabled;
-    let is_intermediate = keeps_versions && rule == CurrentObject::Intermediate;
+    let is_intermediate = rule == CurrentObject::Intermediate;
     if keeps_versions && lacks_newest && (is_intermediate || current(here).is_none()) {
         if lacks_older || is_intermediate || !newest.delete_marker {
             plan.writes = older;
@@ -92,20 +92,12 @@ pub(super) fn plan<'a>(
         return plan;
     }
     plan.caveat = lacks_older.then_some(LACKS_OLDER);
-    if newest.delete_marker {
+    if newest.delete_marker || rule == CurrentObject::Matches {
         return plan;
     }
-    // A client's object can take the place of a null marker at any time, so that marker is never removed.
-    let markers = here
-        .iter()
-        .rev()
-        .take_while(|one| one.delete_marker && one.versioned);
-    let (below, markers) = here.split_at(here.len() - markers.count());
     let replaces_null =
         !keeps_versions && here.iter().any(|one| !one.versioned && !one.delete_marker);
-    if below.last().is_some_and(|one| is_same(one, newest)) {
-        plan.markers = markers;
-    } else if rule == CurrentObject::MayBeReplaced || current(here).is_none() && !replaces_null {
+    if rule != CurrentObject::Stays || current(here).is_none() && !replaces_null {
         plan.writes.push(newest);
     } else {
         plan.caveat = Some(DIFFERS);
@@ -113,9 +105,31 @@ pub(super) fn plan<'a>(
     plan
 }
 
+/// Gives the backup's current object a new time if it goes on top of a version that is no older, because clients sort the
+/// versions of a key by time.
+pub(super) fn dated(
+    version: &ListedVersion,
+    here: &[ListedVersion],
+    versioning: Versioning,
+    now_ms: u64,
+) -> ListedVersion {
+    let staying = here
+        .iter()
+        .filter(|one| one.versioned || versioning == Versioning::Enabled);
+    let mut dated = version.clone();
+    if version.latest
+        && !version.delete_marker
+        && let Some(last_ms) = staying.map(|one| one.modified_ms).max()
+        && last_ms >= version.modified_ms
+    {
+        dated.modified_ms = now_ms.max(last_ms + 1);
+    }
+    dated
+}
+
 #[cfg(test)]
 mod tests {
-    use super::CurrentObject::{Intermediate, MayBeReplaced, Stays};
+    use super::CurrentObject::{Intermediate, Matches, MayBeReplaced, Stays};
     use super::*;
 
     /// A digit is an object, of which 0 is the null version. A letter is a delete marker.
@@ -131,24 +145,47 @@ mod tests {
     }
 
     #[test]
+    fn the_current_object_has_the_latest_time() {
+        let (on, off) = (Versioning::Enabled, Versioning::Suspended);
+        let saved = ListedVersion {
+            latest: true,
+            modified_ms: b'0'.into(),
+            ..Default::default()
+        };
+        for (here, versioning, time) in [
+            ("", on, b'0'),
+            ("0", off, b'0'),
+            ("0", on, b'n'),
+            ("0a", off, b'n'),
+            ("x1", on, b'y'),
+        ] {
+            let dated = dated(&saved, &versions(here), versioning, b'n'.into());
+            assert_eq!(dated.modified_ms, u64::from(time), "{here}");
+        }
+    }
+
+    #[test]
     fn a_recovery_hides_nothing_and_duplicates_nothing() {
         let (on, off) = (Versioning::Enabled, Versioning::Suspended);
-        for (saved, here, versioning, rule, writes, markers, caveat) in [
-            ("1a2", "", on, Stays, "1a2", 0, None),
-            ("1a2", "1a2", on, MayBeReplaced, "", 0, None),
-            ("12", "1x", on, Stays, "2", 0, None),
-            ("12", "12xy", on, Stays, "", 2, None),
-            ("12", "123x", on, Stays, "2", 0, None),
-            ("12", "2", on, Stays, "", 0, Some(LACKS_OLDER)),
-            ("12", "1", on, Stays, "", 0, Some(DIFFERS)),
-            ("112", "1", on, Intermediate, "12", 0, None),
-            ("1a", "1", on, Intermediate, "a", 0, None),
-            ("12", "3", on, MayBeReplaced, "2", 0, Some(LACKS_OLDER)),
-            ("1a", "1", on, MayBeReplaced, "", 0, None),
-            ("1a", "", on, Stays, "1a", 0, None),
-            ("a", "", on, Stays, "", 0, None),
-            ("12", "", off, Stays, "2", 0, Some(LACKS_OLDER)),
-            ("1", "0x", off, Stays, "", 0, Some(DIFFERS)),
+        for (saved, here, versioning, rule, writes, caveat) in [
+            ("1a2", "", on, Stays, "1a2", None),
+            ("1a2", "1a2", on, Matches, "", None),
+            ("12", "1x9", on, Matches, "", None),
+            ("1", "1", on, Stays, "", Some(DIFFERS)),
+            ("1", "1", on, MayBeReplaced, "1", None),
+            ("12", "1x", on, Stays, "2", None),
+            ("12", "12xy", on, Stays, "2", None),
+            ("12", "123x", on, Stays, "2", None),
+            ("12", "2", on, Matches, "", Some(LACKS_OLDER)),
+            ("12", "1", on, Stays, "", Some(DIFFERS)),
+            ("112", "1", on, Intermediate, "12", None),
+            ("1a", "1", on, Intermediate, "a", None),
+            ("12", "3", on, MayBeReplaced, "2", Some(LACKS_OLDER)),
+            ("1a", "1", on, MayBeReplaced, "", None),
+            ("1a", "", on, Stays, "1a", None),
+            ("a", "", on, Stays, "", None),
+            ("12", "", off, Stays, "2", Some(LACKS_OLDER)),
+            ("1", "0x", off, Stays, "", Some(DIFFERS)),
         ] {
             let (backup, store) = (versions(saved), versions(here));
             let plan = plan(&backup, &store, versioning, rule);
@@ -158,8 +195,8 @@ mod tests {
                 .map(|one| char::from(one.modified_ms as u8))
                 .collect();
             assert_eq!(
-                (written.as_str(), plan.markers.len(), plan.caveat),
-                (writes, markers, caveat),
+                (written.as_str(), plan.caveat),
+                (writes, caveat),
                 "{saved} onto {here}"
             );
         }

@@ -295,7 +295,9 @@ impl Specification {
             service
                 .check_copy((&batch.access, row), target, writing, encryption)
                 .await?;
-            return dry_run.add_version(service, target, key, row).await;
+            return dry_run
+                .add_version(service, target.bucket(), key, row)
+                .await;
         }
         let copy = CopyObject {
             from: CopyFrom {

@@ -114,7 +114,7 @@ async fn foresee(
     // The version under the old name stays.
     if access.bucket().versioning() == Versioning::Enabled {
         dry_run
-            .add_version(service, access, &rename.key, &source)
+            .add_version(service, access.bucket(), &rename.key, &source)
             .await?;
     }
     Ok(Outcome::written(&rename.key, old.as_ref(), source.length))

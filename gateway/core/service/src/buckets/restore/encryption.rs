@@ -116,7 +116,8 @@ impl Service {
     ///
     /// # Errors
     /// `InvalidRequest` if the copy would take the key of a client away from an object, and `ServiceUnavailable`.
-    pub(super) async fn stronger_encryption(
+    #[boxed]
+    pub async fn stronger_encryption(
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
