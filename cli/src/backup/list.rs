@@ -56,12 +56,14 @@ fn show(info: &BackupInfo, condition: Condition) {
             "feature_level": info.feature_level,
             "counts": counts,
             "damaged": condition == Condition::Damaged,
+            "unverified": condition == Condition::Unverified,
         }));
     }
     let state = match condition {
         Condition::Good if counts.importing_buckets > 0 => "import unfinished".to_owned(),
         Condition::Good => "complete".to_owned(),
         Condition::Gaps => super::counted(counts.gaps, "gap"),
+        Condition::Unverified => "unverified".to_owned(),
         Condition::Damaged => "damaged".to_owned(),
     };
     let (objects, sent) = (counts.objects, size(counts.sent_bytes));

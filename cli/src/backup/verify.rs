@@ -121,6 +121,8 @@ fn consequences(verified: &Verified) -> Vec<String> {
 }
 
 fn remedies(verified: &Verified, target: &Target) -> Vec<String> {
+    let (index, files) = (format!("{target}/index/"), verified.files.iter());
+    let (index, others): (Vec<_>, Vec<_>) = files.partition(|(file, _)| file.starts_with(&index));
     let (target, mut sentences) = (target.arguments(), Vec::new());
     if verified.unrecorded.is_some() {
         sentences.push(
@@ -128,17 +130,16 @@ fn remedies(verified: &Verified, target: &Target) -> Vec<String> {
                 .to_owned(),
         );
     }
-    sentences.push(format!(
-        "Run `cairn backup create {target}`, which sends the affected data again if the store still has it"
-    ));
-    if !verified.files.is_empty() {
+    if !verified.is_restorable() || !others.is_empty() {
+        sentences.push(format!(
+            "Run `cairn backup create {target}`, which sends the affected data again if the store still has it"
+        ));
+    }
+    if !others.is_empty() {
         sentences.push("Keep damaged files: their intact parts are still used, and a prune removes them once no backup needs them".to_owned());
     }
-    if verified.unindexed_chunks > 0 {
-        sentences.push(format!(
-            "The index lacks {}, which only slows a restore down. The next prune rebuilds the index",
-            counted(verified.unindexed_chunks, "chunk")
-        ));
+    if verified.unindexed_chunks > 0 || !index.is_empty() {
+        sentences.push("The index has faults, which only slow a restore down. The next prune rebuilds the index, even if no backup has expired".to_owned());
     }
     sentences
 }

@@ -170,8 +170,8 @@ impl Archive {
     #[boxed]
     pub async fn list(&self) -> Result<Vec<ListedBackup>, ArchiveError> {
         let (ids, context) = (self.backup_ids().await?, Arc::clone(&self.context));
-        let mut damaged = KnownDamage::verdict(&context, ids.last().copied()).await?;
-        damaged.extend(KnownDamage::among_covered(&context).await?);
+        let known = KnownDamage::verdict(&context, ids.last().copied()).await?;
+        let damaged = known.backups() | &KnownDamage::among_covered(&context).await?;
         let mut reads = Each::new(ids, tuning::REQUESTS, move |id: BackupId| {
             let context = Arc::clone(&context);
             async move {
@@ -192,6 +192,7 @@ impl Archive {
             let condition = match info.as_ref().ok().filter(|_| !damaged.contains(&id)) {
                 None => Condition::Damaged,
                 Some(info) if info.counts.gaps > 0 => Condition::Gaps,
+                Some(_) if known.is_unverified() => Condition::Unverified,
                 Some(_) => Condition::Good,
             };
             all.push(ListedBackup {
@@ -200,21 +201,59 @@ impl Archive {
                 condition,
             });
         }
+        let is_new_loss = |one: &&ListedBackup| one.info.is_err() && !damaged.contains(&one.id);
+        if let Some(id) = all.iter().find(is_new_loss).map(|one| one.id) {
+            drop(self.manifest(id).await);
+        }
         Ok(all)
     }
 
-    /// The backups that are known to be damaged. Without damage, this takes two listings.
+    /// Reads a manifest, and records its loss if the target is writable.
+    async fn manifest(&self, id: BackupId) -> Result<Manifest, ArchiveError> {
+        let context = self.context.fresh(self.id());
+        let read = Manifest::read(&context, id, Copies::AsNeeded).await;
+        if matches!(&read, Err(error) if error.kind() == ErrorKind::Damaged) {
+            drop(KnownDamage::record_unreadable(&context, id).await);
+        }
+        read
+    }
+
+    /// The backups that are damaged or unverified. Without damage, this takes two listings.
     ///
     /// # Errors
     /// The target cannot be read.
     #[boxed]
     pub async fn damaged_backups(&self) -> Result<BTreeSet<BackupId>, ArchiveError> {
         let ids = self.backup_ids().await?;
-        let mut damaged = KnownDamage::verdict(&self.context, ids.last().copied()).await?;
-        // A backup that was pruned with delete markers is expected to lose its data.
-        let covered = locks::covered_backups(&self.context).await?;
-        damaged.retain(|id| ids.binary_search(id).is_ok() && !covered.contains(id));
+        let (context, newest) = (&self.context, ids.last().copied());
+        let known = KnownDamage::verdict(context, newest).await?;
+        let mut damaged = BTreeSet::from_iter(ids);
+        damaged.retain(|id| known.is_unverified() || known.backups().contains(id));
+        // A backup that was pruned with delete markers is expected to lose its data. No prune takes the newest or a locked one.
+        for id in &locks::covered_backups(context).await? & &damaged {
+            if Some(id) != newest
+                && locks::locked_until_ms(context, id).await? <= context.clock.wall()
+            {
+                damaged.remove(&id);
+            }
+        }
         Ok(damaged)
+    }
+
+    /// Reads all data if the backups are [`Condition::Unverified`]. Otherwise a new backup would be unverified too.
+    ///
+    /// # Errors
+    /// The target cannot be read or written.
+    #[boxed]
+    pub async fn verify_if_needed(
+        &self,
+        progress: &(dyn Fn(u64) + Send + Sync),
+    ) -> Result<(), ArchiveError> {
+        if !KnownDamage::load(&self.context).await?.is_unverified() {
+            return Ok(());
+        }
+        let verified = self.verify_share(Share::ALL, progress).await?;
+        verified.unrecorded.map_or(Ok(()), Err)
     }
 
     /// Reads a share of the data of all backups, and records the damage. `progress` gets the bytes so far.
@@ -253,10 +292,7 @@ impl Archive {
             return Err(context.error(ErrorKind::NoBackup, why));
         };
         let previous = ids.iter().copied().rfind(|other| *other < meant);
-        match (
-            Manifest::read(context, meant, Copies::AsNeeded).await,
-            previous,
-        ) {
+        match (self.manifest(meant).await, previous) {
             (Err(error), Some(previous)) if error.kind() == ErrorKind::Damaged => {
                 Err(error.and(format_args!(
                     "This backup is lost. Select the previous backup with `--backup {previous}`"
@@ -269,7 +305,7 @@ impl Archive {
     async fn backup_at(&self, time: Timestamp) -> Result<Backup, ArchiveError> {
         let context = &self.context;
         for id in self.backup_ids().await?.into_iter().rev() {
-            match Manifest::read(context, id, Copies::AsNeeded).await {
+            match self.manifest(id).await {
                 // Lists show whole seconds.
                 Ok(manifest) if manifest.info.time_ms / 1_000 <= time.millis() / 1_000 => {
                     return Ok(Backup::new(context, manifest));

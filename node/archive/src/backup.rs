@@ -144,6 +144,13 @@ impl Backup {
         damage.update().await
     }
 
+    /// Records that rows are unreadable, if the target is writable. Fails as [`Backup::check_exists`].
+    pub(crate) async fn note_lost_rows(&self) -> Result<(), ArchiveError> {
+        self.check_exists().await?;
+        drop(KnownDamage::record_unreadable(&self.context, self.info().id).await);
+        Ok(())
+    }
+
     /// Fails if a prune has removed the backup, because its missing data is no damage then.
     pub(crate) async fn check_exists(&self) -> Result<(), ArchiveError> {
         let id = self.info().id;

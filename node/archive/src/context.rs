@@ -97,6 +97,10 @@ impl Context {
         }
     }
 
+    pub(crate) fn forget_finding(&self, name: &str) {
+        lock(&self.findings).files.remove(&self.path(name));
+    }
+
     pub(crate) fn take_findings(&self) -> Findings {
         std::mem::take(&mut *lock(&self.findings))
     }

@@ -17,7 +17,7 @@ use crate::error::unless_damaged;
 use crate::inventory::PackSet;
 use crate::manifest::backup_ids;
 use crate::names::{self, FileId, FileKind};
-use crate::verify::Sample;
+use crate::verify::{Progress, Sample, Share};
 use crate::{ArchiveError, BackupId, ErrorKind, Fault, locks, tuning};
 
 /// Whether a backup can be restored, as far as is known.
@@ -29,6 +29,8 @@ pub enum Condition {
     Gaps,
     /// The target has lost its manifest, or some of its rows or chunks.
     Damaged,
+    /// A record of damage is unreadable, and the data has not been read since.
+    Unverified,
 }
 
 /// The files in which a read has failed.
@@ -81,16 +83,35 @@ impl KnownDamage {
         })
     }
 
-    /// Returns the damaged backups. It surveys them only if there is damage, and the verdict does not cover `newest`.
+    /// Loads the record. It surveys the backups only if there is damage, and the verdict does not cover `newest`.
     pub(crate) async fn verdict(
         context: &Context,
         newest: Option<BackupId>,
-    ) -> Result<BTreeSet<BackupId>, ArchiveError> {
+    ) -> Result<Self, ArchiveError> {
         let mut known = Self::load(&context.fresh(context.id)).await?;
-        if known.record.needs_survey || known.record.newest < newest {
+        if !known.is_unverified() && (known.record.needs_survey || known.record.newest < newest) {
             known.refresh().await?;
         }
-        Ok(known.record.damaged)
+        Ok(known)
+    }
+
+    /// Records that a read of a backup's manifest or rows has failed, unless the target knows that already.
+    pub(crate) async fn record_unreadable(
+        context: &Context,
+        id: BackupId,
+    ) -> Result<(), ArchiveError> {
+        let mut known = Self::load(&context.fresh(context.id)).await?;
+        if !known.record.suspects.add_all(&context.take_suspects()) && known.backups().contains(&id)
+        {
+            return Ok(());
+        }
+        known.suspect_rows(id);
+        known.report().await?;
+        known.update().await
+    }
+
+    pub(crate) fn is_unverified(&self) -> bool {
+        self.record.is_unverified
     }
 
     /// Returns the covered backups that lack files. No record can tell, because a lifecycle rule may be expiring them.
@@ -145,11 +166,16 @@ impl KnownDamage {
         self.conclude().await
     }
 
-    /// Surveys all backups, and also reads a sample of their data.
+    /// Surveys all backups, and also reads a sample of their data. After the loss of a record, it reads all data.
     pub(crate) async fn survey(&mut self, sample: Option<&Sample<'_>>) -> Result<(), ArchiveError> {
         self.collect();
         self.record.needs_survey = true;
-        self.survey_once(sample).await?;
+        let progress = sample.map_or::<Progress<'_>, _>(&|_| (), |sample| sample.progress);
+        let all = self
+            .is_unverified()
+            .then(|| Sample::new(Share::ALL, progress));
+        self.survey_once(all.as_ref().or(sample)).await?;
+        self.record.is_unverified = false;
         self.conclude().await
     }
 

@@ -121,10 +121,18 @@ pub(crate) async fn prune(
         prune.store_damage().await;
     }
     if let Some(id) = doubt {
-        let target = prune.context.target.arguments();
-        let why = format!(
-            "the metadata of the backup {id} is damaged, so the prune has kept all data that it may need. Run `cairn backup create {target}`, and then prune again"
+        let (target, deleted) = (prune.context.target.arguments(), prune.result.removed.len());
+        let advice = if prune.newest_good() > Some(id) {
+            "Put its files back if you have a copy".to_owned()
+        } else {
+            format!("Run `cairn backup create {target}`")
+        };
+        let mut why = format!(
+            "the metadata of the backup {id} is damaged, so the prune has kept all data that it may need. {advice}, and then prune again"
         );
+        if deleted > 0 && mode == PruneMode::Delete {
+            why = format!("{why}. Expired backups that were deleted: {deleted}");
+        }
         return Err(prune.context.error(ErrorKind::Damaged, why));
     }
     let findings = prune.context.take_findings().files.into_iter();
@@ -205,11 +213,14 @@ impl Prune {
         }
     }
 
+    fn newest_good(&self) -> Option<BackupId> {
+        Some(self.kept.iter().rfind(|kept| self.is_good(kept))?.info.id)
+    }
+
     /// Returns a backup whose unreadable metadata keeps all data alive. That lasts until an earlier command has `recorded`
     /// the damage too and a newer backup is good, because one failed read proves no loss.
     fn doubt(&self, recorded: &BTreeSet<BackupId>) -> Option<BackupId> {
-        let newest_good = self.kept.iter().rfind(|kept| self.is_good(kept));
-        let newest_good = newest_good.map(|kept| kept.info.id);
+        let newest_good = self.newest_good();
         let was_pruned =
             |id: &BackupId| self.covered.contains(id) && self.result.retained.contains(id);
         let mut unreadable = self.unreadable.iter().copied().filter(|id| !was_pruned(id));
@@ -229,7 +240,10 @@ impl Prune {
             self.check_alone().await?;
         }
         files.retain(|file| !refused.contains(&file.name));
-        self.result.freed_bytes += files.iter().map(|file| file.len).sum::<u64>();
+        for file in files {
+            self.result.freed_bytes += file.len;
+            self.context.forget_finding(&file.name);
+        }
         Ok(refused)
     }
 

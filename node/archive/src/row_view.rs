@@ -57,7 +57,7 @@ impl RowPieces {
                     }
                 }
                 Err(error) if error.kind() == ErrorKind::Damaged => {
-                    backup.check_exists().await?;
+                    backup.note_lost_rows().await?;
                     let kinds = pieces.last().map_or(0, |last| last.kind)..=u8::MAX;
                     pieces.extend(kinds.map(|kind| piece(kind, Err(error.clone()))));
                 }
@@ -92,7 +92,7 @@ impl RowPieces {
         self.runtime.spawn(async move {
             let rows = match read_rows(&backup.context, id, Copies::AsNeeded).await {
                 Err(error) if error.kind() == ErrorKind::Damaged => {
-                    backup.check_exists().await.and(Err(error))
+                    backup.note_lost_rows().await.and(Err(error))
                 }
                 rows => rows,
             };

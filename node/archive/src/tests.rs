@@ -115,6 +115,7 @@ impl Store {
 
     /// Does everything but the last step of a backup.
     async fn send(&self, archive: &Archive, plan: BackupPlan) -> Result<Writer, ArchiveError> {
+        archive.verify_if_needed(&|_| {}).await?;
         self.send_with(archive.begin(plan).await?).await
     }
 

@@ -115,6 +115,13 @@ pub struct Share {
     pub turn: u64,
 }
 
+impl Share {
+    pub(crate) const ALL: Self = Self {
+        percent: 100,
+        turn: 0,
+    };
+}
+
 /// The result of the verification of a [`Share`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedShare {
@@ -126,14 +133,24 @@ pub struct VerifiedShare {
     pub unrecorded: Option<ArchiveError>,
 }
 
+pub(crate) type Progress<'a> = &'a (dyn Fn(u64) + Send + Sync);
+
 /// A share that is being read.
 pub(crate) struct Sample<'a> {
     share: Share,
     bytes: AtomicU64,
-    progress: &'a (dyn Fn(u64) + Send + Sync),
+    pub(crate) progress: Progress<'a>,
 }
 
-impl Sample<'_> {
+impl<'a> Sample<'a> {
+    pub(crate) fn new(share: Share, progress: Progress<'a>) -> Self {
+        Self {
+            share,
+            bytes: AtomicU64::new(0),
+            progress,
+        }
+    }
+
     /// A share is a range of hashes. So a chunk keeps its turn when a prune moves it, and most reads are sequential.
     pub(crate) fn has(&self, hash: &[u8]) -> bool {
         let start = hash.first_chunk().copied().map_or(0, u16::from_be_bytes);
@@ -156,11 +173,7 @@ pub(crate) async fn verify_share(
     share: Share,
     progress: &(dyn Fn(u64) + Send + Sync),
 ) -> Result<VerifiedShare, ArchiveError> {
-    let sample = Sample {
-        share,
-        bytes: AtomicU64::new(0),
-        progress,
-    };
+    let sample = Sample::new(share, progress);
     let mut damage = KnownDamage::load(context).await?;
     damage.survey(Some(&sample)).await?;
     let unrecorded = damage.store().await.err();

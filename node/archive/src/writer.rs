@@ -14,13 +14,14 @@ use cairn_model::ChunkId;
 use cairn_model::frame_index::FrameIndex;
 use cairn_world::lock;
 
-use crate::context::Context;
+use crate::context::{Context, Copies};
 use crate::damage::KnownDamage;
+use crate::error::unless_damaged;
 use crate::index::Index;
 use crate::inventory::Inventory;
 use crate::manifest::{self, Identity, Manifest};
 use crate::packer::Packer;
-use crate::row_reader::{LiveChunks, live_chunk};
+use crate::row_reader::{LiveChunks, live_chunk, read_list};
 use crate::row_writer::RowWriter;
 use crate::run::Run;
 use crate::{
@@ -191,6 +192,14 @@ impl Writer {
         let mut markers: Vec<String> = earlier.into_iter().map(|marker| marker.name).collect();
         markers.push(markers::begin(&context, run.id).await?);
         drop(manifest::restore_copies(&context, run.id).await);
+        // These reads note their faults, which the end of the run records.
+        if let Some(id) = newest
+            && let Ok(previous) = Manifest::read(&context, id, Copies::AsNeeded).await
+        {
+            for list in previous.lists {
+                unless_damaged(read_list(&context, list, Copies::AsNeeded).await)?;
+            }
+        }
         Ok(Self {
             phase: Phase::Rows(Box::new(RowWriter::new(&run))),
             run,

@@ -26,6 +26,9 @@ pub(crate) async fn back_up(
     archive: &Archive,
     run: &Run,
 ) -> Result<MadeBackup, BackupError> {
+    let failed = |error| error_of(archive.target(), &error);
+    let verified = archive.verify_if_needed(&|_| run.note_progress()).await;
+    verified.map_err(failed)?;
     let time_ms = service.clock.wall();
     // They are read first, because an import can end after the rows were fixed.
     let importing_buckets = service.importing_buckets().await?.len() as u64;
@@ -36,7 +39,6 @@ pub(crate) async fn back_up(
         feature_level: cluster.feature_level,
         rate: run.rate(),
     };
-    let failed = |error| error_of(archive.target(), &error);
     let mut copying = Copying {
         writer: archive.begin(plan).await.map_err(failed)?,
         window: Window::new(&service.path),

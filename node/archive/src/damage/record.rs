@@ -6,10 +6,9 @@ use prost::Message as _;
 
 use super::Suspects;
 use crate::context::{Context, Copies};
-use crate::error::unless_damaged;
 use crate::inventory::PackSet;
 use crate::names::{self, DAMAGE};
-use crate::{ArchiveError, BackupId, tuning};
+use crate::{ArchiveError, BackupId, ErrorKind, tuning};
 
 /// The default says that no damage is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +19,8 @@ pub(super) struct DamageRecord {
     pub(super) newest: Option<BackupId>,
     /// Whether damage was found that `damaged` does not reflect yet.
     pub(super) needs_survey: bool,
+    /// Whether a record was lost, and the data has not been read since.
+    pub(super) is_unverified: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -34,6 +35,11 @@ struct DamageMessage {
     newest: Option<String>,
     #[prost(bool, tag = "5")]
     needs_survey: bool,
+    #[prost(bool, tag = "6")]
+    is_unverified: bool,
+    /// The unreadable records that this one accounts for. Their numbers may be forged, so it cannot just have a higher one.
+    #[prost(string, repeated, tag = "7")]
+    replaces: Vec<String>,
 }
 
 impl DamageRecord {
@@ -41,9 +47,10 @@ impl DamageRecord {
     pub(super) fn merge(&mut self, other: &Self) {
         self.suspects.add_all(&other.suspects);
         self.needs_survey = true;
+        self.is_unverified |= other.is_unverified;
     }
 
-    fn encode(&self) -> Vec<u8> {
+    fn encode(&self, replaces: &BTreeSet<BackupId>) -> Vec<u8> {
         let stems = self.suspects.stems.iter().take(tuning::SUSPECT_PIECES);
         let message = DamageMessage {
             packs: self.suspects.packs.encode(),
@@ -51,12 +58,15 @@ impl DamageRecord {
             damaged: self.damaged.iter().map(BackupId::to_string).collect(),
             newest: self.newest.map(String::from),
             needs_survey: self.needs_survey,
+            is_unverified: self.is_unverified,
+            replaces: replaces.iter().map(BackupId::to_string).collect(),
         };
         message.encode_to_vec()
     }
 
-    fn decode(content: &[u8]) -> Option<Self> {
+    fn decode(content: &[u8], replaced: &mut BTreeSet<String>) -> Option<Self> {
         let message = DamageMessage::decode(content).ok()?;
+        replaced.extend(message.replaces);
         let damaged = message.damaged.iter().map(|id| id.parse().ok());
         Some(Self {
             suspects: Suspects {
@@ -66,6 +76,7 @@ impl DamageRecord {
             damaged: damaged.collect::<Option<_>>()?,
             newest: message.newest.and_then(|id| id.parse().ok()),
             needs_survey: message.needs_survey,
+            is_unverified: message.is_unverified,
         })
     }
 }
@@ -77,6 +88,8 @@ pub(super) struct StoredRecords {
     pub(super) record: DamageRecord,
     number: u32,
     ids: BTreeSet<BackupId>,
+    /// The unreadable records that no higher number supersedes.
+    unreadable: BTreeSet<BackupId>,
 }
 
 fn stem(id: BackupId) -> String {
@@ -96,17 +109,26 @@ pub(super) async fn read(context: &Context) -> Result<StoredRecords, ArchiveErro
             return Ok(stored);
         }
         stored = StoredRecords::default();
+        let mut replaced = BTreeSet::new();
         for id in ids.iter().rev() {
             if id.number < stored.number {
                 break;
             }
-            let content = context.read_copies(&stem(*id), Copies::AsNeeded).await;
-            match unless_damaged(content)?.and_then(|content| DamageRecord::decode(&content)) {
+            let record = match context.read_copies(&stem(*id), Copies::AsNeeded).await {
+                Ok(content) => DamageRecord::decode(&content, &mut replaced),
+                Err(error) => match error.kind() {
+                    ErrorKind::Damaged | ErrorKind::WrongKey | ErrorKind::NewerFormat => None,
+                    _ => return Err(error),
+                },
+            };
+            match record {
                 Some(record) if id.number == stored.number => stored.record.merge(&record),
                 Some(record) => (stored.record, stored.number) = (record, id.number),
-                None => {}
+                None => drop(stored.unreadable.insert(*id)),
             }
         }
+        let mut unreadable = stored.unreadable.iter();
+        stored.record.is_unverified |= unreadable.any(|id| !replaced.contains(&id.to_string()));
         stored.ids = ids;
     }
 }
@@ -120,18 +142,21 @@ impl StoredRecords {
         if *record != self.record {
             self.number = self.number.saturating_add(1);
             let (number, random) = (self.number, context.entropy.next_u64());
-            let (id, content) = (BackupId { number, random }, record.encode());
+            let (id, content) = (BackupId { number, random }, record.encode(&self.unreadable));
             for name in names::copies(&stem(id)) {
                 let file = context.seal(&name, &content)?;
                 context.files.write(&name, file).await?;
             }
             self.ids.insert(id);
         }
+        let is_replaced = |id: &BackupId| !record.is_unverified && self.unreadable.contains(id);
+        let is_obsolete = |id: &BackupId| id.number < self.number || is_replaced(id);
+        let (mut obsolete, current): (Vec<_>, Vec<_>) = self.ids.into_iter().partition(is_obsolete);
         // An empty record is removed too, but only after all that it supersedes.
-        if *record != DamageRecord::default() {
-            self.ids.retain(|id| id.number < self.number);
+        if *record == DamageRecord::default() {
+            obsolete.extend(current);
         }
-        let stems = self.ids.into_iter().map(stem);
+        let stems = obsolete.into_iter().map(stem);
         let obsolete: Vec<String> = stems.flat_map(|stem| names::copies(&stem)).collect();
         context.tidy(obsolete).await;
         Ok(())

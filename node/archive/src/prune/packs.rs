@@ -22,6 +22,7 @@ const ROUNDS_MAX: usize = 32;
 #[derive(Default)]
 struct Round {
     packs: PackSet,
+    newest_run: Option<BackupId>,
     used_bytes: u64,
     unused_bytes: u64,
     /// The unused bytes of the sparse packs that have to wait.
@@ -76,7 +77,9 @@ impl Prune {
             if round.used_bytes == 0 && round.deferred_bytes > 0 {
                 break;
             }
-            let run = Run::new(&self.context, self.result.kept.last().copied(), None);
+            // The copies must sort as newer than their originals, or another prune could delete them while this one deletes those.
+            let newest = self.result.kept.last().copied().max(round.newest_run);
+            let run = Run::new(&self.context, newest, None);
             let rewritten = match self.mark(run.id, &round).await {
                 Ok(()) => self.rewrite(census, &round.packs, &run).await,
                 Err(error) => Err(error),
@@ -146,6 +149,7 @@ impl Prune {
                     let (used, unused) = (u64::from(used), u64::from(pack.len - used));
                     if round.used_bytes + used <= budget {
                         round.packs.insert(pack);
+                        round.newest_run = round.newest_run.max(Some(pack.run));
                         round.used_bytes += used;
                         round.unused_bytes += unused;
                     } else {

@@ -55,7 +55,7 @@ async fn damage_costs_only_what_it_touches_and_the_next_backup_heals_it() {
             rig.memory.state().bad_sector = None;
             store.back_up(&archive).await.unwrap();
             if name.starts_with("index/") {
-                rig.prune(2).await.unwrap();
+                assert!(rig.prune(2).await.unwrap().damaged_files.is_empty());
             }
             let healed = archive.backup(Some(&id.to_string())).await.unwrap();
             let verified = healed.verify(&|_| {}).await.unwrap();

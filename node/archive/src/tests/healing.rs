@@ -1,7 +1,8 @@
 //! Records of damage, and the backups that heal it.
 
 use super::*;
-use crate::Condition::{Damaged, Good};
+use crate::Condition::{Damaged, Good, Unverified};
+use crate::files::Files as _;
 
 #[tokio::test]
 async fn damage_counts_for_each_backup_that_needs_it_until_it_is_sent_again() {
@@ -132,4 +133,47 @@ async fn consecutive_shares_read_everything_once() {
     rig.rot("packs/", "/1-");
     read(30, 7..11).await;
     assert_eq!(rig.conditions().await, [Damaged, Good]);
+}
+
+#[tokio::test]
+async fn a_lost_or_forged_record_costs_one_read_of_all_data() {
+    for is_immutable in [false, true] {
+        let (rig, store) = (Rig::new().await, Store::of(0..8));
+        rig.memory.state().denies_removal = is_immutable;
+        store.back_up(&rig.archive).await.unwrap();
+        rig.rot("packs/", "");
+        rig.verify().await;
+        rig.rot("damage/", "");
+        assert_eq!(rig.conditions().await, [Unverified]);
+        let id = store.back_up(&rig.archive).await.unwrap().id;
+        store.assert_is_in(&rig.archive, id).await;
+        let forged = "damage/4294967295-ffffffffffffffff.1";
+        rig.memory.write(forged, "garbage".into()).await.unwrap();
+        rig.verify().await;
+        assert_eq!(rig.conditions().await, [Unverified; 2]);
+        assert_eq!(rig.prune(2).await.unwrap().removed, []);
+        assert_eq!(rig.conditions().await, [Good; 2]);
+        assert_eq!(rig.names("damage/").is_empty(), !is_immutable);
+        rig.rot("packs/", "/2-");
+        rig.verify().await;
+        assert_eq!(rig.conditions().await, [Damaged; 2]);
+    }
+}
+
+#[tokio::test]
+async fn whoever_meets_lost_metadata_records_it() {
+    let original = Rig::new().await;
+    let id = Store::of(0..8).back_up(&original.archive).await.unwrap().id;
+    for folder in ["rows/", "backups/"] {
+        let (read, continued) = (original.copy().await, original.copy().await);
+        read.rot(folder, "");
+        if let Ok(backup) = read.archive.backup(None).await {
+            RowPieces::load(&backup).await.unwrap();
+        }
+        continued.rot(folder, "");
+        Store::of(8..9).back_up(&continued.archive).await.unwrap();
+        for rig in [read, continued] {
+            assert_eq!(rig.archive.damaged_backups().await.unwrap(), [id].into());
+        }
+    }
 }

@@ -69,10 +69,12 @@ async fn a_locked_backup_survives_prunes_delete_markers_and_forged_files() {
     for version in [None, Some(vec![0; 2_000].into()), Some(forged.clone())] {
         let rig = vault.rig.copy().await;
         vandalize(&rig, version).await;
+        assert_eq!(conditions(&rig).await, [Condition::Good]);
         rig.memory
             .state()
             .cover("damage/9-0000000000000000.1", Some(forged.clone()));
-        assert_eq!(conditions(&rig).await, [Condition::Good]);
+        assert_eq!(conditions(&rig).await, [Condition::Unverified]);
+        assert_eq!(rig.archive.damaged_backups().await.unwrap(), [id].into());
         assert!(rig.verify().await.is_intact());
         store.assert_is_in(&rig.archive, id).await;
     }

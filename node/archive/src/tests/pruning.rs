@@ -358,3 +358,16 @@ async fn a_stopped_backup_does_not_revive_a_half_deleted_manifest() {
     assert_eq!(kind(restored), Some(ErrorKind::Changed));
     assert!(rig.names(&first).is_empty());
 }
+
+#[tokio::test]
+async fn a_copy_of_a_copy_sorts_as_newer() {
+    let rig = Rig::new().await;
+    for step in [1, 3, 9] {
+        let store = Store::of((0..60).step_by(step));
+        store.back_up(&rig.archive).await.unwrap();
+    }
+    for (keep, run) in [(2, "/4-"), (1, "/5-")] {
+        rig.prune(keep).await.unwrap();
+        assert!(rig.names("packs/").iter().any(|name| name.contains(run)));
+    }
+}

@@ -136,6 +136,8 @@ impl OpenTarget for OpenArchive {
         let (process, mut plan) = (&self.process, PLAN);
         plan.time_ms = process.context.clock.wall();
         plan.history.generation += process.generation;
+        let verified = self.archive.verify_if_needed(&|_| ()).await;
+        verified.map_err(failed)?;
         let writer = self.archive.begin(plan).await.map_err(failed)?;
         let (name, store) = (name_of(writer.id()), Store::of(process.objects.clone()));
         run.announce(&name, &self.backups().await?).await?;

@@ -148,7 +148,13 @@ impl<'a> Source<'a> {
         read: impl Future<Output = Result<T, ArchiveError>>,
     ) -> Result<T, Fatal> {
         let fatal = |error| fatal(&error, self.disks);
-        let mut read = pin!(read);
+        let mut read = pin!(async {
+            let done = read.await;
+            if matches!(&done, Err(error) if error.kind() == ErrorKind::Damaged) {
+                self.record_damage().await;
+            }
+            done
+        });
         tokio::select! {
             biased;
             done = &mut read => return done.map_err(fatal),
@@ -178,8 +184,13 @@ impl<'a> Source<'a> {
 
     /// Records the damage that the restore has met in the target, so that later backups do not rely on those files.
     pub(crate) async fn record_losses(&self) {
-        let has_losses = !self.told_losses.borrow().is_empty();
-        if has_losses && let Err(error) = self.backup.record_damage().await {
+        if !self.told_losses.borrow().is_empty() {
+            self.record_damage().await;
+        }
+    }
+
+    async fn record_damage(&self) {
+        if let Err(error) = self.backup.record_damage().await {
             self.output.note(&format!(
                 "The damage could not be recorded in the target: {error}"
             ));
@@ -200,7 +211,7 @@ impl<'a> Source<'a> {
 fn choose(listed: &[ListedBackup], output: &dyn RestoreOutput) -> Result<Option<BackupId>, Fatal> {
     let good = listed
         .iter()
-        .rposition(|one| one.condition == Condition::Good);
+        .rposition(|one| matches!(one.condition, Condition::Good | Condition::Unverified));
     let Some(at) = good.or_else(|| listed.iter().rposition(|one| one.info.is_ok())) else {
         return Ok(None);
     };
