@@ -18,6 +18,14 @@ pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {
     }
     let client = Client::new(&args.client.store)?;
     let name = args.target.as_deref().map(name_of).transpose()?;
+    let has_lock = |status: &BackupStatus| {
+        let mut targets = status.targets.iter();
+        let own = targets.find(|one| Some(&one.target) == name.as_ref());
+        own.and_then(|own| own.schedule.as_ref()?.lock_seconds)
+            .is_some()
+    };
+    let before: BackupStatus = client.fetch("/v1/backups")?;
+    let had_lock = has_lock(&before);
     let mut status: BackupStatus = match (&args.target, args.every) {
         (Some(target), Some(seconds)) => {
             let schedule = NewBackupSchedule {
@@ -38,8 +46,13 @@ pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {
             status
         }
         (Some(target), None) if args.off => delete(&client, "schedule", target)?,
-        _ => client.fetch("/v1/backups")?,
+        _ => before,
     };
+    if had_lock && !has_lock(&status) {
+        console::notice(format_args!(
+            "warning: the previous schedule had --lock. New backups are no longer locked"
+        ));
+    }
     if console::is_json() {
         console::json(&status);
         return Ok(());

@@ -35,6 +35,9 @@ pub(super) fn doing(details: &Details) -> String {
 }
 
 pub(crate) fn status_lines(status: &BackupStatus) -> Vec<String> {
+    if status.unreleased {
+        return vec!["backup\tsuspended until `cairn backup release`".to_owned()];
+    }
     if status.targets.is_empty() {
         let advice = "take one with `cairn backup create TARGET`";
         return vec![format!(

@@ -145,6 +145,7 @@ impl Screen {
             .map(|backups| backups.targets.as_slice())
         {
             None => self.field("Backup", "unknown"),
+            Some([]) if cluster.restore_unreleased => self.field("Backup", "suspended"),
             Some([]) => self.field(
                 "Backup",
                 "none; set one up with `cairn backup schedule TARGET --every 1d --keep 7`",

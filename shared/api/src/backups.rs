@@ -93,6 +93,9 @@ pub struct NewBackupSchedule {
 pub struct BackupStatus {
     /// The targets, by name.
     pub targets: Vec<BackupTargetStatus>,
+    /// Whether the targets are hidden, because the store was restored and is not released.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unreleased: bool,
 }
 
 /// The status of a target. It has no credentials.

@@ -70,9 +70,13 @@ impl Problem {
     }
 }
 
-/// Gives a message a capital letter and a full stop.
+/// Gives a message a full stop, and a capital letter unless it begins with a URL.
 pub fn sentence(message: &str) -> String {
-    let mut letters = message.trim_end_matches('.').chars();
+    let message = message.trim_end_matches('.');
+    if message.starts_with("http://") || message.starts_with("https://") {
+        return format!("{message}.");
+    }
+    let mut letters = message.chars();
     letters.next().map_or_else(String::new, |first| {
         format!("{}{}.", first.to_uppercase(), letters.as_str())
     })

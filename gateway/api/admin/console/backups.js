@@ -44,7 +44,7 @@ const COLUMNS = [
 
 // Returns the content of the section. A gateway of 0.2.0 behind the same load balancer reports no backups.
 export const backups = (cluster) => {
-  if (!cluster.backups) return undefined
+  if (!cluster.backups || cluster.backups.unreleased) return undefined
   const { targets } = cluster.backups
   const none = () => [h('p', {}, 'This store has no complete backup.'), command('cairn backup schedule TARGET --every 1d --keep 7')]
   return [h('h2', {}, 'Backups'), targets.length ? table('Backups', COLUMNS, targets) : none()]

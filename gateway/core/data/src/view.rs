@@ -456,8 +456,8 @@ impl Views {
             Ok(())
         } else {
             Err(S3Error::not_implemented(format!(
-                "{what} need feature level {level}. The cluster reaches it when all of its metadata nodes and \
-                 gateways run this release. Until then {refused}"
+                "{what} need feature level {level}. The cluster reaches it about 30 seconds after all of its metadata \
+                 nodes and gateways run this release. Until then {refused}"
             )))
         }
     }

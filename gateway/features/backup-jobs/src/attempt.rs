@@ -91,11 +91,10 @@ impl Attempt {
             Some(written) => written.into(),
             None => self.copy(open).await?,
         };
-        let scheduled = self
-            .schedule()
-            .await?
-            .and_then(|schedule| schedule.lock_seconds);
-        if let Some(seconds) = scheduled.or(self.specification.lock_seconds) {
+        // A manual backup counts for the status and the retention, so it needs the schedule's lock too.
+        let known = target::read(&run.service, &run.target).await?;
+        let scheduled = known.schedule.and_then(|schedule| schedule.lock_seconds);
+        if let Some(seconds) = scheduled.max(self.specification.lock_seconds) {
             run.state().details.phase = Phase::Locking;
             let until_ms = open
                 .lock(run, &made.name, Duration::from_secs(seconds))

@@ -47,8 +47,8 @@ pub(crate) async fn require_level(service: &Service) -> Result<(), S3Error> {
 
 /// An older gateway would drop the settings that it does not know, and then prune backups that must stay.
 pub(crate) async fn require_retention_level(service: &Service) -> Result<(), S3Error> {
-    let what = "These backup options";
-    let refused = "anything but --every with --keep and --rate";
+    let what = "--take-over, --lock, --at, --verify and retention other than --keep";
+    let refused = "this request";
     let views = &service.path.views;
     views
         .require_level(LEVEL_OF_BACKUP_RETENTION, what, refused)

@@ -123,11 +123,9 @@ impl Backups {
     pub async fn status(&self) -> Result<BackupStatus, S3Error> {
         let service = &self.service;
         let mut all = target::all(service).await?;
-        all.retain(|stored| !stored.document.is_forgotten);
         // The targets of a rehearsal are those of the original, which the advice to forget them could reach.
-        if all.is_empty() || service.path.views.is_unreleased().await? {
-            return Ok(BackupStatus::default());
-        }
+        let unreleased = !all.is_empty() && service.path.views.is_unreleased().await?;
+        all.retain(|stored| !unreleased && !stored.document.is_forgotten);
         let now_ms = service.clock.wall();
         let mut targets = Vec::new();
         for stored in all {
@@ -138,6 +136,9 @@ impl Backups {
             targets.push(status);
         }
         targets.sort_by(|one, other| one.target.cmp(&other.target));
-        Ok(BackupStatus { targets })
+        Ok(BackupStatus {
+            targets,
+            unreleased,
+        })
     }
 }

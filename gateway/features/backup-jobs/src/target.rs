@@ -224,7 +224,8 @@ impl Target {
             return Ok(());
         };
         Err(BackupError::Refused(format!(
-            "{} has the backup {}, which this store has not written. If this store has gone back to an older state, \
+            "{} has the backup {}, which this store has not written. If this store has gone back to an older state \
+             or was restored from a backup of release 0.3.0, \
              continue with `cairn backup create {} --take-over`, which keeps all backups. If another copy of the store \
              still uses the target, give this one another directory or prefix",
             self.name,

@@ -249,6 +249,8 @@ async fn damage_is_shown_and_healed_whoever_has_found_it() {
     assert_eq!(store.target().verified_turns, [0, 1, 2]);
     assert_eq!(store.target().locks, [MINUTE; 3]);
     assert!(store.target().kept.is_empty(), "no rule, no prune");
+    store.back_up().await;
+    assert_eq!(store.target().locks, [MINUTE; 4], "also a manual backup");
 }
 
 #[tokio::test(start_paused = true)]

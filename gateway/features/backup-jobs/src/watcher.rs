@@ -64,8 +64,8 @@ impl TargetSurvey {
     pub(crate) fn check_newest(&self, target: &str) -> Result<(), BackupError> {
         match &self.lost {
             Some(id) => Err(BackupError::Damaged(format!(
-                "the backup {id} is damaged or missing. The next backup sends that data again. Check the storage of the \
-                 target, and look for more damage with `cairn backup verify {}`",
+                "the backup {id} is damaged or missing, or a record of damage is unreadable. The next backup sends the \
+                 affected data again. Check the storage of the target, and look for more damage with `cairn backup verify {}`",
                 quoted(target)
             ))),
             None => Ok(()),
@@ -76,7 +76,7 @@ impl TargetSurvey {
 /// The task that checks one target for one gateway.
 pub(crate) struct TargetWatcher {
     backups: Arc<Backups>,
-    /// Whether the previous check has reached the target.
+    /// Whether the previous check has reached the target. At first, every gateway is expected to reach a bucket.
     had_contact: bool,
 }
 
@@ -86,7 +86,7 @@ impl TargetWatcher {
         let service = Arc::clone(&backups.service);
         let mut watcher = Self {
             backups,
-            had_contact: false,
+            had_contact: !name.starts_with('/'),
         };
         loop {
             let mut pause = tuning::WATCH_DIRECTORY_EVERY;
