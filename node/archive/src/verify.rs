@@ -100,7 +100,15 @@ pub(crate) async fn verify(
     let recorded = if verified.lost_chunks > 0 || verified.lost_pieces > 0 {
         backup.record_damage().await
     } else {
-        async { KnownDamage::load(context).await?.update().await }.await
+        let update = async {
+            let mut damage = KnownDamage::load(context).await?;
+            // Another backup may depend on a damaged index file, if its pack has lost its table.
+            if !verified.files.is_empty() || verified.unindexed_chunks > 0 {
+                damage.survey(None).await?;
+            }
+            damage.update().await
+        };
+        update.await
     };
     verified.unrecorded = recorded.err();
     Ok(verified)
