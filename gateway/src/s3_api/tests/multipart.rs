@@ -499,3 +499,20 @@ async fn the_md5_for_rclone_does_not_outlive_its_content() {
         assert_eq!(got.header("x-amz-meta-md5chksum"), shown);
     }
 }
+
+#[tokio::test]
+async fn the_md5_from_the_cache_of_s3fs_is_verified_on_any_key() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let (old, new) = ("FJYD5sA1FjYqjaI/Yk25RQ==", "Iq9kXRhZy1ym2gxITx836g==");
+    // The first upload creates the key, and the last upload replaces another value.
+    for (md5, shown) in [(old, ""), (new, new), (old, "")] {
+        let id = create(&site, &[("x-amz-meta-md5chksum", md5)]).await;
+        let etag = upload(&site, &id, 1, "new").await;
+        complete_with(&site, &id, &[(1, &etag)], &[("user-agent", "s3fs/1.90")]).await;
+        let got = site.call(Method::GET, "/bucket/key", "").await;
+        assert_eq!(
+            (got.text().as_str(), got.header("x-amz-meta-md5chksum")),
+            ("new", shown)
+        );
+    }
+}

@@ -8,6 +8,7 @@
 
 use cairn_objects::digest::{Algorithm, Checksum};
 use cairn_objects::{ObjectKey, S3Error};
+use cairn_policy::{Key, Plain};
 use cairn_wire::metadata as wire;
 
 use super::to_bytes;
@@ -45,10 +46,18 @@ pub(crate) enum Md5Doubt {
     Repeated,
     /// The replaced object has no entry, perhaps because this one was removed from it.
     Reappeared,
+    /// The client is s3fs, which never computes the entry. Its cache can hold the metadata of a renamed or replaced object.
+    Cached,
+}
+
+fn is_from_s3fs(access: &BucketAccess) -> bool {
+    let conditions = &access.origin().conditions;
+    let agent = conditions.value(&Key::Plain(Plain::UserAgent), 0);
+    agent.is_some_and(|agent| agent.starts_with("s3fs/"))
 }
 
 impl Service {
-    /// Compares the entry of a new object with that of the object that it replaces.
+    /// Returns why the entry of a new object can be inherited.
     pub(crate) async fn md5_doubt(
         &self,
         access: &BucketAccess,
@@ -58,6 +67,9 @@ impl Service {
         let Some(md5) = to_verify(new) else {
             return Ok(None);
         };
+        if is_from_s3fs(access) {
+            return Ok(Some(Md5Doubt::Cached));
+        }
         // Few writes get here, so the others do not carry this future.
         let replaced = Box::pin(self.object_row(access, to_bytes(key))).await?;
         let Some(old) = replaced.and_then(|object| object.attributes) else {

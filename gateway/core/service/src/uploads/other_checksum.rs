@@ -81,10 +81,13 @@ impl Service {
         new: &mut wire::Attributes,
         on_transfer: OnTransfer<'_>,
     ) -> Result<(), S3Error> {
+        if self.md5_doubt(access, complete.key, new).await?.is_none() {
+            return Ok(());
+        }
         let mode = upload.encryption().map(wire::Encryption::mode);
         let is_readable =
             mode != Some(wire::EncryptionMode::Customer) || complete.customer_key.is_some();
-        if is_readable && self.md5_doubt(access, complete.key, new).await?.is_some() {
+        if is_readable {
             on_transfer();
             let computed = self.compute(
                 access,
@@ -95,6 +98,9 @@ impl Service {
             );
             let computed = Box::pin(computed).await?;
             inherited_md5::verify(new, computed.whole.bytes());
+        } else {
+            // Without the entry rclone skips a comparison, but with a wrong entry it rejects the download.
+            inherited_md5::remove(new);
         }
         Ok(())
     }
