@@ -19,6 +19,7 @@ fn main() {
         .boxed(".cairn.metadata.v1.FoundAnswer.object")
         .boxed(".cairn.metadata.v1.ObjectAnswer.object")
         .boxed(".cairn.metadata.v1.Reply.commit")
+        .boxed(".cairn.metadata.v1.Conditions.if_unchanged")
         .boxed(".cairn.metadata.v1.CommitOperation.operation.put")
         .boxed(".cairn.metadata.v1.CommitOperation.operation.complete")
         .boxed(".cairn.metadata.v1.FindObjects.from")

@@ -39,7 +39,7 @@ mod garbage;
 mod jobs;
 mod listing;
 mod moment;
-mod objects;
+pub(crate) mod objects;
 mod past;
 mod recodings;
 mod replication;

@@ -125,6 +125,8 @@ pub const LEVEL_OF_DECLARED_BUCKETS: u32 = 26;
 pub const LEVEL_OF_REDIRECTED_MOVES: u32 = 26;
 /// From this level on, objects and uploads can have SHA-512, MD5 and XXHash checksums.
 pub const LEVEL_OF_EXTENDED_CHECKSUMS: u32 = 26;
+/// From this level on, the copy of a version onto its own key can require that neither has changed.
+pub const LEVEL_OF_GUARDED_COPIES: u32 = 26;
 /// From this level on, a backup target can be taken over, and has more settings than an interval and a number to keep.
 pub const LEVEL_OF_BACKUP_RETENTION: u32 = 26;
 

@@ -14,7 +14,7 @@
 //! [`CallError`] tells the caller whether the peer was not reached, refused the call, or may have
 //! executed it. If a member of a [`Pool`] cannot be reached directly, a third member relays the connection.
 //!
-//! `docs/internals/formats/wire.md` describes the format, and `docs/internals/cluster.md` the choice of
+//! `docs/internals/formats/wire.md` describes the format, and `docs/internals/dependencies.md` the choice of
 //! libraries.
 
 mod announce;

@@ -1,9 +1,13 @@
 //! Restores of one version, edits of metadata, and the placement of shards.
 
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::answer::Answer;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::query::Query;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::fakes::{Got, Site};
+use crate::fakes::{Call, Got, Site};
 
 const KEPT: [(&str, &str); 5] = [
     ("cache-control", "no-store"),
@@ -125,6 +129,59 @@ async fn a_restore_keeps_the_attributes_and_follows_only_the_named_version() {
     assert_eq!(post(&site, "restore-version", &restore).await, 412);
     let listed = site.call(Method::GET, "/bucket?versions", "").await;
     assert_eq!(listed.text().matches("<Version>").count(), 3);
+}
+
+#[tokio::test]
+async fn a_copy_in_place_undoes_no_concurrent_change() {
+    for route in ["metadata", "restore-version"] {
+        for change in ["acl", "tags", "legal hold", "same content"] {
+            let (site, version_id) = with_object().await;
+            let Some(Command::PutObject(upload)) = site.metadata.log().pop() else {
+                panic!("the upload is not the last command");
+            };
+            let query = wire::GetObject {
+                bucket: upload.bucket,
+                key: upload.key.clone(),
+            };
+            let Answer::Object(found) = site.metadata.answer(Query::GetObject(query)) else {
+                panic!("unexpected response");
+            };
+            let (bucket, wire::Object { key, version, .. }) =
+                (upload.bucket, *found.object.unwrap());
+            let command = match change {
+                "acl" => Command::PutObjectAcl(wire::PutObjectAcl {
+                    bucket,
+                    key,
+                    version,
+                    ..Default::default()
+                }),
+                "tags" => Command::PutObjectTags(wire::PutObjectTags {
+                    bucket,
+                    key,
+                    version,
+                    ..Default::default()
+                }),
+                "legal hold" => Command::PutObjectLock(wire::PutObjectLock {
+                    bucket,
+                    key,
+                    version,
+                    legal_hold: Some(false),
+                    ..Default::default()
+                }),
+                _ => Command::PutObject(upload),
+            };
+            site.metadata.before(
+                |call| matches!(call, Call::Propose(Command::CopyObject(_))),
+                |metadata| drop(metadata.run(command)),
+            );
+            let mut request = json!({ "key": "a" });
+            if route == "restore-version" {
+                request["version_id"] = json!(version_id);
+            }
+            assert_eq!(post(&site, route, &request).await, 412, "{route}, {change}");
+            assert_eq!(post(&site, route, &request).await, 204, "{route}, {change}");
+        }
+    }
 }
 
 #[tokio::test]

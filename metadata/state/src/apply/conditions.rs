@@ -3,10 +3,12 @@
 //!
 //! See <https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-requests.html>
 
+use cairn_model::format_version::LEVEL_OF_GUARDED_COPIES;
 use cairn_wire::metadata::{Conditions, Refusal};
 
-use super::{Stop, refuse};
+use super::{Context, Stop, Transaction, refuse, versions};
 use crate::keyspace::object::ObjectRow;
+use crate::query::objects::show_compliance;
 
 /// Refuses unless `current` meets every condition.
 pub(super) fn check(asked: Option<&Conditions>, current: Option<&ObjectRow>) -> Result<(), Stop> {
@@ -23,6 +25,32 @@ pub(super) fn check(asked: Option<&Conditions>, current: Option<&ObjectRow>) -> 
     // HTTP dates have a resolution of one second.
     if asked.if_match_modified_ms != 0
         && current.is_some_and(|row| row.shown_ms() / 1_000 != asked.if_match_modified_ms / 1_000)
+    {
+        return refuse(Refusal::PreconditionFailed);
+    }
+    Ok(())
+}
+
+/// Refuses the copy of a version onto its own key if that version or the current object has changed since they were read.
+pub(super) fn check_copy_basis(
+    txn: &Transaction<'_>,
+    context: &Context,
+    (bucket, key): (u64, &[u8]),
+    asked: Option<&Conditions>,
+    current: Option<&ObjectRow>,
+) -> Result<(), Stop> {
+    let Some(basis) = asked.and_then(|asked| asked.if_unchanged.as_ref()) else {
+        return Ok(());
+    };
+    if !context.cluster()?.has_level(LEVEL_OF_GUARDED_COPIES) {
+        return Ok(());
+    }
+    let Some(mut source) = versions::find(txn, bucket, key, &basis.source_version)? else {
+        return refuse(Refusal::PreconditionFailed);
+    };
+    show_compliance(&mut source.row);
+    let current_version = current.map(|row| &row.version[..]).unwrap_or_default();
+    if basis.current_version != current_version || basis.source_attributes != source.row.attributes
     {
         return refuse(Refusal::PreconditionFailed);
     }

@@ -34,7 +34,15 @@ pub(super) fn copy(
         &command.source_version,
     )?;
     let current = objects::current(txn, bucket.id, &command.key)?;
-    conditions::check(command.conditions.as_ref(), current.as_ref())?;
+    let required = command.conditions.as_ref();
+    conditions::check(required, current.as_ref())?;
+    conditions::check_copy_basis(
+        txn,
+        context,
+        (bucket.id, &command.key),
+        required,
+        current.as_ref(),
+    )?;
     // This must come before the old row is released, which may be the source itself.
     let content = objects::content(txn, &source)?;
     let attributes = objects::attributes(context, command.attributes)?;

@@ -35,6 +35,13 @@ pub(super) fn put(
     let current = current(txn, command.bucket, &command.key)?;
     let required = command.conditions.as_ref();
     conditions::check(required, current.as_ref())?;
+    conditions::check_copy_basis(
+        txn,
+        context,
+        (bucket.id, &command.key),
+        required,
+        current.as_ref(),
+    )?;
     imports::check_not_deleted(txn, context, command.bucket, &command.key, required)?;
     let Some(content) = command.content else {
         return malformed("no content");

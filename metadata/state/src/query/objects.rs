@@ -131,7 +131,7 @@ fn object(key: Vec<u8>, mut row: ObjectRow, bytes: Option<Bytes>) -> Object {
 }
 
 /// Shows the retention in compliance mode that another site has set, if it lasts longer than the newest retention.
-fn show_compliance(row: &mut ObjectRow) {
+pub(crate) fn show_compliance(row: &mut ObjectRow) {
     let both = retentions(row);
     if both.compliance.is_some() {
         let attributes = row.attributes.get_or_insert_default();

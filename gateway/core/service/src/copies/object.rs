@@ -120,6 +120,7 @@ impl Service {
                 None => None,
             };
             let make = NewCopy {
+                conditions: attributes::conditions(copy.conditions),
                 copy: &copy,
                 new: &new,
                 class: &class,
@@ -162,7 +163,7 @@ impl Service {
         permit: &WritePermit<'_>,
         version: &Bytes,
         chosen: &RequestedEncryption,
-        conditions: &WriteConditions,
+        conditions: &wire::Conditions,
     ) -> Result<(), S3Error> {
         let (access, key) = (permit.access(), permit.key());
         let session = self.enter().await?;
@@ -205,7 +206,7 @@ impl Service {
             lock: ObjectLock::default(),
             storage_class: None,
             checksum: None,
-            conditions,
+            conditions: &WriteConditions::default(),
             acl: None,
             encryption: Some(chosen),
             directives: Directives::default(),
@@ -214,6 +215,7 @@ impl Service {
         Self::check_copied_annotations(access, &copy, &source, by_reference)?;
         let data_key = self.data_key_of_copy(&source, by_reference);
         let make = NewCopy {
+            conditions: Some(conditions.clone()),
             copy: &copy,
             new: &new,
             class: &row.storage_class,
@@ -315,7 +317,7 @@ impl Service {
             bucket: access.bucket().id,
             key: to_bytes(permit.key()),
             attributes: Some(copied.clone()),
-            conditions: attributes::conditions(make.copy.conditions),
+            conditions: make.conditions.clone(),
             owner: make.new.owner.clone(),
             // The permission for annotations is checked only if there are any.
             annotations: make.copy.annotations && source.object.annotations.is_some(),
@@ -395,7 +397,7 @@ impl Service {
             attributes: Some(copied.clone()),
             digest: written.digest.clone(),
             content: Some(self.content(access, &session, written).await?),
-            conditions: attributes::conditions(make.copy.conditions),
+            conditions: make.conditions.clone(),
             owner: make.new.owner.clone(),
             settings: None,
             ..Default::default()
@@ -436,6 +438,7 @@ fn null_in_suspended(bucket: &wire::Bucket) -> Option<VersionId> {
 
 /// A copy that is about to be made.
 struct NewCopy<'a> {
+    conditions: Option<wire::Conditions>,
     copy: &'a CopyObject<'a>,
     new: &'a NewObject,
     /// The storage class in the form of rows.

@@ -7,7 +7,7 @@ use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
 use cairn_wire::metadata as wire;
 
 use super::encryption;
-use super::step::{InPlaceCopy, copied, kept_facets, unchanged};
+use super::step::{InPlaceCopy, copied, copy_conditions, kept_facets};
 use crate::access::{BucketRequest, Directives, Existing, Intent, Purpose};
 use crate::objects::Version;
 use crate::{BucketAccess, Service, attributes};
@@ -97,7 +97,7 @@ impl Service {
             row: copied(&source),
             stronger: self.stronger_encryption(&access, key, &source).await?,
             directives: Directives::default(),
-            conditions: unchanged(latest.as_ref().filter(|row| !row.delete_marker)),
+            conditions: copy_conditions(&source, latest.as_ref()),
         };
         let outcome = self
             .copy_in_place(&access, key, &copy, Purpose::Access)
@@ -140,7 +140,7 @@ impl Service {
                 replaces_metadata: Some(true),
                 copies_annotations: None,
             },
-            conditions: unchanged(Some(&source)),
+            conditions: copy_conditions(&source, Some(&source)),
         };
         let outcome = self
             .copy_in_place(&access, key, &copy, Purpose::Access)

@@ -199,7 +199,7 @@ impl Service {
         } else {
             let permit = self.permit_write(access, key, writing).await?;
             if let Some(stronger) = stronger {
-                self.copy_encrypted(&permit, &then.version, stronger, &etags)
+                self.copy_encrypted(&permit, &then.version, stronger, &planned.conditions)
                     .await?;
             } else {
                 let (bucket, key) = (access.bucket().id, to_bytes(key));
@@ -297,7 +297,10 @@ fn plan(then: Option<wire::Object>, now: Option<wire::Object>, began: Timestamp)
         (Some(then), Some(now)) if is_same(&then, &now) => NOTHING,
         _ if is_newer => KEEP,
         (None, now) => Step::Delete(unchanged(now.as_ref())),
-        (Some(then), now) => Step::Copy(Box::new(then), unchanged(now.as_ref())),
+        (Some(then), now) => {
+            let conditions = copy_conditions(&then, now.as_ref());
+            Step::Copy(Box::new(then), conditions)
+        }
     }
 }
 
@@ -329,8 +332,25 @@ pub(super) fn copied(object: &wire::Object) -> wire::Attributes {
     }
 }
 
+/// Returns the conditions under which a copy of `source` undoes no change that was made after the two versions were read.
+pub(super) fn copy_conditions(
+    source: &wire::Object,
+    latest: Option<&wire::Object>,
+) -> wire::Conditions {
+    let current = latest.filter(|row| !row.delete_marker);
+    let basis = wire::CopyBasis {
+        current_version: current.map(|row| row.version.clone()).unwrap_or_default(),
+        source_version: source.version.clone(),
+        source_attributes: source.attributes.clone(),
+    };
+    wire::Conditions {
+        if_unchanged: Some(Box::new(basis)),
+        ..unchanged(current)
+    }
+}
+
 /// Returns the conditions under which the object is still the one that was read.
-pub(super) fn unchanged(now: Option<&wire::Object>) -> wire::Conditions {
+fn unchanged(now: Option<&wire::Object>) -> wire::Conditions {
     match now {
         None => wire::Conditions {
             if_none_match: vec!["*".to_owned()],
@@ -384,7 +404,7 @@ impl Service {
         let (Some(bucket), Some(then), Some(now)) = (then.bucket, then.object, now) else {
             return Ok(());
         };
-        let conditions = unchanged(Some(now.as_ref()).filter(|now| !now.delete_marker));
+        let conditions = copy_conditions(&then, Some(&now));
         // The copy stands for the write of a client, so it has the lock that the client asked for.
         let attributes = wire::Attributes {
             lock: then.attributes.as_ref().and_then(|row| row.lock),
@@ -488,12 +508,13 @@ mod tests {
         let Step::Copy(then, conditions) = replaced else {
             panic!("{replaced:?}");
         };
-        assert_eq!((Some(*then), &conditions), (old(), &unchanged(Some(&now))));
+        assert_eq!(conditions, copy_conditions(&then, Some(&now)));
+        assert_eq!(Some(*then), old());
         assert_eq!(conditions.if_match, ["b"]);
         assert_eq!(conditions.if_match_size_plus_one, 4);
         for then in [None, Some(marker(10))] {
             let created = plan(then, Some(now.clone()), BEGAN);
-            assert_eq!(created, Step::Delete(conditions.clone()));
+            assert_eq!(created, Step::Delete(unchanged(Some(&now))));
         }
     }
 
