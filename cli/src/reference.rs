@@ -11,6 +11,7 @@ mod metrics;
 
 use std::path::{Path, PathBuf};
 
+use cairn_model::format_version::FEATURE_LEVEL;
 use clap::{Command, CommandFactory as _};
 
 use crate::args::Args;
@@ -58,8 +59,12 @@ fn files(place: &Path, extension: &str) -> Vec<PathBuf> {
 
 fn assert_current(page: &str, text: &str) {
     let text = format!("{text}\n<!-- Generated from the code by `{ACCEPT}`. Do not edit. -->\n");
+    assert_stored(page, &text);
+}
+
+fn assert_stored(page: &str, text: &str) {
     if std::env::var_os("CAIRN_ACCEPT").is_some_and(|value| value == "1") {
-        std::fs::write(path(page), &text).unwrap();
+        std::fs::write(path(page), text).unwrap();
     }
     let stored = std::fs::read_to_string(path(page)).unwrap_or_default();
     assert!(stored == text, "{page} is stale; run `{ACCEPT}`");
@@ -79,6 +84,30 @@ fn the_page_of_variables_is_current() {
 #[test]
 fn the_page_of_metrics_is_current() {
     assert_current("../docs/reference/metrics.md", &metrics::page());
+}
+
+#[test]
+fn the_table_of_feature_levels_is_current() {
+    const PAGE: &str = "../docs/runbooks/upgrade.md";
+    const HEAD: &str = "| Release | Feature level |\n|---|---|\n";
+    let releases = std::fs::read_to_string(path("../tests/released/releases.tsv")).unwrap();
+    let mut rows = Vec::new();
+    for line in releases.lines().filter(|line| !line.starts_with('#')) {
+        let fields: Vec<&str> = line.split('\t').collect();
+        rows.push(format!("| {} | {} |", fields[0], fields[2]));
+    }
+    rows.push(format!(
+        "| {} | {FEATURE_LEVEL} |",
+        env!("CARGO_PKG_VERSION")
+    ));
+    rows.dedup();
+    let page = std::fs::read_to_string(path(PAGE)).unwrap();
+    let (before, rest) = page.split_once(HEAD).unwrap();
+    let (_, after) = rest.split_once("\n\n").unwrap();
+    assert_stored(
+        PAGE,
+        &format!("{before}{HEAD}{}\n\n{after}", rows.join("\n")),
+    );
 }
 
 #[test]
