@@ -417,10 +417,7 @@ impl Backups {
             ..target
         };
         match target.check_owner(&found.backups) {
-            Err(_) if found.take_over => {
-                target.continue_after(&found.backups);
-                (target.failure, target.maintenance_failure) = (None, None);
-            }
+            Err(_) if found.take_over => target.take_over(&found.backups)?,
             checked => checked?,
         }
         target.fit_into_row();

@@ -234,6 +234,20 @@ impl Target {
         )))
     }
 
+    /// Makes this store the owner. A full list of abandoned ranges would have to count own backups as abandoned.
+    pub(crate) fn take_over(&mut self, backups: &[BackupName]) -> Result<(), BackupError> {
+        if self.abandoned.len() >= tuning::ABANDONED_RANGES_MAX {
+            return Err(BackupError::Refused(format!(
+                "{} still has the abandoned backups of {} takeovers, which is the limit. Continue in another directory or prefix",
+                self.name,
+                self.abandoned.len()
+            )));
+        }
+        self.continue_after(backups);
+        (self.failure, self.maintenance_failure) = (None, None);
+        Ok(())
+    }
+
     /// Continues after the newest backup that the target really has, and abandons the backups that this store does not know.
     /// Without a takeover, that happens only if two copies of the store have finished a backup at the same moment.
     pub(crate) fn continue_after(&mut self, backups: &[BackupName]) {
@@ -390,6 +404,7 @@ mod tests {
         }
         assert_eq!(target.abandoned.len(), tuning::ABANDONED_RANGES_MAX);
         assert!(backups[3..].iter().all(|one| target.is_abandoned(one)));
+        assert!(target.take_over(&backups).is_err());
     }
 
     #[test]
