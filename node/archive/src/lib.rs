@@ -25,6 +25,7 @@ mod files;
 mod finder;
 mod index;
 mod inventory;
+mod lease;
 mod locator;
 mod locks;
 mod manifest;

@@ -19,6 +19,8 @@ pub(crate) const BACKUPS: &str = "backups";
 pub(crate) const ROWS: &str = "rows";
 /// The folder of the markers of unfinished backups.
 pub(crate) const UNFINISHED: &str = "unfinished";
+/// The folder of the leases under which prunes delete files.
+pub(crate) const LEASES: &str = "leases";
 /// The folder of the records of damage.
 pub(crate) const DAMAGE: &str = "damage";
 /// The empty file that tests whether index files can be deleted.

@@ -28,9 +28,10 @@ use crate::damage::KnownDamage;
 use crate::files::Listed;
 use crate::index::Index;
 use crate::inventory::{Inventory, PackSet};
+use crate::lease::{self, DeletionLease};
 use crate::manifest::{Manifest, backup_ids};
 use crate::run::Run;
-use crate::{ArchiveError, BackupId, ErrorKind, Fault, Retention, locks, markers};
+use crate::{ArchiveError, BackupId, ErrorKind, Fault, Retention, locks, markers, tuning};
 
 /// The damaged files that the result names.
 const NAMED_FILES: usize = 100;
@@ -83,6 +84,7 @@ struct Prune {
     known: BTreeSet<BackupId>,
     /// The marked run that is copying chunks. Another prune stops it before it takes the copies for unused.
     copying: Option<BackupId>,
+    lease: Option<DeletionLease>,
     result: Pruned,
     written: u64,
 }
@@ -93,6 +95,15 @@ pub(crate) async fn prune(
     mode: PruneMode,
 ) -> Result<Pruned, ArchiveError> {
     let mut prune = Prune::begin(context, mode).await?;
+    let outcome = run(&mut prune, retention).await;
+    if let Some(lease) = prune.lease {
+        lease.release(&prune.context).await;
+    }
+    outcome
+}
+
+async fn run(prune: &mut Prune, retention: &Retention) -> Result<Pruned, ArchiveError> {
+    let mode = prune.mode;
     let recorded = prune.damage.backups().clone();
     prune.load_backups().await?;
     let mut packs = Inventory::load(&prune.context).await?.present;
@@ -109,7 +120,7 @@ pub(crate) async fn prune(
     }
     let scopes = packs.split(prune.context.tuning.blocks_per_pass);
     for (pass, scope) in scopes.into_iter().enumerate() {
-        let census = Census::take(&prune, scope).await?;
+        let census = Census::take(prune, scope).await?;
         if pass == 0 && doubt.is_none() {
             prune.sweep_pieces().await?;
         }
@@ -140,7 +151,7 @@ pub(crate) async fn prune(
     Ok(Pruned {
         freed_bytes: prune.result.freed_bytes.saturating_sub(prune.written),
         damaged_files: damaged.map(|(file, _)| file).take(NAMED_FILES).collect(),
-        ..prune.result
+        ..prune.result.clone()
     })
 }
 
@@ -161,6 +172,7 @@ impl Prune {
             unfinished_since_ms: None,
             known: BTreeSet::new(),
             copying: None,
+            lease: None,
             result: Pruned::default(),
             written: 0,
         };
@@ -177,6 +189,7 @@ impl Prune {
         }
         if mode == PruneMode::Delete {
             markers::remove_partial_files(&context).await?;
+            lease::tidy(&context).await?;
             let is_tidy = context.tidy(obsolete).await;
             let marked = if is_tidy {
                 &prune.unfinished
@@ -198,11 +211,20 @@ impl Prune {
             return Ok(());
         }
         let run = Run::new(&self.context, self.result.kept.last().copied(), None);
-        let repaired = Index::load(&self.context).await?.repair(&run, packs).await;
+        let context = &self.context;
+        self.known.insert(run.id);
+        let repair = async {
+            // Another prune may have taken these packs for unused. The marker stays, so that it stops that prune later too.
+            markers::begin(context, run.id).await?;
+            lease::outwait(context).await?;
+            Index::load(context).await?.repair(&run, packs).await?;
+            markers::check_running(context, run.id).await
+        };
+        let repaired = repair.await;
         self.written += run.written();
         match repaired {
             Err(error) if error.kind() == ErrorKind::Full => Ok(()),
-            repaired => repaired.map(drop),
+            repaired => repaired,
         }
     }
 
@@ -232,10 +254,15 @@ impl Prune {
         let mut refused = BTreeSet::new();
         if !files.is_empty() && self.mode == PruneMode::Delete {
             self.check_alone().await?;
-            let names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
-            for (name, error) in self.context.remove_all(names).await? {
-                self.result.refusal.get_or_insert_with(|| error.to_string());
-                refused.insert(name);
+            for batch in files.chunks(tuning::REQUESTS) {
+                // After a failure the lease is not released, because a request may still be under way.
+                let lease = self.take_lease().await?;
+                let names = batch.iter().map(|file| file.name.clone()).collect();
+                for (name, error) in lease.remove_all(&self.context, names).await? {
+                    self.result.refusal.get_or_insert_with(|| error.to_string());
+                    refused.insert(name);
+                }
+                self.lease = Some(lease);
             }
             self.check_alone().await?;
         }
@@ -245,6 +272,20 @@ impl Prune {
             self.context.forget_finding(&file.name);
         }
         Ok(refused)
+    }
+
+    async fn take_lease(&mut self) -> Result<DeletionLease, ArchiveError> {
+        match self.lease.take() {
+            Some(lease) if !lease.needs_renewal(&self.context) => return Ok(lease),
+            Some(lease) => lease.release(&self.context).await,
+            None => {}
+        }
+        let lease = DeletionLease::take(&self.context).await?;
+        if let Err(error) = self.check_alone().await {
+            lease.release(&self.context).await;
+            return Err(error);
+        }
+        Ok(lease)
     }
 
     async fn check_alone(&mut self) -> Result<(), ArchiveError> {

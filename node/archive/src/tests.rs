@@ -3,6 +3,7 @@
 mod backups;
 mod damage;
 mod healing;
+mod leases;
 mod life;
 mod locking;
 mod lookups;
@@ -39,6 +40,7 @@ const SMALL: Tuning = Tuning {
     long_window: 13,
     blocks_per_pass: 2,
     pieces_per_pass: 20,
+    lease_wait: std::time::Duration::ZERO,
 };
 
 const HISTORY: History = History {

@@ -56,6 +56,8 @@ pub(crate) struct Tuning {
     pub(crate) blocks_per_pass: usize,
     /// The pieces that one pass of a prune marks.
     pub(crate) pieces_per_pass: usize,
+    /// How long a run waits for a lease that is not released.
+    pub(crate) lease_wait: Duration,
 }
 
 impl Tuning {
@@ -72,5 +74,6 @@ impl Tuning {
         long_window: 65_536,
         blocks_per_pass: 1 << 17,
         pieces_per_pass: 1 << 22,
+        lease_wait: Duration::from_secs(90),
     };
 }

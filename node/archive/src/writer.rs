@@ -25,8 +25,8 @@ use crate::row_reader::{LiveChunks, live_chunk, read_list};
 use crate::row_writer::RowWriter;
 use crate::run::Run;
 use crate::{
-    ArchiveError, BackupId, BackupInfo, Counts, ErrorKind, History, Row, StoredChunk, markers,
-    names, tuning,
+    ArchiveError, BackupId, BackupInfo, Counts, ErrorKind, History, Row, StoredChunk, lease,
+    markers, names, tuning,
 };
 
 /// What a writer must know about its backup.
@@ -191,6 +191,7 @@ impl Writer {
         let earlier = markers::list(&context).await?;
         let mut markers: Vec<String> = earlier.into_iter().map(|marker| marker.name).collect();
         markers.push(markers::begin(&context, run.id).await?);
+        lease::outwait(&context).await?;
         drop(manifest::restore_copies(&context, run.id).await);
         // These reads note their faults, which the end of the run records.
         if let Some(id) = newest

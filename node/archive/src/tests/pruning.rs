@@ -99,6 +99,7 @@ async fn a_prune_in_doubt_deletes_nothing() {
             assert_eq!(kind(rig.prune(2).await), Some(ErrorKind::Damaged), "{case}");
         }
         rig.delete("damage/");
+        rig.delete("unfinished/");
         assert_eq!(rig.names(""), original.names(""), "{case}");
     }
     // Nothing but their tables would tell that these packs are needed.
