@@ -333,7 +333,12 @@ impl Life {
             .check_step(&before, &self.rig, self.day, &[&first, &second])
             .await;
         self.server = first.server;
-        self.take_over().await;
+        // A takeover holds even if its backup has failed.
+        let newest = self.oracle.listed.last().unwrap().number;
+        let is_after_newest = first.log.begun.iter().any(|id| id.number > newest);
+        if first.command != Command::TakeOver || !is_after_newest {
+            self.take_over().await;
+        }
         !first.log.begun.is_empty() && !second.log.begun.is_empty()
     }
 }
