@@ -70,6 +70,11 @@ pub(super) fn prune(args: &PruneBackupsArgs) -> Result<(), Fatal> {
         if let Some(pruned) = details(job).pruned {
             print_pruned(&pruned, verb);
         }
+        if details(job).resumed && !args.dry_run {
+            console::notice(
+                "warning: the prune was interrupted, and only the deletions of its last attempt are counted. `cairn backup list` shows the remaining backups",
+            );
+        }
     })
 }
 

@@ -50,6 +50,22 @@ pub(crate) async fn locked_until_ms(context: &Context, id: BackupId) -> Result<u
     }
 }
 
+/// Returns the names of the files that a lock protects now.
+pub(crate) async fn locked_files(
+    context: &Context,
+    files: &[Listed],
+) -> Result<BTreeSet<String>, ArchiveError> {
+    let mut locked = BTreeSet::new();
+    if let Some(bucket) = context.files.object_lock() {
+        for file in files {
+            if bucket.locked_until_ms(&file.name).await? > context.clock.wall() {
+                locked.insert(file.name.clone());
+            }
+        }
+    }
+    Ok(locked)
+}
+
 /// The backups whose manifests are covered. An intruder may have done that, or a prune that has also deleted their data.
 pub(crate) async fn covered_backups(context: &Context) -> Result<BTreeSet<BackupId>, ArchiveError> {
     let (mut covered, mut current) = (BTreeSet::new(), BTreeSet::new());

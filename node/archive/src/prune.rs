@@ -252,7 +252,9 @@ impl Prune {
     /// Deletes files, unless a backup has begun since the start and may count on them. Returns those that the target keeps.
     async fn remove(&mut self, mut files: Vec<Listed>) -> Result<BTreeSet<String>, ArchiveError> {
         let mut refused = BTreeSet::new();
-        if !files.is_empty() && self.mode == PruneMode::Delete {
+        if self.mode == PruneMode::DryRun {
+            refused = locks::locked_files(&self.context, &files).await?;
+        } else if !files.is_empty() {
             self.check_alone().await?;
             for batch in files.chunks(tuning::REQUESTS) {
                 // After a failure the lease is not released, because a request may still be under way.

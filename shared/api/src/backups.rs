@@ -272,6 +272,9 @@ impl std::fmt::Debug for TargetChoice {
 pub struct Details {
     /// What the job is doing.
     pub phase: Phase,
+    /// Whether an earlier attempt was interrupted. `pruned` does not count what that attempt has deleted.
+    #[serde(default)]
+    pub resumed: bool,
     /// The job that has the target.
     pub waits_for: Option<String>,
     /// The rows that the current attempt has copied.

@@ -133,6 +133,7 @@ impl<'a> Supervisor<'a> {
                 if self.run.check_claim(&claimed).is_ok() {
                     let mut state = self.run.state();
                     (state.rate, state.details.waits_for) = (claimed.rate, None);
+                    state.details.resumed |= self.run.check_claim(&known).is_ok();
                     return Ok(place);
                 }
             }

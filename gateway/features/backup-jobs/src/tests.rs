@@ -29,6 +29,7 @@ async fn a_backup_holds_deletions_only_while_it_runs() {
     let job = store.ended(&job).await;
     assert_eq!((job.status, job.bytes), (JobStatus::Done, 100));
     assert_eq!(job.details["backup"]["id"], "1-own");
+    assert_eq!(job.details["resumed"], false);
     assert_eq!(store.holds().await, 0);
     let status = store.status().await;
     assert!(status.running.is_none() && status.failure.is_none());
@@ -55,7 +56,9 @@ async fn jobs_on_one_target_take_turns() {
 async fn a_lost_response_after_the_manifest_is_no_clone_but_a_foreign_manifest_is() {
     let store = Store::new();
     store.target().faults = [Fault::Outdated, Fault::AfterManifest].into();
-    assert_eq!(store.back_up().await.status, JobStatus::Done);
+    let job = store.back_up().await;
+    assert_eq!(job.status, JobStatus::Done);
+    assert_eq!(job.details["resumed"], true);
     assert_eq!(store.status().await.last_backup.unwrap().id, "2-own");
     let id = "3-clone".to_owned();
     store.target().backups.push(BackupName { sequence: 3, id });

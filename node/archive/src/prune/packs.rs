@@ -38,24 +38,28 @@ struct Replaced {
 
 impl Prune {
     pub(super) async fn collect_packs(&mut self, census: &Census) -> Result<(), ArchiveError> {
-        let (mut is_outdated, mut sparse_bytes, mut used_bytes) = (census.is_index_faulty, 0, 0);
+        let (mut is_outdated, mut used_bytes) = (census.is_index_faulty, 0);
         let mut listing = self.context.list(FileKind::Pack.folder());
         while let Some(mut page) = listing.next().await? {
             page.retain(|file| {
                 let pack = FileId::of_name(&file.name, FileKind::Pack);
                 let fate = pack.map_or(Fate::Keep, |pack| census.fate(pack));
                 if let Fate::Repack { used } = fate {
-                    sparse_bytes += file.len;
                     used_bytes += u64::from(used);
                 }
                 is_outdated |= fate != Fate::Keep;
-                fate == Fate::Delete
+                match fate {
+                    Fate::Keep => false,
+                    // A dry run counts the pack as deleted, and the copy of its chunks as written.
+                    Fate::Repack { .. } => self.mode == PruneMode::DryRun,
+                    Fate::Delete => true,
+                }
             });
             self.remove(page).await?;
         }
         if self.mode == PruneMode::DryRun {
             self.result.repacked_bytes += used_bytes;
-            self.result.freed_bytes += sparse_bytes.saturating_sub(used_bytes);
+            self.written += used_bytes;
             return Ok(());
         }
         // Where nothing can be deleted, copies would only add to the target.

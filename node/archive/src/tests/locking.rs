@@ -153,3 +153,17 @@ async fn other_targets_cannot_lock() {
     let refused = Rig::new().await.archive.check_lockable().await;
     assert_eq!(kind(refused), Some(ErrorKind::Invalid));
 }
+
+#[tokio::test]
+async fn a_dry_run_does_not_count_the_space_of_locked_packs() {
+    let vault = Vault::new().await;
+    vault.back_up(&Store::of(1..30)).await;
+    vault.wait(11);
+    vault.back_up(&Store::of((1..30).step_by(3))).await;
+    let (archive, keep) = (&vault.rig.archive, Retention::last(1));
+    let locked = archive.prune(&keep, PruneMode::DryRun).await.unwrap();
+    vault.wait(11);
+    let unlocked = archive.prune(&keep, PruneMode::DryRun).await.unwrap();
+    assert_eq!(locked.removed, unlocked.removed);
+    assert!(locked.freed_bytes < unlocked.freed_bytes);
+}
