@@ -19,7 +19,7 @@ pub(super) fn tell(dir: &Path, disks: Option<&[DiskId]>) {
         return;
     }
     console::line(
-        "The disks below were not found. Start the server with every directory that has survived, and with new ones in the place of the others. Create an empty file `cairn-new-disk` in each new directory. A rescued folder `shards` can be put into an empty directory. Then run the command for each disk that is permanently gone, so that the store accepts writes without it. That cannot be undone.",
+        "The disks below were not found. Start the server with every directory that has survived, and with new ones in the place of the others. Create an empty file `cairn-new-disk` in each new directory. A rescued folder `shards` can be put into an empty directory. Then run the command for each disk that is permanently gone, so that the store rebuilds its data and accepts writes without it. Until then, objects can be unreadable. The command cannot be undone.",
     );
     for disk in disks {
         console::line(format_args!(

@@ -1,5 +1,5 @@
 //! Runs a real three-server cluster through the faults that a seed picks, and checks the same rules after every step.
-//! `docs/internals/chaos.md` describes the rules and the options.
+//! `docs/internals/chaos.md` describes the rules, and `options.rs` the options.
 //!
 //! ```text
 //!   seeds ── sandbox ── run ─┬─ rig      three servers with loop devices, HAProxy, Prometheus
