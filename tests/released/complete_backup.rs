@@ -107,9 +107,11 @@ fn the_stored_target_continues_without_a_second_copy() {
     let (site, before) = (saved.new_site(1), pack_bytes(&saved.target));
     must_run(saved.restore(&site).arg("--clock-is-behind"));
     let server = site.start();
-    // The store knows the target under the path at which the archive was made.
-    must_run(backup(&server, "forget").arg("/tmp/cairn-test-WA9fFI/backup"));
     must_run(&mut backup(&server, "release"));
+    // The store knows the target under the path at which the archive was made.
+    let status = must_run(backup(&server, "schedule").arg("--json"));
+    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    must_run(backup(&server, "forget").arg(status["targets"][0]["target"].as_str().unwrap()));
     clock::accept(&server.client);
     must_put(&server.client, "kept/new", &content(10_000));
     let mut create = backup(&server, "create");
