@@ -32,6 +32,8 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// merge the changes of a bucket in rounds, and heal each other. Level 23: named administrators, access keys that expire, and
 /// the users of identity providers and directories. Level 24: restores that copy before they delete, named snapshot schedules,
 /// and renames that remember their source. Level 25: live imports undo no deletion, and hide their period from time travel.
+/// Level 26: buckets are created with versioning and retention, moves are redirected, there are more checksums, copies can require
+/// an unchanged source and writes a state of versioning, and backup targets have retention, damage records and takeovers.
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.
