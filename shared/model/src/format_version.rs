@@ -129,6 +129,8 @@ pub const LEVEL_OF_REDIRECTED_MOVES: u32 = 26;
 pub const LEVEL_OF_EXTENDED_CHECKSUMS: u32 = 26;
 /// From this level on, the copy of a version onto its own key can require that neither has changed.
 pub const LEVEL_OF_GUARDED_COPIES: u32 = 26;
+/// From this level on, a write can require that versioning is still enabled.
+pub const LEVEL_OF_VERSIONING_CONDITIONS: u32 = 26;
 /// From this level on, a backup target can be taken over, and has more settings than an interval and a number to keep.
 pub const LEVEL_OF_BACKUP_RETENTION: u32 = 26;
 

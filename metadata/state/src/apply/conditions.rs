@@ -3,8 +3,8 @@
 //!
 //! See <https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-requests.html>
 
-use cairn_model::format_version::LEVEL_OF_GUARDED_COPIES;
-use cairn_wire::metadata::{Conditions, Refusal};
+use cairn_model::format_version::{LEVEL_OF_GUARDED_COPIES, LEVEL_OF_VERSIONING_CONDITIONS};
+use cairn_wire::metadata::{Bucket, Conditions, Refusal, Versioning};
 
 use super::{Context, Stop, Transaction, refuse, versions};
 use crate::keyspace::object::ObjectRow;
@@ -27,6 +27,21 @@ pub(super) fn check(asked: Option<&Conditions>, current: Option<&ObjectRow>) -> 
         && current.is_some_and(|row| row.shown_ms() / 1_000 != asked.if_match_modified_ms / 1_000)
     {
         return refuse(Refusal::PreconditionFailed);
+    }
+    Ok(())
+}
+
+/// Refuses a write that was planned as an additional version, but would now replace the null version.
+pub(super) fn check_versioning(
+    context: &Context,
+    bucket: &Bucket,
+    asked: Option<&Conditions>,
+) -> Result<(), Stop> {
+    if asked.is_some_and(|asked| asked.if_versioning_enabled)
+        && bucket.versioning() != Versioning::Enabled
+        && context.cluster()?.has_level(LEVEL_OF_VERSIONING_CONDITIONS)
+    {
+        return refuse(Refusal::BucketState);
     }
     Ok(())
 }

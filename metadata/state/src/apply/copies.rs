@@ -36,6 +36,7 @@ pub(super) fn copy(
     let current = objects::current(txn, bucket.id, &command.key)?;
     let required = command.conditions.as_ref();
     conditions::check(required, current.as_ref())?;
+    conditions::check_versioning(context, &bucket, required)?;
     conditions::check_copy_basis(
         txn,
         context,

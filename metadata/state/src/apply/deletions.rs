@@ -89,6 +89,7 @@ pub(super) fn delete_one(
     let knew = sites::conflicts::knowledge(txn, context, bucket, current.as_ref())?;
     let required = item.conditions.as_ref();
     let checked = conditions::check(required, current.as_ref())
+        .and_then(|()| conditions::check_versioning(context, bucket, required))
         .and_then(|()| imports::check_not_deleted(txn, context, bucket.id, key, required));
     if let Err(stop) = checked {
         return refused(stop);

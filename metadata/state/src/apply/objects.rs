@@ -35,6 +35,7 @@ pub(super) fn put(
     let current = current(txn, command.bucket, &command.key)?;
     let required = command.conditions.as_ref();
     conditions::check(required, current.as_ref())?;
+    conditions::check_versioning(context, &bucket, required)?;
     conditions::check_copy_basis(
         txn,
         context,

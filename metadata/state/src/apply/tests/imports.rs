@@ -1,6 +1,6 @@
 //! Versions that were imported from another store.
 
-use cairn_model::format_version::LEVEL_OF_SAFE_IMPORTS;
+use cairn_model::format_version::{LEVEL_OF_SAFE_IMPORTS, LEVEL_OF_VERSIONING_CONDITIONS};
 use cairn_wire::metadata::{
     Attributes, BucketSetting, Conditions, DeleteBucketSetting, ListObjects, PutBucketSetting,
     Versioning,
@@ -156,6 +156,23 @@ fn only_a_later_deletion_by_a_client_stops_an_import() {
             let refusals = after_deletion(level, versioning, marker_ms, since_ms);
             assert_eq!(refusals, [expected; 2], "{case} {versioning:?}");
         }
+    }
+}
+
+#[test]
+fn a_write_can_require_enabled_versioning() {
+    const LEVEL: u32 = LEVEL_OF_VERSIONING_CONDITIONS;
+    for (level, versioning, expected) in [
+        (LEVEL, Versioning::Enabled, Refusal::None),
+        (LEVEL, Versioning::Suspended, Refusal::BucketState),
+        (LEVEL - 1, Versioning::Suspended, Refusal::None),
+    ] {
+        let Command::PutObject(mut put) = imported("a", ORIGINAL_MS) else {
+            unreachable!()
+        };
+        put.conditions.get_or_insert_default().if_versioning_enabled = true;
+        let reply = State::with_versioning_at(level, versioning).run(Command::PutObject(put));
+        assert_eq!(reply.refusal(), expected, "{level} {versioning:?}");
     }
 }
 
