@@ -129,7 +129,11 @@ fn hold_notice(notice: &Notice<'_>) {
                 None => hold("root credentials: those of the cluster"),
             }
             let dir = files::pasteable(dir);
-            hold(format_args!("to check the store: cairn status --dir {dir}"));
+            let url = certificate.and_then(|certificate| named_url(address, certificate));
+            let option = url.map_or_else(String::new, |url| format!(" --endpoint {url}"));
+            hold(format_args!(
+                "to check the store: cairn status --dir {dir}{option}"
+            ));
         }
         Notice::GatewayReady {
             address,
@@ -219,7 +223,20 @@ fn server_ready(
             certificate.certificate.display(),
             certificate.tls.fingerprint()
         ));
+        if let Some(url) = named_url(address, certificate) {
+            hold(format_args!(
+                "  clients must use a host that the certificate covers: {url}"
+            ));
+        }
     }
+}
+
+/// Returns the URL for clients, if the certificate does not cover the address of the server.
+fn named_url(address: SocketAddr, certificate: &Certificate) -> Option<String> {
+    let local = endpoint::local_address(address);
+    let names = certificate.tls.names_instead_of(local.ip())?;
+    let host = names.first().map_or("HOST", String::as_str);
+    Some(format!("https://{host}:{}", local.port()))
 }
 
 /// Says where the credentials of root come from. Generated ones are shown only here.
@@ -239,7 +256,7 @@ fn root_credentials(
             "root credentials: CHANGED to those in root-credentials (the old keys are in root-credentials.replaced)",
         ),
         Origin::Generated => {
-            others(address).iter().for_each(hold);
+            others(address, certificate).iter().for_each(hold);
             hold(format_args!("\nroot credentials, saved in {file}:"));
             exports(address, certificate, &root.access_key, &root.secret_key);
         }
@@ -247,13 +264,13 @@ fn root_credentials(
 }
 
 /// How other machines reach a server that only this machine reaches.
-fn others(address: SocketAddr) -> Option<String> {
+fn others(address: SocketAddr, certificate: Option<&Certificate>) -> Option<String> {
+    let tls = certificate.map_or(" --tls-self-signed", |_| "");
     let port = address.port();
-    address.ip().is_loopback().then(|| {
-        format!(
-            "only local clients can connect. For others, use --listen :{port} --tls-self-signed"
-        )
-    })
+    address
+        .ip()
+        .is_loopback()
+        .then(|| format!("only local clients can connect. For others, use --listen :{port}{tls}"))
 }
 
 /// Prints the variables that connect a client.
@@ -263,7 +280,9 @@ fn exports(
     access_key: &str,
     secret_key: &str,
 ) {
-    let endpoint = endpoint::local(address, certificate.is_some());
+    let endpoint = certificate
+        .and_then(|certificate| named_url(address, certificate))
+        .unwrap_or_else(|| endpoint::local(address, certificate.is_some()));
     let trust = match certificate {
         Some(own) if own.is_self_signed => {
             let path = std::path::absolute(&own.certificate).unwrap_or_default();
@@ -318,7 +337,7 @@ mod tests {
 
     #[test]
     fn a_server_for_this_machine_says_how_others_reach_it() {
-        let said = |address: &str| others(address.parse().unwrap());
+        let said = |address: &str| others(address.parse().unwrap(), None);
         assert!(said("127.0.0.1:9311").unwrap().contains("--listen :9311"));
         assert_eq!(said("0.0.0.0:9311"), None);
     }

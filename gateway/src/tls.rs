@@ -16,6 +16,7 @@ mod self_signed;
 mod x509;
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, RwLock};
 
 use cairn_digest::Sha256;
@@ -88,11 +89,11 @@ pub struct Tls {
     current: RwLock<Current>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Current {
     config: Arc<ServerConfig>,
     min_version: TlsVersion,
-    fingerprint: String,
+    certificate: CertificateDer<'static>,
     validity: ValidityPeriod,
 }
 
@@ -133,18 +134,19 @@ impl Tls {
     /// -sha256`.
     #[must_use]
     pub fn fingerprint(&self) -> String {
-        self.current().fingerprint
+        fingerprint(&read_lock(&self.current).certificate)
+    }
+
+    /// Returns the host names that clients can use, unless the certificate covers `address`.
+    #[must_use]
+    pub fn names_instead_of(&self, address: IpAddr) -> Option<Vec<String>> {
+        cairn_remote::names_instead_of(&read_lock(&self.current).certificate, address)
     }
 
     /// Returns the time in which clients accept the server's certificate.
     #[must_use]
     pub fn validity(&self) -> ValidityPeriod {
         read_lock(&self.current).validity
-    }
-
-    fn current(&self) -> Current {
-        let current = read_lock(&self.current);
-        current.clone()
     }
 
     /// Performs the handshake. The caller must set a time limit.
@@ -155,9 +157,8 @@ impl Tls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let stream = TlsAcceptor::from(self.current().config)
-            .accept(socket)
-            .await?;
+        let config = Arc::clone(&read_lock(&self.current).config);
+        let stream = TlsAcceptor::from(config).accept(socket).await?;
         let (_, session) = stream.get_ref();
         let version = match session.protocol_version() {
             Some(ProtocolVersion::TLSv1_3) => Some("1.3"),
@@ -224,11 +225,11 @@ impl Current {
         let damaged = || TlsError::Pair("the certificate is damaged, or is not X.509".to_owned());
         let validity = x509::validity(own).ok_or_else(damaged)?;
         check_pair(&chain, &key)?;
-        let fingerprint = fingerprint(own);
+        let own = own.clone();
         let pair = CertifiedKey::from_der(chain, key, &provider()).map_err(refused)?;
         let certificate = Arc::new(SingleCertAndKey::from(pair));
         Ok(Self {
-            fingerprint,
+            certificate: own,
             validity,
             config: Arc::new(config(certificate, min_version)?),
             min_version,

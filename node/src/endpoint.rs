@@ -103,12 +103,17 @@ pub(crate) fn note(dir: &Path, url: &str) {
 /// The URL at which a process on this machine reaches a server that listens at `address`.
 pub fn local(address: SocketAddr, is_tls: bool) -> String {
     let scheme = if is_tls { "https" } else { "http" };
-    let port = address.port();
+    format!("{scheme}://{}", local_address(address))
+}
+
+/// The address in the URL of [`local`].
+#[must_use]
+pub fn local_address(address: SocketAddr) -> SocketAddr {
     // A port on all addresses always accepts IPv4.
     if address.ip().is_unspecified() {
-        format!("{scheme}://127.0.0.1:{port}")
+        SocketAddr::from(([127, 0, 0, 1], address.port()))
     } else {
-        format!("{scheme}://{address}")
+        address
     }
 }
 

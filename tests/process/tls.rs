@@ -441,3 +441,18 @@ fn an_unusable_certificate_prevents_the_start() {
     }
     site.arguments.clear();
 }
+
+#[test]
+fn the_start_names_a_host_that_the_certificate_covers() {
+    let mut site = Site::new(1);
+    if pairs(site.home()).is_none() {
+        return skip::machine("openssl is not installed");
+    }
+    let create = "openssl req -x509 -key 0.key -subj /CN=store -addext 'subjectAltName=DNS:*.s3.localhost,DNS:localhost' -out 0.pem";
+    shell(site.home(), create);
+    use_files(&mut site, "0.pem", "0.key");
+    let server = site.launch();
+    let url = server.endpoint.replace("127.0.0.1", "localhost");
+    site.wait_for_output(&format!("the certificate covers: {url}"));
+    site.wait_for_output(&format!(" --endpoint {url}"));
+}

@@ -28,5 +28,5 @@ pub mod witnesses;
 pub use outbound::{OutboundProxy, ProxyExceptions, ProxyMode};
 pub use secret::Secret;
 pub use trace_collector::{Collector, TraceExporter};
-pub use trust::config_with_authorities;
+pub use trust::{config_with_authorities, names_instead_of};
 pub use vault::{Vault, VaultNamespace, VaultSettings};

@@ -7,6 +7,7 @@
 //! `openssl req -x509` creates a certificate that is also that of an authority. The checks of public certificates refuse it
 //! as the one of a server. It is accepted with its thumbprint, or if it is itself among the named authorities.
 
+use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -100,6 +101,17 @@ pub fn config_with_authorities(pem: &[u8]) -> Result<ClientConfig, String> {
         ..Verifier::of(Arc::new(roots))
     };
     verifier.into_config().map_err(|error| error.to_string())
+}
+
+/// Returns the host names of a certificate without its wildcards, unless the certificate covers `address`.
+#[must_use]
+pub fn names_instead_of(certificate: &CertificateDer<'_>, address: IpAddr) -> Option<Vec<String>> {
+    let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
+    let covered = parsed.verify_is_valid_for_subject_name(&ServerName::from(address));
+    let names = parsed
+        .valid_dns_names()
+        .filter(|name| !name.starts_with('*'));
+    covered.is_err().then(|| names.map(str::to_owned).collect())
 }
 
 /// Verifies certificates with the authorities, and then with the thumbprints.
