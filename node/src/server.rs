@@ -361,7 +361,8 @@ async fn root(
     dirs.iter().for_each(|dir| root.keep(dir));
     let is_unchanged = known.as_ref() == Some(&root);
     origin.keep(is_unchanged, &parts.dirs.found_in, &dirs);
-    if is_new {
+    // MinIO's volume shows that the disk is mounted.
+    if is_new && settings.serve.takeover.is_none() {
         (settings.notify)(&Notice::StoreCreated(&directories.paths));
     }
     Ok((root, origin))
