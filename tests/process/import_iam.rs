@@ -64,6 +64,7 @@ fn users_of_minio_keep_their_keys_and_permissions() {
     assert!(first.contains("added user anna"), "{first}");
     let again = must_run(&mut import());
     assert!(again.contains("kept user anna"), "{again}");
+    assert!(!again.contains("added "), "{again}");
 
     let status = |key: &str, call: &Call| {
         let secret = format!("{key}-secret");

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::differences::document_tag;
 use super::export::{Mapping, names as listed};
-use super::{Import, NOTHING, renamed};
+use super::{EXISTS, Import, NOTHING, renamed};
 use crate::Fatal;
 
 /// A user or a group, by its name in Cairn.
@@ -24,6 +24,17 @@ fn mapped(mapping: Option<&Mapping>) -> impl Iterator<Item = &str> {
     mapping
         .into_iter()
         .flat_map(|mapping| listed(&mapping.policy))
+}
+
+/// IAM accepts a repeated attachment or membership, so only a listing tells that it exists. If the listing fails, it is repeated.
+fn check_new(existing: &[Value], field: &str, name: &str) -> Result<(), Fatal> {
+    if existing
+        .iter()
+        .any(|item| item.get(field).and_then(Value::as_str) == Some(name))
+    {
+        return Err(Fatal::refused(EXISTS, name));
+    }
+    Ok(())
 }
 
 impl<'a> Import<'a> {
@@ -111,16 +122,18 @@ impl<'a> Import<'a> {
         holder: PolicyHolder<'_>,
         mut policies: Vec<(&'a str, String)>,
     ) -> Option<&'a str> {
-        let (kind, operation, parameter, name) = match holder {
+        let (kind, operation, listing, parameter, name) = match holder {
             PolicyHolder::User(name) => (
                 IamRecordKind::UserPolicy,
                 "AttachUserPolicy",
+                "ListAttachedUserPolicies",
                 "UserName",
                 name,
             ),
             PolicyHolder::Group(name) => (
                 IamRecordKind::GroupPolicy,
                 "AttachGroupPolicy",
+                "ListAttachedGroupPolicies",
                 "GroupName",
                 name,
             ),
@@ -131,11 +144,16 @@ impl<'a> Import<'a> {
             .iter()
             .map(|(policy, _)| *policy)
             .find(|policy| self.missing.contains(policy));
+        let before = self
+            .account
+            .list(listing, &json!({ parameter: name }), "AttachedPolicies")
+            .unwrap_or_default();
         for (policy, new_policy) in policies {
             self.add_record(kind, &new_policy, name);
             let attached = match lacking {
                 Some(denying) => Err(lacks_restriction(denying)),
                 None => self.arn(&new_policy).and_then(|arn| {
+                    check_new(&before, "PolicyArn", &arn)?;
                     self.account
                         .call(operation, &json!({ parameter: name, "PolicyArn": arn }))
                 }),
@@ -209,13 +227,23 @@ impl<'a> Import<'a> {
             .map(|group| (group, denial(group)))
             .collect();
         groups.sort_by_key(|(_, denial)| denial.is_none());
+        let before = self
+            .account
+            .list(
+                "ListGroupsForUser",
+                &json!({ "UserName": new_user }),
+                "Groups",
+            )
+            .unwrap_or_default();
         for (group, denial) in groups {
             let new_group = self.names.groups.of(group);
             self.add_record(IamRecordKind::Membership, &new_group, new_user);
-            let joined = self.account.call(
-                "AddUserToGroup",
-                &json!({ "GroupName": new_group, "UserName": new_user }),
-            );
+            let joined = check_new(&before, "GroupName", &new_group).and_then(|()| {
+                self.account.call(
+                    "AddUserToGroup",
+                    &json!({ "GroupName": new_group, "UserName": new_user }),
+                )
+            });
             if !self.note("member of", &format!("{group}: {new_user}"), joined)
                 && let Some(policy) = denial
             {
