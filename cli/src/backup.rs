@@ -16,6 +16,7 @@ use cairn_node::master_key;
 
 use crate::admin::printable;
 use crate::args::{BackupCommand, OpenTargetArgs, ReadBackupsArgs};
+use crate::console::counted;
 use crate::{Fatal, block_on, console};
 
 pub(crate) use self::status::status_lines;
@@ -61,8 +62,4 @@ fn warn_of_imports(importing_buckets: u64) {
     if let Some(warning) = cairn_archive::import_warning(importing_buckets) {
         console::notice(warning);
     }
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

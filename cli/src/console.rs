@@ -206,6 +206,19 @@ pub(crate) fn either<T>(for_people: T, for_programs: T) -> T {
     }
 }
 
+/// Returns a number with its noun: `1 chunk`, `2 chunks`.
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Like [`counted`], for a column in which programs rely on the plural.
+pub(crate) fn counted_column(count: u64, plural: &str) -> String {
+    match plural.strip_suffix('s') {
+        Some(noun) if is_for_people() => counted(count, noun),
+        Some(_) | None => format!("{count} {plural}"),
+    }
+}
+
 fn render(step: impl FnOnce(&mut TableRenderer) -> String) {
     if let Some(renderer) = RENDERER.get()
         && !is_json()

@@ -198,7 +198,7 @@ fn damage_costs_one_object_which_an_upload_heals() {
     assert_eq!(site.directories[0].read_dir().unwrap().count(), 0);
     let said = must_fail(&mut saved.restore(&site));
     assert!(
-        said.contains("1 chunks") && said.contains(" lost`"),
+        said.contains("1 chunk with") && said.contains(" lost`"),
         "{said}"
     );
     let server = site.start();

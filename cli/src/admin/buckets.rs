@@ -121,7 +121,9 @@ impl Tally {
             console::notice(self.summary(dry_run));
         }
         if let Some(replaced) = self.replaced.filter(|_| self.restored > 0) {
-            console::notice(format_args!("{replaced} replaced by the restored objects"));
+            let verb = if dry_run { "would replace" } else { "replaced" };
+            let objects = console::counted(replaced, "existing object");
+            console::notice(format_args!("the restore {verb} {objects}"));
         }
         if self.failed == 0 {
             return Ok(());

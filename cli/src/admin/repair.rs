@@ -132,9 +132,9 @@ fn lines(repair: &Repair) -> Vec<String> {
     }
     for old in &repair.old_codings {
         lines.push(format!(
-            "old coding\t{}\t{} chunks\t{}",
+            "old coding\t{}\t{}\t{}",
             size(old.bytes),
-            old.chunks,
+            console::counted_column(old.chunks, "chunks"),
             old.coding
         ));
     }
@@ -196,7 +196,8 @@ fn protection_line(data: &Protection) -> String {
         spare => format!("whole, and survives the loss of {spare}"),
     };
     let bytes = size(data.bytes);
-    format!("data\t{bytes}\t{} chunks\t{state}", data.chunks)
+    let chunks = console::counted_column(data.chunks, "chunks");
+    format!("data\t{bytes}\t{chunks}\t{state}")
 }
 
 fn disk_line(disk: &OfflineDisk) -> String {

@@ -128,8 +128,8 @@ fn shortfall(restored: &RestoredStore, dir: &str) -> Option<String> {
     let mut faults = Vec::new();
     if restored.lost_chunks > 0 {
         faults.push(format!(
-            "{} chunks with {} are lost, because the backup lacks them. Everything else is restored. Once the server runs, `cairn admin --dir {dir} lost` lists the affected objects, and uploading them again heals them",
-            restored.lost_chunks,
+            "data is lost, because the backup lacks {} with {}. Everything else is restored. Once the server runs, `cairn admin --dir {dir} lost` lists the affected objects, and uploading them again heals them",
+            super::counted(restored.lost_chunks, "chunk"),
             size(restored.lost_bytes)
         ));
     }

@@ -135,6 +135,5 @@ impl Report<'_> {
 }
 
 fn objects(count: u64) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} object{plural}")
+    console::counted(count, "object")
 }

@@ -18,13 +18,14 @@ pub(super) fn task_line(task: &Task) -> String {
         ..
     } = task;
     let (runs_on, status) = (runs_on.name(), status.name());
-    let total = task
-        .total
-        .map(|total| format!(" of {total}"))
-        .unwrap_or_default();
-    let mut line = format!("{name}\t{runs_on}\t{status}\t{done}{total} {unit}");
+    let done = match task.total {
+        Some(total) => format!("{done} of {}", console::counted_column(total, unit)),
+        None => console::counted_column(*done, unit),
+    };
+    let mut line = format!("{name}\t{runs_on}\t{status}\t{done}");
     if task.failures > 0 {
-        line.push_str(&format!("\t{} failures", task.failures));
+        line.push('\t');
+        line.push_str(&console::counted_column(task.failures, "failures"));
     }
     match (&task.last_error, &task.last_error_time) {
         (Some(error), Some(time)) => line.push_str(&format!("\tlast error at {time}: {error}")),
