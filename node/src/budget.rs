@@ -25,13 +25,15 @@ const MEMORY_OF_LARGE_BUFFERS: u64 = 4 * MIB;
 const HUGE_PAGES_FROM: u64 = 2 * GIB;
 
 // The shares of the remaining memory, in percent.
-const UPLOADS: u64 = 26;
+const UPLOADS: u64 = 25;
 /// The shards that the disks collect for long writes.
 const SHARDS: u64 = 8;
 /// Uploads take more than they reserve, because freed buffers are kept for a while.
 const SLACK: u64 = 7;
 const CONNECTIONS: u64 = 31;
-const LARGE_BUFFERS: u64 = 6;
+const LARGE_BUFFERS: u64 = 5;
+/// What the disks load ahead of downloads that bypass the page cache.
+const DIRECT_READS: u64 = 2;
 const READ_AHEAD: u64 = 4;
 const FAST_DOWNLOADS: u64 = 1;
 const DOCUMENTS: u64 = 3;
@@ -44,6 +46,7 @@ const _: () = assert!(
         + SLACK
         + CONNECTIONS
         + LARGE_BUFFERS
+        + DIRECT_READS
         + READ_AHEAD
         + FAST_DOWNLOADS
         + DOCUMENTS
@@ -242,6 +245,12 @@ impl ProcessBudget {
     /// The memory that holds the shards for one disk.
     pub(crate) fn uploads_of_disk(self) -> u64 {
         self.share(SHARDS) / self.directories.max(1)
+    }
+
+    /// The memory for the direct reads of one disk.
+    pub(crate) fn downloads_of_disk(self) -> usize {
+        let of_disk = self.share(DIRECT_READS) / self.directories.max(1);
+        count(of_disk, 0, usize::MAX)
     }
 
     /// The uploads that can be open on one disk. That is more than a gateway with the same memory accepts.

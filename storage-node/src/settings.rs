@@ -38,6 +38,8 @@ pub struct Settings {
     pub writers: usize,
     /// The bytes for the uploads to one disk. The more uploads share them, the shorter are their writes.
     pub upload_memory: u64,
+    /// The bytes for the direct reads of one disk. Further downloads use the page cache.
+    pub download_memory: usize,
     /// The uploads that can be open on one disk. Further ones are refused.
     pub open_uploads: usize,
     /// Sealed segments per disk whose files stay open.
@@ -65,6 +67,7 @@ impl Default for Settings {
             readers_max: 32,
             writers: 3,
             upload_memory: u64::MAX,
+            download_memory: 64 << 20,
             open_uploads: limits::UPLOADS_MAX,
             open_segments: FILES_OPEN,
             recent_records: RECENT_RECORDS,

@@ -56,9 +56,12 @@ pub(crate) const SYNC_EARLY_LEN: u64 = 2 << 20;
 pub(crate) const READ_QUEUE: usize = 4_096;
 /// Longest time that the read of a client waits for a reader thread. Gateways wait one second longer.
 pub(crate) const READ_WAIT_MAX: Duration = Duration::from_secs(9);
-/// The part of a shard that is loaded into the page cache at once for a download. A hard disk transfers it in the time of
-/// three seeks.
+/// The part of a shard that is loaded at once for a download. A hard disk transfers it in the time of three seeks.
 pub(crate) const READ_AHEAD_LEN: u64 = 4 << 20;
+/// The shortest range of a chunk whose first download bypasses the page cache.
+pub(crate) const READ_DIRECT_MIN: u64 = 4 << 20;
+/// The seconds after which an unused window is dropped. A download may wait for [`READ_WAIT_MAX`] at another disk.
+pub(crate) const WINDOW_IDLE_TICKS: u32 = 10;
 /// The default number of open files of sealed segments per disk.
 pub(crate) const FILES_OPEN: usize = 256;
 /// Bytes per read while scanning or scrubbing.

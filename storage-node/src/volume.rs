@@ -34,6 +34,7 @@ mod span;
 mod txn;
 mod unchanged;
 pub(crate) mod verify;
+mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
@@ -69,6 +70,7 @@ pub(crate) use room::MeasuredRoom;
 pub(crate) use scanner::{Item, Scanner};
 pub(crate) use span::Source;
 pub use verify::ScrubCounts;
+use windows::Windows;
 
 /// The shard store of one disk.
 pub(crate) struct Volume {
@@ -78,6 +80,7 @@ pub(crate) struct Volume {
     pub(crate) files: Files,
     /// The records that clients have read lately.
     recent: Recent,
+    pub(crate) windows: Windows,
     disk: Arc<dyn Disk>,
     entropy: Arc<dyn Entropy>,
     ledger: Mutex<Ledger>,

@@ -66,6 +66,7 @@ pub(crate) fn storage_node(
         scrub_period,
         preallocates: budget.preset == cairn_gateway::Preset::Production,
         upload_memory: budget.uploads_of_disk(),
+        download_memory: budget.downloads_of_disk(),
         open_uploads: budget.open_uploads_of_disk(),
         open_segments: budget.open_segments(),
         recent_records: budget.recent_records(StorageSettings::default().recent_records),

@@ -65,17 +65,15 @@ pub struct ShardRead {
     pub cells: u32,
     /// Whether to return the chunk's cell table too.
     pub with_table: bool,
-    /// What the caller does before and after this read.
+    /// What the caller does after this read.
     pub hint: ReadHint,
 }
 
-/// Tells a node how to use its page cache for a read. It never changes the result, and release 0.2.0 ignores it.
+/// Tells a node what to read ahead. It never changes the result, and release 0.2.0 ignores it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadHint {
     /// The number of further cells that the caller will read next.
     pub ahead: u32,
-    /// The number of cells, up to the last requested one, that are unlikely to be read again.
-    pub behind: u32,
 }
 
 /// Cells that were verified against their checksums.

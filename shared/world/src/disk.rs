@@ -161,9 +161,6 @@ pub trait DiskFile: Send + Sync + std::fmt::Debug {
     /// Begins to load a range into the page cache, in as few requests as the device allows. This is only a hint.
     fn read_ahead(&self, _bytes: Range<u64>) {}
 
-    /// Frees the page cache of a range that is unlikely to be read again. This is only a hint.
-    fn drop_behind(&self, _bytes: Range<u64>) {}
-
     /// Writes all of `bytes` at `offset` and extends the file if necessary. The data is not durable
     /// yet.
     ///

@@ -98,11 +98,6 @@ impl DiskFile for WatchedFile {
             .during(Operation::Read, || self.inner.read_ahead(bytes));
     }
 
-    fn drop_behind(&self, bytes: Range<u64>) {
-        self.activity
-            .during(Operation::File, || self.inner.drop_behind(bytes));
-    }
-
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.activity
             .during(Operation::Write, || self.inner.write_at(bytes, offset))

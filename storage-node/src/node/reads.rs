@@ -1,4 +1,4 @@
-//! Serves the reads of clients: from the page cache if possible, and otherwise through the queue of the disk.
+//! Serves the reads of clients: from memory if possible, and otherwise through the queue of the disk.
 //!
 //! The disk spends no time on a read whose answer nobody would use. A queued read is dropped when its caller has gone,
 //! and refused when it has waited for so long that its caller is about to give up.
@@ -24,8 +24,8 @@ impl OpenDisk {
         // This saves popular objects the way to a reader thread and back. Such a read may start the kernel's read-ahead,
         // which blocks when the queue of a stalled device is full.
         let may_read_now = !self.is_waiting.load(Ordering::Relaxed);
-        let cached = may_read_now.then(|| self.volume.read_now(&read));
-        match cached.flatten() {
+        let cached = || may_read_now.then(|| self.volume.read_now(&read)).flatten();
+        match self.volume.read_from_window(&read).or_else(cached) {
             Some((found, None)) => Ok(found),
             Some((found, Some(rest))) => {
                 Ok(found.followed_by(self.read_queued(rest, clock).await?))

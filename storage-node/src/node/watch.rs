@@ -82,6 +82,7 @@ impl DiskSlot {
             let is_waiting = own.waited() > TICK;
             disk.is_waiting.store(is_waiting, Ordering::Relaxed);
             disk.shed_calls(is_hung);
+            disk.volume.windows.tick();
         }
         pace
     }

@@ -17,6 +17,7 @@ use super::index::{Index, IndexEngine};
 use super::recent::Recent;
 use super::recovery::Mixture;
 use super::unchanged::UnchangedDisk;
+use super::windows::Windows;
 use super::{RecordedCounter, Volume, VolumeIdentity, identity, recovery};
 use crate::activity::{Activity, Operation};
 use crate::counting::tracker::Tracker;
@@ -108,6 +109,7 @@ impl Volume {
         let volume = Arc::new(Self {
             identity,
             recent: Recent::new(settings.recent_records),
+            windows: Windows::new(settings.download_memory),
             settings,
             index,
             files,

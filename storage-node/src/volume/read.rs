@@ -5,13 +5,12 @@
 //! first cell also checks the record's header, and a read that asks for the cell table checks the
 //! trailer. Small records, and short ones of which everything is needed, are read in one piece.
 //!
-//! Clients read through the page cache, which serves popular objects from memory. Writes, scrubbing,
-//! repair and compaction bypass it.
+//! The first long download of a record is read directly into [windows](super::windows). All other reads of
+//! clients use the page cache, which serves popular objects from memory.
 //!
 //! A download asks for a few cells at a time, and concurrent downloads would make a hard disk seek
-//! for each step. So a read that needs the disk has the kernel load the cells that its
-//! [hint](cairn_rpc::ReadHint) announces, in large requests. After a long download, the pages of a
-//! record that is not popular are dropped, so that they do not displace metadata and indexes.
+//! for each step. So either way, a read that needs the disk also loads the cells that its
+//! [hint](cairn_rpc::ReadHint) announces, in large requests.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -26,6 +25,7 @@ use super::index::Entry;
 use super::recent::{Known, Lookup};
 use super::span::{self, Source};
 use super::verify::{self, StoredCell, stored_cell};
+use super::windows::{self, WindowBuffer, Windows};
 use super::{Unreadable, Volume};
 use crate::format::record::{decode_header, decode_trailer};
 use crate::format::{HEADER_LEN, Salt, cell};
@@ -35,11 +35,25 @@ use crate::tuning::{READ_AHEAD_LEN, READ_CACHED_LEN, READ_LEN, READ_NOW_LEN, SMA
 const TRIES: usize = 4;
 
 impl Volume {
+    /// Like [`Volume::read_now`], for the cells that an earlier step of the download has read directly.
+    pub(crate) fn read_from_window(
+        &self,
+        read: &ShardRead,
+    ) -> Option<(ShardCells, Option<ShardRead>)> {
+        if read.with_table || self.closed.load(Ordering::Relaxed) {
+            return None;
+        }
+        let (entry, cells) = self.windows.take(read)?;
+        let live = self.recent.get(read.incarnation, read.shard)?.entry;
+        let rest = rest_of(&entry, read, cells.len());
+        (entry == live && entry.chunk == read.chunk).then(|| (given(cells, None), rest))
+    }
+
     /// Reads cells without waiting for the disk, as far as they are in the page cache. Returns what
     /// is left for [`Volume::read`], which also finds out why a cell cannot be read. `None` means that
     /// all of it is left.
     pub(crate) fn read_now(&self, read: &ShardRead) -> Option<(ShardCells, Option<ShardRead>)> {
-        let known = self.recent.get(read.incarnation, read.shard, read.cells)?;
+        let known = self.recent.get(read.incarnation, read.shard)?;
         if needs_thread(&known, read) {
             return None;
         }
@@ -48,6 +62,10 @@ impl Volume {
 
     /// Reads from the page cache, and remembers whether the record is cold.
     fn look_up(&self, known: &Known, read: &ShardRead) -> Option<(ShardCells, Option<ShardRead>)> {
+        // A lookup that misses would make the kernel read the same cells too.
+        if self.is_direct(known, read) {
+            return None;
+        }
         let found = self.read_from_memory(known, read);
         if !is_download(read) {
             match found {
@@ -64,9 +82,7 @@ impl Volume {
         known: &Known,
         read: &ShardRead,
     ) -> Option<(ShardCells, Option<ShardRead>)> {
-        // Dropping pages can block, so a reader thread does it.
-        let drops_pages = read.hint.behind > 0 && !known.is_popular();
-        if drops_pages || known.entry.chunk != read.chunk || self.closed.load(Ordering::Relaxed) {
+        if known.entry.chunk != read.chunk || self.closed.load(Ordering::Relaxed) {
             return None;
         }
         let reader = self.reader(&known.entry, Source::Memory).ok()?;
@@ -74,19 +90,10 @@ impl Volume {
             return Some((reader.whole(read).ok()?, None));
         }
         let table = reader.table(read).ok()?;
-        let (wanted, mut cells) = (reader.range(read), Vec::new());
-        let complete = reader.cells(wanted.clone(), &mut cells).is_ok();
-        if complete {
-            return Some((given(cells, table), None));
-        }
-        let first_cell = wanted.start + u64::try_from(cells.len()).ok()?;
-        let rest = ShardRead {
-            first_cell,
-            cells: u32::try_from(wanted.end - first_cell).ok()?,
-            with_table: false,
-            ..*read
-        };
-        (!cells.is_empty()).then(|| (given(cells, table), Some(rest)))
+        let mut cells = Vec::new();
+        let complete = reader.cells(reader.range(read), &mut cells).is_ok();
+        let rest = rest_of(&known.entry, read, cells.len());
+        (complete || !cells.is_empty()).then(|| (given(cells, table), rest))
     }
 
     /// Reads cells of a live shard.
@@ -100,7 +107,7 @@ impl Volume {
     fn follow(&self, read: &ShardRead, source: Source) -> Result<ShardCells, ShardError> {
         // `read_now` has not tried this read. Announcing cells that are cached would cost a tenth of their copy.
         if source == Source::Cache
-            && let Some(known) = self.recent.get(read.incarnation, read.shard, 0)
+            && let Some(known) = self.recent.get(read.incarnation, read.shard)
             && needs_thread(&known, read)
             && let Some((cells, None)) = self.look_up(&known, read)
         {
@@ -116,11 +123,15 @@ impl Volume {
                     "the record belongs to another chunk".to_owned(),
                 ));
             }
+            if source == Source::Cache
+                && let Some(cells) = self.read_direct(&entry, read)
+            {
+                return Ok(cells);
+            }
             match self.read_or_reread(&entry, read, source) {
                 Ok(cells) if source == Source::Disk => return Ok(cells),
                 Ok(cells) => {
                     self.remember(&entry, read)?;
-                    self.drop_behind(&entry, read);
                     return Ok(cells);
                 }
                 Err(Unreadable::Damaged(found)) => problem = found,
@@ -141,30 +152,40 @@ impl Volume {
 
     /// Lets the next reads of a record find it without the index.
     fn remember(&self, entry: &Entry, read: &ShardRead) -> Result<(), ShardError> {
-        let known = self.recent.get(read.incarnation, read.shard, 0);
+        let known = self.recent.get(read.incarnation, read.shard);
         if known.is_some_and(|known| known.entry == *entry) {
             return Ok(());
         }
-        self.recent.add(entry, read.cells);
+        self.recent.add(entry);
         if !self.is_live(entry)? {
             self.recent.remove(entry);
         }
         Ok(())
     }
 
-    /// Frees the page cache of the cells that a long download has passed, unless the record is popular.
-    fn drop_behind(&self, entry: &Entry, read: &ShardRead) {
-        if read.hint.behind == 0 {
-            return;
-        }
-        let known = self.recent.get(read.incarnation, read.shard, 0);
-        if !known.is_some_and(|known| known.is_popular())
-            && let Ok(reader) = self.reader(entry, Source::Memory)
+    /// Whether the read belongs to the first long download of its cells, on a file system with direct I/O.
+    fn is_direct(&self, known: &Known, read: &ShardRead) -> bool {
+        windows::plan(&known.entry, read).is_some()
+            && windows::cells_left(&known.entry, read) <= known.direct_cells
+            && self.disk.capabilities().direct
+    }
+
+    /// Loads the next window of a download. `None` leaves the read to the page cache. That includes all errors, because
+    /// they may concern only cells that were not requested.
+    fn read_direct(&self, entry: &Entry, read: &ShardRead) -> Option<ShardCells> {
+        let window = windows::plan(entry, read)?;
+        self.remember(entry, read).ok()?;
+        let known = self.recent.get(read.incarnation, read.shard)?;
+        self.recent.spend_direct(entry, window.end - window.start);
+        if self.is_direct(&known, read)
+            && let Ok(reader) = self.reader(entry, Source::Cache)
+            && let Some(cells) = reader.load_window(window, read, &self.windows)
         {
-            let end = reader.range(read).end;
-            let cells = end.saturating_sub(read.hint.behind.into())..end;
-            reader.file.drop_behind(reader.bytes_of(cells));
+            return Some(cells);
         }
+        // The kernel now reads ahead, and the next steps must not read the same cells again.
+        self.recent.spend_direct(entry, u64::MAX);
+        None
     }
 
     /// Reads cells. If those from the page cache fail their check, a page in memory may be damaged
@@ -230,6 +251,17 @@ fn is_long(entry: &Entry, read: &ShardRead) -> bool {
     cells * u64::from(entry.shape.coding.cell()) > READ_NOW_LEN
 }
 
+/// Returns the read of the cells after the first `found`, if the shard has any of them.
+fn rest_of(entry: &Entry, read: &ShardRead, found: usize) -> Option<ShardRead> {
+    let rest = ShardRead {
+        first_cell: read.first_cell + found as u64,
+        cells: read.cells - u32::try_from(found).ok()?,
+        with_table: false,
+        ..*read
+    };
+    (rest.cells > 0 && rest.first_cell < entry.shape.cells()).then_some(rest)
+}
+
 /// Only cells with a correct checksum are returned.
 fn passes_check(stored: &StoredCell) -> bool {
     stored.fits || planted(Bug::CellsUnchecked)
@@ -265,6 +297,39 @@ impl Reader<'_> {
         let mut cells = Vec::new();
         self.cells(self.range(read), &mut cells)?;
         Ok(given(cells, table?))
+    }
+
+    /// Reads and checks a window in one direct read, and returns the requested cells.
+    fn load_window(
+        &self,
+        window: Range<u64>,
+        read: &ShardRead,
+        windows: &Windows,
+    ) -> Option<ShardCells> {
+        let Range { start, end } = self.bytes_of(window.clone());
+        let span = Bytes::from_owner(WindowBuffer {
+            _memory: windows.reserve(end - start)?,
+            bytes: span::read(self.file.as_ref(), start, end - start, Source::Disk).ok()?,
+        });
+        let (shape, from) = (&self.entry.shape, start - self.entry.place.offset());
+        if from == 0 {
+            self.check_header(&span).ok()?;
+        }
+        let at = usize::try_from(shape.trailer_offset() - from).ok()?;
+        let table = match span.get(at..at + shape.trailer_len()) {
+            Some(trailer) if read.with_table => {
+                let trailer = verify::check_trailer(trailer, self.salt, self.entry);
+                Some(trailer.ok()?.table)
+            }
+            _ => self.table(read).ok()?,
+        };
+        let cells = window.map(|number| self.cell(&span, from, number).ok());
+        let cells: Vec<_> = cells.collect::<Option<_>>()?;
+        let wanted: Vec<_> = cells.iter().take(read.cells as usize).cloned().collect();
+        if wanted.len() < cells.len() {
+            windows.keep(self.entry, read, cells);
+        }
+        Some(given(wanted, table))
     }
 
     /// Has the kernel load the requested and the announced cells, unless one read gets them all. The windows are fixed

@@ -4,8 +4,8 @@
 //! wait for the disk, nor a reader thread. An outdated place does no harm: a record proves which
 //! shard it is, and if it does not, the index is asked.
 //!
-//! The table also counts the cells that were read, which tells a popular record from one that is downloaded once, and
-//! remembers whether the page cache had the cells.
+//! The table also counts the cells that were read directly, which tells a popular record from one that is downloaded
+//! once, and remembers whether the page cache had the cells.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -31,16 +31,12 @@ pub(super) enum Lookup {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Known {
     pub(super) entry: Entry,
-    cells_read: u64,
+    /// How many more cells may bypass the page cache. A download that needs more repeats an earlier one.
+    pub(super) direct_cells: u64,
     hits_needed: u8,
 }
 
 impl Known {
-    /// Whether clients have read more than one download would. The steps of a download can share a few cells.
-    pub(super) fn is_popular(&self) -> bool {
-        self.cells_read > self.entry.shape.cells() * 3 / 2
-    }
-
     /// Whether the page cache has recently lacked cells of the record.
     pub(super) fn is_cold(&self) -> bool {
         self.hits_needed > 0
@@ -83,28 +79,35 @@ impl Recent {
         lock(&self.0)
     }
 
-    /// Returns the record of a shard, and counts `cells` as read.
-    pub(super) fn get(&self, incarnation: Incarnation, shard: u8, cells: u32) -> Option<Known> {
+    /// Returns the record of a shard.
+    pub(super) fn get(&self, incarnation: Incarnation, shard: u8) -> Option<Known> {
         let key = (incarnation, shard);
         let mut halves = self.halves();
-        if let Some(known) = halves.newer.get_mut(&key) {
-            known.cells_read = known.cells_read.saturating_add(cells.into());
+        if let Some(known) = halves.newer.get(&key) {
             return Some(*known);
         }
-        let mut known = halves.older.remove(&key)?;
-        known.cells_read = known.cells_read.saturating_add(cells.into());
+        let known = halves.older.remove(&key)?;
         halves.add(known);
         Some(known)
     }
 
     /// Adds a record. The caller must then remove it if it is no longer live. Without this, the
     /// change that replaced or deleted the record could have looked for it too early.
-    pub(super) fn add(&self, entry: &Entry, cells: u32) {
+    pub(super) fn add(&self, entry: &Entry) {
+        let cells = entry.shape.cells();
         self.halves().add(Known {
             entry: *entry,
-            cells_read: cells.into(),
+            // The windows and the ranges of one download can share their outer cells.
+            direct_cells: cells + cells / 32 + 2,
             hits_needed: 0,
         });
+    }
+
+    /// Lowers the number of cells that may bypass the page cache.
+    pub(super) fn spend_direct(&self, entry: &Entry, cells: u64) {
+        if let Some(known) = self.halves().newer.get_mut(&key(entry)) {
+            known.direct_cells = known.direct_cells.saturating_sub(cells);
+        }
     }
 
     /// Records the result of a lookup in the page cache.

@@ -114,7 +114,6 @@ pub(crate) fn read_trailer(
     source: Source,
 ) -> Result<Trailer, Unreadable> {
     let shape = &entry.shape;
-    let header = &encode_header(shape, salt, entry.place.unit);
     let trailer = span::read(
         file,
         entry.place.offset() + shape.trailer_offset(),
@@ -122,7 +121,18 @@ pub(crate) fn read_trailer(
         source,
     )
     .map_err(|error| Unreadable::new("trailer", &error))?;
-    let trailer = decode_trailer(&trailer, shape, salt, header).ok_or("the trailer is invalid")?;
+    check_trailer(&trailer, salt, entry)
+}
+
+/// Decodes the trailer of a record from exactly its bytes.
+pub(super) fn check_trailer(
+    bytes: &[u8],
+    salt: Salt,
+    entry: &Entry,
+) -> Result<Trailer, Unreadable> {
+    let shape = &entry.shape;
+    let header = &encode_header(shape, salt, entry.place.unit);
+    let trailer = decode_trailer(bytes, shape, salt, header).ok_or("the trailer is invalid")?;
     if trailer.chunk != entry.chunk || trailer.sequence != entry.sequence {
         return Err("the trailer belongs to another record".into());
     }

@@ -171,8 +171,6 @@ pub(crate) struct StepContext {
     pub(crate) admission: Admission,
     /// The end of what later steps will read, if the disks should read it ahead.
     pub(crate) read_ahead_to: Option<u64>,
-    /// The start of the bytes that can leave the page cache after this step.
-    pub(crate) drop_from: Option<u64>,
 }
 
 /// Reads one chunk.
@@ -224,7 +222,7 @@ impl ChunkReader {
         self.context = context;
     }
 
-    /// Tells the disks which stripes around `range` belong to the same download.
+    /// Tells the disks which stripes after `range` belong to the same download.
     fn hint(&self, range: &Range<u64>) -> ReadHint {
         let (coding, frames) = (self.row.coding, self.row.frames());
         let stripes_of = |range: Range<u64>| {
@@ -236,7 +234,6 @@ impl ChunkReader {
         let ahead_to = self.context.read_ahead_to.filter(|end| *end > range.end);
         ReadHint {
             ahead: ahead_to.map_or(0, ahead),
-            behind: (self.context.drop_from).map_or(0, |start| stripes_of(start..range.end)),
         }
     }
 

@@ -42,8 +42,6 @@ struct Open {
     reader: ChunkReader,
     /// The range that is still to be read.
     left: Range<u64>,
-    /// The start of the range, if its pages should leave the page cache after the last step.
-    streamed_from: Option<u64>,
     /// The proof of the cell table, if the whole chunk is read and no earlier read has proven it.
     proof: Option<TableProof>,
     /// The SHA-256 so far, if the whole chunk is read for `/cas`.
@@ -84,7 +82,6 @@ pub struct Reader {
     open: Option<Open>,
     step: StepLen,
     admission: Admission,
-    object_len: u64,
     /// The key of an encrypted object.
     key: Option<DataKey>,
     /// Whether encrypted bodies are returned as they are stored.
@@ -116,7 +113,6 @@ impl Reader {
             open: None,
             step: StepLen::Stripes(tuning::READ_STRIPES),
             admission: Admission::Granted,
-            object_len: object.length,
             key: None,
             is_encrypted: false,
             is_shared: false,
@@ -197,7 +193,6 @@ impl Reader {
         reader.open = Some(Open {
             reader: ChunkReader::new(path, &reader.session, row),
             left: range,
-            streamed_from: None,
             // The SHA-256 proves more.
             proof: None,
             sha256: whole.then(cairn_digest::Sha256::new),
@@ -383,10 +378,7 @@ impl Reader {
         };
         let whole = run.offset == 0 && run.length == run.chunk_length;
         let proof = TableProof::begin(&self.path, &row).filter(|_| whole);
-        let is_streamed = self.object_len >= tuning::STREAMED_OBJECT_LEN
-            && run.length >= tuning::STREAMED_RANGE_LEN;
         Ok(Open {
-            streamed_from: is_streamed.then_some(run.offset),
             reader: ChunkReader::new(&self.path, &self.session, row),
             left: run.offset..run.offset + run.length,
             proof,
@@ -434,7 +426,6 @@ impl Open {
         self.reader.prepare(StepContext {
             admission,
             read_ahead_to: reads_ahead.then_some(self.left.end),
-            drop_from: self.streamed_from.filter(|_| end == self.left.end),
         });
         let pieces = self.reader.read(range.clone()).await?;
         let length: usize = pieces.iter().map(Bytes::len).sum();

@@ -50,7 +50,6 @@ async fn read_incarnation(reader: &mut ChunkReader) -> Result<Option<Bytes>, Rea
         let end = reader.piece_end(start, tuning::READ_STRIPES).min(length);
         reader.prepare(StepContext {
             read_ahead_to: Some(length),
-            drop_from: (end == length && length >= tuning::STREAMED_RANGE_LEN).then_some(0),
             ..StepContext::default()
         });
         pieces.extend(reader.read_stored(start..end).await?);

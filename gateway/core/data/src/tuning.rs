@@ -103,10 +103,6 @@ pub(crate) const READ_STRIPES_FAR: u64 = 4 * READ_STRIPES;
 pub(crate) const PROVEN_TABLES: usize = 1 << 16;
 /// The most memory for cell tables. It is enough for those of 3 TiB.
 pub(crate) const TABLE_CACHE_MAX: u64 = 256 << 20;
-/// A download leaves the page cache behind it if its object has at least this length.
-pub(crate) const STREAMED_OBJECT_LEN: u64 = 256 << 20;
-/// Shorter ranges of the chunks of such an object stay in the page cache.
-pub(crate) const STREAMED_RANGE_LEN: u64 = 4 << 20;
 /// Attempts at one piece, each with a newer view or a newer chunk row.
 pub(crate) const READ_ATTEMPTS: u32 = 4;
 

@@ -121,10 +121,7 @@ fn cells_from_memory_and_from_the_disk_are_joined() {
     rig.put(name).unwrap();
     let read = cairn_rpc::ShardRead {
         with_table: false,
-        hint: cairn_rpc::ReadHint {
-            ahead: 1,
-            behind: 0,
-        },
+        hint: cairn_rpc::ReadHint { ahead: 1 },
         ..name.read(rig.disk)
     };
     assert!(

@@ -223,11 +223,10 @@ async fn the_hint_names_the_stripes_of_the_download() {
     assert_eq!(reader.hint(&(0..4_096)), ReadHint::default());
     reader.prepare(StepContext {
         read_ahead_to: Some(800_000),
-        drop_from: Some(100),
         ..StepContext::default()
     });
     let hint = reader.hint(&(262_144..524_288));
-    assert_eq!((hint.ahead, hint.behind), (2, 2));
+    assert_eq!(hint.ahead, 2);
 }
 
 #[tokio::test]

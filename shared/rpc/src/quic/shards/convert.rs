@@ -109,7 +109,6 @@ pub(super) fn read_to(read: &ShardRead) -> wire::Read {
         with_table: read.with_table,
         for_repair: false,
         ahead: read.hint.ahead,
-        behind: read.hint.behind,
     }
 }
 
@@ -123,10 +122,7 @@ pub(super) fn read_of(read: &wire::Read) -> Option<ShardRead> {
         first_cell: read.first_cell,
         cells: read.cells,
         with_table: read.with_table,
-        hint: ReadHint {
-            ahead: read.ahead,
-            behind: read.behind,
-        },
+        hint: ReadHint { ahead: read.ahead },
     })
 }
 

@@ -164,13 +164,6 @@ impl DiskFile for RealFile {
         }
     }
 
-    fn drop_behind(&self, Range { start, end }: Range<u64>) {
-        if let Some(len) = NonZeroU64::new(end.saturating_sub(start)) {
-            // Pages that stay do no harm.
-            let _ = rustix::fs::fadvise(self.cached(), start, Some(len), Advice::DontNeed);
-        }
-    }
-
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.check(offset, bytes)?;
         let _beside_others = read_lock(&self.growth);

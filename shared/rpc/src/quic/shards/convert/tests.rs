@@ -48,11 +48,11 @@ proptest! {
     #[test]
     fn reads_trailers_and_lists_round_trip(
         disk: [u8; 16], numbers: (u64, u64, u32, u8, bool), incarnation in any_stamp(),
-        chunk in any_chunk(), table in vec(any::<u32>(), 0..50), ahead: u32, behind: u32,
+        chunk in any_chunk(), table in vec(any::<u32>(), 0..50), ahead: u32,
     ) {
         let disk = DiskId(disk);
         let (epoch, first_cell, cells, shard, with_table) = numbers;
-        let hint = ReadHint { ahead, behind };
+        let hint = ReadHint { ahead };
         let read = ShardRead { disk, epoch, chunk, incarnation, shard, first_cell, cells, with_table, hint };
         prop_assert_eq!(read_of(&sent(&read_to(&read))), Some(read));
         let trailer = ShardTrailer { chunk, cell_table: table.into() };
