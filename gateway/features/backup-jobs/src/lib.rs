@@ -19,6 +19,7 @@ mod job;
 mod metrics;
 mod requests;
 mod retention;
+mod roll_call;
 mod run;
 mod schedule;
 mod scheduler;

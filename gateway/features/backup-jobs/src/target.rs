@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::archiver::History;
 use crate::job::Task;
 use crate::retention::PruneOrder;
+use crate::roll_call::RollCall;
 use crate::schedule::Schedule;
 use crate::{BackupError, BackupName, MadeBackup, PrunePlan, TargetAccess, tuning};
 
@@ -55,6 +56,8 @@ pub(crate) struct Target {
     pub(crate) maintenance_failure: Option<Failure>,
     /// Why the last check between jobs has failed.
     pub(crate) unusable: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) roll_call: Option<RollCall>,
     pub(crate) warning: Option<String>,
     /// Counts the scheduled verifications, so that each reads another share.
     pub(crate) verifications: u64,
@@ -425,6 +428,10 @@ mod tests {
             damaged_backups: u64::MAX,
             verifications: u64::MAX,
             unusable: Some("a".repeat(2_000)),
+            roll_call: Some(RollCall {
+                number: u8::MAX,
+                is_open: false,
+            }),
             warning: Some("a".repeat(2_000)),
             written: Some(longest.clone()),
             announced: Some(longest.clone()),

@@ -295,6 +295,34 @@ async fn a_target_that_vanishes_or_hangs_is_noticed_between_backups() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cluster_reports_a_directory_only_if_no_gateway_reaches_it() {
+    let mut store = Store::new();
+    store.schedule_with(json!({ "every": "1d" })).await;
+    let fails_after = async |store: &Store, time: Duration| {
+        sleep(time).await;
+        store.status().await.failure.is_some()
+    };
+    assert!(!fails_after(&store, MINUTE).await);
+    store.add_gateway(2);
+    store.add_gateway(3);
+    for _ in 0..90 {
+        assert!(!fails_after(&store, MINUTE / 6).await);
+    }
+
+    let id = store.target().id.take();
+    store.restart();
+    assert!(fails_after(&store, 3 * MINUTE).await, "it has vanished");
+    store.target().id = id;
+    assert!(!fails_after(&store, MINUTE).await);
+
+    store.keeper.abort();
+    assert!(fails_after(&store, 13 * MINUTE).await, "its server is gone");
+    assert!(store.status().await.last_backup.is_some());
+    store.restart();
+    assert!(!fails_after(&store, MINUTE).await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_operator_submits_or_sees_a_backup() {
     let store = Store::new();
     let job = store.back_up().await;

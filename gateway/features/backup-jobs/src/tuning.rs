@@ -64,5 +64,9 @@ pub(crate) const WATCH_DIRECTORY_EVERY: Duration = Duration::from_secs(30);
 pub(crate) const WATCH_BUCKET_EVERY: Duration = MINUTE.saturating_mul(10);
 /// When such a check reports that the target hangs. The requests to a bucket are repeated for three minutes.
 pub(crate) const WATCH_WITHIN: Duration = MINUTE.saturating_mul(4);
+/// For how many of its checks a gateway waits until another gateway confirms that it reaches a target.
+pub(crate) const ROLL_CALL_CHECKS: u32 = 4;
+/// After how many checks it asks again, because that gateway may be gone.
+pub(crate) const ROLL_CALL_EVERY_CHECKS: u32 = 20;
 /// The pause after a failed scheduled backup. It doubles with each failure.
 pub(crate) const RETRY_MS: u64 = 5 * 60_000;

@@ -1,11 +1,14 @@
 //! Checks each target between its jobs, so that the status shows a missing target, and the damage that others have recorded.
 //!
-//! A check only reads the target, and writes to the metadata only if its result has changed.
+//! A check only reads the target, and writes to the metadata only if its result has changed, or for a roll call.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
+use cairn_model::format_version::LEVEL_OF_BACKUP_RETENTION;
+
+use crate::roll_call::{MissAction, MissCounter};
 use crate::target::{self, Failure, Target, quoted};
 use crate::{BackupError, BackupName, Backups, MadeBackup, OpenTarget, status, tuning};
 
@@ -58,6 +61,9 @@ impl TargetSurvey {
         target.last_good.clone_from(&self.last_good);
         target.damaged_backups = self.damaged.len() as u64;
         target.unusable = None;
+        if let Some(call) = &mut target.roll_call {
+            call.is_open = false;
+        }
     }
 
     /// A damaged newest backup counts as a failed one, so the retry of a schedule heals it.
@@ -78,6 +84,7 @@ pub(crate) struct TargetWatcher {
     backups: Arc<Backups>,
     /// Whether the previous check has reached the target. At first, every gateway is expected to reach a bucket.
     had_contact: bool,
+    misses: MissCounter,
 }
 
 impl TargetWatcher {
@@ -87,6 +94,7 @@ impl TargetWatcher {
         let mut watcher = Self {
             backups,
             had_contact: !name.starts_with('/'),
+            misses: MissCounter::default(),
         };
         loop {
             let mut pause = tuning::WATCH_DIRECTORY_EVERY;
@@ -111,14 +119,18 @@ impl TargetWatcher {
             let open = backups.open_known(known).await?;
             Ok::<_, BackupError>(TargetSurvey::take(open.as_ref(), known).await)
         });
-        let opened = tokio::select! {
-            biased;
-            opened = &mut look => opened,
-            () = backups.service.clock.sleep(tuning::WATCH_WITHIN) => {
+        // Each further check of a hung mount would block another thread, so this one is awaited.
+        let opened = loop {
+            tokio::select! {
+                biased;
+                opened = &mut look => break opened,
+                () = backups.service.clock.sleep(tuning::WATCH_WITHIN) => {}
+            }
+            if let Ok(latest) = target::read(&backups.service, &known.name).await
+                && let Ok(None) = status::open_job(&backups.service, &latest).await
+            {
                 let silent = BackupError::Passing(format!("{} does not respond", known.name));
-                self.note_unreachable(known, silent).await.ok();
-                // Each further check of a hung mount would block another thread.
-                look.await
+                self.note_unreachable(&latest, silent).await.ok();
             }
         };
         match opened {
@@ -131,19 +143,45 @@ impl TargetWatcher {
         }
     }
 
-    /// A disk without a schedule may be in a drawer. In a cluster, a gateway reports only that it has lost a target, because
-    /// it would otherwise contradict the gateways that have the target in every round.
+    /// A disk without a schedule may be in a drawer. In a cluster, a gateway reports on its own only that it has lost a
+    /// target, because it would otherwise contradict the gateways that have the target in every round.
     async fn note_unreachable(
         &mut self,
         known: &Target,
         error: BackupError,
     ) -> Result<(), BackupError> {
         let cluster = self.backups.service.cluster().read_cluster().await?;
-        if known.schedule.is_some() && (self.had_contact || cluster.nodes.is_empty()) {
-            self.note(known, &Err(error)).await?;
+        if known.schedule.is_some() {
+            if self.had_contact || cluster.nodes.is_empty() {
+                self.note(known, &Err(error)).await?;
+            } else if known.unusable.is_none() && cluster.feature_level >= LEVEL_OF_BACKUP_RETENTION
+            {
+                return self.ask_others(known, &error).await;
+            }
         }
-        self.had_contact = false;
+        (self.had_contact, self.misses) = (false, MissCounter::default());
         Ok(())
+    }
+
+    async fn ask_others(&mut self, known: &Target, error: &BackupError) -> Result<(), BackupError> {
+        match self.misses.count(known.roll_call) {
+            MissAction::Wait => Ok(()),
+            MissAction::Open(call) => {
+                let open = |target: &mut Target| {
+                    target.roll_call = Some(call);
+                    Ok(())
+                };
+                let opened = target::update(&self.backups.service, &known.name, &open).await;
+                opened
+                    .map(drop)
+                    .inspect_err(|_| self.misses = MissCounter::default())
+            }
+            MissAction::Report => {
+                // The last good backup stays in the status, because its server may only be offline.
+                let why = format!("no online server can reach the target: {error}");
+                self.note(known, &Err(BackupError::Passing(why))).await
+            }
+        }
     }
 
     async fn note(

@@ -11,11 +11,13 @@ use cairn_objects::SecretKey;
 use cairn_service::Service;
 use cairn_service_testing::TestGateway;
 use cairn_telemetry::Registry;
+use cairn_wire::metadata::{self as wire, entry::Command};
 use cairn_world::lock;
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
+use crate::watcher::TargetWatcher;
 use crate::{
     Archiver, BackupError, BackupName, Backups, HOLDS, MadeBackup, OpenTarget, Opening, PrunePlan,
     Run, TargetAccess,
@@ -223,7 +225,9 @@ pub(super) struct Store {
     pub(super) jobs: Arc<Jobs>,
     pub(super) registry: Arc<Registry>,
     target: FakeTarget,
-    _tasks: JoinSet<()>,
+    /// Runs the jobs, the schedules and the checks.
+    pub(super) keeper: AbortHandle,
+    tasks: JoinSet<()>,
 }
 
 impl Store {
@@ -240,7 +244,7 @@ impl Store {
             Arc::clone(&jobs),
             Arc::clone(&registry),
         );
-        tasks.spawn(async move {
+        let keeper = tasks.spawn(async move {
             let (backups, jobs, registry) = parts;
             tokio::join!(jobs.keep(), backups.keep(&jobs, &registry));
         });
@@ -250,8 +254,44 @@ impl Store {
             jobs,
             registry,
             target,
-            _tasks: tasks,
+            keeper,
+            tasks,
         }
+    }
+
+    /// Adds a gateway that does not have the directory, which makes the store a cluster.
+    pub(super) fn add_gateway(&mut self, id: u8) {
+        let (metadata, roles) = (&self.gateway.metadata, wire::Role::Gateway as u32);
+        metadata.run(Command::PutJoinToken(wire::PutJoinToken {
+            digest: vec![id; 32].into(),
+            roles,
+            lifetime_ms: 60_000,
+        }));
+        let node = wire::Node {
+            node: id.into(),
+            public_key: vec![id; 32].into(),
+            roles,
+            ..Default::default()
+        };
+        metadata.run(Command::RegisterNode(wire::RegisterNode {
+            token: vec![id; 32].into(),
+            node: Some(node),
+        }));
+        self.watch(FakeTarget::default());
+    }
+
+    /// Restarts the gateway that has the directory. From then on it only checks the target.
+    pub(super) fn restart(&mut self) {
+        self.keeper.abort();
+        self.keeper = self.watch(self.target.clone());
+    }
+
+    fn watch(&mut self, target: FakeTarget) -> AbortHandle {
+        let backups = Arc::new(Backups::new(Arc::clone(&self.gateway.service)));
+        backups.connect(Arc::new(target));
+        self.tasks.spawn(async move {
+            TargetWatcher::watch(backups, TARGET.to_owned()).await;
+        })
     }
 
     pub(super) fn target(&self) -> MutexGuard<'_, Contents> {
