@@ -110,6 +110,11 @@ impl SpareCopy for SpareBackup<'_> {
     async fn chunk(&self, lost: &LostChunk) -> Result<Bytes, CopyMiss> {
         let target = self.open().await.map_err(CopyMiss::Unreachable)?;
         let read = target.chunk(lost.chunk, lost.length).await;
+        if read.is_err() {
+            // An open target refuses a directory that was mounted again as another device.
+            let mut all = self.backups.read_targets.0.lock().await;
+            all.remove(&self.known.name);
+        }
         let read = read.map_err(|error| CopyMiss::Unreachable(error.to_string()))?;
         read.map_err(CopyMiss::Lacks)
     }

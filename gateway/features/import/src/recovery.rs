@@ -443,7 +443,7 @@ impl Kind for Recovery {
             (work.submitted, work.name.to_owned()),
         );
         let kept = lock(&self.open).remove(&job);
-        let opened = match kept {
+        let mut opened = match kept {
             Some(backup) => Ok(backup),
             None => self.open(work, &specification).await,
         };
@@ -459,6 +459,15 @@ impl Kind for Recovery {
             .as_ref()
             .map_or_else(may_pass, |step| !matches!(step.next, Next::Done))
         {
+            // An open backup refuses a directory that was mounted again as another device.
+            if let (Err(_), Ok(backup)) = (&step, &mut opened)
+                && let Ok(reopened) = self.open(work, &specification).await
+            {
+                if work.failed > 0 {
+                    backup.store.record_damage().await;
+                }
+                *backup = reopened;
+            }
             let mut open = lock(&self.open);
             if open.len() >= OPEN_MAX {
                 open.pop_first();
