@@ -188,8 +188,12 @@ fn a_recovery_of_versions_heeds_markers_quotas_and_suspended_versioning() {
     };
     for bucket in ["files", "copy", "small"] {
         make_bucket(client, bucket);
+        if bucket == "copy" {
+            send(client, s3::put("copy/key", b"null version".to_vec()), &[]);
+        }
         set_versioning(bucket, "Enabled");
     }
+    send(client, Call::new("DELETE", "copy/key"), &[]);
     for number in 0..60 {
         send(client, s3::put("files/key", vec![number; 9]), &[]);
     }
@@ -206,16 +210,21 @@ fn a_recovery_of_versions_heeds_markers_quotas_and_suspended_versioning() {
 
     let output = std::thread::scope(|scope| {
         let job = scope.spawn(|| run(&["recover", "--to", "copy"]).arg("s3://files").output());
-        while versions("copy") == 0 && !job.is_finished() {}
+        while versions("copy") == 1 && !job.is_finished() {}
         set_versioning("copy", "Suspended");
         job.join().unwrap().unwrap()
     });
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    let count = versions("copy");
+    let count = versions("copy") - 1;
     assert!(said.contains(&format!(": {count} recovered")), "{said}");
     // The job can also finish first.
     let status = send_when_available(client, &Call::new("GET", "copy/key")).status;
     assert_eq!([output.status.success(), status == 200], [count == 60; 2]);
+    set_versioning("copy", "Enabled");
+    must_run(run(&["recover", "--to", "copy"]).arg("s3://files"));
+    assert_eq!(versions("copy"), 61);
+    let null = Call::new("GET", "copy/key").query("versionId", "null");
+    assert_eq!(send(client, null, &[]).text(), "null version");
 }
 
 #[test]

@@ -196,6 +196,12 @@ impl BucketAccess {
         }
     }
 
+    /// Makes a commit fail with `InvalidBucketState` if versioning was suspended after the bucket was read. The write would
+    /// otherwise replace the null version, which imports and restores expect to stay.
+    pub(crate) fn guard_versions(&self, conditions: &mut wire::Conditions) {
+        conditions.if_versioning_enabled = self.bucket().versioning() == wire::Versioning::Enabled;
+    }
+
     /// Returns the revision that a command must name, so that the metadata refuses it if the access
     /// was decided with outdated settings.
     pub(crate) fn assumed_settings(&self) -> Option<bytes::Bytes> {

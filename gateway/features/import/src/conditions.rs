@@ -1,6 +1,7 @@
 //! The conditions under which a version is written, so that no import replaces what an application has written here.
 
 use cairn_s3::conditions::{EtagMatch, WriteConditions};
+use cairn_s3::{Code, S3Error};
 
 use super::history::Held;
 
@@ -34,6 +35,15 @@ pub(super) fn unchanged(newest: &Newest) -> WriteConditions {
             if_none_match: None,
         },
     }
+}
+
+/// Makes the error of a write retryable if versioning was suspended before its commit, so that the key is planned again.
+pub(super) fn retry_if_suspended(error: S3Error) -> S3Error {
+    if error.code() != Code::InvalidBucketState {
+        return error;
+    }
+    let message = "Versioning was suspended while a version was being written.";
+    S3Error::because(Code::ServiceUnavailable, message)
 }
 
 #[cfg(test)]

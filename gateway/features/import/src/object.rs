@@ -26,7 +26,7 @@ use cairn_wire::metadata::Versioning;
 use http::Response;
 use http::header::HeaderMap;
 
-use super::conditions::{Newest, unchanged};
+use super::conditions::{Newest, retry_if_suspended, unchanged};
 use super::later::Job;
 use super::missing::{Missing, Writing};
 use super::settings::SourceBucket;
@@ -415,7 +415,7 @@ impl Transfer<'_> {
                 Some(error) => Err(error.clone()),
                 None => self.version(missing, &writing, at, version).await,
             };
-            match written {
+            match written.map_err(retry_if_suspended) {
                 Ok(None) => writing.withdraw(missing, at),
                 Ok(Some(written)) => {
                     self.count_version(moved, written.length);

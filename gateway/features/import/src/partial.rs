@@ -90,7 +90,14 @@ async fn hide_key(
         .import_delete_marker(access, key, &conditions, time)
         .await
     {
-        Err(error) if matches!(error.code(), Code::PreconditionFailed | Code::NoSuchKey) => Ok(()),
+        Err(error)
+            if matches!(
+                error.code(),
+                Code::PreconditionFailed | Code::NoSuchKey | Code::InvalidBucketState
+            ) =>
+        {
+            Ok(())
+        }
         marked => marked,
     }
 }

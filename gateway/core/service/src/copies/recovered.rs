@@ -315,7 +315,7 @@ impl Service {
         let session = self.enter().await?;
         let stored = writer::write(&self.path, session, access.bucket(), &class, form, body).await;
         let (session, written, _) = stored.map_err(error::of_write)?;
-        let command = wire::PutObject {
+        let mut command = wire::PutObject {
             bucket: access.bucket().id,
             key: to_bytes(source.key),
             attributes: Some(wire::Attributes {
@@ -331,6 +331,7 @@ impl Service {
             conditions: attributes::conditions(conditions),
             ..Default::default()
         };
+        access.guard_versions(command.conditions.get_or_insert_default());
         session
             .propose(Command::PutObject(command))
             .await
@@ -393,6 +394,7 @@ impl Service {
             customer_key: None,
         };
         let mut command = self.completion(access, &complete).await?;
+        access.guard_versions(command.conditions.get_or_insert_default());
         if let Some(row) = &mut command.attributes {
             row.etag.clone_from(&source.row.etag);
             row.checksums.clone_from(&source.row.checksums);

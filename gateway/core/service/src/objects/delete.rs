@@ -174,7 +174,7 @@ impl Service {
             return Err(S3Error::because(Code::InvalidRequest, message));
         }
         let mut conditions = attributes::conditions(conditions);
-        self.require_not_deleted(access, key, original.millis(), &mut conditions)
+        self.guard_import(access, key, original.millis(), &mut conditions)
             .await?;
         let command = Command::DeleteObjects(wire::DeleteObjects {
             bucket: access.bucket().id,

@@ -1,6 +1,7 @@
 //! Versions of objects, and reads of the past.
 
 use cairn_objects::conditions::{DeleteConditions, EtagMatch, WriteConditions};
+use cairn_objects::object_headers::Imported;
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata::Versioning::{Enabled, Suspended};
 
@@ -66,6 +67,32 @@ async fn a_suspended_bucket_has_null_versions_and_markers() {
     assert_eq!(restored, Ok(marker));
     let newest = fixture.read("key", Version::Newest).await;
     assert_eq!(newest.unwrap(), "kept");
+}
+
+#[tokio::test]
+async fn an_import_keeps_the_null_version_if_versioning_is_suspended_before_its_commit() {
+    let fixture = Fixture::new(false).await;
+    fixture.write("key", "before").await;
+    fixture.set_versioning(Enabled).await.unwrap();
+    let (alice, key) = (fixture.alice().await, key("key"));
+    fixture.set_versioning(Suspended).await.unwrap();
+    let (written, conditions) = (Timestamp::from_millis(1), WriteConditions::default());
+    let mut put = plain(&key, "");
+    put.headers.imported = Some(Imported {
+        written,
+        awaits_newer: false,
+        skips_default_retention: false,
+    });
+    let put = fixture.service.put_made(&alice, put, "text".into()).await;
+    let marked = fixture
+        .service
+        .import_delete_marker(&alice, &key, &conditions, written)
+        .await;
+    assert_eq!(
+        [refusal(put), refusal(marked)],
+        [Some(Code::InvalidBucketState); 2]
+    );
+    assert_eq!(fixture.read("key", NULL).await.unwrap(), "before");
 }
 
 fn if_match(tags: &str) -> WriteConditions {

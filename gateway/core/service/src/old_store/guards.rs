@@ -13,7 +13,7 @@ use crate::objects::{Version, to_bytes};
 use crate::{BucketAccess, Service, attributes};
 
 impl Service {
-    /// Prepares the commit of a version, if a live import writes the version.
+    /// Prepares the commit of a version, if an import writes the version.
     ///
     /// # Errors
     /// `PreconditionFailed` if the key was deleted here after the other store wrote the version.
@@ -27,23 +27,25 @@ impl Service {
         if new.original_ms == 0 {
             return Ok(());
         }
-        self.require_not_deleted(access, key, new.original_ms, conditions)
+        self.guard_import(access, key, new.original_ms, conditions)
             .await
     }
 
     /// As [`Service::prepare_imported_commit`], for a version or delete marker of the time `original_ms`.
     #[boxed]
-    pub(crate) async fn require_not_deleted(
+    pub(crate) async fn guard_import(
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
         original_ms: u64,
         conditions: &mut Option<wire::Conditions>,
     ) -> Result<(), S3Error> {
+        let conditions = conditions.get_or_insert_default();
+        access.guard_versions(conditions);
         if access.settings().import_source.is_none() {
             return Ok(());
         }
-        conditions.get_or_insert_default().if_not_deleted_since_ms = original_ms;
+        conditions.if_not_deleted_since_ms = original_ms;
         let views = &self.path.views;
         if views.has_level(LEVEL_OF_SAFE_IMPORTS).await? {
             return Ok(());

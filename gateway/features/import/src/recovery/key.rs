@@ -8,25 +8,25 @@ use cairn_data::error;
 use cairn_job_runner::{Effect, Failure, ObjectChange, SharedWork, Tally};
 use cairn_model::RowVersion;
 use cairn_model::limits::LIST_KEYS_MAX;
-use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_s3::conditions::DeleteConditions;
+use cairn_s3::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_service::Service;
 use cairn_service::access::StoreAccess;
 use cairn_service::copies::{ArchivedVersion, find_archived};
 use cairn_service::listings::is_imported;
-use cairn_service::objects::to_bytes;
+use cairn_service::objects::{DeleteObject, to_bytes};
 use cairn_wire::metadata::{self as wire, ListedVersion, Versioning};
 
 use super::Specification;
 use super::plan::{self, CurrentObject, KeyPlan};
-use crate::conditions::{Newest, unchanged};
+use crate::conditions::{Newest, retry_if_suspended, unchanged};
 
 /// The versions of one key, which are compared in memory.
 const VERSIONS_MAX: usize = 100_000;
 /// Most keys have few versions, and the rest of a page would be longer keys.
 const FIRST_PAGE_LEN: u32 = 4;
 
-const SUSPENDED: &str =
-    "Versioning was suspended before all versions were recovered. Repeat the recovery.";
+const SUSPENDED: &str = "Versioning was suspended before all versions were recovered. Enable it and repeat the recovery.";
 const CANCELLED: &str = "The job was cancelled before all versions were recovered.";
 
 /// What the tasks of one step share.
@@ -147,8 +147,12 @@ impl<'a> KeyRecovery<'a> {
             self.here = history(access.bucket().id, self.key, list).await?;
         }
         self.resume(&saved).await?;
-        let versioning = self.destination().await?.versioning();
+        let versioning = self.destination().versioning();
         let rule = self.rule(&saved, versioning).await?;
+        if rule == CurrentObject::Intermediate && versioning != Versioning::Enabled {
+            self.roll_back(&saved).await?;
+            return Err(S3Error::because(Code::InvalidBucketState, SUSPENDED));
+        }
         let KeyPlan { writes, caveat } = plan::plan(&saved, &self.here, versioning, rule);
         let dated = |one| plan::dated(one, &self.here, versioning, step.began_ms);
         let writes = writes.into_iter().map(dated).collect();
@@ -164,16 +168,39 @@ impl<'a> KeyRecovery<'a> {
         Ok(())
     }
 
-    /// Reads the bucket again, because its versioning can change during a step. For a dry run, a missing bucket is empty.
-    async fn destination(&self) -> Result<wire::Bucket, S3Error> {
-        let name = &self.step.specification.to;
-        let found = self.service.bucket(&BucketName::parse(name)?).await?;
-        Ok(found.unwrap_or_else(|| wire::Bucket {
-            id: u64::MAX,
-            name: name.clone(),
-            versioning: Versioning::Enabled.into(),
-            ..self.step.original.clone()
-        }))
+    /// Returns the bucket as the step has read it. For a dry run, a missing bucket is empty.
+    fn destination(&self) -> wire::Bucket {
+        match &self.step.access {
+            Some(access) => access.bucket().clone(),
+            None => wire::Bucket {
+                id: u64::MAX,
+                name: self.step.specification.to.clone(),
+                versioning: Versioning::Enabled.into(),
+                ..self.step.original.clone()
+            },
+        }
+    }
+
+    /// Removes the older versions that this job has written, so that none passes for the object. With suspended versioning,
+    /// a delete marker would replace the null version.
+    async fn roll_back(&mut self, saved: &[ListedVersion]) -> Result<(), S3Error> {
+        let (step, Some(access)) = (self.step, self.writable) else {
+            return Ok(());
+        };
+        let copies = plan::intermediate(saved, &self.here).into_iter();
+        for version in copies.take_while(|one| step.has_written(one)) {
+            let id = id_of(version).to_string();
+            let delete = DeleteObject {
+                key: self.key,
+                version_id: Some(&id),
+                conditions: &DeleteConditions::default(),
+                bypass_governance: false,
+            };
+            self.service.delete_object(access, delete).await?;
+            self.tally.objects -= 1;
+            self.tally.bytes -= version.length;
+        }
+        Ok(())
     }
 
     /// Counts the versions that an interrupted step has written, and completes the last one.
@@ -210,8 +237,8 @@ impl<'a> KeyRecovery<'a> {
             let found = service.path.metadata.object(query).await;
             let now = found.map_err(error::of_query)?.object.unwrap_or_default();
             // If another job wrote the version, a client may have made it current by deleting the newer ones.
-            if (step.has_written(last) || step.specification.overwrite)
-                && versioning == Versioning::Enabled
+            if (step.has_written(last)
+                || step.specification.overwrite && versioning == Versioning::Enabled)
                 && now.attributes.as_ref().is_some_and(|row| row.awaits_newer)
                 && saved.iter().any(|one| {
                     !one.latest && plan::is_same(one, last) && one.version != last.version
@@ -247,12 +274,8 @@ impl<'a> KeyRecovery<'a> {
         };
         for version in &writes {
             let error = match self.write(version, current.as_ref()).await {
-                Ok(is_versioned) => {
+                Ok(()) => {
                     current = (!version.delete_marker).then(|| version.clone());
-                    if !version.latest && !is_versioned {
-                        self.hide(current).await?;
-                        return Err(S3Error::because(Code::InvalidBucketState, SUSPENDED));
-                    }
                     self.count(version, effect);
                     if !version.latest && self.step.work.work().is_cancelled().await {
                         self.hide(current).await?;
@@ -293,12 +316,12 @@ impl<'a> KeyRecovery<'a> {
             .await
     }
 
-    /// Writes a version on top of the object `current`. Returns whether it got a version ID, so that the next write keeps it.
+    /// Writes a version on top of the object `current`.
     async fn write(
         &mut self,
         version: &ListedVersion,
         current: Option<&ListedVersion>,
-    ) -> Result<bool, S3Error> {
+    ) -> Result<(), S3Error> {
         let newest = current.map_or(Newest::Nothing, |one| Newest::Object(one.etag.clone()));
         let (step, service, conditions) = (self.step, self.service, unchanged(&newest));
         if version.delete_marker {
@@ -306,9 +329,10 @@ impl<'a> KeyRecovery<'a> {
                 let time = Timestamp::from_millis(version.modified_ms);
                 service
                     .import_delete_marker(access, self.key, &conditions, time)
-                    .await?;
+                    .await
+                    .map_err(retry_if_suspended)?;
             }
-            return Ok(self.destination().await?.versioning() == Versioning::Enabled);
+            return Ok(());
         }
         let mut source = self.open(version).await?;
         // A key that is gone returns with exactly the encryption of each version.
@@ -319,20 +343,16 @@ impl<'a> KeyRecovery<'a> {
         }
         if let Some(dry_run) = step.work.work().dry_run {
             dry_run
-                .add_version(
-                    service,
-                    &self.destination().await?,
-                    self.key,
-                    &source.object,
-                )
+                .add_version(service, &self.destination(), self.key, &source.object)
                 .await?;
         }
         let Some(access) = self.writable else {
-            return Ok(true);
+            return Ok(());
         };
         let id = service
             .recover_version(access, &source, &conditions, !version.latest)
-            .await?;
+            .await
+            .map_err(retry_if_suspended)?;
         match service.recover_annotations(access, &source, id).await {
             Err(error) if !ends_step(&error) => {
                 let message = format!(
@@ -343,7 +363,7 @@ impl<'a> KeyRecovery<'a> {
             }
             annotated => annotated?,
         }
-        Ok(id != VersionId::Null)
+        Ok(())
     }
 
     fn note(&mut self, version: Option<&ListedVersion>, effect: Effect) {

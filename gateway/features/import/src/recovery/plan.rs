@@ -4,7 +4,7 @@
 //! and only together with the backup's newest version. Delete markers are never removed: replicas would not follow, and the
 //! uncovered version would keep its age and any later ACL.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_wire::metadata::{ListedVersion, Versioning};
 
@@ -64,6 +64,18 @@ fn missing<'a>(saved: &'a [ListedVersion], here: &[ListedVersion]) -> Vec<&'a Li
         }
     }
     missing
+}
+
+/// Returns the copies of the backup's older objects that are on top of a key, the newest first.
+pub(super) fn intermediate<'a>(
+    saved: &[ListedVersion],
+    here: &'a [ListedVersion],
+) -> Vec<&'a ListedVersion> {
+    let older: BTreeSet<_> = saved.iter().rev().skip(1).map(identity).collect();
+    here.iter()
+        .rev()
+        .take_while(|one| one.versioned && !one.delete_marker && older.contains(&identity(one)))
+        .collect()
 }
 
 /// Compares the versions of a key in the backup and in the store. Both lists begin with the oldest version.
@@ -161,6 +173,14 @@ mod tests {
         ] {
             let dated = dated(&saved, &versions(here), versioning, b'n'.into());
             assert_eq!(dated.modified_ms, u64::from(time), "{here}");
+        }
+    }
+
+    #[test]
+    fn only_copies_of_older_objects_are_intermediate() {
+        let saved = versions("01a234");
+        for (here, count) in [("1a23", 2), ("01", 1), ("192", 1), ("234", 0), ("1a", 0)] {
+            assert_eq!(intermediate(&saved, &versions(here)).len(), count, "{here}");
         }
     }
 

@@ -125,11 +125,13 @@ impl Service {
         };
         self.decide(access, &delete, restore.purpose()).await?;
         if !restore.dry_run {
+            let mut conditions = conditions.clone();
+            access.guard_versions(&mut conditions);
             let command = Command::DeleteObjects(wire::DeleteObjects {
                 bucket: access.bucket().id,
                 items: vec![wire::DeleteItem {
                     key: to_bytes(key),
-                    conditions: Some(conditions.clone()),
+                    conditions: Some(conditions),
                 }],
                 ..Default::default()
             });
@@ -198,18 +200,14 @@ impl Service {
             }
         } else {
             let permit = self.permit_write(access, key, writing).await?;
+            let mut conditions = planned.conditions.clone();
+            access.guard_versions(&mut conditions);
             if let Some(stronger) = stronger {
-                self.copy_encrypted(&permit, &then.version, stronger, &planned.conditions)
+                self.copy_encrypted(&permit, &then.version, stronger, &conditions)
                     .await?;
             } else {
                 let (bucket, key) = (access.bucket().id, to_bytes(key));
-                let command = copy(
-                    bucket,
-                    key,
-                    then.clone(),
-                    row.clone(),
-                    planned.conditions.clone(),
-                );
+                let command = copy(bucket, key, then.clone(), row.clone(), conditions);
                 self.commit_step(command).await?;
             }
         }
