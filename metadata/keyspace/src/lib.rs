@@ -45,14 +45,6 @@ pub mod usage;
 pub mod user;
 pub mod version;
 
-/// Kinds of rows that nearly every request reads and few requests change.
-pub const READ_BY_MANY: &[u8] = &[
-    cluster::ClusterKey::PREFIX,
-    session::SessionKey::PREFIX,
-    bucket::BucketNameKey::PREFIX,
-    bucket::BucketKey::PREFIX,
-];
-
 /// The initial capacity for an encoded key. Most keys are shorter.
 const KEY_ROOM: usize = 64;
 
@@ -74,7 +66,7 @@ pub trait KeyKind: Sized {
     /// The first byte of every key of this kind.
     const PREFIX: u8;
     /// The type of the rows.
-    type Row: prost::Message + Default;
+    type Row: prost::Message + Default + Clone + 'static;
 
     /// Appends the fields after the prefix.
     fn write(&self, out: &mut Vec<u8>);

@@ -258,7 +258,6 @@ fn apply_entry(txn: &mut Transaction<'_>, bytes: &Bytes) -> Result<Reply, ApplyE
     };
     let reply = match result {
         Ok(mut reply) => {
-            txn.keep();
             reply.modified_ms = context.now_ms;
             changes::add_position(txn, &context, &mut reply);
             reply
@@ -274,8 +273,8 @@ fn apply_entry(txn: &mut Transaction<'_>, bytes: &Bytes) -> Result<Reply, ApplyE
     };
     if session != 0 {
         txn.put(&outcome, &reply);
-        txn.keep();
     }
+    txn.keep();
     Ok(reply)
 }
 

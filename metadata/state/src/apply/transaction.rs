@@ -1,6 +1,7 @@
 //! Collects the row changes of a batch of entries. Later reads see them, and the changes of a
 //! refused command are dropped.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,18 +14,32 @@ use cairn_model::{RowVersion, TimedVersion};
 use cairn_store::{Batch, Change, View, prefix_end};
 
 use super::ApplyError;
+use crate::keyspace::KeyKind;
+use crate::keyspace::bucket::{BucketKey, BucketNameKey};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow, CountersKey, CountersRow};
-use crate::keyspace::{KeyKind, READ_BY_MANY};
+use crate::keyspace::session::SessionKey;
+use crate::keyspace::usage::{AccountUsageKey, BucketUsageKey};
 
 type Changes = BTreeMap<Vec<u8>, Change>;
+
+/// Whether most entries of a batch read the same few rows of this kind.
+const fn is_hot<K: KeyKind>() -> bool {
+    matches!(
+        K::PREFIX,
+        ClusterKey::PREFIX
+            | SessionKey::PREFIX
+            | BucketNameKey::PREFIX
+            | BucketKey::PREFIX
+            | BucketUsageKey::PREFIX
+            | AccountUsageKey::PREFIX
+    )
+}
 
 /// Row changes on top of a view of the store.
 pub(crate) struct Transaction<'a> {
     view: &'a dyn View,
-    /// Rows of the kinds [`READ_BY_MANY`] that were read from the store, each once per batch.
-    stored: RefCell<BTreeMap<Vec<u8>, Option<Bytes>>>,
-    /// The cluster row, encoded and decoded.
-    cluster: RefCell<Option<(Bytes, Arc<ClusterRow>)>>,
+    /// The [hot](is_hot) rows that were read, with all changes so far. Each is decoded once per batch.
+    decoded: RefCell<BTreeMap<Vec<u8>, Arc<dyn Any + Send + Sync>>>,
     /// The changes of earlier entries.
     past: Changes,
     /// The changes of this entry that are kept.
@@ -78,8 +93,7 @@ impl<'a> Transaction<'a> {
     pub(crate) fn new(view: &'a dyn View) -> Result<Self, ApplyError> {
         let mut txn = Self {
             view,
-            stored: RefCell::default(),
-            cluster: RefCell::default(),
+            decoded: RefCell::default(),
             past: Changes::new(),
             kept: Changes::new(),
             open: Changes::new(),
@@ -99,6 +113,9 @@ impl<'a> Transaction<'a> {
 
     /// The row under a key, with all changes so far.
     pub(crate) fn get<K: KeyKind>(&self, key: &K) -> Result<Option<K::Row>, ApplyError> {
+        if const { is_hot::<K>() } {
+            return Ok(self.get_hot(key)?.as_deref().cloned());
+        }
         self.get_bytes(&key.encode())?
             .map(|value| K::decode_row(&value))
             .transpose()
@@ -110,46 +127,48 @@ impl<'a> Transaction<'a> {
         match layers.into_iter().find_map(|layer| layer.get(key)) {
             Some(Change::Put(value)) => Ok(Some(value.clone())),
             Some(Change::Delete) => Ok(None),
-            None => self.stored(key),
+            None => Ok(self.view.get(key)?),
         }
     }
 
-    fn stored(&self, key: &[u8]) -> Result<Option<Bytes>, ApplyError> {
-        if !key.first().is_some_and(|kind| READ_BY_MANY.contains(kind)) {
-            return Ok(self.view.get(key)?);
+    fn get_hot<K: KeyKind>(&self, key: &K) -> Result<Option<Arc<K::Row>>, ApplyError> {
+        let key = key.encode();
+        let mut decoded = self.decoded.borrow_mut();
+        if let Some(Ok(row)) = decoded
+            .get(&key)
+            .map(|row| Arc::clone(row).downcast::<K::Row>())
+        {
+            return Ok(Some(row));
         }
-        let mut stored = self.stored.borrow_mut();
-        if let Some(known) = stored.get(key) {
-            return Ok(known.clone());
-        }
-        let row = self.view.get(key)?;
-        stored.insert(key.to_vec(), row.clone());
-        Ok(row)
-    }
-
-    /// The cluster row. It lists every disk, so it is decoded again only after it has changed.
-    pub(crate) fn cluster(&self) -> Result<Option<Arc<ClusterRow>>, ApplyError> {
-        let Some(value) = self.get_bytes(&ClusterKey.encode())? else {
+        let Some(value) = self.get_bytes(&key)? else {
             return Ok(None);
         };
-        let mut known = self.cluster.borrow_mut();
-        if let Some((read, row)) = known.as_ref()
-            && *read == value
-        {
-            return Ok(Some(Arc::clone(row)));
-        }
-        let row = Arc::new(ClusterKey::decode_row(&value)?);
-        *known = Some((value, Arc::clone(&row)));
+        let row = Arc::new(K::decode_row(&value)?);
+        decoded.insert(key, row.clone());
         Ok(Some(row))
     }
 
+    /// The cluster row. It lists every disk, so it is shared instead of copied.
+    pub(crate) fn cluster(&self) -> Result<Option<Arc<ClusterRow>>, ApplyError> {
+        self.get_hot(&ClusterKey)
+    }
+
     pub(crate) fn put<K: KeyKind>(&mut self, key: &K, row: &K::Row) {
-        self.open
-            .insert(key.encode(), Change::Put(K::encode_row(row)));
+        let key = key.encode();
+        if const { is_hot::<K>() }
+            && let Some(decoded) = self.decoded.get_mut().get_mut(&key)
+        {
+            *decoded = Arc::new(row.clone());
+        }
+        self.open.insert(key, Change::Put(K::encode_row(row)));
     }
 
     pub(crate) fn delete<K: KeyKind>(&mut self, key: &K) {
-        self.open.insert(key.encode(), Change::Delete);
+        let key = key.encode();
+        if const { is_hot::<K>() } {
+            self.decoded.get_mut().remove(&key);
+        }
+        self.open.insert(key, Change::Delete);
     }
 
     /// Up to `limit` rows of one kind with encoded keys that start with `prefix`, in order.
@@ -323,7 +342,9 @@ impl<'a> Transaction<'a> {
 
     /// Drops the changes of the command.
     pub(crate) fn discard(&mut self) {
-        self.open.clear();
+        while let Some((key, _)) = self.open.pop_first() {
+            self.decoded.get_mut().remove(&key);
+        }
         self.logged = None;
         self.borders = None;
         self.counters = self.counters_kept;
@@ -334,10 +355,9 @@ impl<'a> Transaction<'a> {
     pub(crate) fn take_entry(&mut self) -> Batch {
         self.discard();
         if self.counters != self.counters_stored {
-            let counters = self.counters;
-            self.put(&CountersKey, &counters);
-            self.keep();
-            self.counters_stored = counters;
+            let row = CountersKey::encode_row(&self.counters);
+            self.kept.insert(CountersKey.encode(), Change::Put(row));
+            self.counters_stored = self.counters;
         }
         Batch {
             changes: std::mem::take(&mut self.kept),
@@ -352,4 +372,34 @@ impl<'a> Transaction<'a> {
 
 fn own((key, change): (&Vec<u8>, &Change)) -> (Vec<u8>, Change) {
     (key.clone(), change.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_store::{MemoryStore, OrderedStore as _};
+
+    use super::*;
+    use crate::keyspace::usage::UsageRow;
+
+    #[test]
+    fn a_hot_row_follows_puts_deletes_and_refusals() {
+        let view = MemoryStore::new().view();
+        let mut txn = Transaction::new(view.as_ref()).unwrap();
+        let key = BucketUsageKey(1);
+        let row = |changes| UsageRow {
+            changes,
+            ..UsageRow::default()
+        };
+        txn.put(&key, &row(1));
+        txn.keep();
+        assert_eq!(txn.get(&key).unwrap(), Some(row(1)));
+        txn.put(&key, &row(2));
+        assert_eq!(txn.get(&key).unwrap(), Some(row(2)));
+        txn.discard();
+        assert_eq!(txn.get(&key).unwrap(), Some(row(1)));
+        txn.delete(&key);
+        assert_eq!(txn.get(&key).unwrap(), None);
+        txn.discard();
+        assert_eq!(txn.get(&key).unwrap(), Some(row(1)));
+    }
 }
