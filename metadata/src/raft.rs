@@ -100,6 +100,7 @@ mod vitals;
 pub use crate::journal::LogPosition;
 pub use applier::Applier;
 pub use clocks::StampError;
+pub use commit::AppliedEntry;
 pub use disk_counters::StoredCounters;
 pub use errors::{
     ForceError, InitializeError, Member, MembershipError, OpenError, ProposeError, RaftMetrics,
@@ -143,13 +144,13 @@ pub struct Committed {
     pub payload: Bytes,
 }
 
-/// The result of applying one entry.
+/// The result of applying consecutive entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// The rows that this entry changed, without those of other entries.
+    /// The merged changes of all entries.
     pub changes: Batch,
-    /// The answer to the proposer.
-    pub reply: Bytes,
+    /// The result of each entry, in order.
+    pub entries: Vec<AppliedEntry>,
 }
 
 /// The state machine has a bug, or its rows are damaged. The member stops. A refused request is not an error but a
@@ -160,7 +161,7 @@ pub struct ApplyError(#[source] pub cairn_world::ErrorMessage);
 
 /// A deterministic state machine over an ordered store. It uses no clock, no randomness and no order of hash maps.
 pub trait StateMachine: Send + 'static {
-    /// Applies entries in order, and returns one [`Applied`] for each.
+    /// Applies entries in order.
     ///
     /// `view` has all changes from before the call. An entry also sees the changes of the entries before it in the
     /// same call. The first byte of every key is 0x01 or higher.
@@ -170,8 +171,7 @@ pub trait StateMachine: Send + 'static {
     ///
     /// # Errors
     /// The member stops.
-    fn apply(&mut self, view: &dyn View, entries: &[Committed])
-    -> Result<Vec<Applied>, ApplyError>;
+    fn apply(&mut self, view: &dyn View, entries: &[Committed]) -> Result<Applied, ApplyError>;
 
     /// The highest feature level that this build knows. Entries change their behaviour once all members know a level.
     fn level(&self) -> u32 {

@@ -40,8 +40,8 @@ use crate::health::HealthReports;
 use crate::journal::LogPosition;
 use crate::keys::Keys;
 use crate::raft::{
-    Applied, ApplyError, Committed, Freshness, OnLag, ProposeError, RaftHost, RaftMetrics,
-    ReadError, ReadKind, Room, StateMachine,
+    Applied, AppliedEntry, ApplyError, Committed, Freshness, OnLag, ProposeError, RaftHost,
+    RaftMetrics, ReadError, ReadKind, Room, StateMachine,
 };
 use crate::sessions::Sessions;
 use crate::status::Reports;
@@ -65,21 +65,14 @@ const OUT_OF_SERVICE: &str = "the replica has stopped, or its disk is stalled";
 pub struct Machine;
 
 impl StateMachine for Machine {
-    fn apply(
-        &mut self,
-        view: &dyn View,
-        entries: &[Committed],
-    ) -> Result<Vec<Applied>, ApplyError> {
+    fn apply(&mut self, view: &dyn View, entries: &[Committed]) -> Result<Applied, ApplyError> {
         let payloads: Vec<Bytes> = entries.iter().map(|entry| entry.payload.clone()).collect();
-        let applied =
-            apply::apply(view, &payloads).map_err(|error| ApplyError(ErrorMessage::of(&error)))?;
-        Ok(applied
-            .into_iter()
-            .map(|one| Applied {
-                changes: one.changes,
-                reply: one.reply.to_bytes(),
-            })
-            .collect())
+        let mut entries = Vec::with_capacity(payloads.len());
+        let changes = apply::apply_merged(view, &payloads, &mut |changes, reply| {
+            entries.push(AppliedEntry::new(changes, reply.to_bytes()));
+        });
+        let changes = changes.map_err(|error| ApplyError(ErrorMessage::of(&error)))?;
+        Ok(Applied { changes, entries })
     }
 
     fn level(&self) -> u32 {

@@ -53,11 +53,7 @@ struct LimitedMachine {
 }
 
 impl StateMachine for LimitedMachine {
-    fn apply(
-        &mut self,
-        view: &dyn View,
-        entries: &[Committed],
-    ) -> Result<Vec<Applied>, ApplyError> {
+    fn apply(&mut self, view: &dyn View, entries: &[Committed]) -> Result<Applied, ApplyError> {
         cairn_metadata::Machine.apply(view, entries)
     }
 

@@ -1,5 +1,6 @@
 //! Turns applied entries into one store batch. This module does no I/O.
 
+use bytes::Bytes;
 use cairn_digest::Sha256;
 use cairn_model::limits;
 use cairn_store::{Batch, Change};
@@ -7,19 +8,38 @@ use crc_fast::CrcAlgorithm;
 
 use super::rows::{self, HOST_PREFIX, Progress, RunningHash, StateHash};
 use super::types::{RaftMembership, StoredMembershipMessage};
-use super::{Applied, ApplyError, LogPosition};
+use super::{ApplyError, LogPosition};
 use prost::Message;
 
 const SEED: &[u8] = b"cairn applied entry 2";
 /// Room for the input of the running hash of a PUT.
-const HASHED_LEN: usize = 1_024;
+const HASHED_LEN: usize = 512;
+
+/// The result of applying one entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AppliedEntry {
+    /// The changes as input for the running hash.
+    hashed: Vec<u8>,
+    /// The answer to the proposer.
+    pub reply: Bytes,
+}
+
+impl AppliedEntry {
+    /// `changes` has the rows that this entry changed, without those of other entries.
+    #[must_use]
+    pub fn new(changes: &Batch, reply: Bytes) -> Self {
+        let mut hashed = Vec::with_capacity(HASHED_LEN);
+        add_changes(&mut hashed, changes);
+        Self { hashed, reply }
+    }
+}
 
 /// The effect of an entry.
 pub(super) enum Effect {
     /// A blank entry, with which a leader begins its term.
     Blank,
     Membership(RaftMembership),
-    Application(Applied),
+    Application(AppliedEntry),
 }
 
 /// One batch for several entries, and the state after it.
@@ -28,10 +48,10 @@ pub(super) struct Commit {
     pub(super) progress: Progress,
     pub(super) membership: Option<RaftMembership>,
     /// The replies in the order of the entries. Those of blank and membership entries are empty.
-    pub(super) replies: Vec<bytes::Bytes>,
+    pub(super) replies: Vec<Bytes>,
 }
 
-/// Merges the effects of consecutive entries.
+/// Adds the host's rows to `batch`, which has the changes of consecutive entries.
 ///
 /// The running hash is updated for each entry, because voters may apply the same entries in different groups:
 ///
@@ -41,13 +61,15 @@ pub(super) struct Commit {
 /// may be 4 KiB of an object.
 pub(super) fn commit(
     before: &Progress,
+    batch: Batch,
     effects: Vec<(LogPosition, Effect)>,
 ) -> Result<Commit, ApplyError> {
+    check_keys(&batch)?;
     let mut out = Commit {
-        batch: Batch::default(),
+        batch,
         progress: *before,
         membership: None,
-        replies: Vec::new(),
+        replies: Vec::with_capacity(effects.len()),
     };
     let mut hashes = Vec::new();
     // SHA-256 is faster with one long input than with many fields of a few bytes.
@@ -59,7 +81,7 @@ pub(super) fn commit(
             ));
         }
         begin(&mut hashed, &out.progress.hash, &position);
-        let mut reply = bytes::Bytes::new();
+        let mut reply = Bytes::new();
         match effect {
             Effect::Blank => hashed.push(0),
             Effect::Membership(membership) => {
@@ -70,8 +92,7 @@ pub(super) fn commit(
             }
             Effect::Application(applied) => {
                 hashed.push(1);
-                add_changes(&mut hashed, &applied.changes);
-                merge(&mut out.batch, applied.changes)?;
+                hashed.extend_from_slice(&applied.hashed);
                 reply = applied.reply;
             }
         }
@@ -118,14 +139,13 @@ fn add_changes(hashed: &mut Vec<u8>, changes: &Batch) {
     }
 }
 
-fn merge(into: &mut Batch, from: Batch) -> Result<(), ApplyError> {
+fn check_keys(batch: &Batch) -> Result<(), ApplyError> {
     let host = |key: &Vec<u8>| key.first().is_none_or(|first| *first == HOST_PREFIX);
-    if let Some(key) = from.changes.keys().find(|key| host(key)) {
+    if let Some(key) = batch.changes.keys().find(|key| host(key)) {
         return Err(ApplyError(
             format!("the state machine wrote the host's row {key:02x?}").into(),
         ));
     }
-    into.changes.extend(from.changes);
     Ok(())
 }
 

@@ -102,8 +102,8 @@ fn announce(cause: &str, disk: &dyn Disk) {
 struct MovedMachine;
 
 impl StateMachine for MovedMachine {
-    fn apply(&mut self, view: &dyn View, _: &[Committed]) -> Result<Vec<Applied>, ApplyError> {
-        self.reset(view).map(|()| Vec::new())
+    fn apply(&mut self, view: &dyn View, _: &[Committed]) -> Result<Applied, ApplyError> {
+        self.reset(view).map(|()| Applied::default())
     }
 
     fn reset(&mut self, _: &dyn View) -> Result<(), ApplyError> {

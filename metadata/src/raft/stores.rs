@@ -1,7 +1,7 @@
 //! The store in use. It applies batches, is synced, and is the source and the target of snapshots.
 
 use bytes::Bytes;
-use cairn_store::{MemoryStore, OldFiles, OrderedStore, StoreError, StoredTable, View};
+use cairn_store::{Batch, MemoryStore, OldFiles, OrderedStore, StoreError, StoredTable, View};
 use cairn_world::{ErrorMessage, is_shortage, lock, read_lock, write_lock};
 use openraft::{EntryPayload, StoredMembership};
 use std::io;
@@ -16,7 +16,7 @@ use super::rebuild;
 use super::rows::{self, Progress, Proof, StateHash};
 use super::settings::{APPLY_ENTRIES, READ_BYTES, RaftSettings};
 use super::types::{EntryBytes, RaftEntry, RaftMembership, entry_in, position};
-use super::{Committed, LogPosition, StateMachine};
+use super::{Applied, Committed, LogPosition, StateMachine};
 use crate::journal::Journal;
 use crate::snapshot::{CheckpointOrigin, Shelf, SnapshotError, SnapshotHandle, SnapshotMeta};
 
@@ -78,14 +78,14 @@ impl Current {
         entries: &[RaftEntry],
     ) -> io::Result<Vec<Bytes>> {
         self.usable().map_err(io::Error::other)?;
-        let effects = effects(self.store.as_ref(), machine, entries)?;
+        let (changes, effects) = effects(self.store.as_ref(), machine, entries)?;
         let count = effects.len() as u64;
         let Commit {
             batch,
             progress,
             membership,
             replies,
-        } = commit::commit(&self.progress, effects).map_err(io::Error::other)?;
+        } = commit::commit(&self.progress, changes, effects).map_err(io::Error::other)?;
         self.store.commit(&batch).map_err(io::Error::other)?;
         self.progress = progress;
         self.markers.extend(progress.index());
@@ -311,7 +311,7 @@ impl Stores {
         let removed: Vec<u64> = current.markers.drain(..done).collect();
         // The audit syncs the store every day, which must not make an idle store write.
         if !removed.is_empty() || current.synced.index() != progress.index() {
-            let mut batch = cairn_store::Batch::default();
+            let mut batch = Batch::default();
             rows::put_synced(&mut batch, &progress, &removed);
             store.commit(&batch)?;
         }
@@ -324,7 +324,7 @@ impl Stores {
     /// Records in the store that a majority of the voters has another state at `index`.
     pub(super) fn mark_diverged(&self, index: u64) -> Result<(), StoreError> {
         let current = lock(&self.current);
-        let mut batch = cairn_store::Batch::default();
+        let mut batch = Batch::default();
         rows::put_diverged(&mut batch, index);
         current.store.commit(&batch)?;
         current.store.persist()
@@ -366,7 +366,7 @@ impl Stores {
         if current.generation != generation {
             return Ok(false);
         }
-        let mut batch = cairn_store::Batch::default();
+        let mut batch = Batch::default();
         rows::put_renewed(&mut batch, index);
         current.store.commit(&batch)?;
         let store = current.store.clone();
@@ -378,6 +378,7 @@ impl Stores {
     /// Applies entries with one batch, and returns their replies. If that fails, the member stops, and the next start
     /// checks every row of the store. Otherwise it could stop at the same entry again. After a shortage nothing has
     /// changed, and the call can be repeated.
+    #[inline(never)] // The performance guard counts the instructions of this function.
     pub(super) fn apply(
         &self,
         machine: &mut dyn StateMachine,
@@ -596,12 +597,12 @@ impl Stores {
     }
 }
 
-/// Applies the proposals among the entries with one call of the state machine.
+/// Applies the proposals among the entries with one call of the state machine. Returns their merged changes too.
 fn effects(
     store: &dyn OrderedStore,
     machine: &mut dyn StateMachine,
     entries: &[RaftEntry],
-) -> io::Result<Vec<(LogPosition, Effect)>> {
+) -> io::Result<(Batch, Vec<(LogPosition, Effect)>)> {
     let committed: Vec<Committed> = entries
         .iter()
         .filter_map(|entry| match &entry.payload {
@@ -612,18 +613,18 @@ fn effects(
             _ => None,
         })
         .collect();
-    let mut applied = Vec::new();
+    let mut applied = Applied::default();
     if !committed.is_empty() {
         applied = machine
             .apply(store.view().as_ref(), &committed)
             .map_err(io::Error::other)?;
     }
-    if applied.len() != committed.len() {
+    if applied.entries.len() != committed.len() {
         return Err(io::Error::other(
             "the state machine returned a wrong number of results",
         ));
     }
-    let mut applied = applied.into_iter();
+    let mut results = applied.entries.into_iter();
     let effect = |entry: &RaftEntry| {
         let at = position(&entry.log_id);
         let effect = match &entry.payload {
@@ -632,9 +633,9 @@ fn effects(
                 Some(entry.log_id),
                 membership.clone(),
             )),
-            EntryPayload::Normal(_) => Effect::Application(applied.next().unwrap_or_default()),
+            EntryPayload::Normal(_) => Effect::Application(results.next().unwrap_or_default()),
         };
         (at, effect)
     };
-    Ok(entries.iter().map(effect).collect())
+    Ok((applied.changes, entries.iter().map(effect).collect()))
 }

@@ -202,17 +202,32 @@ pub struct Applied {
 /// # Errors
 /// See [`ApplyError`]. None of the entries may then be counted as applied.
 pub fn apply(view: &dyn View, entries: &[Bytes]) -> Result<Vec<Applied>, ApplyError> {
+    let mut all = Vec::with_capacity(entries.len());
+    apply_merged(view, entries, &mut |changes, reply| {
+        let changes = changes.clone();
+        all.push(Applied { changes, reply });
+    })?;
+    Ok(all)
+}
+
+/// Like [`apply`], without copies: `report` sees the changes and the reply of each entry, and the result has the merged
+/// changes of all entries.
+///
+/// # Errors
+/// See [`apply`].
+pub fn apply_merged(
+    view: &dyn View,
+    entries: &[Bytes],
+    report: &mut dyn FnMut(&Batch, Reply),
+) -> Result<Batch, ApplyError> {
     let mut txn = Transaction::new(view)?;
-    let mut all: Vec<Applied> = Vec::with_capacity(entries.len());
     for entry in entries {
-        if let Some(before) = all.last() {
-            txn.see(&before.changes);
-        }
         let reply = apply_entry(&mut txn, entry)?;
         let changes = txn.take_entry();
-        all.push(Applied { changes, reply });
+        report(&changes, reply);
+        txn.see(changes);
     }
-    Ok(all)
+    Ok(txn.into_batch())
 }
 
 fn apply_entry(txn: &mut Transaction<'_>, bytes: &Bytes) -> Result<Reply, ApplyError> {

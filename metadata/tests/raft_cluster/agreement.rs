@@ -3,7 +3,8 @@
 use super::cluster::{Cluster, pause, run};
 use super::world::{Counter, payload};
 use cairn_metadata::raft::{
-    Applied, ApplyError, Committed, OpenError, ProposeError, ReadError, StampError, StateMachine,
+    Applied, AppliedEntry, ApplyError, Committed, OpenError, ProposeError, ReadError, StampError,
+    StateMachine,
 };
 use cairn_store::View;
 
@@ -15,15 +16,14 @@ struct Wrong {
 }
 
 impl StateMachine for Wrong {
-    fn apply(
-        &mut self,
-        view: &dyn View,
-        entries: &[Committed],
-    ) -> Result<Vec<Applied>, ApplyError> {
+    fn apply(&mut self, view: &dyn View, entries: &[Committed]) -> Result<Applied, ApplyError> {
         let mut applied = self.right.apply(view, entries)?;
-        for (entry, applied) in entries.iter().zip(&mut applied) {
+        for (entry, result) in entries.iter().zip(&mut applied.entries) {
             if entry.payload == payload(self.at) {
-                applied.changes.put([9, 9], self.how.as_bytes().to_vec());
+                let mut wrong = cairn_store::Batch::default();
+                wrong.put([9, 9], self.how.as_bytes().to_vec());
+                *result = AppliedEntry::new(&wrong, result.reply.clone());
+                applied.changes.changes.extend(wrong.changes);
             }
         }
         Ok(applied)

@@ -22,11 +22,7 @@ use std::sync::Arc;
 struct Older(Machine);
 
 impl StateMachine for Older {
-    fn apply(
-        &mut self,
-        view: &dyn View,
-        entries: &[Committed],
-    ) -> Result<Vec<Applied>, ApplyError> {
+    fn apply(&mut self, view: &dyn View, entries: &[Committed]) -> Result<Applied, ApplyError> {
         self.0.apply(view, entries)
     }
 

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cairn_metadata::raft::network::NoPeers;
 use cairn_metadata::raft::{
-    Applied, ApplyError, Committed, Member, OpenError, ProposeError, RaftHost, RaftSettings,
-    StateMachine, StoreFactory,
+    Applied, AppliedEntry, ApplyError, Committed, Member, OpenError, ProposeError, RaftHost,
+    RaftSettings, StateMachine, StoreFactory,
 };
 use cairn_store::{Batch, Change, MemoryStore, OrderedStore, Row, Scan, StoreError, View};
 use cairn_world::ErrorMessage;
@@ -49,15 +49,12 @@ pub(crate) fn rows(view: &dyn View) -> usize {
 }
 
 impl StateMachine for Counter {
-    fn apply(
-        &mut self,
-        view: &dyn View,
-        entries: &[Committed],
-    ) -> Result<Vec<Applied>, ApplyError> {
+    fn apply(&mut self, view: &dyn View, entries: &[Committed]) -> Result<Applied, ApplyError> {
         if self.count != count(view) {
             return Err(ApplyError("the cache and the store differ".into()));
         }
-        let apply = |entry: &Committed| {
+        let mut applied = Applied::default();
+        for entry in entries {
             if entry.payload.as_ref() == b"poison" {
                 return Err(ApplyError("poison".into()));
             }
@@ -75,12 +72,10 @@ impl StateMachine for Counter {
                 ROWS
             };
             changes.put([&[first], entry.payload.as_ref()].concat(), number.clone());
-            Ok(Applied {
-                changes,
-                reply: number,
-            })
-        };
-        entries.iter().map(apply).collect()
+            applied.entries.push(AppliedEntry::new(&changes, number));
+            applied.changes.changes.extend(changes.changes);
+        }
+        Ok(applied)
     }
 
     fn reset(&mut self, view: &dyn View) -> Result<(), ApplyError> {

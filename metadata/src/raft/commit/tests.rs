@@ -1,5 +1,4 @@
 use super::*;
-use bytes::Bytes;
 use proptest::prelude::*;
 
 fn at(index: u64) -> LogPosition {
@@ -10,16 +9,13 @@ fn at(index: u64) -> LogPosition {
     }
 }
 
-fn write(key: &[u8], value: Option<&[u8]>) -> Applied {
+fn write(key: &[u8], value: Option<&[u8]>) -> Batch {
     let mut changes = Batch::default();
     match value {
         Some(value) => changes.put(key, Bytes::copy_from_slice(value)),
         None => changes.delete(key),
     }
-    Applied {
-        changes,
-        reply: Bytes::copy_from_slice(key),
-    }
+    changes
 }
 
 /// A history of small writes and blanks.
@@ -33,7 +29,8 @@ fn effects(history: &[Option<(u8, Option<u8>)>], from: usize) -> Vec<(LogPositio
             None => Effect::Blank,
             Some((key, value)) => {
                 let value = value.map(|value| [value]);
-                Effect::Application(write(&[1, *key], value.as_ref().map(|value| &value[..])))
+                let changes = write(&[1, *key], value.as_ref().map(|value| &value[..]));
+                Effect::Application(AppliedEntry::new(&changes, Bytes::new()))
             }
         };
         (at((from + number) as u64), effect)
@@ -42,21 +39,14 @@ fn effects(history: &[Option<(u8, Option<u8>)>], from: usize) -> Vec<(LogPositio
 }
 
 proptest! {
-    /// Voters that apply the entries in different groups must get the same hash and the same rows.
+    /// Voters that apply the entries in different groups must get the same hash.
     #[test]
     fn the_hash_does_not_depend_on_the_groups(history in history(), cut in any::<prop::sample::Index>()) {
-        let whole = commit(&Progress::default(), effects(&history, 0)).unwrap();
+        let whole = commit(&Progress::default(), Batch::default(), effects(&history, 0)).unwrap();
         let cut = cut.index(history.len());
-        let first = commit(&Progress::default(), effects(&history[..cut], 0)).unwrap();
-        let second = commit(&first.progress, effects(&history[cut..], cut)).unwrap();
+        let first = commit(&Progress::default(), Batch::default(), effects(&history[..cut], 0)).unwrap();
+        let second = commit(&first.progress, Batch::default(), effects(&history[cut..], cut)).unwrap();
         prop_assert_eq!(second.progress, whole.progress);
-        let rows = |batch: &Batch| -> Vec<_> {
-            let user = batch.changes.iter().filter(|(key, _)| key[0] != HOST_PREFIX);
-            user.map(|(key, change)| (key.clone(), change.clone())).collect()
-        };
-        let mut merged = first.batch.clone();
-        merged.changes.extend(second.batch.changes.clone());
-        prop_assert_eq!(rows(&merged), rows(&whole.batch));
         prop_assert_eq!(whole.replies.len(), history.len());
     }
 
@@ -67,32 +57,62 @@ proptest! {
         let at = at.index(other.len());
         prop_assume!(other[at] != Some((key, value)));
         other[at] = Some((key, value));
-        let one = commit(&Progress::default(), effects(&history, 0)).unwrap();
-        let two = commit(&Progress::default(), effects(&other, 0)).unwrap();
+        let one = commit(&Progress::default(), Batch::default(), effects(&history, 0)).unwrap();
+        let two = commit(&Progress::default(), Batch::default(), effects(&other, 0)).unwrap();
         prop_assert_ne!(one.progress.hash, two.progress.hash);
     }
 }
 
 #[test]
 fn the_position_is_part_of_the_hash() {
-    let one = commit(&Progress::default(), vec![(at(5), Effect::Blank)]).unwrap();
-    let two = commit(&Progress::default(), vec![(at(6), Effect::Blank)]).unwrap();
+    let one = commit(
+        &Progress::default(),
+        Batch::default(),
+        vec![(at(5), Effect::Blank)],
+    )
+    .unwrap();
+    let two = commit(
+        &Progress::default(),
+        Batch::default(),
+        vec![(at(6), Effect::Blank)],
+    )
+    .unwrap();
     assert_ne!(one.progress.hash, two.progress.hash);
 }
 
 #[test]
 fn an_entry_applied_twice_is_refused() {
-    let once = commit(&Progress::default(), vec![(at(5), Effect::Blank)]).unwrap();
+    let once = commit(
+        &Progress::default(),
+        Batch::default(),
+        vec![(at(5), Effect::Blank)],
+    )
+    .unwrap();
     for index in [4, 5] {
-        assert!(commit(&once.progress, vec![(at(index), Effect::Blank)]).is_err());
+        assert!(
+            commit(
+                &once.progress,
+                Batch::default(),
+                vec![(at(index), Effect::Blank)]
+            )
+            .is_err()
+        );
     }
-    assert!(commit(&once.progress, vec![(at(6), Effect::Blank)]).is_ok());
+    assert!(
+        commit(
+            &once.progress,
+            Batch::default(),
+            vec![(at(6), Effect::Blank)]
+        )
+        .is_ok()
+    );
 }
 
 #[test]
 fn the_host_s_rows_and_empty_keys_are_refused() {
     for key in [&[][..], &[0], &[0, b'a']] {
-        let effect = Effect::Application(write(key, Some(b"x")));
-        assert!(commit(&Progress::default(), vec![(at(1), effect)]).is_err());
+        let changes = write(key, Some(b"x"));
+        let effect = Effect::Application(AppliedEntry::new(&changes, Bytes::new()));
+        assert!(commit(&Progress::default(), changes, vec![(at(1), effect)]).is_err());
     }
 }

@@ -6,7 +6,9 @@ use crate::raft::applier::Applier;
 use crate::raft::generations::Generations;
 use crate::raft::rows::Proof;
 use crate::raft::stores::Stores;
-use crate::raft::{Applied, ApplyError, Committed, StateMachine, StoreFactory, TypeConfig};
+use crate::raft::{
+    Applied, AppliedEntry, ApplyError, Committed, StateMachine, StoreFactory, TypeConfig,
+};
 use crate::snapshot::Shelf;
 use cairn_store::{MemoryStore, OrderedStore, StoreError, View};
 use cairn_world::Disk;
@@ -39,12 +41,11 @@ impl StoreFactory for Memory {
 struct Nothing;
 
 impl StateMachine for Nothing {
-    fn apply(
-        &mut self,
-        _view: &dyn View,
-        entries: &[Committed],
-    ) -> Result<Vec<Applied>, ApplyError> {
-        Ok(entries.iter().map(|_| Applied::default()).collect())
+    fn apply(&mut self, _view: &dyn View, entries: &[Committed]) -> Result<Applied, ApplyError> {
+        Ok(Applied {
+            entries: vec![AppliedEntry::default(); entries.len()],
+            ..Applied::default()
+        })
     }
 
     fn reset(&mut self, _view: &dyn View) -> Result<(), ApplyError> {

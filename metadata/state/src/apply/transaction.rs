@@ -365,8 +365,17 @@ impl<'a> Transaction<'a> {
     }
 
     /// Makes the changes of an earlier entry visible.
-    pub(crate) fn see(&mut self, earlier: &Batch) {
-        self.past.extend(earlier.changes.iter().map(own));
+    pub(crate) fn see(&mut self, earlier: Batch) {
+        if self.past.is_empty() {
+            self.past = earlier.changes;
+        } else {
+            self.past.extend(earlier.changes);
+        }
+    }
+
+    /// The merged changes of all earlier entries.
+    pub(crate) fn into_batch(self) -> Batch {
+        Batch { changes: self.past }
     }
 }
 
