@@ -55,6 +55,14 @@ impl<'a> Cursor<'a> {
         Ok(self.rows.next().transpose()?)
     }
 
+    /// Like [`Cursor::take`], and decodes the row.
+    pub(super) fn take_decoded<K: KeyKind>(&mut self) -> Result<Option<(K, K::Row)>, ApplyError> {
+        match self.take()? {
+            Some((key, value)) => Ok(Some((K::decode(&key)?, K::decode_row(&value)?))),
+            None => Ok(None),
+        }
+    }
+
     /// Like [`Cursor::take`], if the key of the next row begins with `start`.
     pub(super) fn take_of(&mut self, start: &[u8]) -> Result<Option<Row>, ApplyError> {
         if self.is_at(start)? {

@@ -7,6 +7,7 @@ use cairn_wire::metadata::{
     GetUpload, ListParts, ListUploads, Part, PartsAnswer, Upload, UploadsAnswer,
 };
 
+use super::cursor::Cursor;
 use super::listing::{group_of, past};
 use super::{QueryError, Rows, objects, page_size};
 use crate::keyspace::KeyKind as _;
@@ -50,25 +51,16 @@ pub(crate) fn list(rows: &Rows<'_>, query: &ListUploads) -> Result<UploadsAnswer
     if limit == 0 {
         return Ok(page);
     }
-    let mut from = start(query, &within)?;
-    loop {
-        let start = from.as_ref().map(Vec::as_slice);
-        let Some((key, row)) = rows
-            .scan_from::<UploadKey>(start, &within)
-            .next()
-            .transpose()?
-        else {
-            break;
-        };
+    let mut cursor = Cursor::open(rows.0, &start(query, &within)?, &within);
+    while let Some((key, row)) = cursor.take_decoded::<UploadKey>()? {
         if page.uploads.len() + page.common_prefixes.len() == limit {
             page.truncated = true;
             break;
         }
         if let Some(group) = group_of(&key.key, &query.prefix, &query.delimiter) {
-            from = past(&UploadKey::keys_with(query.bucket, group));
+            cursor.pass(&UploadKey::keys_with(query.bucket, group))?;
             page.common_prefixes.push(group.to_vec().into());
         } else {
-            from = Bound::Excluded(key.encode());
             page.uploads.push(upload(key, row));
         }
     }
