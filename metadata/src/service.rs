@@ -360,11 +360,9 @@ impl Metadata {
         answer.map(|boxed| *boxed).map_err(query_error)
     }
 
-    /// Brings the rows of a command into the cache, so that `apply` does not wait for the disk.
-    async fn read_ahead(&self, command: &Command) {
-        if self.host.exceeds_cache()
-            && let Some(rows) = apply::ReadAhead::of(command)
-        {
+    /// Brings the rows of a command into the cache, so that the serial `apply` does not have to search for them.
+    async fn read_ahead(&self, outcome: OutcomeKey, command: &Command) {
+        if let Some(rows) = apply::ReadAhead::of(outcome, command) {
             let view = self.host.stale_view();
             let read = move || rows.read(view.as_ref());
             Box::pin(self.host.read_rows(ReadKind::Lookup, read)).await;
@@ -484,7 +482,8 @@ impl MetadataService for Metadata {
         {
             return Err(MetadataError::Full);
         }
-        self.read_ahead(&command).await;
+        self.read_ahead(OutcomeKey { session, operation }, &command)
+            .await;
         let begins = if let Command::BeginSession(begin) = &command {
             Some(begin.level)
         } else {

@@ -308,11 +308,6 @@ impl RaftHost {
         self.inner.stores.view()
     }
 
-    /// Whether a lookup in the store may have to read a file.
-    pub(crate) fn exceeds_cache(&self) -> bool {
-        self.inner.stores.exceed_cache()
-    }
-
     /// A view like that of [`RaftHost::stale_view`], for tasks that need it for minutes or hours. This function may
     /// block.
     pub(crate) fn saved_view(&self) -> Result<Box<dyn View>, StoreError> {

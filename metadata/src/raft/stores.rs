@@ -218,11 +218,6 @@ impl Stores {
         read_lock(&self.serving).view()
     }
 
-    /// See [`OrderedStore::exceeds_cache`].
-    pub(super) fn exceed_cache(&self) -> bool {
-        read_lock(&self.serving).exceeds_cache()
-    }
-
     /// The last applied entry.
     pub(super) fn applied(&self) -> Option<LogPosition> {
         lock(&self.summary).applied

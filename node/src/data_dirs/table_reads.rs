@@ -146,10 +146,6 @@ impl OrderedStore for WatchedStore {
     fn tables(&self) -> Vec<Arc<dyn StoredTable>> {
         self.store.tables()
     }
-
-    fn exceeds_cache(&self) -> bool {
-        self.store.exceeds_cache()
-    }
 }
 
 struct WatchedView {

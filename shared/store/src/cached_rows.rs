@@ -1,4 +1,4 @@
-//! Caches the rows that were read last. It works on top of any engine.
+//! Caches the rows that were read last, and the keys that had no row. It works on top of any engine.
 //!
 //! ```text
 //!   key ── hash ──> slot:  the number of the last commit that has changed a key of this slot
@@ -57,7 +57,8 @@ struct CachedRow {
     /// The number of the last access to this row.
     used: u64,
     key: Box<[u8]>,
-    value: Bytes,
+    /// `None` if the key has no row.
+    value: Option<Bytes>,
 }
 
 /// A key with its hash, which tells most keys apart without reading them.
@@ -83,15 +84,15 @@ fn fits(key: &[u8], value: &[u8]) -> bool {
 }
 
 impl Slot {
-    fn get(&mut self, key: HashedKey<'_>) -> Option<Bytes> {
+    fn get(&mut self, key: HashedKey<'_>) -> Option<&CachedRow> {
         let row = self.rows.iter_mut().flatten().find(|row| key.names(row))?;
         self.uses += 1;
         row.used = self.uses;
-        Some(row.value.clone())
+        Some(row)
     }
 
     /// Adds a row in a free place, or instead of the least recently used row.
-    fn add(&mut self, key: HashedKey<'_>, value: &Bytes) {
+    fn add(&mut self, key: HashedKey<'_>, value: Option<Bytes>) {
         // Another reader may have added the row since this one looked.
         if self.rows.iter().flatten().any(|row| key.names(row)) {
             return;
@@ -103,7 +104,7 @@ impl Slot {
                 hash: key.hash,
                 used: self.uses,
                 key: key.key.into(),
-                value: value.clone(),
+                value,
             });
         }
     }
@@ -117,6 +118,7 @@ impl Slots {
     }
 
     /// Notes that commit `number` changes a key. A cached row gets the new value, because it is likely to be read again.
+    /// A new row is not cached, so that uploads do not evict the rows of readers.
     fn change(&self, number: u64, key: &[u8], change: &Change) {
         let hashed = HashedKey::of(key);
         let Some(mut slot) = self.of(hashed).map(lock) else {
@@ -128,7 +130,9 @@ impl Slots {
                 continue;
             };
             match change {
-                Change::Put(value) if fits(key, value) => row.value = value.clone(),
+                Change::Put(value) if row.value.is_some() && fits(key, value) => {
+                    row.value = Some(value.clone());
+                }
                 Change::Put(_) | Change::Delete => *place = None,
             }
         }
@@ -205,10 +209,6 @@ impl OrderedStore for CachedRows {
     fn tables(&self) -> Vec<Arc<dyn StoredTable>> {
         self.engine.tables()
     }
-
-    fn exceeds_cache(&self) -> bool {
-        self.engine.exceeds_cache()
-    }
 }
 
 /// A view of the engine, and the number of commits that it sees at least.
@@ -223,14 +223,16 @@ impl View for CachedView {
         let hashed = HashedKey::of(key);
         let slot = self.slots.of(hashed);
         let usable = || slot.map(lock).filter(|slot| slot.changed <= self.commits);
-        if let Some(value) = usable().and_then(|mut slot| slot.get(hashed)) {
-            return Ok(Some(value));
+        if let Some(mut slot) = usable()
+            && let Some(row) = slot.get(hashed)
+        {
+            return Ok(row.value.clone());
         }
         let value = self.view.get(key)?;
-        if let Some(value) = value.as_ref().filter(|value| fits(key, value))
+        if fits(key, value.as_deref().unwrap_or_default())
             && let Some(mut slot) = usable()
         {
-            slot.add(hashed, value);
+            slot.add(hashed, value.clone());
         }
         Ok(value)
     }

@@ -211,11 +211,6 @@ pub trait OrderedStore: Send + Sync + 'static {
     fn tables(&self) -> Vec<Arc<dyn StoredTable>> {
         Vec::new()
     }
-
-    /// Whether the rows have outgrown the cache of the engine, so that a lookup may have to read a file.
-    fn exceeds_cache(&self) -> bool {
-        false
-    }
 }
 
 /// Files that a store has replaced. They stay as long as views use them.

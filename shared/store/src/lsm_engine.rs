@@ -253,10 +253,6 @@ impl OrderedStore for LsmStore {
     fn tables(&self) -> Vec<Arc<dyn StoredTable>> {
         saved::SavedTables::of(&self.0.engine.trees).stored()
     }
-
-    fn exceeds_cache(&self) -> bool {
-        self.0.engine.exceeds_cache()
-    }
 }
 
 /// The commits before one point in time.

@@ -1,7 +1,7 @@
 //! Reads the scattered rows of a command before the command is applied.
 //!
-//! Entries are applied one after the other, so a block that is not cached delays all later entries. The rows of sessions,
-//! buckets and counters are always cached. The rows of objects and chunks are spread over the whole store, and the
+//! Entries are applied one after the other, so every lookup in the engine delays all later entries. The rows of sessions,
+//! buckets and counters are always cached. The rows of outcomes, objects and chunks differ for each command, and the
 //! leader can read those for many commands at the same time.
 
 use bytes::Bytes;
@@ -13,10 +13,12 @@ use super::{chunks, objects};
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::chunk::ChunkKey;
+use crate::keyspace::session::OutcomeKey;
 
-/// The objects and chunks that a command will look up.
+/// The outcome, objects and chunks that a command will look up.
 #[derive(Debug)]
 pub struct ReadAhead {
+    outcome: OutcomeKey,
     bucket: u64,
     keys: Vec<Bytes>,
     /// The SHA-256 of each chunk.
@@ -26,9 +28,10 @@ pub struct ReadAhead {
 impl ReadAhead {
     /// Returns the lookups of a PUT or a DELETE. Other commands are too rare to limit the rate of the log.
     #[must_use]
-    pub fn of(command: &Command) -> Option<Self> {
+    pub fn of(outcome: OutcomeKey, command: &Command) -> Option<Self> {
         if let Command::DeleteObjects(delete) = command {
             return Some(Self {
+                outcome,
                 bucket: delete.bucket,
                 keys: delete.items.iter().map(|item| item.key.clone()).collect(),
                 chunks: Vec::new(),
@@ -42,6 +45,7 @@ impl ReadAhead {
             Place::Inline(_) | Place::Pages(_) | Place::PartPages(_) => &[],
         };
         Some(Self {
+            outcome,
             bucket: put.bucket,
             keys: vec![put.key.clone()],
             chunks: extents.iter().map(|one| one.sha256.clone()).collect(),
@@ -51,6 +55,7 @@ impl ReadAhead {
     /// Reads the rows, and the chunk rows that a replaced object releases, so that the store caches them. Errors are
     /// ignored, because `apply` meets them again.
     pub fn read(mut self, view: &dyn View) {
+        let _ = view.get(&self.outcome.encode());
         for key in &self.keys {
             let replaced = row(view, &objects::newest(self.bucket, key));
             if let Some(Place::Extents(list)) = replaced.and_then(|row| row.content?.place) {

@@ -115,6 +115,16 @@ fn the_engine_is_asked_once_until_a_row_is_deleted() {
 }
 
 #[test]
+fn a_missing_row_is_looked_up_once_until_it_is_written() {
+    let (engine, store) = watched();
+    assert_eq!(read(&store, b"a"), None);
+    assert_eq!(read(&store, b"a"), None);
+    assert_eq!(engine.asked.load(Ordering::Relaxed), 1);
+    put(&store, b"a", b"new").unwrap();
+    assert_eq!(read(&store, b"a").unwrap(), "new");
+}
+
+#[test]
 fn an_old_view_reads_its_own_time_and_leaves_nothing_behind() {
     let (_, store) = watched();
     put(&store, b"a", b"old").unwrap();

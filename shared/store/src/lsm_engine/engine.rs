@@ -37,8 +37,6 @@ pub(super) struct Engine {
     flushes: Mutex<u32>,
     /// Set when the store closes. The merge in progress is the last one.
     closing: AtomicBool,
-    /// See [`Trees::exceed_cache`]. Callers ask for every write, and must not wait for the lock of a tree.
-    exceeds_cache: AtomicBool,
     /// The lock against other processes.
     _lock: File,
 }
@@ -115,7 +113,6 @@ impl Engine {
         Ok(Self {
             home: home.to_owned(),
             sizes: MergeSizes::new(settings.merge_threads),
-            exceeds_cache: AtomicBool::new(trees.exceed_cache()),
             trees,
             readers,
             next,
@@ -318,10 +315,6 @@ impl Engine {
         self.closing.load(Ordering::Relaxed)
     }
 
-    pub(super) fn exceeds_cache(&self) -> bool {
-        self.exceeds_cache.load(Ordering::Relaxed)
-    }
-
     /// Called after the tables have changed. Commits can continue, and buffers that no view needs
     /// are dropped.
     pub(super) fn settle<T>(&self, done: Result<T, StoreError>) -> Result<T, StoreError> {
@@ -337,8 +330,6 @@ impl Engine {
         state.must_wait = self.is_backlogged(&state);
         drop(state);
         self.can_continue.notify_all();
-        let exceeds_cache = self.trees.exceed_cache();
-        self.exceeds_cache.store(exceeds_cache, Ordering::Relaxed);
         for tree in self.trees.all() {
             let dir = &tree.lsm.tree_config().path;
             let mut versions = tree.lsm.get_version_history_lock();

@@ -57,29 +57,6 @@ impl Reopen for Lsm {
 check_engine!(Lsm::new);
 
 #[test]
-fn a_store_knows_when_it_has_outgrown_its_cache() {
-    let mut lsm = Lsm::with(LsmSettings {
-        cache_bytes: 64 << 10,
-        ..SETTINGS
-    });
-    let fill = |lsm: &Lsm, numbers: std::ops::Range<u32>| {
-        let mut batch = Batch::default();
-        for number in numbers {
-            let key = number.to_be_bytes();
-            batch.put(key, crate::TableSum::of(&key).0.to_be_bytes().to_vec());
-        }
-        lsm.store().commit(&batch).unwrap();
-        lsm.store().persist().unwrap();
-    };
-    fill(&lsm, 0..100);
-    assert!(!lsm.store().exceeds_cache());
-    fill(&lsm, 100..5_000);
-    assert!(lsm.store().exceeds_cache());
-    lsm.reopen();
-    assert!(lsm.store().exceeds_cache());
-}
-
-#[test]
 fn an_open_store_cannot_be_opened_again() {
     let lsm = Lsm::new();
     let error = LsmStore::open(lsm.dir.path(), SETTINGS).unwrap_err();

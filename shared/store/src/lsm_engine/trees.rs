@@ -217,12 +217,6 @@ impl Trees {
         std::iter::once(&self.rows).chain(self.apart.iter().map(|(_, tree)| tree))
     }
 
-    /// Whether the tables of the main tree are too long for the block cache. The cache holds blocks uncompressed, and holds
-    /// the blocks of the separate tree too, so only half of it counts.
-    pub(super) fn exceed_cache(&self) -> bool {
-        self.rows.tables_len() > self.rows.lsm.tree_config().cache.capacity() / 2
-    }
-
     /// The tree for `key`.
     pub(super) fn of(&self, key: &[u8]) -> &Tree {
         match &self.apart {

@@ -10,7 +10,7 @@ use super::*;
 use crate::keyspace::chunk::ChunkKey;
 use crate::keyspace::object::ObjectKey;
 
-/// Records the lookups of objects and chunks.
+/// Records the lookups of outcomes, objects and chunks.
 struct Recording<'a> {
     state: &'a State,
     keys: Mutex<BTreeSet<Vec<u8>>>,
@@ -18,7 +18,7 @@ struct Recording<'a> {
 
 impl View for Recording<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        if [ObjectKey::PREFIX, ChunkKey::PREFIX].contains(&key[0]) {
+        if [OutcomeKey::PREFIX, ObjectKey::PREFIX, ChunkKey::PREFIX].contains(&key[0]) {
             self.keys.lock().unwrap().insert(key.to_vec());
         }
         self.state.get(key)
@@ -51,10 +51,12 @@ fn puts_and_deletes_look_up_no_object_or_chunk_that_was_not_read_ahead() {
         (delete("a"), 2),
     ];
     for (command, rows) in commands {
-        let ahead = lookups(&state, |view| ReadAhead::of(&command).unwrap().read(view));
-        let entries = [state.next_entry(session, command)];
+        let entries = [state.next_entry(session, command.clone())];
+        let operation = Entry::from_bytes(entries[0].clone()).unwrap().operation;
+        let ahead = ReadAhead::of(OutcomeKey { session, operation }, &command).unwrap();
+        let ahead = lookups(&state, |view| ahead.read(view));
         let applied = lookups(&state, |view| drop(apply(view, &entries).unwrap()));
-        assert_eq!(ahead.len(), rows);
+        assert_eq!(ahead.len(), 1 + rows);
         assert_eq!(ahead, applied);
         assert_eq!(state.apply(&entries)[0].reply.refusal(), Refusal::None);
     }
