@@ -127,37 +127,6 @@ impl Codec {
     /// # Errors
     /// `Refused` if the numbers are not k and m, or if the lengths differ.
     pub fn encode(&self, data: &[&[u8]], parity: &mut [&mut [u8]]) -> Result<(), CodecError> {
-        self.encode_on(self.0.kernel, data, parity)
-    }
-
-    /// Checks the parity shards and returns those that are wrong, by their index among the k + m.
-    ///
-    /// It computes on the portable kernel. This second code path detects a fault of the fast kernel
-    /// or of the vector unit.
-    ///
-    /// # Errors
-    /// As [`Codec::encode`].
-    pub fn verify(&self, data: &[&[u8]], parity: &[&[u8]]) -> Result<ShardSet, CodecError> {
-        let len = data.first().map_or(0, |shard| shard.len());
-        if parity.iter().any(|shard| shard.len() != len) {
-            return Err(CodecError::Refused("the shards differ in length"));
-        }
-        let mut expected = vec![vec![0; len]; parity.len()];
-        let mut places: Vec<&mut [u8]> = expected.iter_mut().map(Vec::as_mut_slice).collect();
-        self.encode_on(Kernel::portable(), data, &mut places)?;
-        let index = |at: usize| u8::try_from(self.0.data + at).unwrap_or(u8::MAX);
-        Ok((expected.iter().zip(parity).enumerate())
-            .filter(|(_, (expected, found))| expected.as_slice() != **found)
-            .map(|(at, _)| index(at))
-            .collect())
-    }
-
-    fn encode_on(
-        &self,
-        kernel: Kernel,
-        data: &[&[u8]],
-        parity: &mut [&mut [u8]],
-    ) -> Result<(), CodecError> {
         if data.len() != self.0.data || parity.len() != self.0.parity {
             return Err(CodecError::Refused("the numbers of shards are not k and m"));
         }
@@ -173,7 +142,7 @@ impl Codec {
                 .iter_mut()
                 .for_each(|copy| copy.copy_from_slice(first));
         } else {
-            self.0.encode.apply(kernel, data, parity);
+            self.0.encode.apply(self.0.kernel, data, parity);
         }
         Ok(())
     }

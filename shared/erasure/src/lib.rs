@@ -28,5 +28,5 @@ pub use gf256::Kernel;
 pub use shard_set::ShardSet;
 pub use stripe::{
     CellPiece, DecodeError, DecodedStripe, EncodeError, RangePlan, ShardCell, Stripe,
-    StripeDecoder, StripeEncoder, StripeFault,
+    StripeDecoder, StripeEncoder,
 };

@@ -16,7 +16,7 @@ mod encoder;
 mod range;
 
 pub use decoder::{DecodeError, DecodedStripe, ShardCell, StripeDecoder};
-pub use encoder::{EncodeError, Stripe, StripeEncoder, StripeFault};
+pub use encoder::{EncodeError, Stripe, StripeEncoder};
 pub use range::{CellPiece, RangePlan};
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! Page-aligned memory for direct I/O, without `unsafe`.
+//! The buffer pool: page-aligned memory for bodies, parity and direct I/O, without `unsafe`.
 //!
-//! Large buffers are needed for every run of an upload and for every read. Their pages are kept and
-//! reused. Otherwise the kernel would have to allocate and clear them each time, although they are
-//! overwritten at once.
+//! The pages of large buffers are kept and reused. Otherwise the kernel would have to allocate and clear them each time,
+//! although they are overwritten at once. Debug builds fill these buffers with [`POISON`], so that tests notice code that
+//! passes on bytes which it has not written.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -11,6 +11,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::lock;
 
 use bytemuck::{Pod, Zeroable};
+
+/// The content of an [unfilled](AlignedBuf::unfilled) buffer in a debug build.
+pub const POISON: u8 = 0xa5;
+/// Shorter buffers come from the allocator.
+pub(crate) const POOLED_LEN_MIN: usize = SPARE_MIN * PAGE_LEN;
 
 const PAGE_LEN: usize = 4_096;
 /// Shorter buffers are not kept.
@@ -130,7 +135,11 @@ impl AlignedBuf {
     pub fn unfilled(len: usize) -> Self {
         let count = len.div_ceil(PAGE_LEN);
         let kept = SPARE.take(count);
-        kept.map_or_else(|| Self::zeroed(len), |pages| Self { pages, count })
+        let mut buffer = kept.map_or_else(|| Self::zeroed(len), |pages| Self { pages, count });
+        if cfg!(debug_assertions) {
+            buffer.pages.fill(Page([POISON; PAGE_LEN]));
+        }
+        buffer
     }
 
     /// Returns all bytes.

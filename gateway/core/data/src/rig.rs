@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 pub(crate) use cairn_fakes::pattern;
 use cairn_fakes::{FakeDisks, FakeMetadata, HandClock};
 use cairn_model::{Coding, DomainId, Sha256};
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
-use cairn_world::Clock as _;
 use cairn_world::real::OsEntropy;
+use cairn_world::{Clock as _, PooledBuf};
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use sha2::Digest;
 
@@ -84,7 +84,7 @@ impl Source for Script {
         self.makes_sha256
     }
 
-    async fn fill(&mut self, buffer: &mut BytesMut, wanted: usize) -> Result<(), S3Error> {
+    async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
         tokio::task::yield_now().await;
         let from = self.position.load(Ordering::SeqCst);
         let to = from + wanted as u64;

@@ -20,7 +20,6 @@
 //! stored unchanged and its SHA-256 is known, that digest also names the chunk.
 
 mod admission;
-mod buffers;
 mod intake;
 
 use std::future::Future;
@@ -28,13 +27,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::{Coding, DomainId, Sha256, limits};
 use cairn_objects::S3Error;
 use cairn_rpc::trace;
 use cairn_wire::metadata as wire;
-use cairn_world::buggify;
+use cairn_world::{PooledBuf, buggify};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -92,7 +91,7 @@ pub trait Source: Send {
     /// Appends exactly the next `wanted` bytes to `buffer`, without digesting them.
     fn fill(
         &mut self,
-        buffer: &mut BytesMut,
+        buffer: &mut PooledBuf,
         wanted: usize,
     ) -> impl Future<Output = Result<(), S3Error>> + Send;
 
@@ -265,7 +264,7 @@ async fn chunks<S: Source>(
     intake.begin_body(&source, destination.digests);
     intake.begin_chunk(hash);
     let body = (&mut intake, &mut source);
-    let (step, _room) = read_stripe(path, &destination, body, stripe_len).await?;
+    let (step, _room) = read_stripe(path, &destination, body).await?;
     let stored = step.stored.clone();
     intake.hash(&mut source, step).await;
     let (proof, sha256) = source.finish().await.map_err(WriteError::Body)?;
@@ -298,7 +297,6 @@ async fn read_stripe<S: Source>(
     path: &DataPath,
     destination: &Destination,
     (intake, source): (&mut Intake, &mut S),
-    stripe_len: u64,
 ) -> Result<(Step, Option<UploadRoom>), WriteError> {
     let length = source.length();
     let mut room = None;
@@ -307,12 +305,12 @@ async fn read_stripe<S: Source>(
         room = path.memory.for_any_upload(destination.domain, bytes);
         if room.is_none() {
             let body = (intake, source);
-            let reading = admission::read_stripe(path, destination, body, stripe_len, bytes);
+            let reading = admission::read_stripe(path, destination, body, bytes);
             let (step, room) = Box::pin(reading).await?;
             return Ok((step, Some(room)));
         }
     }
-    Ok((intake.read(source, length, stripe_len).await?, room))
+    Ok((intake.read(source, length).await?, room))
 }
 
 /// Stores a body of more than one stripe.
@@ -375,7 +373,7 @@ async fn inline<S: Source>(
     let mut intake = Intake::new(path, form.clone(), length);
     intake.begin_body(&source, digests);
     intake.begin_chunk(hash);
-    let step = intake.read(&mut source, length, stored_len).await?;
+    let step = intake.read(&mut source, length).await?;
     let stored = step.stored.clone();
     intake.hash(&mut source, step).await;
     let (proof, mut sha256) = source.finish().await.map_err(WriteError::Body)?;
@@ -549,7 +547,7 @@ impl BodyTask {
     async fn feed_rest<S: Source>(&mut self, source: &mut S, begun: u64) -> Result<(), FeedError> {
         // The client may take long for the end of the form.
         drop(self.admitted.end_chunk());
-        let mut plain = BytesMut::new();
+        let mut plain = PooledBuf::with_capacity(0);
         self.fill(source, &mut plain, begun).await?;
         let rest = source.rest().await.map_err(WriteError::Body)?;
         if begun + rest == 0 {
@@ -568,7 +566,7 @@ impl BodyTask {
     async fn fill<S: Source>(
         &self,
         source: &mut S,
-        plain: &mut BytesMut,
+        plain: &mut PooledBuf,
         wanted: u64,
     ) -> Result<(), FeedError> {
         let wanted = index(wanted)?;
@@ -597,14 +595,12 @@ impl BodyTask {
                 .admitted
                 .begin_step(&self.destination, lens, left)
                 .await;
-            if long.is_none() {
-                self.intake.save_memory();
-            }
+
             let step_len = long.unwrap_or(stripes_together(stripe_len) * stripe_len);
             let next = left.min(form.body_len(step_len));
             left -= next;
             let step = {
-                let read = pin!(self.intake.read(source, next, step_len));
+                let read = pin!(self.intake.read(source, next));
                 tokio::select! {
                     biased;
                     step = self.admitted.receive(next, read) => step??,

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cairn_data::Frames;
 use cairn_identity::RateLimits;
 use cairn_model::{Sha256, limits};
 use cairn_s3::digest::Verified;
 use cairn_s3::upload::Upload;
 use cairn_s3::{Code, S3Error};
-use cairn_world::Clock;
+use cairn_world::{Clock, PooledBuf};
 use http_body_util::BodyExt;
 
 use cairn_data::hashing::{BodyHashes, Hashing};
@@ -249,7 +249,7 @@ where
         self.makes_sha256
     }
 
-    async fn fill(&mut self, buffer: &mut BytesMut, wanted: usize) -> Result<(), S3Error> {
+    async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
         let mut left = wanted;
         while left > 0 {
             if self.run.is_empty() {

@@ -1,6 +1,6 @@
 use super::*;
 use proptest::prelude::*;
-use proptest::sample::{Index, subsequence};
+use proptest::sample::subsequence;
 use reed_solomon_erasure::galois_8::ReedSolomon;
 
 fn shards(data: usize, len: usize, seed: u64) -> Vec<Vec<u8>> {
@@ -123,26 +123,6 @@ proptest! {
             prop_assert_eq!(&bytes, &all[usize::from(*shard)]);
         }
     }
-
-    #[test]
-    fn verify_names_exactly_the_parity_that_was_changed(
-        (data, parity) in (1_usize..=10, 1_usize..=6),
-        at in any::<Index>(),
-        change in 1..=u8::MAX,
-        bad in any::<u8>(),
-        seed in any::<u64>(),
-    ) {
-        let codec = Codec::new(data, parity).unwrap();
-        let mut all = encoded(&codec, &shards(data, 130, seed));
-        let verify = |all: &[Vec<u8>]| {
-            let slices: Vec<&[u8]> = all.iter().map(Vec::as_slice).collect();
-            codec.verify(&slices[..data], &slices[data..]).unwrap()
-        };
-        prop_assert_eq!(verify(&all), ShardSet::EMPTY);
-        let bad = data + usize::from(bad) % parity;
-        all[bad][at.index(130)] ^= change;
-        prop_assert_eq!(verify(&all).iter().map(usize::from).collect::<Vec<_>>(), [bad]);
-    }
 }
 
 #[test]
@@ -188,8 +168,6 @@ fn calls_that_make_no_sense_are_refused() {
     refused(codec.encode(&[&a, &a], &mut []));
     refused(codec.encode(&[&a, &short], &mut [&mut [0; 8]]));
     refused(codec.encode(&[&a, &a], &mut [&mut [0; 7]]));
-    refused(codec.verify(&[&a, &a], &[&short]).map(drop));
-    refused(codec.verify(&[&a, &a], &[]).map(drop));
     refused(codec.reconstruct(&[(0, &a), (3, &a)], &mut []));
     refused(codec.reconstruct(&[(0, &a), (0, &a)], &mut []));
     refused(codec.reconstruct(&[(0, &a), (1, &short)], &mut []));

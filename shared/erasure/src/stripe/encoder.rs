@@ -1,11 +1,11 @@
 //! Encodes plain bytes to cells.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cairn_model::{Coding, limits};
+use cairn_world::PooledBuf;
 
 use crate::cell_table::{CellTable, crc32c};
 use crate::codec::{Codec, CodecError};
-use crate::shard_set::ShardSet;
 
 /// The caller used the encoder in the wrong way, which is a bug. Nothing was encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,17 +34,6 @@ pub enum EncodeError {
     /// The codec refused the cells.
     #[error(transparent)]
     Codec(#[from] CodecError),
-}
-
-/// Cells differ from what the encoder should have computed, because of faulty memory or a faulty
-/// core. The stripe must not be stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("stripe {stripe}: shards {shards} fail the check on a second code path")]
-pub struct StripeFault {
-    /// The index of the stripe.
-    pub stripe: u64,
-    /// Data shards that differ from the cell table, and parity shards that differ from the data.
-    pub shards: ShardSet,
 }
 
 /// All cells of one stripe, each padded to the cell length of the stripe.
@@ -95,14 +84,13 @@ impl StripeEncoder {
 
     /// Encodes the next plain bytes, which must be whole stripes or the rest of the chunk.
     ///
-    /// The data cells are slices of the buffer. The bytes are only copied if they need padding and
-    /// the buffer has no room for it or is shared.
+    /// The data cells are slices of the buffer. Only a cell that needs padding is copied.
     ///
     /// # Errors
     /// `Buffer` if the buffer is empty, goes past the end of the chunk, or ends inside a stripe
     /// that is not the last.
     pub fn push(&mut self, buffer: impl Into<Bytes>) -> Result<Vec<Stripe>, EncodeError> {
-        let buffer = buffer.into();
+        let mut buffer: Bytes = buffer.into();
         let len = u64::try_from(buffer.len()).unwrap_or(u64::MAX);
         let end = self.taken.saturating_add(len);
         let whole = len.is_multiple_of(self.coding.stripe_len());
@@ -114,19 +102,12 @@ impl StripeEncoder {
                 chunk_len,
             });
         }
-        let known = self.entries.len();
         let first = self.taken / self.coding.stripe_len();
         let stripes = first..first + self.coding.stripes(len);
-        let lens: Vec<usize> = stripes
-            .clone()
-            .map(|stripe| self.cell_len(stripe))
-            .collect();
-        let cells: usize = lens.iter().sum();
-        let data = padded(buffer, cells * self.codec.data());
-        let parity = self.parity(&data, &lens)?;
         self.taken = end;
-        let checksums = self.entries.get(known..).unwrap_or_default();
-        Ok(self.cut(stripes.zip(lens), data, parity.freeze(), checksums))
+        stripes
+            .map(|index| self.encode(index, &mut buffer))
+            .collect()
     }
 
     /// Finishes the chunk and returns its cell table.
@@ -141,113 +122,48 @@ impl StripeEncoder {
             .ok_or(EncodeError::Incomplete { taken, chunk_len })
     }
 
-    /// Checks a stripe against the cell table, and its parity on the portable code path. The caller
-    /// checks a sample of the stripes before it acknowledges them, so that a faulty core or faulty
-    /// memory cannot store bad parity unnoticed.
-    ///
-    /// # Errors
-    /// [`StripeFault`] with the shards that differ.
-    pub fn verify(&self, stripe: &Stripe) -> Result<(), StripeFault> {
-        let index = stripe.index;
-        let all: ShardSet = (0..=u8::MAX).take(self.coding.shards()).collect();
-        let fault = |shards| {
-            Err(StripeFault {
-                stripe: index,
-                shards,
-            })
-        };
-        let Some((data, parity)) = stripe.cells.split_at_checked(self.codec.data()) else {
-            return fault(all);
-        };
-        let first = usize::try_from(index).map_or(usize::MAX, |at| at.saturating_mul(data.len()));
-        let entries = self.entries.get(first..).unwrap_or_default();
-        let mut bad: ShardSet = (0..)
-            .zip(data)
-            .filter(|(shard, cell)| entries.get(usize::from(*shard)) != Some(&crc32c(cell)))
-            .map(|(shard, _)| shard)
-            .collect();
-        let data: Vec<&[u8]> = data.iter().map(|cell| &**cell).collect();
-        let parity: Vec<&[u8]> = parity.iter().map(|cell| &**cell).collect();
-        match self.codec.verify(&data, &parity) {
-            Ok(differ) => differ.iter().for_each(|shard| {
-                bad.insert(shard);
-            }),
-            Err(_) => bad = all,
-        }
-        if bad.is_empty() { Ok(()) } else { fault(bad) }
-    }
-
     fn cell_len(&self, stripe: u64) -> usize {
         usize::try_from(self.coding.cell_len(self.chunk_len, stripe)).unwrap_or(0)
     }
 
-    /// Returns the parity cells of all stripes one after the other, and appends to the cell table.
-    /// The checksum of a cell is computed just before its parity, so the cell is loaded from memory
-    /// only once.
-    fn parity(&mut self, mut data: &[u8], lens: &[usize]) -> Result<BytesMut, EncodeError> {
-        let (k, m) = (self.codec.data(), self.codec.parity());
-        let coded = if k == 1 {
-            0
+    /// Encodes the stripe at the beginning of `buffer`. The checksum of a cell is computed just before its parity, so the cell
+    /// is loaded from memory only once.
+    fn encode(&mut self, index: u64, buffer: &mut Bytes) -> Result<Stripe, EncodeError> {
+        let (k, m, len) = (self.codec.data(), self.codec.parity(), self.cell_len(index));
+        let mut cells = Vec::with_capacity(k + m);
+        cells.extend((0..k).map(|_| take_cell(buffer, len)));
+        let mut checksums: Vec<u32> = cells.iter().map(|cell| crc32c(cell)).collect();
+        self.entries.extend(&checksums);
+        if let ([only], &[checksum]) = (cells.as_slice(), checksums.as_slice()) {
+            let only = only.clone();
+            cells.resize(1 + m, only);
+            checksums.resize(1 + m, checksum);
         } else {
-            lens.iter().sum::<usize>() * m
-        };
-        let mut parity = BytesMut::zeroed(coded);
-        let mut rest = &mut parity[..];
-        for len in lens {
-            let (stripe, later) = data.split_at(k * len);
-            data = later;
-            let cells: Vec<&[u8]> = stripe.chunks_exact(*len).collect();
-            self.entries.extend(cells.iter().map(|cell| crc32c(cell)));
-            if coded > 0 {
-                let (stripe, later) = rest.split_at_mut(m * len);
-                rest = later;
-                let mut places: Vec<&mut [u8]> = stripe.chunks_exact_mut(*len).collect();
-                self.codec.encode(&cells, &mut places)?;
-            }
+            let mut parity = PooledBuf::with_capacity(m * len);
+            let data: Vec<&[u8]> = cells.iter().map(|cell| &**cell).collect();
+            let mut places: Vec<_> = parity
+                .extend_unfilled(m * len)
+                .chunks_exact_mut(len)
+                .collect();
+            self.codec.encode(&data, &mut places)?;
+            let mut parity = parity.freeze();
+            cells.extend((0..m).map(|_| parity.split_to(len)));
         }
-        Ok(parity)
-    }
-
-    fn cut(
-        &self,
-        stripes: impl Iterator<Item = (u64, usize)>,
-        mut data: Bytes,
-        mut parity: Bytes,
-        checksums: &[u32],
-    ) -> Vec<Stripe> {
-        let (k, m) = (self.codec.data(), self.codec.parity());
-        stripes
-            .zip(checksums.chunks(k))
-            .map(|((index, len), checksums)| {
-                let mut cells: Vec<Bytes> = (0..k).map(|_| data.split_to(len)).collect();
-                let mut checksums = checksums.to_vec();
-                match (cells.first(), checksums.first()) {
-                    (Some(only), Some(checksum)) if k == 1 => {
-                        checksums.resize(1 + m, *checksum);
-                        cells.extend(vec![only.clone(); m]);
-                    }
-                    _ => cells.extend((0..m).map(|_| parity.split_to(len))),
-                }
-                Stripe {
-                    index,
-                    cells,
-                    checksums,
-                }
-            })
-            .collect()
+        Ok(Stripe {
+            index,
+            cells,
+            checksums,
+        })
     }
 }
 
-/// The buffer with zeros appended up to `len`.
-fn padded(buffer: Bytes, len: usize) -> Bytes {
-    if buffer.len() == len {
-        return buffer;
+/// Takes `len` bytes from the buffer, and pads them with zeros if the buffer ends earlier.
+fn take_cell(buffer: &mut Bytes, len: usize) -> Bytes {
+    if buffer.len() >= len {
+        return buffer.split_to(len);
     }
-    let mut padded = buffer.try_into_mut().unwrap_or_else(|shared| {
-        let mut own = BytesMut::with_capacity(len);
-        own.extend_from_slice(&shared);
-        own
-    });
-    padded.resize(len, 0);
-    padded.freeze()
+    let mut cell = Vec::with_capacity(len);
+    cell.extend_from_slice(&std::mem::take(buffer));
+    cell.resize(len, 0);
+    Bytes::from(cell)
 }

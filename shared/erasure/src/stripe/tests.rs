@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, subsequence};
 
 use super::*;
-use crate::{CellTable, ShardSet, crc32c};
+use crate::{CellTable, Codec, ShardSet, crc32c};
 
 /// Small cells keep the tests fast. The borders are at the same places relative to the cell as with
 /// the default size.
@@ -32,8 +32,7 @@ fn len64(bytes: &[u8]) -> u64 {
     u64::try_from(bytes.len()).unwrap()
 }
 
-/// Encodes the chunk in buffers of `at_once` stripes and verifies each stripe on the second code
-/// path.
+/// Encodes the chunk in buffers of `at_once` stripes and checks their parity, whose buffers are poisoned.
 fn encode(coding: Coding, plain: &[u8], at_once: usize) -> (Vec<Stripe>, CellTable) {
     let mut encoder = StripeEncoder::new(coding, len64(plain)).unwrap();
     let mut stripes = Vec::new();
@@ -44,7 +43,15 @@ fn encode(coding: Coding, plain: &[u8], at_once: usize) -> (Vec<Stripe>, CellTab
         stripes.extend(encoder.push(buffer).unwrap());
     }
     for stripe in &stripes {
-        encoder.verify(stripe).unwrap();
+        let (data, parity) = stripe.cells.split_at(coding.data());
+        let data: Vec<&[u8]> = data.iter().map(|cell| &**cell).collect();
+        let mut expected = vec![vec![0; data[0].len()]; parity.len()];
+        let mut places: Vec<_> = expected.iter_mut().map(Vec::as_mut_slice).collect();
+        Codec::of(coding)
+            .unwrap()
+            .encode(&data, &mut places)
+            .unwrap();
+        assert_eq!(parity, expected);
     }
     (stripes, encoder.finish().unwrap())
 }
@@ -143,6 +150,22 @@ fn how_the_buffers_are_cut_does_not_matter() {
 }
 
 #[test]
+fn pooled_buffers_leave_no_earlier_bytes_in_a_stripe() {
+    for (data, parity) in [(1, 2), (2, 1), (4, 2), (8, 5)] {
+        let coding = Coding::from_parts(data, parity, limits::CELL_LEN, 1).unwrap();
+        let stripe = usize::try_from(coding.stripe_len()).unwrap();
+        for len in [stripe - 4_097, stripe - 1, stripe, stripe + 1] {
+            let (stripes, _) = encode(coding, &vec![0; len], 2);
+            let mut cells = stripes.iter().flat_map(|stripe| &stripe.cells);
+            assert!(
+                cells.all(|cell| *cell == vec![0; cell.len()]),
+                "{data}+{parity}, {len} bytes"
+            );
+        }
+    }
+}
+
+#[test]
 fn the_cell_table_sums_padded_cells() {
     let coding = coding(2, 1);
     let (stripes, table) = encode(coding, b"x", 1);
@@ -184,8 +207,7 @@ fn a_buffer_that_others_read_is_left_alone() {
         let stripes = encoder.push(read_by_others.clone()).unwrap();
         assert_eq!(stripes, encode(coding, &plain, 2).0);
         assert_eq!(read_by_others, plain);
-        let is_copied = stripes[0].cells[0].as_ptr() != read_by_others.as_ptr();
-        assert_eq!(is_copied, len < 2 * stripe);
+        assert_eq!(stripes[0].cells[0].as_ptr(), read_by_others.as_ptr());
     }
 }
 
@@ -544,37 +566,6 @@ fn rebuilding_refuses_to_copy_rot() {
     assert_eq!((cell, bad), (stripe.cells[5].clone(), set([2])));
     let error = decoder.rebuild(0, &given[..4], 5).unwrap_err();
     assert!(matches!(error, DecodeError::NeedMore { missing: 1, .. }));
-}
-
-#[test]
-fn verify_names_faulty_cells_of_data_and_parity() {
-    let coding = coding(4, 2);
-    let mut encoder = StripeEncoder::new(coding, 40_000).unwrap();
-    let stripes = encoder.push(BytesMut::from(&chunk(40_000, 2)[..])).unwrap();
-    for stripe in &stripes {
-        assert_eq!(encoder.verify(stripe), Ok(()));
-    }
-    for (shard, expected) in [(5_usize, set([5])), (2, set([2, 4, 5]))] {
-        let mut faulty = stripes[1].clone();
-        let mut bytes = faulty.cells[shard].to_vec();
-        bytes[7] ^= 1;
-        faulty.cells[shard] = bytes.into();
-        let fault = encoder.verify(&faulty).unwrap_err();
-        assert_eq!(
-            fault,
-            StripeFault {
-                stripe: 1,
-                shards: expected
-            }
-        );
-    }
-    let mut moved = stripes[1].clone();
-    moved.index = 0;
-    assert!(encoder.verify(&moved).is_err());
-    moved.index = u64::MAX;
-    assert!(encoder.verify(&moved).is_err());
-    moved.cells.truncate(3);
-    assert!(encoder.verify(&moved).is_err());
 }
 
 #[test]

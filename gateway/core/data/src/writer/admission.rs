@@ -55,7 +55,6 @@ pub(super) async fn read_stripe<S: Source>(
     path: &DataPath,
     destination: &Destination,
     (intake, source): (&mut Intake, &mut S),
-    stripe_len: u64,
     bytes: u64,
 ) -> Result<(Step, UploadRoom), WriteError> {
     let length = source.length();
@@ -64,7 +63,7 @@ pub(super) async fn read_stripe<S: Source>(
     let until_slow = rate.patience(length.saturating_sub(rate.bytes));
     let step = tokio::select! {
         biased;
-        step = intake.read(source, length, stripe_len) => step?,
+        step = intake.read(source, length) => step?,
         error = path.memory.displacement(path.clock.as_ref(), &mut room, until_slow) => return Err(error),
     };
     Ok((step, room))

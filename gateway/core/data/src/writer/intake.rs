@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cairn_digest::sha256;
-use cairn_model::{Coding, Sha256, limits};
+use cairn_model::{Sha256, limits};
+use cairn_world::PooledBuf;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use crc_fast::checksum_combine;
 
-use super::buffers::Buffers;
 use super::{Source, index};
 use crate::chunk_writer::{ChunkDigests, ChunkSha256};
 use crate::content_digest::DigestFormat;
@@ -19,9 +19,6 @@ use crate::hashing::BodyDigest;
 use crate::memory::StepMemory;
 use crate::stored_form::{Conversion, SEGMENT_LEN, StoredForm};
 use crate::{DataPath, WriteError};
-
-/// The most bytes that the encoder appends to a short stripe.
-const PADDING: usize = limits::SHARDS_MAX as usize * (Coding::CELL_ALIGN as usize + 1);
 
 /// The stored length of a whole segment.
 const CELL_LEN: usize = limits::CELL_LEN as usize;
@@ -65,10 +62,8 @@ pub(super) struct Intake {
     /// The length that the body was announced with.
     length: u64,
     /// The first segment, if it was read before the first step.
-    first_segment: Option<BytesMut>,
+    first_segment: Option<PooledBuf>,
     conversion: Conversion,
-    /// The buffers for encrypted bytes, if the body is encrypted.
-    buffers: Option<Buffers>,
     /// The CRC-64/NVME of the body so far.
     crc64nvme: u64,
     chunk: Chunk,
@@ -93,7 +88,6 @@ impl Intake {
             path: Arc::clone(path),
             length,
             first_segment: None,
-            buffers: (!form.is_plain()).then(Buffers::default),
             conversion: Conversion::new(form),
             crc64nvme: 0,
             chunk: Chunk::default(),
@@ -139,13 +133,6 @@ impl Intake {
         };
     }
 
-    /// Keeps no buffers of earlier steps, which would lie idle while a slow client sends the next one.
-    pub(super) fn save_memory(&mut self) {
-        if let Some(buffers) = &mut self.buffers {
-            buffers.release();
-        }
-    }
-
     /// Returns whether bytes were added to the current chunk.
     pub(super) fn has_chunk(&self) -> bool {
         self.chunk.length > 0
@@ -162,15 +149,14 @@ impl Intake {
     ) -> Result<u64, WriteError> {
         let wanted = SEGMENT_LEN.min(index(length)?);
         if wanted > 0 {
-            let segment = self.first_segment.insert(BytesMut::with_capacity(wanted));
+            let segment = self.first_segment.insert(PooledBuf::with_capacity(wanted));
             let filled = source.fill(segment, wanted).await;
             filled.map_err(WriteError::Body)?;
         }
         Ok(wanted as u64)
     }
 
-    /// Reads the next `length` bytes: whole segments, or the end of the body. The buffer that is stored gets room for
-    /// the padding of their last stripe, but for no more than `room` bytes.
+    /// Reads the next `length` bytes: whole segments, or the end of the body.
     ///
     /// # Errors
     /// `Body` if the source fails, and the errors of [`Conversion::push`].
@@ -178,11 +164,14 @@ impl Intake {
         &mut self,
         source: &mut S,
         length: u64,
-        room: u64,
     ) -> Result<Step, WriteError> {
-        let (mut plain, mut stored) = self.new_buffers(length, room)?;
+        let mut plain = PooledBuf::with_capacity(index(length)?);
+        let encrypted_len = self.encrypted_len(length)?;
+        let mut encrypted = PooledBuf::with_capacity(encrypted_len);
         let length = index(length)?;
-        let mut cells = stored.chunks_mut(CELL_LEN);
+        let mut cells = encrypted
+            .extend_unfilled(encrypted_len)
+            .chunks_mut(CELL_LEN);
         for begin in (0..length).step_by(SEGMENT_LEN) {
             let next = SEGMENT_LEN.min(length - begin);
             if let Some(first) = self.first_segment.take() {
@@ -194,7 +183,7 @@ impl Intake {
             let segment = plain.get(begin..).unwrap_or_default();
             self.convert(source, segment, cells.next())?;
         }
-        Ok(self.step(plain, stored))
+        Ok(self.step(plain, encrypted))
     }
 
     /// Takes the end of the body, which was read before.
@@ -204,30 +193,28 @@ impl Intake {
     pub(super) fn take<S: Source>(
         &mut self,
         source: &mut S,
-        plain: BytesMut,
+        plain: PooledBuf,
     ) -> Result<Step, WriteError> {
         let length = u64::try_from(plain.len()).unwrap_or(u64::MAX);
-        let (_, mut stored) = self.new_buffers(length, u64::MAX)?;
-        let mut cells = stored.chunks_mut(CELL_LEN);
+        let encrypted_len = self.encrypted_len(length)?;
+        let mut encrypted = PooledBuf::with_capacity(encrypted_len);
+        let mut cells = encrypted
+            .extend_unfilled(encrypted_len)
+            .chunks_mut(CELL_LEN);
         for segment in plain.chunks(SEGMENT_LEN) {
             self.convert(source, segment, cells.next())?;
         }
-        Ok(self.step(plain, stored))
+        Ok(self.step(plain, encrypted))
     }
 
-    /// Returns an empty buffer for `length` bytes of the body, and one for their encrypted form. Without encryption, the
-    /// bytes are stored as they are read, and the second buffer is empty.
-    fn new_buffers(&self, length: u64, room: u64) -> Result<(BytesMut, Vec<u8>), WriteError> {
-        let stored = index(self.conversion.form().stored_len(length))?;
-        let room = usize::try_from(room).unwrap_or(usize::MAX);
-        let padding = PADDING.min(room.saturating_sub(stored));
-        Ok(match &self.buffers {
-            None => (BytesMut::with_capacity(stored + padding), Vec::new()),
-            Some(buffers) => (
-                BytesMut::with_capacity(index(length)?),
-                buffers.take(stored, padding),
-            ),
-        })
+    /// Returns the encrypted length of `length` bytes, or 0 if they are stored as they are read.
+    fn encrypted_len(&self, length: u64) -> Result<usize, WriteError> {
+        let form = self.conversion.form();
+        if form.is_plain() {
+            Ok(0)
+        } else {
+            index(form.stored_len(length))
+        }
     }
 
     /// Digests a segment and writes its encrypted form to `cell`.
@@ -241,12 +228,13 @@ impl Intake {
         self.conversion.push(segment, cell.unwrap_or_default())
     }
 
-    fn step(&mut self, plain: BytesMut, stored: Vec<u8>) -> Step {
+    fn step(&mut self, plain: PooledBuf, encrypted: PooledBuf) -> Step {
         let plain = plain.freeze();
         self.chunk.length += u64::try_from(plain.len()).unwrap_or(u64::MAX);
-        let stored = match &self.buffers {
-            None => plain.clone(),
-            Some(buffers) => buffers.lend(stored),
+        let stored = if self.conversion.form().is_plain() {
+            plain.clone()
+        } else {
+            encrypted.freeze()
         };
         Step { plain, stored }
     }

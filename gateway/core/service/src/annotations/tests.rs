@@ -1,8 +1,9 @@
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cairn_model::Sha256;
 use cairn_objects::digest::{Digests, Expect};
 use cairn_objects::lock::{Retention, RetentionMode};
 use cairn_objects::object_headers::ObjectHeaders;
+use cairn_world::PooledBuf;
 use serde_json::json;
 
 use super::*;
@@ -34,7 +35,7 @@ impl Source for Text {
         false
     }
 
-    async fn fill(&mut self, buffer: &mut BytesMut, wanted: usize) -> Result<(), S3Error> {
+    async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
         buffer.extend_from_slice(&self.text.split_to(wanted));
         Ok(())
     }

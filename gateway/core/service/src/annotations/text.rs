@@ -1,10 +1,10 @@
 //! A body that must be a text in UTF-8.
 
-use bytes::BytesMut;
 use cairn_data::hashing::BodyHashes;
 use cairn_data::writer::Source;
 use cairn_model::Sha256;
 use cairn_objects::{Code, S3Error};
+use cairn_world::PooledBuf;
 
 /// Checks a body while it is stored. It is committed only if all of it is text.
 pub(super) struct TextBody<S> {
@@ -40,7 +40,7 @@ impl<S: Source> Source for TextBody<S> {
         self.body.makes_sha256()
     }
 
-    async fn fill(&mut self, buffer: &mut BytesMut, wanted: usize) -> Result<(), S3Error> {
+    async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
         self.body.fill(buffer, wanted).await
     }
 

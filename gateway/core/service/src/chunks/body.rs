@@ -1,10 +1,11 @@
 //! Verifies the bytes of a chunk as they arrive. They must have the announced length and SHA-256.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cairn_data::Frames;
 use cairn_data::writer::Source;
 use cairn_model::Sha256;
 use cairn_objects::{Code, S3Error};
+use cairn_world::PooledBuf;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 
 /// The body of a chunk.
@@ -69,7 +70,7 @@ impl<F: Frames> Source for ChunkBody<F> {
         true
     }
 
-    async fn fill(&mut self, buffer: &mut BytesMut, wanted: usize) -> Result<(), S3Error> {
+    async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
         let mut left = wanted;
         while left > 0 {
             let taken = self.next(left).await?;

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cairn_data::archived::ArchivedBody;
 use cairn_data::hashing::{BodyHashes, Hashing};
 use cairn_data::reader::Reader;
@@ -11,6 +11,7 @@ use cairn_data::writer::Source;
 use cairn_model::Sha256;
 use cairn_objects::digest::{Algorithm, Digests, EtagKind, Expect, Verified};
 use cairn_objects::{Code, S3Error};
+use cairn_world::PooledBuf;
 
 use crate::error;
 
@@ -114,7 +115,7 @@ impl Source for CopyBody {
         self.makes_sha256
     }
 
-    async fn fill(&mut self, buffer: &mut BytesMut, wanted: usize) -> Result<(), S3Error> {
+    async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
         let mut left = wanted;
         while left > 0 {
             let ended = || S3Error::new(Code::InternalError);

@@ -1,12 +1,13 @@
 //! Writes objects that the gateway makes itself, such as reports.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::writer::Source;
 use cairn_model::Sha256;
 use cairn_objects::digest::{Algorithm, Digests, Expect, Verified};
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::{ObjectKey, S3Error};
+use cairn_world::PooledBuf;
 
 use super::{PutObject, PutOutput};
 use crate::{BucketAccess, Service};
@@ -30,7 +31,7 @@ impl Source for MemoryBody {
         false
     }
 
-    async fn fill(&mut self, buffer: &mut BytesMut, wanted: usize) -> Result<(), S3Error> {
+    async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
         buffer.extend_from_slice(&self.rest.split_to(wanted));
         Ok(())
     }

@@ -31,7 +31,7 @@ impl Source for Paced {
         false
     }
 
-    async fn fill(&mut self, buffer: &mut BytesMut, wanted: usize) -> Result<(), S3Error> {
+    async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
         if self.body.position.load(Ordering::SeqCst) >= self.fast_len {
             self.clock.sleep(self.pause).await;
         }

@@ -55,7 +55,7 @@ impl Source for Slow {
         false
     }
 
-    async fn fill(&mut self, buffer: &mut BytesMut, wanted: usize) -> Result<(), S3Error> {
+    async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
         let from = self.body.position.load(Ordering::SeqCst);
         if from > 0 && from.is_multiple_of(CUT) {
             settle().await;
