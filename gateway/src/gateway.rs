@@ -202,7 +202,7 @@ impl Gateway {
             metadata,
             disks,
             old_store: import.clone(),
-            hashing: Hashing::start(settings.hash_threads),
+            hashing: Hashing::start(settings.hash_threads, &registry),
             memory: settings.memory,
             encrypts: settings.encrypts,
             vault: vault.clone().map(|vault| vault as Arc<dyn KeyService>),

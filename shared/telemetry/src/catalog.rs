@@ -81,6 +81,10 @@ catalog! {
         SHARD_BYTES_TOTAL: Counter "cairn_shard_bytes_total" ["transport", "direction"]
             "Shard bytes that this process has `sent` to other nodes or `received` from them in its own calls. `transport` \
             is `tcp`, or `quic`, which costs more CPU time. Exported only in a cluster.";
+        HASH_PASSES_TOTAL: Counter "cairn_hash_passes_total" ["digest"]
+            "Batches that the hash threads have computed. `digest` is `md5` or `sha256`.";
+        HASH_LANES_TOTAL: Counter "cairn_hash_lanes_total" ["digest"]
+            "Digests in those batches. A batch has up to 16, and full batches cost the least CPU time per byte.";
         CONNECTIONS: Gauge "cairn_connections" []
             "Open client connections.";
         TLS_CERTIFICATE_EXPIRY_TIMESTAMP_SECONDS: Gauge "cairn_tls_certificate_expiry_timestamp_seconds" []

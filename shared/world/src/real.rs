@@ -4,6 +4,7 @@
 //! All other code uses the traits.
 
 pub mod clock;
+mod cpu_load;
 pub mod disk;
 pub mod entropy;
 mod process;
@@ -11,6 +12,7 @@ mod thread_progress;
 mod time_service;
 
 pub use clock::RealClock;
+pub use cpu_load::CpuLoad;
 pub use disk::RealDisk;
 pub use entropy::OsEntropy;
 pub use process::{ProcessMeter, ProcessUsage};

@@ -41,7 +41,7 @@ use self::admission::Admitted;
 use self::intake::{Intake, Step};
 use crate::chunk_writer::{ChunkDigests, ChunkWriter};
 use crate::content_digest::DigestFormat;
-use crate::hashing::BodyHashes;
+use crate::hashing::{BodyHashes, Urgency};
 use crate::manifest::{self, Staged};
 use crate::memory::{StepMemory, UploadRoom, shard_memory, stripe_memory};
 use crate::metadata::CommitError;
@@ -53,7 +53,7 @@ use crate::{DataPath, WriteError};
 
 /// The number of steps in the queue between the two tasks. The place of a step is reserved before the step is filled.
 /// Another step is being written. A longer queue makes no upload faster, and its memory is needed for every concurrent
-/// upload. Two earlier steps may still be hashed.
+/// upload. Earlier steps may still be hashed.
 const WAITING_STEPS: usize = 1;
 
 /// Bytes that are worth a step of both tasks. Stripes that are shorter are passed on together, and count as one.
@@ -266,7 +266,7 @@ async fn chunks<S: Source>(
     let body = (&mut intake, &mut source);
     let (step, _room) = read_stripe(path, &destination, body).await?;
     let stored = step.stored.clone();
-    intake.hash(&mut source, step).await;
+    intake.hash(&mut source, step, Urgency::Awaited).await;
     let (proof, sha256) = source.finish().await.map_err(WriteError::Body)?;
     let digests = intake.end_chunk(sha256)?;
     let mut chunk = ChunkWriter::open(
@@ -375,7 +375,7 @@ async fn inline<S: Source>(
     intake.begin_chunk(hash);
     let step = intake.read(&mut source, length).await?;
     let stored = step.stored.clone();
-    intake.hash(&mut source, step).await;
+    intake.hash(&mut source, step, Urgency::Awaited).await;
     let (proof, mut sha256) = source.finish().await.map_err(WriteError::Body)?;
     if hash {
         sha256 = Some(intake.end_chunk(None)?.sha256.finish(stored_len).await?);
@@ -558,7 +558,7 @@ impl BodyTask {
         let step = self.intake.take(source, plain)?;
         let (stored, memory) = (step.stored.clone(), (None, None));
         self.send(Work::Stripes { stored, memory }).await?;
-        self.intake.hash(source, step).await;
+        self.intake.hash(source, step, Urgency::Awaited).await;
         Ok(())
     }
 
@@ -622,7 +622,14 @@ impl BodyTask {
                 stored: step.stored.clone(),
                 memory: (Some(Arc::clone(&memory)), for_shards),
             });
-            self.intake.hash(source, step.holding(&memory)).await;
+            let urgency = match long {
+                None => Urgency::Immediate,
+                Some(_) if left == 0 => Urgency::Awaited,
+                Some(_) => Urgency::Relaxed,
+            };
+            self.intake
+                .hash(source, step.holding(&memory), urgency)
+                .await;
         }
         Ok(())
     }

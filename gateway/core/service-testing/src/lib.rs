@@ -154,7 +154,7 @@ impl TestGateway {
             old_store: Arc::new(NoOldStore),
             memory: RequestMemory::default(),
             // A paused runtime would let time pass while it waits for a thread.
-            hashing: Hashing::start(0),
+            hashing: Hashing::default(),
             encrypts: false,
             vault: None,
         };

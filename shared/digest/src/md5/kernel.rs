@@ -198,9 +198,10 @@ impl Method {
     /// The fastest implementation for a batch of `chains` digests. If no implementation takes that
     /// many, the one that takes the most.
     pub(super) fn fit(chains: usize) -> Self {
-        // Vectors of eight lanes take as long for two digests as for eight.
-        match Lanes::detect().filter(|_| chains > FEW) {
+        // Vectors of eight lanes take as long for two digests as for eight. With AVX-512, that is the time of one digest.
+        match Lanes::detect() {
             None => Self::Words,
+            Some(Lanes::Avx2) if chains <= FEW => Self::Words,
             Some(Lanes::Avx2) if chains > Lanes::Avx2.count() => Self::Pair,
             Some(lanes) => Self::Vectors(lanes.fit(chains)),
         }

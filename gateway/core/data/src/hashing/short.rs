@@ -4,6 +4,7 @@
 //! first upload that continues hashes the whole group. An idle server therefore adds no delay, and a busy server fills
 //! the lanes.
 
+use std::borrow::BorrowMut;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use super::TOGETHER;
 const WORTHWHILE: usize = 2 << 10;
 
 /// Digests of one upload, with their next bytes.
-pub(super) type OwnDigests<'a, R> = Vec<(&'a mut Chain<R>, &'a Bytes)>;
+pub(super) type OwnDigests<'a, R> = Vec<(&'a mut Chain<R>, Bytes)>;
 
 /// Gathers the short bodies of concurrent uploads.
 #[derive(Debug, Default)]
@@ -40,8 +41,11 @@ struct Digests {
 }
 
 /// Adds to each digest its bytes at once.
-pub(super) fn add_alone(md5: OwnDigests<'_, md5::Rounds>, sha256: OwnDigests<'_, sha256::Rounds>) {
-    add_both(additions(md5), additions(sha256));
+pub(super) fn add_alone(
+    mut md5: OwnDigests<'_, md5::Rounds>,
+    mut sha256: OwnDigests<'_, sha256::Rounds>,
+) {
+    add_both(additions(&mut md5), additions(&mut sha256));
 }
 
 impl ShortBodies {
@@ -76,29 +80,26 @@ impl ShortBodies {
     fn close_and_hash(&self, group: &Arc<Group>) -> Digests {
         lock(&self.open).take_if(|open| Arc::ptr_eq(open, group));
         let mut digests = std::mem::take(&mut *lock(&group.joined));
-        add_alone(borrowed(&mut digests.md5), borrowed(&mut digests.sha256));
+        add_both(additions(&mut digests.md5), additions(&mut digests.sha256));
         digests
     }
 }
 
-fn longest<R: Rounds>(own: &[(&mut Chain<R>, &Bytes)]) -> usize {
+fn longest<R: Rounds>(own: &[(&mut Chain<R>, Bytes)]) -> usize {
     own.iter().map(|(_, bytes)| bytes.len()).max().unwrap_or(0)
 }
 
-fn additions<R: Rounds>(own: OwnDigests<'_, R>) -> Vec<Addition<'_, R>> {
-    let own = own.into_iter();
-    own.map(|(chain, bytes)| (chain, bytes.as_ref())).collect()
-}
-
-fn borrowed<R: Rounds>(copies: &mut [(Chain<R>, Bytes)]) -> OwnDigests<'_, R> {
-    let copies = copies.iter_mut();
-    copies.map(|(chain, bytes)| (chain, &*bytes)).collect()
+fn additions<R: Rounds>(digests: &mut [(impl BorrowMut<Chain<R>>, Bytes)]) -> Vec<Addition<'_, R>> {
+    digests
+        .iter_mut()
+        .map(|(chain, bytes)| (BorrowMut::<Chain<R>>::borrow_mut(chain), &**bytes))
+        .collect()
 }
 
 /// Appends copies of the digests of an upload. Returns the index of the first copy.
 fn copy_into<R: Rounds>(
     copies: &mut Vec<(Chain<R>, Bytes)>,
-    own: &[(&mut Chain<R>, &Bytes)],
+    own: &[(&mut Chain<R>, Bytes)],
 ) -> usize {
     let first = copies.len();
     for (chain, bytes) in own {
@@ -127,13 +128,16 @@ mod tests {
         let stored = body.slice(1..);
         let mut md5 = Vec::from_iter((number % 3 != 1).then(Md5::new));
         let mut sha256 = vec![Sha256::new(); 1 + usize::from(number % 2)];
-        let own_md5 = md5.iter_mut().zip([&body]).collect();
-        let own_sha256 = sha256.iter_mut().zip([&body, &stored]).collect();
+        let own_md5 = md5.iter_mut().zip([body.clone()]).collect();
+        let own_sha256 = sha256
+            .iter_mut()
+            .zip([body.clone(), stored.clone()])
+            .collect();
         bodies.add(own_md5, own_sha256).await;
         for chain in md5 {
             assert_eq!(chain.finish(), Md5::of(&body));
         }
-        for (chain, bytes) in sha256.into_iter().zip([&body, &stored]) {
+        for (chain, bytes) in sha256.into_iter().zip([body.clone(), stored.clone()]) {
             assert_eq!(chain.finish(), Sha256::of(bytes));
         }
     }

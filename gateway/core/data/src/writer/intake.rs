@@ -15,7 +15,7 @@ use crc_fast::checksum_combine;
 use super::{Source, index};
 use crate::chunk_writer::{ChunkDigests, ChunkSha256};
 use crate::content_digest::DigestFormat;
-use crate::hashing::BodyDigest;
+use crate::hashing::{BodyDigest, Urgency};
 use crate::memory::StepMemory;
 use crate::stored_form::{Conversion, SEGMENT_LEN, StoredForm};
 use crate::{DataPath, WriteError};
@@ -241,7 +241,7 @@ impl Intake {
 
     /// Adds a step to the MD5 and the SHA-256 of the body and to the SHA-256 of the chunk. Waits while the threads that
     /// compute them are behind.
-    pub(super) async fn hash<S: Source>(&mut self, source: &mut S, step: Step) {
+    pub(super) async fn hash<S: Source>(&mut self, source: &mut S, step: Step, urgency: Urgency) {
         let chunk = self.chunk.sha256.as_mut();
         let chunk = chunk.map(|sha256| (sha256, &step.stored));
         let hashing = &self.path.hashing;
@@ -251,6 +251,7 @@ impl Intake {
                 self.sha256.as_deref_mut(),
                 &step.plain,
                 chunk,
+                urgency,
             )
             .await;
     }
