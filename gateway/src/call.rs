@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cairn_identity::Origin;
 use cairn_requests::HttpConditions;
 use cairn_requests::body::{Incoming, ObjectBody};
-use cairn_s3::sigv4::{Authenticated, PayloadSigning};
+use cairn_s3::sigv4::Authenticated;
 use cairn_s3::upload::{Document, Upload};
 use cairn_s3::{BucketName, Code, Head, ObjectKey, Op, S3Error, Target, encryption};
 use cairn_service::account_shares::Reservation;
@@ -117,10 +117,9 @@ impl Call {
 
     /// Returns the body of an upload for the object service. This does not read the body.
     pub(crate) fn object_body(&self, body: Incoming, upload: Upload) -> ObjectBody {
-        let signs_sha256 = matches!(self.authenticated.payload(), PayloadSigning::Exact(_));
         let service = self.service();
         let upload = upload.with_etag(service.etags);
-        ObjectBody::new(body, upload, &service.path.hashing, signs_sha256)
+        ObjectBody::new(body, upload, &service.path.hashing)
     }
 
     /// Reads and discards the body of a GET or HEAD.

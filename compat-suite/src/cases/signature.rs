@@ -75,20 +75,22 @@ fn a_changed_request_does_not_match(scene: &Scene) -> Outcome {
 }
 
 fn a_changed_chunk_does_not_match(scene: &Scene) -> Outcome {
-    let call = scene
-        .on("PUT", "k")
-        .body(vec![b'a'; 20_000])
-        .payload(Payload::Chunked(8_192));
-    let mut encoded = scene.client.encode(&call);
-    let middle = encoded.body.len() / 2;
-    if let Some(byte) = encoded.body.get_mut(middle) {
-        *byte ^= 1;
+    for length in [20_000, 200_000, 2_000_000] {
+        let call = scene
+            .on("PUT", "k")
+            .body(vec![b'a'; length])
+            .payload(Payload::Chunked(8_192));
+        let mut encoded = scene.client.encode(&call);
+        // The byte is near the end, so that the server does not respond while the body is being sent.
+        if let Some(byte) = encoded.body.iter_mut().nth_back(10_000) {
+            *byte ^= 1;
+        }
+        let response = scene
+            .client
+            .connect()?
+            .exchange("PUT", &encoded.head, &encoded.body)?;
+        error(&response, 403, "SignatureDoesNotMatch")?;
     }
-    let response = scene
-        .client
-        .connect()?
-        .exchange("PUT", &encoded.head, &encoded.body)?;
-    error(&response, 403, "SignatureDoesNotMatch")?;
     status(&scene.send(&scene.on("GET", "k"))?, 404)
 }
 

@@ -194,6 +194,7 @@ impl BodyHashes {
     }
 
     /// Removes the oldest range, and returns the SHA-256 of its pushed bytes.
+    #[boxed]
     pub async fn next_range(&mut self) -> Option<[u8; 32]> {
         let (_, digest) = self.ranges.pop_front()?;
         Some(digest.finish().await?.finish())

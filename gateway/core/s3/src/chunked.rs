@@ -11,19 +11,26 @@
 //! The decoder returns the payload as slices of the received frames, without copying it. It hashes
 //! a signed chunk while the bytes pass, and checks the signature at the end of the chunk. The
 //! caller may store the bytes before that, because only the end of the whole body allows a commit.
+//! A caller that hashes many chunks side by side can [take that over](Decoder::delegate_hashes).
 //!
 //! The decoder buffers at most one line and the trailers, whatever chunk size a client chooses.
 //! Sizes are 64 bits.
+
+use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::{Buf, Bytes};
 use cairn_digest::Sha256;
 use cairn_model::limits::{CHUNK_LINE_MAX, TRAILERS_LEN_MAX};
 
 use crate::error::{Code, S3Error};
-use crate::sigv4::{ChunkSigner, PayloadSigning};
+use crate::sigv4::{ChunkSignature, ChunkSigner, PayloadSigning};
 
 /// The trailer that contains the signature of the other trailers.
 const TRAILER_SIGNATURE: &str = "x-amz-trailer-signature";
+
+/// The decoder always hashes shorter chunks itself, which limits the number of unchecked signatures.
+const DELEGATED_LEN_MIN: u64 = 8 << 10;
 
 /// The decoder of one body.
 #[derive(Clone, Debug)]
@@ -37,6 +44,16 @@ pub struct Decoder {
     /// The incomplete line.
     line: Vec<u8>,
     trailers: Trailers,
+    decoded_len: u64,
+    delegated: Option<DelegatedChunks>,
+}
+
+/// The signed chunks that the caller hashes.
+#[derive(Clone, Debug, Default)]
+struct DelegatedChunks {
+    /// The ranges of the payload that the caller has not asked for yet.
+    ranges: VecDeque<Range<u64>>,
+    unchecked: VecDeque<ChunkSignature>,
 }
 
 /// The trailing headers of a body.
@@ -65,9 +82,8 @@ enum State {
 #[derive(Clone, Debug)]
 struct Chunk {
     left: u64,
-    /// The hash and the signature are only used for signed chunks.
-    hash: Option<Sha256>,
-    signature: String,
+    /// The hash so far and the signature, if the decoder checks the chunk itself.
+    signed: Option<(Sha256, ChunkSignature)>,
 }
 
 impl Trailers {
@@ -106,7 +122,35 @@ impl Decoder {
             remaining: decoded_len,
             line: Vec::new(),
             trailers: Trailers::default(),
+            decoded_len,
+            delegated: None,
         })
+    }
+
+    /// Leaves the hashes of long signed chunks to the caller, who must pass the SHA-256 of each
+    /// [delegated range](Decoder::next_delegated) to [`Decoder::check_delegated`].
+    pub fn delegate_hashes(&mut self) {
+        self.delegated.get_or_insert_default();
+    }
+
+    /// Returns the next range of the payload that the caller must hash. It is known before its first byte is returned.
+    pub fn next_delegated(&mut self) -> Option<Range<u64>> {
+        self.delegated.as_mut()?.ranges.pop_front()
+    }
+
+    /// Checks the signature of the oldest delegated chunk that is still unchecked.
+    ///
+    /// # Errors
+    /// `SignatureDoesNotMatch`, and `InternalError` if there is no such chunk.
+    pub fn check_delegated(&mut self, sha256: [u8; 32]) -> Result<(), S3Error> {
+        if let (Some(chain), Some(delegated)) = (&self.chain, &mut self.delegated)
+            && let Some(signature) = delegated.unchecked.front()
+        {
+            chain.check_chunk(sha256, signature)?;
+            delegated.unchecked.pop_front();
+            return Ok(());
+        }
+        Err(S3Error::new(Code::InternalError))
     }
 
     /// Takes the next bytes of payload from the beginning of `frame`. Returns `None` when the frame
@@ -122,7 +166,7 @@ impl Decoder {
         while !frame.is_empty() {
             if let State::Data(chunk) = &mut self.state {
                 let run = frame.split_to(chunk.take(frame.len()));
-                if let Some(hash) = &mut chunk.hash {
+                if let Some((hash, _)) = &mut chunk.signed {
                     hash.update(&run);
                 }
                 if chunk.left == 0 {
@@ -148,6 +192,12 @@ impl Decoder {
             State::Done => {}
             State::Trailer if self.line.is_empty() => self.check_trailers()?,
             _ => return Err(S3Error::new(Code::IncompleteBody)),
+        }
+        if self
+            .delegated
+            .is_some_and(|chunks| !chunks.unchecked.is_empty())
+        {
+            return Err(S3Error::new(Code::SignatureDoesNotMatch));
         }
         Ok(self.trailers)
     }
@@ -202,20 +252,25 @@ impl Decoder {
             .remaining
             .checked_sub(left)
             .ok_or_else(|| S3Error::new(Code::IncompleteBody))?;
-        let hash = self.chain.is_some().then(Sha256::new);
-        Ok(State::Data(Chunk {
-            left,
-            hash,
-            signature: signature.to_owned(),
-        }))
+        let signature = self.chain.as_mut().map(|chain| chain.link(signature));
+        let signed = match (signature, &mut self.delegated) {
+            (Some(signature), Some(delegated)) if left >= DELEGATED_LEN_MIN => {
+                let end = self.decoded_len - self.remaining;
+                delegated.ranges.push_back(end - left..end);
+                delegated.unchecked.push_back(signature);
+                None
+            }
+            (signature, _) => signature.map(|signature| (Sha256::new(), signature)),
+        };
+        Ok(State::Data(Chunk { left, signed }))
     }
 
     fn end_chunk(&mut self, chunk: Chunk, line: &str) -> Result<State, S3Error> {
         if !line.is_empty() {
             return Err(malformed("a chunk is longer than its size"));
         }
-        if let (Some(chain), Some(hash)) = (&mut self.chain, chunk.hash) {
-            chain.check_chunk(hash.finish(), &chunk.signature)?;
+        if let (Some(chain), Some((hash, signature))) = (&self.chain, chunk.signed) {
+            chain.check_chunk(hash.finish(), &signature)?;
         }
         Ok(State::Size)
     }
@@ -226,7 +281,8 @@ impl Decoder {
             return Err(S3Error::new(Code::IncompleteBody));
         }
         if let Some(chain) = &mut self.chain {
-            chain.check_chunk(Sha256::of(b""), signature)?;
+            let signature = chain.link(signature);
+            chain.check_chunk(Sha256::of(b""), &signature)?;
         }
         Ok(State::Trailer)
     }

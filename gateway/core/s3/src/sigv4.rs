@@ -50,6 +50,7 @@ mod presign;
 mod service;
 mod verify;
 
+pub(crate) use chunks::ChunkSignature;
 pub use chunks::ChunkSigner;
 pub use credentials::{Credentials, Shared};
 pub use keys::SecretKey;

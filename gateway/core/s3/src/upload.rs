@@ -162,6 +162,14 @@ impl Upload {
         self.digests.crc64nvme()
     }
 
+    /// Returns the decoder of an aws-chunked body.
+    pub fn decoder(&mut self) -> Option<&mut Decoder> {
+        match &mut self.framing {
+            Framing::Chunked(decoder) => Some(decoder),
+            Framing::Plain(_) | Framing::Form(_) => None,
+        }
+    }
+
     /// Returns the MD5 and the SHA-256, see [`Hashes`].
     pub fn hashes(&mut self) -> &mut Hashes {
         self.digests.hashes()

@@ -631,7 +631,7 @@ impl Transfer<'_> {
     ) -> ObjectBody<AnswerBody> {
         let incoming = body::Incoming::new(answer.into_body(), Arc::clone(&self.service.clock));
         let hashing = &self.service.path.hashing;
-        ObjectBody::new(incoming, upload, hashing, false)
+        ObjectBody::new(incoming, upload, hashing)
     }
 }
 

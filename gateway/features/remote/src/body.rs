@@ -10,6 +10,7 @@ use bytes::Bytes;
 use cairn_data::Frames;
 use cairn_identity::RateLimits;
 use cairn_model::{Sha256, limits};
+use cairn_s3::chunked::Decoder;
 use cairn_s3::digest::Verified;
 use cairn_s3::upload::Upload;
 use cairn_s3::{Code, S3Error};
@@ -177,7 +178,6 @@ pub struct ObjectBody<B> {
     upload: Upload,
     /// The MD5 and the SHA-256, which `upload` receives at the end.
     hashes: BodyHashes,
-    makes_sha256: bool,
     /// The rest of the frame that is being decoded, and the rest of the payload decoded from it.
     frame: Bytes,
     run: Bytes,
@@ -188,28 +188,38 @@ where
     B: http_body::Body<Data = Bytes> + Unpin,
     B::Error: Error + 'static,
 {
-    /// Prepares a body. `makes_sha256` is true if the client signed the SHA-256 of the whole body,
-    /// so that the verified digest can also name the chunk.
-    pub fn new(
-        incoming: Incoming<B>,
-        mut upload: Upload,
-        hashing: &Hashing,
-        makes_sha256: bool,
-    ) -> Self {
+    /// Prepares a body.
+    pub fn new(incoming: Incoming<B>, mut upload: Upload, hashing: &Hashing) -> Self {
+        if let Some(decoder) = upload.decoder() {
+            decoder.delegate_hashes();
+        }
         Self {
             incoming,
             hashes: hashing.begin(upload.decoded_len(), upload.hashes()),
             upload,
-            makes_sha256,
             frame: Bytes::new(),
             run: Bytes::new(),
         }
+    }
+
+    /// Waits for the hash of the oldest unchecked chunk, and checks its signature. Returns false if there is no such chunk.
+    async fn check_signature(&mut self) -> Result<bool, S3Error> {
+        if let Some(decoder) = self.upload.decoder()
+            && let Some(sha256) = self.hashes.next_range().await
+        {
+            decoder.check_delegated(sha256)?;
+            return Ok(true);
+        }
+        Ok(false)
     }
 
     /// Returns the next decoded bytes, or `None` at the end of the body.
     async fn run(&mut self) -> Result<Option<Bytes>, S3Error> {
         loop {
             if let Some(run) = self.upload.next(&mut self.frame)? {
+                while let Some(range) = self.upload.decoder().and_then(Decoder::next_delegated) {
+                    self.hashes.add_range(range);
+                }
                 return Ok(Some(run));
             }
             match self.incoming.frame().await? {
@@ -246,10 +256,11 @@ where
     }
 
     fn makes_sha256(&self) -> bool {
-        self.makes_sha256
+        self.hashes.has_sha256()
     }
 
     async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {
+        while self.hashes.is_range_ready() && self.check_signature().await? {}
         let mut left = wanted;
         while left > 0 {
             if self.run.is_empty() {
@@ -276,6 +287,7 @@ where
         if !self.run.is_empty() || self.run().await?.is_some() {
             return Err(S3Error::new(Code::IncompleteBody));
         }
+        while self.check_signature().await? {}
         *self.upload.hashes() = self.hashes.finish().await;
         let verified = self.upload.finish()?;
         let sha256 = verified.sha256().map(Sha256);

@@ -418,3 +418,49 @@ proptest! {
         let _ = decode(&request(kind).0, 7, wire.as_bytes(), &cuts);
     }
 }
+
+/// Decodes a body whose long chunks the caller hashes, but only the first `checked` of them.
+fn decode_delegated(
+    payload: &PayloadSigning,
+    decoded_len: u64,
+    wire: &[u8],
+    checked: usize,
+) -> Result<Trailers, S3Error> {
+    let mut decoder = Decoder::new(payload, decoded_len).unwrap();
+    decoder.delegate_hashes();
+    let (mut frame, mut body) = (Bytes::copy_from_slice(wire), Vec::new());
+    while let Some(run) = decoder.next(&mut frame)? {
+        body.extend_from_slice(&run);
+    }
+    for _ in 0..checked {
+        let range = decoder.next_delegated().unwrap();
+        let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
+        decoder.check_delegated(Sha256::of(&body[start..end]))?;
+    }
+    decoder.finish()
+}
+
+#[test]
+fn every_delegated_signature_is_checked_before_the_end() {
+    let chunks: [&[u8]; 5] = [&[1; 9_000], &[2; 10], &[3; 9_000], &[4; 9_000], &[5; 1]];
+    for kind in [SIGNED, SIGNED_TRAILER] {
+        let (payload, seed) = request(kind);
+        let wire = encode(kind, &seed, &chunks, payload.has_trailer().then_some(CRC));
+        let error = |wire: &[u8], checked| {
+            decode_delegated(&payload, 27_011, wire, checked)
+                .err()
+                .map(|error| error.code())
+        };
+        assert_eq!(error(&wire, 3), None);
+        assert_eq!(error(&wire, 2), Some(Code::SignatureDoesNotMatch));
+        for chunk in chunks {
+            let start = wire.iter().position(|byte| *byte == chunk[0]).unwrap();
+            // The last digit of the signature, and both ends of the payload.
+            for at in [start - 3, start, start + chunk.len() - 1] {
+                let mut changed = wire.clone();
+                changed[at] ^= 1;
+                assert_eq!(error(&changed, 3), Some(Code::SignatureDoesNotMatch));
+            }
+        }
+    }
+}

@@ -2,8 +2,10 @@
 
 use bytes::Bytes;
 use cairn_data::Frames;
+use cairn_data::hashing::{BodyHashes, Hashing};
 use cairn_data::writer::Source;
 use cairn_model::Sha256;
+use cairn_objects::digest::Hashes;
 use cairn_objects::{Code, S3Error};
 use cairn_world::PooledBuf;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
@@ -14,19 +16,23 @@ pub(super) struct ChunkBody<F> {
     frames: F,
     length: u64,
     announced: Sha256,
-    sha256: cairn_digest::Sha256,
+    hashes: BodyHashes,
     crc64nvme: crc_fast::Digest,
     /// The rest of the current frame.
     frame: Bytes,
 }
 
 impl<F: Frames> ChunkBody<F> {
-    pub(super) fn new(frames: F, length: u64, announced: Sha256) -> Self {
+    pub(super) fn new(frames: F, length: u64, announced: Sha256, hashing: &Hashing) -> Self {
+        let wanted = Hashes {
+            md5: None,
+            sha256: Some(cairn_digest::Sha256::new()),
+        };
         Self {
             frames,
             length,
             announced,
-            sha256: cairn_digest::Sha256::new(),
+            hashes: hashing.begin(length, &wanted),
             crc64nvme: crc_fast::Digest::new(Crc64Nvme),
             frame: Bytes::new(),
         }
@@ -45,13 +51,13 @@ impl<F: Frames> ChunkBody<F> {
     ///
     /// # Errors
     /// As [`Source::fill`] and [`Source::finish`].
-    pub(super) async fn verify(mut self) -> Result<(), S3Error> {
+    pub(super) async fn verify(mut self, hashing: &Hashing) -> Result<(), S3Error> {
         let mut left = self.length;
         while left > 0 {
             let taken = self
                 .next(usize::try_from(left).unwrap_or(usize::MAX))
                 .await?;
-            self.sha256.update(&taken);
+            hashing.push(&mut self.hashes, &taken).await;
             left = left.saturating_sub(u64::try_from(taken.len()).unwrap_or(u64::MAX));
         }
         self.finish().await?;
@@ -81,9 +87,12 @@ impl<F: Frames> Source for ChunkBody<F> {
     }
 
     fn digest(&mut self, piece: &[u8]) -> u64 {
-        self.sha256.update(piece);
         self.crc64nvme.update(piece);
         self.crc64nvme.finalize()
+    }
+
+    fn hashes(&mut self) -> Option<&mut BodyHashes> {
+        Some(&mut self.hashes)
     }
 
     async fn finish(mut self) -> Result<((), Option<Sha256>), S3Error> {
@@ -91,7 +100,16 @@ impl<F: Frames> Source for ChunkBody<F> {
             let message = "The body is longer than the length that was announced.";
             return Err(S3Error::because(Code::InvalidRequest, message));
         }
-        let computed = Sha256(self.sha256.finish());
+        let hash = self
+            .hashes
+            .finish()
+            .await
+            .sha256
+            .filter(|hash| hash.length() == self.length);
+        let computed = Sha256(
+            hash.ok_or_else(|| S3Error::new(Code::InternalError))?
+                .finish(),
+        );
         if computed != self.announced {
             let message =
                 format!("The SHA-256 of the body is {computed}, not the one in the path.");

@@ -81,7 +81,12 @@ impl Service {
         }
         let view = views.get().await.map_err(error::of_query)?;
         let class = view.pools.leading_class(&row);
-        let body = ChunkBody::new(Pieces(pieces.into_iter()), length, chunk.sha256);
+        let body = ChunkBody::new(
+            Pieces(pieces.into_iter()),
+            length,
+            chunk.sha256,
+            &self.path.hashing,
+        );
         let written =
             writer::write_chunk_for_class(&self.path, &session, chunk.domain, class, body);
         let command = Command::HealChunk(wire::HealChunk {

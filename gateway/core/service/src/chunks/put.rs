@@ -82,12 +82,12 @@ impl Service {
         let view = self.path.views.get().await.map_err(error::of_query)?;
         self.sessions.retire_up_to(view.session_before_rebuild);
         let session = self.enter().await?;
-        let body = ChunkBody::new(frames, length, hash);
+        let body = ChunkBody::new(frames, length, hash, &self.path.hashing);
         let stored = if length == 0 {
-            body.verify().await?;
+            body.verify(&self.path.hashing).await?;
             StoredChunk::default()
         } else if !is_confined && let Some(row) = self.fit_chunk(user.domain, hash, length).await? {
-            body.verify().await?;
+            body.verify(&self.path.hashing).await?;
             renew_lease(&session, terms, hash, length).await?;
             StoredChunk::of(row.coding, &row.missing)
         } else {

@@ -110,7 +110,12 @@ impl Service {
         pieces: Vec<Bytes>,
     ) -> Result<wire::ExtentWrite, S3Error> {
         let length = pieces.iter().map(|piece| piece.len() as u64).sum();
-        let body = ChunkBody::new(Pieces(pieces.into_iter()), length, chunk.sha256);
+        let body = ChunkBody::new(
+            Pieces(pieces.into_iter()),
+            length,
+            chunk.sha256,
+            &self.path.hashing,
+        );
         let written = writer::write_chunk(&self.path, session, chunk.domain, body).await;
         Ok(written.map_err(error::of_write)?.0)
     }

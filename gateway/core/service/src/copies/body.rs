@@ -36,7 +36,6 @@ pub(super) struct CopyBody {
     digests: Digests,
     /// The MD5 and the SHA-256, which `digests` receives at the end.
     hashes: BodyHashes,
-    makes_sha256: bool,
     pieces: VecDeque<Bytes>,
 }
 
@@ -56,7 +55,6 @@ impl CopyBody {
             length,
             hashes: hashing.begin(length, digests.hashes()),
             digests,
-            makes_sha256: algorithm == Algorithm::Sha256,
             pieces: VecDeque::new(),
         }
     }
@@ -112,7 +110,7 @@ impl Source for CopyBody {
     }
 
     fn makes_sha256(&self) -> bool {
-        self.makes_sha256
+        self.hashes.has_sha256()
     }
 
     async fn fill(&mut self, buffer: &mut PooledBuf, wanted: usize) -> Result<(), S3Error> {

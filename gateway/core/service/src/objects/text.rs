@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_data::hashing::BodyHashes;
 use cairn_data::writer::Source;
 use cairn_model::Sha256;
 use cairn_objects::digest::{Algorithm, Digests, Expect, Verified};
@@ -18,6 +19,7 @@ struct MemoryBody {
     length: u64,
     rest: Bytes,
     digests: Digests,
+    hashes: BodyHashes,
 }
 
 impl Source for MemoryBody {
@@ -37,11 +39,16 @@ impl Source for MemoryBody {
     }
 
     fn digest(&mut self, piece: &[u8]) -> u64 {
-        self.digests.update(piece);
+        self.digests.update_checksums(piece);
         self.digests.crc64nvme()
     }
 
-    async fn finish(self) -> Result<(Verified, Option<Sha256>), S3Error> {
+    fn hashes(&mut self) -> Option<&mut BodyHashes> {
+        Some(&mut self.hashes)
+    }
+
+    async fn finish(mut self) -> Result<(Verified, Option<Sha256>), S3Error> {
+        *self.digests.hashes() = self.hashes.finish().await;
         Ok((self.digests.finish(&[])?, None))
     }
 }
@@ -79,10 +86,13 @@ impl Service {
 
     /// Returns bytes as the body of an upload.
     pub fn memory_body(&self, bytes: Bytes) -> impl Source<Proof = Verified> + use<> {
+        let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+        let mut digests = Digests::new(Expect::nothing(Algorithm::Crc64Nvme)).with_etag(self.etags);
         MemoryBody {
-            length: u64::try_from(bytes.len()).unwrap_or(u64::MAX),
+            length,
             rest: bytes,
-            digests: Digests::new(Expect::nothing(Algorithm::Crc64Nvme)).with_etag(self.etags),
+            hashes: self.path.hashing.begin(length, digests.hashes()),
+            digests,
         }
     }
 }
