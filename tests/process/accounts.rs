@@ -1,13 +1,21 @@
 //! Manages the users, groups and policies of an account with `cairn admin` while a server is running.
 
+use std::process::Command;
+
 use cairn_compat_suite::Call;
 use cairn_compat_suite::sigv4::Credentials;
+use cairn_tests::binary;
 use cairn_tests::s3::make_bucket;
 use cairn_tests::server::Site;
 use cairn_tests::sites::iam;
 use cairn_tests::tools::{must_fail, must_run};
 
 use crate::replication::bucket::must;
+
+fn element(text: &str, name: &str) -> String {
+    let (_, rest) = text.split_once(&format!("<{name}>")).unwrap_or_default();
+    rest.split('<').next().unwrap_or_default().to_owned()
+}
 
 #[test]
 fn a_user_of_an_account_may_do_what_its_group_may() {
@@ -53,10 +61,6 @@ fn an_administrator_uses_the_command_line_with_temporary_credentials() {
     let site = Site::new(1);
     let server = site.start();
     let run = |command: &str| must(&server.client, &iam::call(command)).text();
-    let element = |text: &str, name: &str| {
-        let (_, rest) = text.split_once(&format!("<{name}>")).expect(text);
-        rest.split('<').next().unwrap_or_default().to_owned()
-    };
     let policies = "PolicyArn=arn:aws:iam::aws:policy";
     let user = element(&run("CreateUser UserName=anna"), "Arn");
     run(&format!(
@@ -137,5 +141,35 @@ fn the_commands_of_accounts_print_json() {
         let found = document.pointer(pointer).expect(&output).to_string();
         assert_eq!(found.trim_matches('"'), expected, "{command}");
     }
+    server.stop();
+}
+
+#[test]
+fn control_of_backups_suffices_to_change_a_schedule() {
+    let site = Site::new(1);
+    let server = site.start();
+    let run = |command: &str| must(&server.client, &iam::call(command)).text();
+    let policy = serde_json::json!({ "Version": "2012-10-17", "Statement": {
+        "Effect": "Allow", "Action": "cairn.admin:ControlBackups", "Resource": "*",
+    } });
+    run("CreateUser UserName=backup");
+    run(&format!(
+        "PutUserPolicy UserName=backup PolicyName=backups PolicyDocument={policy}"
+    ));
+    let key = run("CreateAccessKey UserName=backup");
+    let mut command = Command::new(binary::cairn());
+    command
+        .args([
+            "backup",
+            "schedule",
+            "--every",
+            "1d",
+            "--endpoint",
+            &server.endpoint,
+        ])
+        .arg(site.home().join("backups"))
+        .env("CAIRN_ROOT_ACCESS_KEY", element(&key, "AccessKeyId"))
+        .env("CAIRN_ROOT_SECRET_KEY", element(&key, "SecretAccessKey"));
+    assert!(must_run(&mut command).contains("backups"));
     server.stop();
 }

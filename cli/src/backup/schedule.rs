@@ -24,8 +24,9 @@ pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {
         own.and_then(|own| own.schedule.as_ref()?.lock_seconds)
             .is_some()
     };
-    let before: BackupStatus = client.fetch("/v1/backups")?;
-    let had_lock = has_lock(&before);
+    // Changing a schedule needs no permission to read the status.
+    let before = client.fetch::<BackupStatus>("/v1/backups");
+    let had_lock = before.as_ref().is_ok_and(has_lock);
     let mut status: BackupStatus = match (&args.target, args.every) {
         (Some(target), Some(seconds)) => {
             let schedule = NewBackupSchedule {
@@ -46,7 +47,7 @@ pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {
             status
         }
         (Some(target), None) if args.off => delete(&client, "schedule", target)?,
-        _ => before,
+        _ => before?,
     };
     if had_lock && !has_lock(&status) {
         console::notice(format_args!(
