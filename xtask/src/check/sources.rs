@@ -5,10 +5,9 @@ use crate::repository::SourceFile;
 
 const RULE: &str = "sources";
 
-/// Where the clock of the system may be read: in `cairn-world`, in measurements, tests and tools.
+/// Where the clock of the system may be read: in `cairn-world`, in tests and tools.
 const CLOCK: &[&str] = &[
     "compat-suite/",
-    "shared/erasure/examples/",
     "shared/store/src/suite/",
     "shared/world/src/",
     "tests/",
