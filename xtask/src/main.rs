@@ -13,9 +13,7 @@
 //! cargo xtask bench-counts PROGRAM ...   counts disk accesses and bytes between servers under load
 //! cargo xtask bench-soak PROGRAM         checks that three servers level off during an hour of load
 //! cargo xtask bench-peers ...            compares the speed of Cairn and of other servers, see `test::peers`
-//! cargo xtask bench-floor                compares the speed of Cairn and of hyper without a store behind it
 //! cargo xtask bench-repair [CASE ...]    measures repair and the latency of clients on modelled hard disks
-//! cargo xtask bench-sites OLD NEW ...    compares how long two programs need to catch up with another site
 //! cargo xtask package [--binary FILE]    builds a tarball and a Debian package
 //! cargo xtask release [PROGRAM ...]      builds both for x86-64 and ARM64, the Helm chart and the checksums
 //! cargo xtask sim ...                    runs seeds of the simulated cluster, see `sim`
@@ -46,7 +44,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard PROGRAM ... | guard --accept [PROGRAM] | bench-counts PROGRAM ... | bench-soak PROGRAM | bench-peers ... | bench-floor | bench-repair [CASE ...] | bench-sites OLD NEW ... | package [--binary FILE] | release [PROGRAM ...] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard PROGRAM ... | guard --accept [PROGRAM] | bench-counts PROGRAM ... | bench-soak PROGRAM | bench-peers ... | bench-repair [CASE ...] | package [--binary FILE] | release [PROGRAM ...] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -62,9 +60,7 @@ fn main() -> ExitCode {
         ["clients", "--accept"] => test::accept_clients(&repository, test::Length::Short),
         ["clients", "--accept", "--long"] => test::accept_clients(&repository, test::Length::Long),
         ["bench-peers", words @ ..] => bench_peers(&repository, words),
-        ["bench-floor"] => test::bench_peers(&repository, &test::PeerOptions::floor()),
-        ["bench-repair", cases @ ..] => benchmark(&repository, "bench_repair", cases),
-        ["bench-sites", words @ ..] => bench_sites(&repository, words),
+        ["bench-repair", cases @ ..] => bench_repair(&repository, cases),
         ["code-size", "--accept"] => test::accept_code_size(&repository),
         ["fields", "--accept"] => succeeded(check::fields::accept(&repository)),
         ["guard", "--accept"] => succeeded(test::accept_guard(&repository, None)),
@@ -114,22 +110,10 @@ fn bench_peers(repository: &Repository, words: &[&str]) -> bool {
     }
 }
 
-/// Cargo starts the benchmark in another folder, so the two programs get absolute paths.
-fn bench_sites(repository: &Repository, words: &[&str]) -> bool {
-    let mut words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-    for program in words.iter_mut().take(2) {
-        if let Ok(path) = std::path::absolute(program.as_str()) {
-            *program = path.to_string_lossy().into_owned();
-        }
-    }
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    benchmark(repository, "bench_sites", &words)
-}
-
-/// Builds a benchmark with the same libraries as the tests, and runs it.
-fn benchmark(repository: &Repository, name: &str, words: &[&str]) -> bool {
+/// Builds the benchmark with the same libraries as the tests, and runs it.
+fn bench_repair(repository: &Repository, cases: &[&str]) -> bool {
     let mut command = subprocess::linting_cargo();
     command.arg("test").args(test::WORKSPACE);
-    command.args(["--test", name, "--"]).args(words);
+    command.args(["--test", "bench_repair", "--"]).args(cases);
     subprocess::run_shown(&mut command, repository.root()).success
 }

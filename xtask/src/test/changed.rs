@@ -87,8 +87,8 @@ fn scenarios(path: &str) -> Vec<String> {
     match parts.as_slice() {
         [_, "sim_cluster", ..] => vec![SIMULATION.to_owned()],
         [_, "deployment", ..] => vec![CHART.to_owned()],
-        // The benchmarks have no tests.
-        [_, "bench_repair" | "bench_sites", ..] => Vec::new(),
+        // The benchmark has no tests.
+        [_, "bench_repair", ..] => Vec::new(),
         [_, "src", ..] | [_, _] => vec![SIMULATION.to_owned(), format!("{SCENARIOS}/")],
         // The files of the other programs share code and data with each other.
         [_, "process", module, ..] if *module != "main.rs" => {

@@ -298,11 +298,6 @@ pub(super) fn install_server(bench: &Bench<'_>, name: &str) -> Result<(), String
     match name {
         "seaweedfs" => from_conda(bench, name, SEAWEEDFS),
         "minio" => from_conda(bench, name, MINIO),
-        "juicefs" => {
-            let [pip, ..] = ENVIRONMENTS;
-            python_environment(bench, pip)?;
-            python_environment(bench, JUICEFS)
-        }
         "garage-release" => from_conda(bench, name, GARAGE_RELEASE),
         _ => Err(format!("{name} cannot be installed")),
     }

@@ -1,5 +1,4 @@
-//! `cargo xtask bench-peers` and `bench-floor`: puts the same load on Cairn and on other servers, in alternation,
-//! and prints a table.
+//! `cargo xtask bench-peers`: puts the same load on Cairn and on other servers, in alternation, and prints a table.
 //!
 //! ```text
 //!   Cairn ──┐
@@ -9,9 +8,6 @@
 //!
 //! All servers run on this machine at the same time, and one at a time has load. What a server has not written yet is
 //! synced before the next one has its turn. `docs/deployment/benchmarks.md` describes the options and the conditions.
-//!
-//! The floor is `gateway/examples/floor.rs`: hyper and the digests without a store. No S3 server on this machine can
-//! need less CPU time.
 //!
 //! [`counts`], [`soak`] and [`callgrind`] measure Cairn alone, with the same deployments.
 
@@ -240,9 +236,7 @@ fn install(bench: &Bench<'_>, options: &Options) -> Result<PathBuf, String> {
     };
     let needs_build =
         |launcher: &Command| options.cairn.is_none() || !Path::new(launcher.get_program()).exists();
-    if options.servers.contains(&Server::Floor) {
-        built(&["--release", "-p", "cairn-gateway", "--example", "floor"])?;
-    } else if launchers.iter().any(needs_build) {
+    if launchers.iter().any(needs_build) {
         // The tests build the same, with the same features of all crates.
         built(&["--workspace", "--bins"])?;
     }

@@ -13,12 +13,8 @@ use crate::check::metadata::Package;
 use crate::sim;
 use crate::subprocess::{Finished, forget_this_package, run_quiet};
 
-/// The simulation and the benchmarks, which have a `main` of their own.
-const WITHOUT_HARNESS: [&str; 3] = [
-    sim::PROGRAM,
-    "cairn-tests/bench_repair",
-    "cairn-tests/bench_sites",
-];
+/// The simulation and the repair benchmark, which have a `main` of their own.
+const WITHOUT_HARNESS: [&str; 2] = [sim::PROGRAM, "cairn-tests/bench_repair"];
 /// How the reason of `#[ignore]` begins if the test belongs to the short run. All other ignored tests are long.
 const FULL_CHECK: &str = "full check:";
 

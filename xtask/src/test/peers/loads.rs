@@ -53,8 +53,6 @@ pub(super) const CLUSTER_LOADS: &str =
     "put-4KiB,get-4KiB,put-64MiB-1,get-64MiB-2,mixed,range,cp,busy-mixed-256";
 /// The default load on hard disks.
 pub(super) const HARD_DISK_LOADS: &str = "busy-mixed-128";
-/// The loads that the floor can answer.
-pub(super) const FLOOR_LOADS: &str = "put,get,head,list";
 
 /// The size of the largest objects of the mixed load.
 const MIXED_MAX_SIZE: &str = "16 MiB";

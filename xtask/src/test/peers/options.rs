@@ -3,22 +3,19 @@
 use std::path::PathBuf;
 
 use super::layout::{ErasureCoding, Layout};
-use super::loads::{self, CLUSTER_LOADS, FLOOR_LOADS, HARD_DISK_LOADS, LOADS, Load};
+use super::loads::{self, CLUSTER_LOADS, HARD_DISK_LOADS, LOADS, Load};
 use super::servers::Server;
 
 /// Help text of the command.
 const USAGE: &str = "\
 usage: cargo xtask bench-peers [OPTION ...] [LAYOUT ...] [SERVER ...]
 layouts: one-directory six-directories hard-disks three-machines
-servers: minio minio-http garage seaweedfs juicefs cluster
+servers: minio garage seaweedfs
 options: --tls --alone --loads NAME,... --seconds N --warm-up N --rounds N --coding K+M
          --cairn PROGRAM --generator PROGRAM";
 
-/// The servers that are compared on one directory and without TLS, if none is named.
-const DEFAULT: [Server; 2] = [Server::SeaweedFs, Server::JuiceFs];
-
 /// What is compared.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Options {
     /// The servers beside Cairn.
     pub(super) servers: Vec<Server>,
@@ -42,29 +39,11 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Compares Cairn with hyper without a store.
-    pub(crate) fn floor() -> Self {
-        Self {
-            servers: vec![Server::Floor],
-            layouts: vec![Layout::OneDirectory],
-            tls: false,
-            coding: None,
-            loads: loads::selected(FLOOR_LOADS),
-            seconds: None,
-            warm_up: None,
-            rounds: 3,
-            cairn: None,
-            generator: None,
-        }
-    }
-
     /// Parses the command line after `bench-peers`.
     pub(crate) fn parse(words: &[&str]) -> Result<Self, String> {
         let mut options = Self {
-            servers: Vec::new(),
-            layouts: Vec::new(),
-            loads: Vec::new(),
-            ..Self::floor()
+            rounds: 3,
+            ..Self::default()
         };
         let mut is_alone = false;
         let mut words = words.iter();
@@ -104,7 +83,7 @@ impl Options {
             options.layouts = vec![Layout::OneDirectory];
         }
         if !has_servers && !is_alone {
-            options.servers = options.default_servers();
+            options.servers = vec![Server::MinIo];
         }
         options
             .layouts
@@ -126,14 +105,6 @@ impl Options {
         }
         self.loads.extend(loads::selected(names));
         Ok(())
-    }
-
-    fn default_servers(&self) -> Vec<Server> {
-        if self.layouts == [Layout::OneDirectory] && !self.tls {
-            DEFAULT.to_vec()
-        } else {
-            vec![Server::MinIo]
-        }
     }
 
     /// Refuses what would have no effect in a layout.
@@ -179,7 +150,7 @@ mod tests {
         let options = Options::parse(&[]).unwrap();
         assert_eq!(
             (options.servers.as_slice(), options.rounds),
-            (&DEFAULT[..], 3)
+            (&[Server::MinIo][..], 3)
         );
         let options = Options::parse(&["--rounds", "1", "garage", "--cairn", "a/cairn", "minio"]);
         let options = options.unwrap();

@@ -12,27 +12,13 @@ use crate::test::{Bench, clients};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Server {
     Cairn,
-    /// Cairn with six storage nodes and coding 4+2.
-    Cluster,
     SeaweedFs,
-    JuiceFs,
     MinIo,
-    /// MinIO without TLS, also if the others have it.
-    MinIoHttp,
     Garage,
-    /// hyper and the digests without a store.
-    Floor,
 }
 
 /// The servers that can be named on the command line.
-const NAMED: [Server; 6] = [
-    Server::Cluster,
-    Server::SeaweedFs,
-    Server::JuiceFs,
-    Server::MinIo,
-    Server::MinIoHttp,
-    Server::Garage,
-];
+const NAMED: [Server; 3] = [Server::SeaweedFs, Server::MinIo, Server::Garage];
 
 impl Server {
     pub(super) fn named(name: &str) -> Option<Self> {
@@ -43,13 +29,9 @@ impl Server {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Cairn => "cairn",
-            Self::Cluster => "cluster",
             Self::SeaweedFs => "seaweedfs",
-            Self::JuiceFs => "juicefs",
             Self::MinIo => "minio",
-            Self::MinIoHttp => "minio-http",
             Self::Garage => "garage",
-            Self::Floor => "floor",
         }
     }
 
@@ -57,12 +39,9 @@ impl Server {
     pub(super) fn title(self, tls: bool) -> String {
         let title = match self {
             Self::Cairn => "Cairn",
-            Self::Cluster => "Cairn cluster",
             Self::SeaweedFs => "SeaweedFS",
-            Self::JuiceFs => "JuiceFS gateway",
-            Self::MinIo | Self::MinIoHttp => "MinIO",
+            Self::MinIo => "MinIO",
             Self::Garage => "Garage",
-            Self::Floor => "floor",
         };
         if !tls {
             return title.to_owned();
@@ -81,16 +60,15 @@ impl Server {
 
     pub(super) fn supports(self, layout: Layout) -> bool {
         match self {
-            Self::Cairn | Self::MinIo | Self::MinIoHttp | Self::Garage => true,
-            _ => layout == Layout::OneDirectory,
+            Self::Cairn | Self::MinIo | Self::Garage => true,
+            Self::SeaweedFs => layout == Layout::OneDirectory,
         }
     }
 
     /// Installs the server unless it is installed or built.
     pub(super) fn install(self, bench: &Bench<'_>) -> Result<(), String> {
         match self {
-            Self::Cairn | Self::Cluster | Self::Floor => Ok(()),
-            Self::MinIoHttp => Self::MinIo.install(bench),
+            Self::Cairn => Ok(()),
             Self::Garage => clients::install_server(bench, garage::FOLDER),
             peer => clients::install_server(bench, peer.name()),
         }
@@ -104,17 +82,14 @@ impl Server {
             layout,
             ..
         } = *comparison;
-        if let Some(mut launcher) = self.launcher(bench) {
-            launcher.env("CAIRN_BIN", comparison.cairn);
+        if let Some(launcher) = self.launcher(bench) {
             return Running::launch(launcher);
         }
         let mut deployment = Deployment::new(layout, options.tls && self.takes_certificate())?;
         let coding = options.coding_of(layout);
         match self {
             Self::Garage => garage::start(&mut deployment, &bench.clients())?,
-            Self::MinIo | Self::MinIoHttp => {
-                minio::start(&mut deployment, &bench.clients(), coding)?
-            }
+            Self::MinIo => minio::start(&mut deployment, &bench.clients(), coding)?,
             _ => cairn::start(&mut deployment, comparison.cairn, coding, None)?,
         }
         Ok(Running::deployed(deployment))
@@ -124,19 +99,13 @@ impl Server {
     /// started as a [`Deployment`].
     pub(super) fn launcher(self, bench: &Bench<'_>) -> Option<Command> {
         match self {
-            Self::Cairn | Self::MinIo | Self::MinIoHttp | Self::Garage => None,
-            Self::SeaweedFs | Self::JuiceFs => {
+            Self::Cairn | Self::MinIo | Self::Garage => None,
+            Self::SeaweedFs => {
                 let mut command = Command::new(bench.binaries().join("cairn-compat-suite"));
                 command.args(["with-peer", self.name(), "--tools"]);
                 command.arg(bench.clients()).arg("--");
                 Some(command)
             }
-            Self::Cluster => {
-                let mut command = Command::new(bench.binaries().join("with-server"));
-                command.args(["--cluster", "--"]);
-                Some(command)
-            }
-            Self::Floor => Some(Command::new(bench.target.join("release/examples/floor"))),
         }
     }
 }
@@ -147,9 +116,8 @@ mod tests {
 
     #[test]
     fn a_comparison_with_tls_names_the_servers_without_it() {
-        let titles =
-            [Server::MinIo, Server::MinIoHttp, Server::Garage].map(|server| server.title(true));
-        assert_eq!(titles, ["MinIO (HTTPS)", "MinIO (HTTP)", "Garage (HTTP)"]);
+        let titles = [Server::MinIo, Server::Garage].map(|server| server.title(true));
+        assert_eq!(titles, ["MinIO (HTTPS)", "Garage (HTTP)"]);
     }
 
     #[test]

@@ -100,15 +100,6 @@ impl Figures {
         }
     }
 
-    /// The better one of each figure.
-    fn best(self, other: Self) -> Self {
-        Self {
-            rate: self.rate.max(other.rate),
-            cpu: self.cpu.min(other.cpu),
-            p99: self.p99.into_iter().chain(other.p99).reduce(f64::min),
-        }
-    }
-
     fn divided_by(self, other: Self) -> String {
         let p99 = match self.p99.zip(other.p99) {
             Some((own, other)) => format!("{:.2}", own / other),
@@ -159,31 +150,24 @@ impl Row {
             .collect()
     }
 
-    /// The figures of Cairn divided by those of each other server, and by the best of them if there are several.
+    /// The figures of Cairn divided by those of each other server.
     fn ratios(&self) -> Vec<String> {
         let mut middles = self.servers.iter().map(Rounds::middle);
         let cairn = middles.next().flatten();
-        let mut others: Vec<Option<Figures>> = middles.collect();
-        if others.len() > 1 {
-            others.push(others.iter().flatten().copied().reduce(Figures::best));
-        }
         let ratio = |other| match cairn.zip(other) {
             Some((cairn, other)) => cairn.divided_by(other),
             None => "no figure".to_owned(),
         };
-        others.into_iter().map(ratio).collect()
+        middles.map(ratio).collect()
     }
 }
 
 /// Writes the table of the figures and that of the ratios. Cairn is the first server.
 pub(super) fn render(servers: &[String], rows: &[Row]) -> String {
     let figures = markdown(servers, rows, Row::cells);
-    let mut others: Vec<String> = servers.iter().skip(1).cloned().collect();
+    let others: Vec<String> = servers.iter().skip(1).cloned().collect();
     if others.is_empty() {
         return figures;
-    }
-    if others.len() > 1 {
-        others.push("best other".to_owned());
     }
     let caption = "Cairn divided by the others: rate / processor time / 99th percentile";
     let ratios = markdown(&others, rows, Row::ratios);
@@ -266,10 +250,7 @@ mod tests {
         assert!(!row.is_complete());
         let cells = "9,000/s, 100 µs | 3,000/s, 300 µs (4 failed) | no figure";
         assert_eq!(row.cells().join(" | "), cells);
-        assert_eq!(
-            row.ratios(),
-            ["3.00 / 0.33 / -", "no figure", "3.00 / 0.33 / -"]
-        );
+        assert_eq!(row.ratios(), ["3.00 / 0.33 / -", "no figure"]);
         row.add_failed_turn(0);
         assert!(row.cells()[0].ends_with("(failed turns: 1)"));
         row.add(2, &some);
@@ -277,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_compares_cairn_with_each_other_server_and_with_the_best_of_each_figure() {
+    fn a_row_compares_cairn_with_each_other_server() {
         let (head, large) = (&LOADS[3], &LOADS[7]);
         let mut small = Row::new(head, 3);
         for (server, rate, p99) in [(0, 9e3, 1e3), (1, 3e3, 4e3), (2, 1e3, 2e3)] {
@@ -287,10 +268,8 @@ mod tests {
         }
         let table = render(&["Cairn", "MinIO", "Garage"].map(str::to_owned), &[small]);
         assert!(table.contains("| HEAD, 16 clients | 9,000/s, 111 µs, p99 1.0 ms | 3,000/s,"));
-        assert!(table.contains("| work | MinIO | Garage | best other |"));
-        assert!(
-            table.ends_with("| 3.00 / 0.33 / 0.25 | 9.00 / 0.11 / 0.50 | 3.00 / 0.33 / 0.50 |")
-        );
+        assert!(table.contains("| work | MinIO | Garage |"));
+        assert!(table.ends_with("| 3.00 / 0.33 / 0.25 | 9.00 / 0.11 / 0.50 |"));
         // Two clients with requests of half a second. One of the four has ended outside of the measured second.
         let half = Figures::new(&measured(3.0, 5e5, 2e5, 64 << 20), large.is_large());
         assert_eq!(half.rate, 256.0);

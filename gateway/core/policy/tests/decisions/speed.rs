@@ -86,10 +86,3 @@ fn usual_decisions_do_not_allocate() {
     assert!(decide(10, "home/ann/a.jpg"));
     assert!(!decide(10, "home/bob/a.jpg"));
 }
-
-/// Run it alone with `time` to measure a decision.
-#[test]
-#[ignore = "a benchmark"]
-fn a_million_decisions_with_20_statements() {
-    assert!(decide(1_000_000, "home/ann/a.jpg"));
-}
