@@ -25,9 +25,8 @@ const ENVIRONMENTS: [(&str, &str); 3] = [
 ];
 /// The same for [`Need::AllClients`].
 const MORE_ENVIRONMENTS: [(&str, &str); 2] = [("obstore", "obstore.txt"), ("s5cmd", "s5cmd.txt")];
-/// The same for the servers with which the long run and `bench-peers` compare Cairn.
+/// The same for the server with which the long run compares Cairn.
 const MOTO: (&str, &str) = ("moto", "moto.txt");
-const JUICEFS: (&str, &str) = ("juicefs", "juicefs.txt");
 /// A server of conda-forge for `bench-peers`.
 const SEAWEEDFS: &[&str] = &["seaweedfs=4.18"];
 /// `bench-peers` measures this optimised build. The Garage of the long run is newer, but compiled to save time.

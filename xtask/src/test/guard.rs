@@ -111,11 +111,12 @@ pub(crate) fn compare(words: &[&str]) -> Result<(), String> {
         let mut rows = Vec::new();
         for (load, counts) in callgrind::count(&built, program)? {
             rows.extend(guarded_rows(&[(load, counts)]));
-            rows.push(Row {
+            let unguarded = [("waits", counts.waits), ("inside apply", counts.apply)];
+            rows.extend(unguarded.map(|(counter, count)| Row {
                 load: load.to_owned(),
-                counter: "waits".to_owned(),
-                count: counts.waits,
-            });
+                counter: counter.to_owned(),
+                count,
+            }));
         }
         columns.push(rows);
     }
@@ -218,6 +219,7 @@ mod tests {
                 system_calls,
                 waits: instructions,
                 allocations: 50.0,
+                apply: 0.0,
             },
         )])
     }

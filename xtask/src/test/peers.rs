@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Cairn ──┐
-//!   MinIO ──┼─ for each round, load and server: cairn bench or aws s3 cp ─► middle of the rounds ─► tables
+//!   MinIO ──┼─ for each round, load and server: cairn bench, aws or mc ─► middle of the rounds ─► tables
 //!   Garage ─┘
 //! ```
 //!
@@ -11,11 +11,11 @@
 //!
 //! [`counts`], [`soak`] and [`callgrind`] measure Cairn alone, with the same deployments.
 
-mod aws_copy;
 pub(super) mod built;
 pub(super) mod callgrind;
 mod counts;
 mod deployment;
+mod file_copy;
 mod hard_disks;
 mod layout;
 mod loads;
@@ -35,14 +35,14 @@ pub(crate) use hard_disks::keeper::{COMMAND as DISK_KEEPER, run as keep_disks};
 pub(crate) use options::Options;
 pub(crate) use soak::run as bench_soak;
 
-use super::{Bench, clients};
+use super::Bench;
 use crate::console;
 use crate::measured::Measured;
 use crate::subprocess::{cargo, run_quiet, run_shown};
 use layout::Layout;
-use loads::Load;
+use loads::{Load, LoadKind};
 use running::{Running, measure};
-use servers::Server;
+use servers::{LAUNCHER, Server};
 use table::Row;
 
 /// The default seconds of a turn on hard disks, and of its warm-up. Requests wait for seconds there.
@@ -54,8 +54,9 @@ const EVICTION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Prints the tables of each layout. Returns whether all are complete.
 pub(super) fn run(bench: &Bench<'_>, options: &Options) -> bool {
-    let ran = install(bench, options).and_then(|cairn| {
-        let generator = existing(options.generator.as_ref().unwrap_or(&cairn))?;
+    let ran = install(bench, options).and_then(|programs| {
+        let generator = options.generator.as_ref().or(programs.first());
+        let generator = existing(generator.ok_or("no program makes the load")?)?;
         let mut complete = true;
         for &layout in &options.layouts {
             if let Some(why) = layout.obstacle() {
@@ -66,12 +67,12 @@ pub(super) fn run(bench: &Bench<'_>, options: &Options) -> bool {
                 bench,
                 options,
                 layout,
-                cairn: &cairn,
+                programs: &programs,
                 generator: &generator,
             };
             let rows = comparison.measure()?;
             let servers = options.all_servers().into_iter();
-            let titles: Vec<String> = servers.map(|server| server.title(options.tls)).collect();
+            let titles: Vec<String> = servers.map(|server| server.title(options)).collect();
             let coding = options
                 .coding_of(layout)
                 .map(|coding| format!(", coding {coding}"));
@@ -96,8 +97,8 @@ struct Comparison<'a> {
     bench: &'a Bench<'a>,
     options: &'a Options,
     layout: Layout,
-    /// The Cairn that is measured.
-    cairn: &'a Path,
+    /// The builds of Cairn that are measured.
+    programs: &'a [PathBuf],
     /// The Cairn whose `bench` makes the load.
     generator: &'a Path,
 }
@@ -124,7 +125,8 @@ impl Comparison<'_> {
                     match self.take_turn(*server, running, load) {
                         Ok(measured) => row.add(at, &measured),
                         Err(why) => {
-                            console::say(&format!("{}, {}: {why}", server.name(), load.name()));
+                            let title = server.title(options);
+                            console::say(&format!("{title}, {}: {why}", load.name()));
                             row.add_failed_turn(at);
                         }
                     }
@@ -137,7 +139,7 @@ impl Comparison<'_> {
     /// Starts all servers at once, because most of a start is waiting.
     fn start(&self, servers: &[Server]) -> Result<Vec<Running>, String> {
         let start = |server: Server| {
-            let name = server.name();
+            let name = server.title(self.options);
             console::say(&format!("starting {name}"));
             let running = server.start(self).map_err(|why| format!("{name}: {why}"))?;
             console::say(&format!(
@@ -169,21 +171,27 @@ impl Comparison<'_> {
         let Options {
             seconds, warm_up, ..
         } = *self.options;
+        let is_uncached = load.kind == LoadKind::Uncached || running.hard_disks().is_some();
+        let preparation = if is_uncached {
+            load.preparation()
+        } else {
+            load.cache_filling()
+        };
+        if let Some(preparation) = preparation {
+            self.generate(running, &preparation)?;
+        }
         let Some(disks) = running.hard_disks() else {
+            run_quiet(&mut Command::new("sync"), self.bench.repository.root());
+            if let Some(store) = running.deployment.as_ref().filter(|_| is_uncached) {
+                deployment::evict_files(store.folder());
+            }
             return self.under_load(running, load, seconds, warm_up.unwrap_or(1));
         };
-        if let Some(preparation) = load.preparation() {
-            measure(
-                running
-                    .client(self.generator)
-                    .args(["bench", "--json"])
-                    .args(preparation),
-            )?;
-        }
         let seconds = seconds.or(Some(HARD_DISK_SECONDS));
         let turn = || self.under_load(running, load, seconds, warm_up.unwrap_or(HARD_DISK_WARM_UP));
         let (measured, usage) = disks.measure(Some(EVICTION_INTERVAL), turn)?;
-        console::say(&format!("{}, {}: {usage}", server.name(), load.name()));
+        let title = server.title(self.options);
+        console::say(&format!("{title}, {}: {usage}", load.name()));
         Ok(measured)
     }
 
@@ -194,16 +202,22 @@ impl Comparison<'_> {
         seconds: Option<usize>,
         warm_up: usize,
     ) -> Result<Measured, String> {
-        if load.is_copy() {
-            return aws_copy::measure(&self.bench.clients().join("venv/bin/aws"), server, load);
+        let generate = || self.generate(server, &load.arguments(seconds, warm_up));
+        match load.kind {
+            LoadKind::Timed => generate(),
+            // All requests lie within the measured time, so the rate includes the time in which a client has finished.
+            LoadKind::Uncached => generate().map(|measured| Measured {
+                mean: measured.clients as f64 * 1e6 / measured.per_second,
+                ..measured
+            }),
+            LoadKind::Copy(tool) => file_copy::measure(tool, &self.bench.clients(), server, load),
         }
-        // Modelled disks are slow by now, and have been synced.
-        if server.hard_disks().is_none() {
-            run_quiet(&mut Command::new("sync"), self.bench.repository.root());
-        }
+    }
+
+    /// Runs `cairn bench`.
+    fn generate(&self, server: &Running, arguments: &[String]) -> Result<Measured, String> {
         let mut command = server.client(self.generator);
-        command.args(["bench", "--json", "--warm-up", &warm_up.to_string()]);
-        let measured = measure(command.args(load.arguments(seconds)))?;
+        let measured = measure(command.args(["bench", "--json"]).args(arguments))?;
         if measured.per_second > 0.0 {
             Ok(measured)
         } else {
@@ -212,18 +226,17 @@ impl Comparison<'_> {
     }
 }
 
-/// Installs or builds all programs. Returns the Cairn that is measured.
-fn install(bench: &Bench<'_>, options: &Options) -> Result<PathBuf, String> {
+/// Installs or builds all programs. Returns the builds of Cairn that are measured.
+fn install(bench: &Bench<'_>, options: &Options) -> Result<Vec<PathBuf>, String> {
     for server in &options.servers {
         server.install(bench)?;
     }
-    let mut launchers = Vec::new();
     for &layout in &options.layouts {
-        if options.loads_of(layout).into_iter().any(Load::is_copy) {
-            clients::install_aws(bench)?;
+        for load in options.loads_of(layout) {
+            if let LoadKind::Copy(tool) = load.kind {
+                tool.install(bench)?;
+            }
         }
-        let servers = options.all_servers().into_iter();
-        launchers.extend(servers.filter_map(|server| server.launcher(bench)));
     }
     let built = |what: &[&str]| {
         let mut build = cargo();
@@ -234,17 +247,16 @@ fn install(bench: &Bench<'_>, options: &Options) -> Result<PathBuf, String> {
             Err("the build failed".to_owned())
         }
     };
-    let needs_build =
-        |launcher: &Command| options.cairn.is_none() || !Path::new(launcher.get_program()).exists();
-    if launchers.iter().any(needs_build) {
+    let needs_build = options.cairn.is_empty() || !bench.binaries().join(LAUNCHER).exists();
+    if needs_build && options.servers.contains(&Server::SeaweedFs) {
         // The tests build the same, with the same features of all crates.
         built(&["--workspace", "--bins"])?;
     }
-    if let Some(cairn) = &options.cairn {
-        return existing(cairn);
+    if !options.cairn.is_empty() {
+        return options.cairn.iter().map(|path| existing(path)).collect();
     }
     built(&["--release", "-p", "cairn"])?;
-    Ok(bench.target.join("release/cairn"))
+    Ok(vec![bench.target.join("release/cairn")])
 }
 
 /// The absolute path of a program, which runs in another folder.

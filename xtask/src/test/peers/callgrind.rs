@@ -35,6 +35,8 @@ const ALLOCATORS: [&str; 3] = [
     "__rustc::__rust_alloc_zeroed",
     "__rustc::__rust_realloc",
 ];
+/// The function that applies metadata commands, one at a time. It limits how many cores small writes can use.
+const APPLY: &str = "cairn_metadata::raft::stores::Stores::apply";
 const WAITS: [&str; 3] = ["futex", "epoll_", "sched_yield"];
 
 /// The arguments of `cairn bench`, and the number of requests in a batch.
@@ -65,6 +67,8 @@ pub(in crate::test) struct Counts {
     pub(in crate::test) waits: f64,
     /// It is zero for a program without symbols.
     pub(in crate::test) allocations: f64,
+    /// The instructions inside [`APPLY`]. It is zero for a program without symbols.
+    pub(in crate::test) apply: f64,
 }
 
 impl Counts {
@@ -74,6 +78,7 @@ impl Counts {
             system_calls: self.system_calls.min(other.system_calls),
             waits: self.waits.min(other.waits),
             allocations: self.allocations.min(other.allocations),
+            apply: self.apply.min(other.apply),
         }
     }
 
@@ -96,6 +101,7 @@ impl Counts {
             system_calls: others.len() as f64 / requests,
             waits: waits.len() as f64 / requests,
             allocations: allocations(profile) / requests,
+            apply: instructions_inside(profile, APPLY) / requests,
         })
     }
 }
@@ -121,6 +127,13 @@ fn allocations(profile: &str) -> f64 {
         }
     }
     sum
+}
+
+/// Sums the instructions of all calls of a function. They end the second line after `cfn=`.
+fn instructions_inside(profile: &str, function: &str) -> f64 {
+    let callee = format!("\ncfn={function}\n");
+    let cost = |call: &str| call.lines().nth(1)?.rsplit(' ').next()?.parse::<f64>().ok();
+    profile.split(&callee).skip(1).filter_map(cost).sum()
 }
 
 /// Returns why this machine cannot count.
@@ -252,7 +265,8 @@ mod tests {
     #[test]
     fn the_output_of_valgrind_is_counted_per_request() {
         let profile = "summary: 1000\nfn=get\ncfn=__rustc::__rust_alloc\ncalls=6 0\n0 50\ncfn=mi_free\ncalls=6 0\n\
-            cfn=__rustc::__rust_realloc'2\ncalls=2 0\nfn=__rustc::__rust_realloc\ncfn=__rustc::__rust_alloc\ncalls=2 0\n";
+            cfn=__rustc::__rust_realloc'2\ncalls=2 0\nfn=__rustc::__rust_realloc\ncfn=__rustc::__rust_alloc\ncalls=2 0\n\
+            cfn=cairn_metadata::raft::stores::Stores::apply\ncalls=2 0\n0 80\n0 7\n";
         let calls = "SYSCALL[7,2](45) sys_recvfrom ( 9, 0x5, 8192 ) --> [async] ... \n\
             SYSCALL[7,2](45) ... [async] --> Success(0x190) \n\
             SYSCALL[7,2](3) sys_close ( 9 )[sync] --> Success(0x0) \n\
@@ -262,6 +276,7 @@ mod tests {
             system_calls: 1.0,
             waits: 0.5,
             allocations: 4.0,
+            apply: 40.0,
         };
         assert_eq!(Counts::parse(profile, calls, 2), Some(expected));
         assert_eq!(Counts::parse("", calls, 2), None);

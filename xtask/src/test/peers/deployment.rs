@@ -10,8 +10,9 @@ pub(super) mod network;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cairn_harness::scratch::{ScratchFolder, output_of};
+use cairn_harness::scratch::{ScratchFolder, for_each_file, output_of};
 use cairn_harness::{ServerProcess, ports};
+use rustix::fs::{Advice, fadvise};
 
 use super::hard_disks::HardDisks;
 use super::layout::Layout;
@@ -168,6 +169,15 @@ impl Deployment {
         );
         self.wait_for(|| output_of(&mut curl)).map(drop)
     }
+}
+
+/// Drops the files below a folder from the page cache. Pages that have not been written to the disk yet stay.
+pub(super) fn evict_files(folder: &Path) {
+    for_each_file(folder, &mut |path| {
+        if let Ok(file) = std::fs::File::open(path) {
+            let _ = fadvise(&file, 0, None, Advice::DontNeed);
+        }
+    });
 }
 
 #[cfg(test)]

@@ -22,9 +22,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cairn_harness::patience::Stopwatch;
-use cairn_harness::scratch::{for_each_file, output_of};
-use rustix::fs::{Advice, fadvise, syncfs};
+use cairn_harness::scratch::output_of;
+use rustix::fs::syncfs;
 
+use super::deployment::evict_files;
 use super::processes::processor_time;
 use super::running::HeldProcess;
 use crate::subprocess::on_path;
@@ -167,11 +168,7 @@ impl HardDisks {
 
     fn evict(&self) {
         for directory in &self.directories {
-            for_each_file(directory, &mut |path| {
-                if let Ok(file) = File::open(path) {
-                    let _ = fadvise(&file, 0, None, Advice::DontNeed);
-                }
-            });
+            evict_files(directory);
         }
     }
 

@@ -1,9 +1,24 @@
 //! The loads under which the servers are compared.
 
+use super::file_copy::CopyTool;
+
+/// How the requests of a turn are made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LoadKind {
+    /// `cairn bench` runs for a fixed time.
+    Timed,
+    /// `cairn bench` reads new objects once each, after the server's files have left the page cache. As in a large store,
+    /// no cache can serve an object, and no object becomes popular.
+    Uncached,
+    /// A real client copies one file.
+    Copy(CopyTool),
+}
+
 /// One kind of request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Load {
-    /// The work of `cairn bench`, or the direction of `aws s3 cp`.
+    pub(super) kind: LoadKind,
+    /// The workload, as `cairn bench` names it.
     pub(super) work: &'static str,
     /// The size of the objects, as the table shows it.
     pub(super) size: &'static str,
@@ -19,6 +34,7 @@ const fn load(
     objects: &'static str,
 ) -> Load {
     Load {
+        kind: LoadKind::Timed,
         work,
         size,
         clients,
@@ -26,7 +42,7 @@ const fn load(
     }
 }
 
-pub(super) static LOADS: [Load; 19] = [
+pub(super) static LOADS: [Load; 22] = [
     load("put", "4 KiB", "16", "1000"),
     load("put", "128 KiB", "8", "1000"),
     load("get", "4 KiB", "16", "1000"),
@@ -40,8 +56,11 @@ pub(super) static LOADS: [Load; 19] = [
     load("get", "64 MiB", "2", "8"),
     load("mixed", "4 KiB", "16", "200"),
     load("range", "64 MiB", "16", "8"),
-    load("cp-up", "512 MiB", "1", "1"),
-    load("cp-down", "512 MiB", "1", "1"),
+    load("get", "64 MiB", "1", "8").with(LoadKind::Uncached),
+    load("get", "64 MiB", "2", "8").with(LoadKind::Uncached),
+    load("put", "512 MiB", "1", "1").with(LoadKind::Copy(CopyTool::Aws)),
+    load("get", "512 MiB", "1", "1").with(LoadKind::Copy(CopyTool::Aws)),
+    load("put", "512 MiB", "1", "1").with(LoadKind::Copy(CopyTool::Mc)),
     load("put", "4 KiB", "256", "1000"),
     load("get", "4 KiB", "256", "1000"),
     load("mixed", "4 KiB", "128", "400"),
@@ -50,7 +69,7 @@ pub(super) static LOADS: [Load; 19] = [
 
 /// The default loads of stores with several directories.
 pub(super) const CLUSTER_LOADS: &str =
-    "put-4KiB,get-4KiB,put-64MiB-1,get-64MiB-2,mixed,range,cp,busy-mixed-256";
+    "put-4KiB,get-4KiB,put-64MiB-1,get-64MiB-2,uncached-2,mixed,range,aws-put,mc-put";
 /// The default load on hard disks.
 pub(super) const HARD_DISK_LOADS: &str = "busy-mixed-128";
 
@@ -70,19 +89,21 @@ pub(super) fn selected(names: &str) -> Vec<&'static Load> {
 }
 
 impl Load {
+    const fn with(self, kind: LoadKind) -> Self {
+        Self { kind, ..self }
+    }
+
     /// The name on the command line.
     pub(super) fn name(&self) -> String {
-        match self.work {
-            work if matches!(self.clients, "128" | "256") => {
-                format!("busy-{work}-{}", self.clients)
-            }
-            "put" | "get" => format!(
-                "{}-{}-{}",
-                self.work,
-                self.size.replace(' ', ""),
-                self.clients
-            ),
-            work => work.to_owned(),
+        let Self { work, clients, .. } = *self;
+        match self.kind {
+            LoadKind::Copy(tool) => format!("{}-{work}", tool.name()),
+            LoadKind::Uncached => format!("uncached-{clients}"),
+            LoadKind::Timed => match (work, clients) {
+                (_, "128" | "256") => format!("busy-{work}-{clients}"),
+                ("put" | "get", _) => format!("{work}-{}-{clients}", self.size.replace(' ', "")),
+                _ => work.to_owned(),
+            },
         }
     }
 
@@ -90,8 +111,6 @@ impl Load {
     pub(super) fn title(&self) -> String {
         let Self { size, clients, .. } = *self;
         let what = match self.work {
-            "cp-up" => return format!("aws s3 cp, upload of {size}"),
-            "cp-down" => return format!("aws s3 cp, download of {size}"),
             "head" => "HEAD".to_owned(),
             "list" => "LIST 1,000 keys".to_owned(),
             "mixed" => format!("mixed, {size} to {MIXED_MAX_SIZE}"),
@@ -99,12 +118,11 @@ impl Load {
             work => format!("{} {size}", work.to_uppercase()),
         };
         let many = if clients == "1" { "" } else { "s" };
-        format!("{what}, {clients} client{many}")
-    }
-
-    /// Whether aws-cli makes the load.
-    pub(super) fn is_copy(&self) -> bool {
-        self.work.starts_with("cp-")
+        match self.kind {
+            LoadKind::Timed => format!("{what}, {clients} client{many}"),
+            LoadKind::Uncached => format!("{what}, uncached, {clients} client{many}"),
+            LoadKind::Copy(tool) => format!("{what} with {}", tool.name()),
+        }
     }
 
     /// Whether its rate is shown in bytes.
@@ -114,30 +132,47 @@ impl Load {
 
     /// The arguments of a short run that creates the objects which this load reads.
     pub(super) fn preparation(&self) -> Option<Vec<String>> {
-        if self.work == "put" || self.is_copy() {
-            return None;
-        }
-        let mut arguments = self.arguments(Some(1));
-        *arguments.first_mut()? = "head".to_owned();
-        arguments.push("--warm-up=0".to_owned());
-        Some(arguments)
+        let is_needed = self.work != "put" && !matches!(self.kind, LoadKind::Copy(_));
+        is_needed.then(|| self.on_objects(&["head", "--requests", "1", "--keep"]))
     }
 
-    /// The arguments of `cairn bench`. Objects for reads are kept for the next round. So are small new objects, because
+    /// The arguments of a run that downloads the objects of this load twice, because Cairn caches only popular data.
+    pub(super) fn cache_filling(&self) -> Option<Vec<String>> {
+        let requests = (2 * self.objects.parse::<u32>().ok()?).to_string();
+        let is_needed = self.kind == LoadKind::Timed
+            && (self.work == "mixed" || (self.work != "put" && self.size.ends_with("MiB")));
+        is_needed.then(|| self.on_objects(&["get", "--requests", &requests, "--keep"]))
+    }
+
+    /// The arguments of `cairn bench`. Objects for cached reads are kept for the next round. So are small new objects, because
     /// deleting them takes longer than the measurement.
-    pub(super) fn arguments(&self, seconds: Option<usize>) -> Vec<String> {
+    pub(super) fn arguments(&self, seconds: Option<usize>, warm_up: usize) -> Vec<String> {
+        if self.kind == LoadKind::Uncached {
+            return self.on_objects(&[self.work, "--requests", self.objects]);
+        }
         // The 99th percentile of the mixed load needs more requests than two seconds bring.
         let usual = if self.work == "mixed" { 5 } else { 2 };
-        let seconds = seconds.unwrap_or(usual).to_string();
-        let mut arguments = vec![self.work, "--size", self.size, "--clients", self.clients];
-        arguments.extend(["--objects", self.objects, "--seconds", &seconds]);
+        let (seconds, warm_up) = (seconds.unwrap_or(usual).to_string(), warm_up.to_string());
+        let mut run = vec![self.work, "--seconds", &seconds, "--warm-up", &warm_up];
+        if self.work != "put" || !self.is_large() {
+            run.push("--keep");
+        }
+        self.on_objects(&run)
+    }
+
+    /// Completes the arguments of a run with the objects and the clients of this load.
+    fn on_objects(&self, run: &[&str]) -> Vec<String> {
+        let mut arguments = run.to_vec();
+        arguments.extend(["--size", self.size, "--clients", self.clients]);
+        arguments.extend(["--objects", self.objects]);
         match self.work {
             "mixed" => arguments.extend(["--max-size", MIXED_MAX_SIZE]),
             "range" => arguments.extend(["--range-size", RANGE_SIZE]),
             _ => {}
         }
-        if self.work != "put" || !self.is_large() {
-            arguments.push("--keep");
+        // `cairn bench` would otherwise reuse the objects that another load has read.
+        if self.kind == LoadKind::Uncached {
+            arguments.extend(["--bucket", "uncached"]);
         }
         arguments.iter().map(|word| word.replace(' ', "")).collect()
     }
@@ -148,12 +183,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_large_new_objects_are_deleted() {
-        let kept = |load: &&Load| load.arguments(None).iter().any(|word| word == "--keep");
-        let deleted = LOADS.iter().filter(|load| !kept(load)).count();
-        assert_eq!(deleted, 3);
-        let line = LOADS[5].arguments(Some(7)).join(" ");
-        assert_eq!(line, "put --size 8MiB --clients 8 --objects 8 --seconds 7");
+    fn large_new_objects_and_those_of_uncached_reads_serve_only_one_turn() {
+        let line = |name| selected(name)[0].arguments(Some(7), 1).join(" ");
+        assert!(line("put-4KiB").contains("--keep") && line("get-64MiB").contains("--keep"));
+        assert_eq!(
+            line("put-8MiB"),
+            "put --seconds 7 --warm-up 1 --size 8MiB --clients 8 --objects 8"
+        );
+        let objects = "--size 64MiB --clients 1 --objects 8 --bucket uncached";
+        assert_eq!(line("uncached"), format!("get --requests 8 {objects}"));
+        assert_eq!(selected("uncached")[0].cache_filling(), None);
+        let preparation = selected("uncached")[0].preparation().unwrap().join(" ");
+        assert_eq!(preparation, format!("head --requests 1 --keep {objects}"));
     }
 
     #[test]
@@ -161,11 +202,11 @@ mod tests {
         for load in &LOADS {
             assert_eq!(selected(&load.name()), [load]);
         }
-        let names: Vec<String> = selected("cp,get-64mib")
+        let names: Vec<String> = selected("aws,get-64mib")
             .into_iter()
             .map(Load::name)
             .collect();
-        assert_eq!(names, ["get-64MiB-1", "get-64MiB-2", "cp-up", "cp-down"]);
+        assert_eq!(names, ["get-64MiB-1", "get-64MiB-2", "aws-put", "aws-get"]);
         assert!(selected("put-4KiB-1,").is_empty());
         assert_eq!(selected(CLUSTER_LOADS).len(), 9);
     }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::layout::{ErasureCoding, Layout};
-use super::loads::{self, CLUSTER_LOADS, HARD_DISK_LOADS, LOADS, Load};
+use super::loads::{self, CLUSTER_LOADS, HARD_DISK_LOADS, LOADS, Load, LoadKind};
 use super::servers::Server;
 
 /// Help text of the command.
@@ -12,7 +12,7 @@ usage: cargo xtask bench-peers [OPTION ...] [LAYOUT ...] [SERVER ...]
 layouts: one-directory six-directories hard-disks three-machines
 servers: minio garage seaweedfs
 options: --tls --alone --loads NAME,... --seconds N --warm-up N --rounds N --coding K+M
-         --cairn PROGRAM --generator PROGRAM";
+         --cairn PROGRAM,... --generator PROGRAM";
 
 /// What is compared.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,9 +32,9 @@ pub(crate) struct Options {
     pub(super) warm_up: Option<usize>,
     /// How often each load runs on each server.
     pub(super) rounds: usize,
-    /// The program to measure, instead of a new release build.
-    pub(super) cairn: Option<PathBuf>,
-    /// The program whose `bench` makes the load, instead of the measured one.
+    /// The programs to measure, instead of a new release build. The first is compared with all other servers.
+    pub(super) cairn: Vec<PathBuf>,
+    /// The program whose `bench` makes the load, instead of the first measured one.
     pub(super) generator: Option<PathBuf>,
 }
 
@@ -57,7 +57,7 @@ impl Options {
                 number.ok_or_else(|| format!("{word} is a number from {least} to {most}"))
             };
             match *word {
-                "--cairn" => options.cairn = Some(value()?.into()),
+                "--cairn" => options.cairn.extend(value()?.split(',').map(PathBuf::from)),
                 "--generator" => options.generator = Some(value()?.into()),
                 "--rounds" => options.rounds = number(value()?, 1, 100)?,
                 "--seconds" => options.seconds = Some(number(value()?, 1, 3_600)?),
@@ -113,6 +113,12 @@ impl Options {
         if let Some(server) = self.servers.iter().find(|server| !server.supports(layout)) {
             return Err(format!("{} cannot run in the layout {name}", server.name()));
         }
+        let is_uncached = |load: &&Load| load.kind == LoadKind::Uncached;
+        if self.servers.contains(&Server::SeaweedFs)
+            && self.loads_of(layout).iter().any(is_uncached)
+        {
+            return Err("seaweedfs cannot run uncached loads; choose others with --loads".into());
+        }
         if self.coding.is_some() && layout.coding().is_none() {
             return Err(format!("the layout {name} has a fixed coding"));
         }
@@ -137,7 +143,8 @@ impl Options {
 
     /// Cairn, and the servers with which it is compared.
     pub(super) fn all_servers(&self) -> Vec<Server> {
-        [&[Server::Cairn], self.servers.as_slice()].concat()
+        let programs = (0..self.cairn.len().max(1)).map(Server::Cairn);
+        programs.chain(self.servers.iter().copied()).collect()
     }
 }
 
@@ -152,13 +159,19 @@ mod tests {
             (options.servers.as_slice(), options.rounds),
             (&[Server::MinIo][..], 3)
         );
-        let options = Options::parse(&["--rounds", "1", "garage", "--cairn", "a/cairn", "minio"]);
+        let options = Options::parse(&["--rounds", "1", "garage", "--cairn", "new,old", "minio"]);
         let options = options.unwrap();
         assert_eq!(
             options.all_servers(),
-            [Server::Cairn, Server::Garage, Server::MinIo]
+            [
+                Server::Cairn(0),
+                Server::Cairn(1),
+                Server::Garage,
+                Server::MinIo
+            ]
         );
-        assert_eq!((options.rounds, options.cairn), (1, Some("a/cairn".into())));
+        assert_eq!(options.rounds, 1);
+        assert_eq!(Server::Cairn(1).title(&options), "old");
         for words in [
             &["--rounds"][..],
             &["--rounds", "0"],
@@ -184,7 +197,7 @@ mod tests {
         assert_eq!(options.loads_of(layout), loads::selected("mixed"));
         assert_eq!(options.seconds, Some(9));
         assert_eq!(options.coding_of(layout).unwrap().to_string(), "7+5");
-        assert_eq!(parsed("--alone").unwrap().all_servers(), [Server::Cairn]);
+        assert_eq!(parsed("--alone").unwrap().all_servers(), [Server::Cairn(0)]);
     }
 
     #[test]
@@ -193,6 +206,7 @@ mod tests {
             ("--coding 4+2", "fixed coding"),
             ("three-machines seaweedfs", "cannot run"),
             ("--loads mixed,post", "unknown load"),
+            ("seaweedfs --loads uncached", "cannot run"),
             ("--seconds 0", "from 1"),
             ("--alone minio", "usage"),
         ] {

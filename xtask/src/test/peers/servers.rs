@@ -2,20 +2,24 @@
 
 use std::process::Command;
 
-use super::Comparison;
 use super::deployment::{Deployment, cairn, garage, minio};
 use super::layout::Layout;
 use super::running::Running;
+use super::{Comparison, Options};
 use crate::test::{Bench, clients};
 
 /// A server that can be measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Server {
-    Cairn,
+    /// The measured program with this index.
+    Cairn(usize),
     SeaweedFs,
     MinIo,
     Garage,
 }
+
+/// The program of the workspace that starts SeaweedFS, and runs the command that follows.
+pub(super) const LAUNCHER: &str = "cairn-compat-suite";
 
 /// The servers that can be named on the command line.
 const NAMED: [Server; 3] = [Server::SeaweedFs, Server::MinIo, Server::Garage];
@@ -28,7 +32,7 @@ impl Server {
     /// The name on the command line.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Self::Cairn => "cairn",
+            Self::Cairn(_) => "cairn",
             Self::SeaweedFs => "seaweedfs",
             Self::MinIo => "minio",
             Self::Garage => "garage",
@@ -36,14 +40,17 @@ impl Server {
     }
 
     /// The name in the table. In a comparison with TLS, it says whether this server has it.
-    pub(super) fn title(self, tls: bool) -> String {
+    pub(super) fn title(self, options: &Options) -> String {
         let title = match self {
-            Self::Cairn => "Cairn",
+            Self::Cairn(index) => {
+                let program = options.cairn.get(index).filter(|_| options.cairn.len() > 1);
+                program.and_then(|path| path.to_str()).unwrap_or("Cairn")
+            }
             Self::SeaweedFs => "SeaweedFS",
             Self::MinIo => "MinIO",
             Self::Garage => "Garage",
         };
-        if !tls {
+        if !options.tls {
             return title.to_owned();
         }
         let scheme = if self.takes_certificate() {
@@ -55,12 +62,12 @@ impl Server {
     }
 
     fn takes_certificate(self) -> bool {
-        matches!(self, Self::Cairn | Self::MinIo)
+        matches!(self, Self::Cairn(_) | Self::MinIo)
     }
 
     pub(super) fn supports(self, layout: Layout) -> bool {
         match self {
-            Self::Cairn | Self::MinIo | Self::Garage => true,
+            Self::Cairn(_) | Self::MinIo | Self::Garage => true,
             Self::SeaweedFs => layout == Layout::OneDirectory,
         }
     }
@@ -68,7 +75,7 @@ impl Server {
     /// Installs the server unless it is installed or built.
     pub(super) fn install(self, bench: &Bench<'_>) -> Result<(), String> {
         match self {
-            Self::Cairn => Ok(()),
+            Self::Cairn(_) => Ok(()),
             Self::Garage => clients::install_server(bench, garage::FOLDER),
             peer => clients::install_server(bench, peer.name()),
         }
@@ -82,31 +89,23 @@ impl Server {
             layout,
             ..
         } = *comparison;
-        if let Some(launcher) = self.launcher(bench) {
-            return Running::launch(launcher);
-        }
         let mut deployment = Deployment::new(layout, options.tls && self.takes_certificate())?;
         let coding = options.coding_of(layout);
         match self {
             Self::Garage => garage::start(&mut deployment, &bench.clients())?,
             Self::MinIo => minio::start(&mut deployment, &bench.clients(), coding)?,
-            _ => cairn::start(&mut deployment, comparison.cairn, coding, None)?,
-        }
-        Ok(Running::deployed(deployment))
-    }
-
-    /// A program of the workspace that starts the server and runs the command that follows. Servers without one are
-    /// started as a [`Deployment`].
-    pub(super) fn launcher(self, bench: &Bench<'_>) -> Option<Command> {
-        match self {
-            Self::Cairn | Self::MinIo | Self::Garage => None,
+            Self::Cairn(index) => {
+                let program = comparison.programs.get(index).ok_or("no such program")?;
+                cairn::start(&mut deployment, program, coding, None)?;
+            }
             Self::SeaweedFs => {
-                let mut command = Command::new(bench.binaries().join("cairn-compat-suite"));
-                command.args(["with-peer", self.name(), "--tools"]);
-                command.arg(bench.clients()).arg("--");
-                Some(command)
+                let mut launcher = Command::new(bench.binaries().join(LAUNCHER));
+                launcher.args(["with-peer", self.name(), "--tools"]);
+                launcher.arg(bench.clients()).arg("--");
+                return Running::launch(launcher);
             }
         }
+        Ok(Running::deployed(deployment))
     }
 }
 
@@ -116,7 +115,8 @@ mod tests {
 
     #[test]
     fn a_comparison_with_tls_names_the_servers_without_it() {
-        let titles = [Server::MinIo, Server::Garage].map(|server| server.title(true));
+        let options = Options::parse(&["--tls"]).unwrap();
+        let titles = [Server::MinIo, Server::Garage].map(|server| server.title(&options));
         assert_eq!(titles, ["MinIO (HTTPS)", "Garage (HTTP)"]);
     }
 

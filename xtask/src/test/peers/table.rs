@@ -169,7 +169,7 @@ pub(super) fn render(servers: &[String], rows: &[Row]) -> String {
     if others.is_empty() {
         return figures;
     }
-    let caption = "Cairn divided by the others: rate / processor time / 99th percentile";
+    let caption = "The first server divided by the others: rate / processor time / 99th percentile";
     let ratios = markdown(&others, rows, Row::ratios);
     format!("{figures}\n\n{caption}\n\n{ratios}")
 }
