@@ -8,13 +8,12 @@ use cairn_harness::ServerProcess;
 use cairn_harness::scratch::ScratchFolder;
 
 mod garage;
-mod minio;
 mod seaweedfs;
 
 /// Names of the servers that run the same cases as Cairn.
 pub const NAMES: [&str; 2] = ["moto", "garage"];
-/// Names of all supported servers. The others are compared in speed only.
-pub const ALL: [&str; 5] = ["moto", "garage", "seaweedfs", "minio", "juicefs"];
+/// Names of all supported servers. SeaweedFS is compared in speed only.
+pub const ALL: [&str; 3] = ["moto", "garage", "seaweedfs"];
 
 /// Access key and secret key of the server. They need not be secret, because the server listens on the loopback
 /// interface only and is stopped after the run.
@@ -64,8 +63,6 @@ impl Peer {
             "moto" => moto(tools)?,
             "garage" => garage::launch(tools)?,
             "seaweedfs" => seaweedfs::launch(tools)?,
-            "minio" => minio::launch(tools)?,
-            "juicefs" => minio::launch_juicefs(tools)?,
             _ => {
                 return Err(format!(
                     "unknown server {name}; the supported ones are {ALL:?}"
@@ -134,8 +131,6 @@ mod tests {
             ("moto", "moto_server"),
             ("garage", "garage/bin/garage"),
             ("seaweedfs", "seaweedfs/bin/weed"),
-            ("minio", "minio/bin/minio"),
-            ("juicefs", "juicefs/bin/juicefs"),
             ("x", "unknown server x"),
         ] {
             let missing = Peer::named(name, Path::new("/nonexistent")).unwrap_err();

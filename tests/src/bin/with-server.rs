@@ -2,20 +2,16 @@
 //!
 //! `with-server [--directories N] [--bootstrap FILE] -- COMMAND ARGUMENTS…`
 //!
-//! `with-server --cluster -- COMMAND ARGUMENTS…` starts a cluster with coding 4+2 instead. The command gets the address
-//! of one gateway, and the ids of all processes.
-//!
 //! The command gets `CAIRN_ENDPOINT`, `CAIRN_ACCESS_KEY` and `CAIRN_SECRET_KEY` in its environment, and for
 //! `cairn bench` also `CAIRN_ROOT_ACCESS_KEY`, `CAIRN_ROOT_SECRET_KEY` and `CAIRN_SERVER_PID`. An argument
 //! `{address}` is replaced by the server's `host:port`. The exit code is that of the command.
 
 use std::process::{Command, ExitCode};
 
-use cairn_tests::cluster::Cluster;
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Site, give_credentials};
 
 const USAGE: &[u8] =
-    b"usage: with-server [--cluster] [--directories N] [--bootstrap FILE] -- COMMAND ARGUMENTS...\n";
+    b"usage: with-server [--directories N] [--bootstrap FILE] -- COMMAND ARGUMENTS...\n";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -24,12 +20,7 @@ fn main() -> ExitCode {
         let _ = std::io::stderr().write_all(USAGE);
         return ExitCode::from(2);
     };
-    let code = if order.cluster {
-        on_cluster(&order)
-    } else {
-        on_server(&order)
-    };
-    ExitCode::from(code)
+    ExitCode::from(on_server(&order))
 }
 
 fn on_server(order: &Order<'_>) -> u8 {
@@ -47,19 +38,9 @@ fn on_server(order: &Order<'_>) -> u8 {
     code
 }
 
-fn on_cluster(order: &Order<'_>) -> u8 {
-    let mut cluster = Cluster::start();
-    let pids = cluster.processes().filter_map(|process| process.pid());
-    let pids: Vec<String> = pids.map(|pid| pid.to_string()).collect();
-    let code = order.run(cluster.client(0).authority(), &pids.join(","));
-    cluster.stop();
-    code
-}
-
 /// The parsed command line.
 #[derive(Debug, PartialEq, Eq)]
 struct Order<'a> {
-    cluster: bool,
     directories: usize,
     bootstrap: Option<&'a str>,
     program: &'a str,
@@ -69,10 +50,9 @@ struct Order<'a> {
 impl<'a> Order<'a> {
     fn parse(arguments: &'a [String]) -> Option<Self> {
         let mut words = arguments.iter().map(String::as_str);
-        let (mut cluster, mut directories, mut bootstrap) = (false, 1, None);
+        let (mut directories, mut bootstrap) = (1, None);
         loop {
             match words.next()? {
-                "--cluster" => cluster = true,
                 "--directories" => directories = words.next()?.parse().ok()?,
                 "--bootstrap" => bootstrap = Some(words.next()?),
                 "--" => break,
@@ -81,7 +61,6 @@ impl<'a> Order<'a> {
         }
         let program = words.next().filter(|_| directories > 0)?;
         Some(Self {
-            cluster,
             directories,
             bootstrap,
             program,
@@ -89,8 +68,8 @@ impl<'a> Order<'a> {
         })
     }
 
-    /// Runs the command for a server with this `host:port` and these process ids, and returns the exit code.
-    fn run(&self, address: &str, pids: &str) -> u8 {
+    /// Runs the command for a server with this `host:port` and this process id, and returns the exit code.
+    fn run(&self, address: &str, pid: &str) -> u8 {
         let arguments = self.arguments.iter().map(|argument| match *argument {
             "{address}" => address,
             other => other,
@@ -101,7 +80,7 @@ impl<'a> Order<'a> {
             .env("CAIRN_ENDPOINT", format!("http://{address}"))
             .env("CAIRN_ACCESS_KEY", ACCESS_KEY)
             .env("CAIRN_SECRET_KEY", SECRET_KEY)
-            .env("CAIRN_SERVER_PID", pids);
+            .env("CAIRN_SERVER_PID", pid);
         give_credentials(&mut command);
         let status = command.status().expect("the command starts");
         let code = status.code().and_then(|code| u8::try_from(code).ok());
@@ -121,7 +100,6 @@ mod tests {
     fn reads_its_command_line() {
         let line = words("--bootstrap b.toml --directories 3 -- run {address} -- x");
         let order = Order {
-            cluster: false,
             directories: 3,
             bootstrap: Some("b.toml"),
             program: "run",
@@ -129,7 +107,6 @@ mod tests {
         };
         assert_eq!(Order::parse(&line), Some(order));
         assert_eq!(Order::parse(&words("-- run")).unwrap().directories, 1);
-        assert!(Order::parse(&words("--cluster -- run")).unwrap().cluster);
     }
 
     #[test]
