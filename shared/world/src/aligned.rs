@@ -4,20 +4,21 @@
 //! although they are overwritten at once. Debug builds fill these buffers with [`POISON`], so that tests notice code that
 //! passes on bytes which it has not written.
 
+mod pages;
+
 use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::lock;
 
-use bytemuck::{Pod, Zeroable};
+use self::pages::{PAGE_LEN, Page, Pages};
 
 /// The content of an [unfilled](AlignedBuf::unfilled) buffer in a debug build.
 pub const POISON: u8 = 0xa5;
 /// Shorter buffers come from the allocator.
 pub(crate) const POOLED_LEN_MIN: usize = SPARE_MIN * PAGE_LEN;
 
-const PAGE_LEN: usize = 4_096;
 /// Shorter buffers are not kept.
 const SPARE_MIN: usize = 16;
 /// Longer buffers are not kept.
@@ -25,15 +26,11 @@ const SPARE_MAX: usize = 4_096;
 /// The lists of spare buffers. There are four for each doubling of the length.
 const CLASSES: usize = class_of(SPARE_MAX) + 1;
 
-#[derive(Clone, Copy, Pod, Zeroable)]
-#[repr(C, align(4096))]
-struct Page([u8; PAGE_LEN]);
-
 /// A buffer with an address and a length that are multiples of 4 KiB.
 #[derive(Clone)]
 pub struct AlignedBuf {
     /// The pages of a buffer that is used again may be more than `count`.
-    pages: Vec<Page>,
+    pages: Pages,
     count: usize,
 }
 
@@ -49,7 +46,7 @@ pub fn keep_spare_buffers(bytes: u64) {
 /// Spare buffers by their length. One thread fills a buffer and another one drops it, so they cannot be kept by thread.
 struct Spare {
     /// Each list has its own lock, and its oldest buffer first.
-    classes: [Mutex<VecDeque<Vec<Page>>>; CLASSES],
+    classes: [Mutex<VecDeque<Pages>>; CLASSES],
     /// The number of pages in all buffers.
     pages: AtomicUsize,
     limit: AtomicUsize,
@@ -77,12 +74,12 @@ impl Spare {
 
     /// Returns the most recent buffer of a suitable length. It keeps its length, so that it still suits
     /// its earlier use when it comes back.
-    fn take(&self, pages: usize) -> Option<Vec<Page>> {
+    fn take(&self, pages: usize) -> Option<Pages> {
         if !(SPARE_MIN..=SPARE_MAX).contains(&pages) {
             return None;
         }
         let longest = (pages + pages / 4).min(SPARE_MAX);
-        let fits = |spare: &Vec<Page>| (pages..=longest).contains(&spare.len());
+        let fits = |spare: &Pages| (pages..=longest).contains(&spare.len());
         let classes = self.classes.get(class_of(pages)..=class_of(longest))?;
         let taken = classes.iter().find_map(|class| {
             let mut class = lock(class);
@@ -95,7 +92,7 @@ impl Spare {
 
     /// Keeps a buffer. If there are too many, the lists give up their oldest buffers in turn, so that unused lengths do
     /// not stay forever.
-    fn keep(&self, pages: Vec<Page>) {
+    fn keep(&self, pages: Pages) {
         if !(SPARE_MIN..=SPARE_MAX).contains(&pages.len()) {
             return;
         }
@@ -112,7 +109,7 @@ impl Spare {
         }
     }
 
-    fn evict(&self) -> Option<Vec<Page>> {
+    fn evict(&self) -> Option<Pages> {
         let next = self.evictions.fetch_add(1, Ordering::Relaxed) % CLASSES;
         lock(self.classes.get(next)?).pop_front()
     }
@@ -124,7 +121,7 @@ impl AlignedBuf {
     pub fn zeroed(len: usize) -> Self {
         let count = len.div_ceil(PAGE_LEN);
         Self {
-            pages: vec![Page::zeroed(); count],
+            pages: Pages::zeroed(count),
             count,
         }
     }
@@ -173,7 +170,7 @@ impl AlignedBuf {
 
 impl Drop for AlignedBuf {
     fn drop(&mut self) {
-        SPARE.keep(std::mem::take(&mut self.pages));
+        SPARE.keep(std::mem::replace(&mut self.pages, Pages::Heap(Vec::new())));
     }
 }
 
@@ -205,7 +202,7 @@ mod tests {
 
     #[test]
     fn pages_of_a_buffer_that_is_gone_are_used_again_where_they_fit() {
-        let pages = |count| vec![Page([7; PAGE_LEN]); count];
+        let pages = |count| Pages::Heap(vec![Page([7; PAGE_LEN]); count]);
         let spare = Spare::new();
         let kept = || spare.pages.load(Ordering::Relaxed);
         spare.keep(pages(SPARE_MIN - 1));
@@ -232,7 +229,7 @@ mod tests {
     fn a_higher_limit_keeps_more_buffers() {
         let spare = Spare::new();
         spare.limit.store(2 * SPARE_MAX, Ordering::Relaxed);
-        (0..9).for_each(|_| spare.keep(vec![Page::zeroed(); SPARE_MAX / 4]));
+        (0..9).for_each(|_| spare.keep(Pages::zeroed(SPARE_MAX / 4)));
         assert_eq!(std::iter::from_fn(|| spare.take(SPARE_MAX / 4)).count(), 8);
     }
 
