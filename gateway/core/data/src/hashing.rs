@@ -30,7 +30,7 @@ use cairn_objects::digest::Hashes;
 use cairn_telemetry::Registry;
 
 pub(crate) use self::backlog::Urgency;
-use self::queue::{Duty, HashQueue, QueuedDigest, QueuedRounds};
+use self::queue::{HashQueue, QueuedDigest, QueuedRounds};
 use self::short::{OwnDigests, ShortBodies};
 
 /// Bodies up to this length are hashed by their uploads.
@@ -59,7 +59,7 @@ impl Hashing {
     #[must_use]
     pub fn start(threads: usize, registry: &Registry) -> Self {
         Self {
-            queue: HashQueue::start(threads, Duty::all(threads), registry),
+            queue: HashQueue::start(threads, registry),
             short: ShortBodies::default(),
             bodies: AtomicU64::new(0),
         }

@@ -3,7 +3,8 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
-/// Compares the runnable threads of the machine with the CPUs that this process may use.
+/// Compares the runnable threads of the machine with its CPUs. The kernel counts both across all containers, so a
+/// CPU quota must not enter the comparison.
 #[derive(Debug)]
 pub struct CpuLoad {
     file: Option<File>,
@@ -14,9 +15,16 @@ impl CpuLoad {
     /// Opens the counters of the kernel. Without them, the CPUs never count as busy.
     #[must_use]
     pub fn open() -> Self {
+        let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+        // The first line is the sum of all CPUs.
+        let cpus = stat
+            .lines()
+            .skip(1)
+            .filter(|line| line.starts_with("cpu"))
+            .count();
         Self {
-            file: File::open("/proc/loadavg").ok(),
-            cpus: std::thread::available_parallelism().map_or(1, usize::from),
+            file: File::open("/proc/loadavg").ok().filter(|_| cpus > 0),
+            cpus,
         }
     }
 

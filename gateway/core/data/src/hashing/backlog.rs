@@ -20,6 +20,10 @@ const SHARE_MIN: usize = 2;
 pub(super) const SLICE: usize = 64 << 10;
 /// With this many waiting pieces, a digest is falling behind its upload.
 pub(super) const BEHIND: usize = 3;
+/// The longest wait of a piece.
+pub(super) const PATIENCE: Duration = Duration::from_millis(150);
+/// An upload waits about as long as hashing its pieces alone would take, which is the most that a batch can save.
+pub(super) const AWAITED_NANOS_PER_BYTE: u64 = 5;
 /// How often a waiting thread checks whether a CPU has become idle.
 pub(super) const LOAD_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -32,17 +36,6 @@ pub(crate) enum Urgency {
     Awaited,
     /// The upload is alone, or needs the memory of the piece.
     Immediate,
-}
-
-impl Urgency {
-    /// The longest wait for other digests.
-    pub(super) fn patience(self) -> Duration {
-        match self {
-            Self::Relaxed => Duration::from_millis(100),
-            Self::Awaited => Duration::from_millis(10),
-            Self::Immediate => Duration::ZERO,
-        }
-    }
 }
 
 /// Whether the CPUs have other work.
@@ -58,7 +51,6 @@ pub(super) struct DigestId(u64);
 
 #[derive(Debug)]
 struct Piece {
-    /// The bytes that are not hashed yet.
     bytes: Bytes,
     urgency: Urgency,
     deadline: Duration,
@@ -68,17 +60,26 @@ struct Piece {
 struct OpenDigest<R: Rounds> {
     /// The digest of the bytes before the pieces.
     chain: Chain<R>,
+    /// The bytes that are not hashed yet.
     pieces: VecDeque<Piece>,
     /// The upload, and the number of pieces at which it continues.
     waiter: Option<(Waker, usize)>,
 }
 
 impl<R: Rounds> OpenDigest<R> {
-    /// Raises the urgency of all pieces but the last `spared`.
-    fn hurry(&mut self, spared: usize, urgency: Urgency, now: Duration) {
-        for piece in self.pieces.iter_mut().rev().skip(spared) {
+    /// Raises the urgency of all pieces.
+    fn hurry(&mut self, urgency: Urgency, now: Duration) {
+        let patience = match urgency {
+            Urgency::Relaxed => return,
+            Urgency::Awaited => {
+                let len: usize = self.pieces.iter().map(|piece| piece.bytes.len()).sum();
+                Duration::from_nanos(len as u64 * AWAITED_NANOS_PER_BYTE)
+            }
+            Urgency::Immediate => Duration::ZERO,
+        };
+        for piece in &mut self.pieces {
             piece.urgency = piece.urgency.max(urgency);
-            piece.deadline = piece.deadline.min(now + urgency.patience());
+            piece.deadline = piece.deadline.min(now + patience);
         }
     }
 
@@ -123,8 +124,20 @@ impl<R: Rounds> DigestBacklog<R> {
         }
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.digests.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.digests.is_empty()
+    }
+
+    pub(super) fn has_full_batch(&self) -> bool {
+        self.ready.len() >= FULL_BATCH
+    }
+
+    pub(super) fn in_batches(&self) -> usize {
+        self.in_batches
     }
 
     pub(super) fn open(&mut self) -> DigestId {
@@ -156,12 +169,12 @@ impl<R: Rounds> DigestBacklog<R> {
         if digest.pieces.is_empty() {
             self.ready.push_back(id);
         }
-        digest.hurry(0, urgency, now);
         digest.pieces.push_back(Piece {
             bytes,
             urgency,
-            deadline: now + urgency.patience(),
+            deadline: now + PATIENCE,
         });
+        digest.hurry(urgency, now);
     }
 
     /// Is ready when the digest has at most `most` pieces.
@@ -174,7 +187,7 @@ impl<R: Rounds> DigestBacklog<R> {
     ) -> Poll<()> {
         match self.digests.get_mut(&id) {
             Some(digest) if digest.pieces.len() > most => {
-                digest.hurry(most, Urgency::Awaited, now);
+                digest.hurry(Urgency::Awaited, now);
                 digest.waiter = Some((waker.clone(), most));
                 Poll::Pending
             }
@@ -190,7 +203,7 @@ impl<R: Rounds> DigestBacklog<R> {
 
     /// Returns how long a thread sleeps before it asks again, or `None` without pieces. Zero means that a batch is due.
     pub(super) fn delay(&self, now: Duration, cpus: CpuUse) -> Option<Duration> {
-        if self.ready.len() >= FULL_BATCH {
+        if self.has_full_batch() {
             return Some(Duration::ZERO);
         }
         self.ready

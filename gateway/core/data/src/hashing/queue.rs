@@ -21,54 +21,25 @@ const IMMEDIATE_PIECES_MAX: usize = 2;
 /// An upload counts as alone if the pieces of different uploads have not alternated for this long.
 pub(super) const ALONE_AFTER: Duration = Duration::from_millis(200);
 
-/// The digests that a thread computes. A processor without instructions for SHA-256 cannot compute both kinds in one loop.
-/// There each thread has one kind, so that the digests of an upload run side by side.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Duty {
-    Both,
-    Sha256,
-    Md5,
-}
-
-impl Duty {
-    /// Returns the duties among which this number of threads is divided.
-    pub(super) fn all(threads: usize) -> &'static [Self] {
-        if has_both() || threads < 2 {
-            &[Self::Both]
-        } else {
-            &[Self::Sha256, Self::Md5]
-        }
-    }
-
-    fn includes(self, kind: Self) -> bool {
-        self == Self::Both || self == kind
-    }
-}
-
 /// An algorithm with a backlog.
 pub(crate) trait QueuedRounds: Rounds {
-    const DUTY: Duty;
-
     fn backlog(backlogs: &mut Backlogs) -> &mut DigestBacklog<Self>;
 }
 
 impl QueuedRounds for md5::Rounds {
-    const DUTY: Duty = Duty::Md5;
-
     fn backlog(backlogs: &mut Backlogs) -> &mut DigestBacklog<Self> {
         &mut backlogs.md5
     }
 }
 
 impl QueuedRounds for sha256::Rounds {
-    const DUTY: Duty = Duty::Sha256;
-
     fn backlog(backlogs: &mut Backlogs) -> &mut DigestBacklog<Self> {
         &mut backlogs.sha256
     }
 }
 
-/// Tells concurrent uploads from consecutive uploads. An upload whose client has stalled does not count.
+/// Tells concurrent uploads from consecutive uploads. An upload whose client has stalled does not count. Two uploads
+/// count as alone too: they lose more time by waiting for each other than their batch saves.
 #[derive(Debug, Default)]
 pub(super) struct UploadOverlap {
     last_body: u64,
@@ -76,9 +47,9 @@ pub(super) struct UploadOverlap {
 }
 
 impl UploadOverlap {
-    /// Notes a piece of the body with this number.
-    pub(super) fn note(&mut self, body: u64, now: Duration) {
-        if body < self.last_body {
+    /// Notes a piece of the body with this number, while so many uploads are open.
+    pub(super) fn note(&mut self, body: u64, uploads: usize, now: Duration) {
+        if body < self.last_body && uploads > 2 {
             self.until = now + ALONE_AFTER;
         }
         self.last_body = body;
@@ -116,16 +87,43 @@ impl Backlogs {
         self.load.0
     }
 
-    fn delay(&self, duty: Duty, now: Duration, cpus: CpuUse) -> Option<Duration> {
-        let md5 = self
-            .md5
+    /// Like [`DigestBacklog::delay`]. Busy CPUs gain nothing from a second thread, unless its batch is full. The thread that is
+    /// running takes the other pieces along after its slice.
+    fn delay(&self, now: Duration, cpus: CpuUse) -> Option<Duration> {
+        let is_running = self.md5.in_batches() + self.sha256.in_batches() > 0;
+        let is_full = self.md5.has_full_batch() || self.sha256.has_full_batch();
+        if cpus == CpuUse::Busy && is_running && !is_full {
+            return None;
+        }
+        self.md5
             .delay(now, cpus)
-            .filter(|_| duty.includes(Duty::Md5));
-        let sha256 = self
-            .sha256
-            .delay(now, cpus)
-            .filter(|_| duty.includes(Duty::Sha256));
-        md5.into_iter().chain(sha256).min()
+            .into_iter()
+            .chain(self.sha256.delay(now, cpus))
+            .min()
+    }
+
+    /// Takes the batch that is due. A processor without instructions for SHA-256 cannot compute both kinds of digests in one
+    /// loop. There idle CPUs get one kind each, so that the digests of an upload run side by side.
+    fn take(&mut self, threads: usize, now: Duration, cpus: CpuUse) -> HashBatch {
+        let mut batch = HashBatch::default();
+        let is_due = |delay| delay == Some(Duration::ZERO);
+        let (md5_due, sha256_due) = (
+            is_due(self.md5.delay(now, cpus)),
+            is_due(self.sha256.delay(now, cpus)),
+        );
+        if has_both() || threads < 2 || cpus == CpuUse::Busy {
+            if md5_due {
+                batch.md5 = self.md5.take(threads, cpus);
+            }
+            if sha256_due {
+                batch.sha256 = self.sha256.take(threads, cpus);
+            }
+        } else if md5_due && (!sha256_due || self.sha256.in_batches() > self.md5.in_batches()) {
+            batch.md5 = self.md5.take(threads / 2, cpus);
+        } else {
+            batch.sha256 = self.sha256.take(threads / 2, cpus);
+        }
+        batch
     }
 }
 
@@ -158,9 +156,8 @@ impl LaneMetrics {
 #[derive(Debug)]
 pub(super) struct HashQueue {
     backlogs: Mutex<Backlogs>,
-    /// The threads of each duty sleep on its condition variable.
-    duties: Vec<(Duty, Condvar)>,
-    threads_per_duty: usize,
+    sleepers: Condvar,
+    threads: usize,
     /// Threads sleep in real time, whichever clock the gateway has.
     clock: RealClock,
     load: CpuLoad,
@@ -169,9 +166,9 @@ pub(super) struct HashQueue {
 }
 
 impl HashQueue {
-    /// Starts threads that have these duties in turn. Returns `None` if a duty gets no thread.
-    pub(super) fn start(threads: usize, duties: &[Duty], registry: &Registry) -> Option<Arc<Self>> {
-        if threads < duties.len() {
+    /// Starts the threads. Returns `None` if there are none.
+    pub(super) fn start(threads: usize, registry: &Registry) -> Option<Arc<Self>> {
+        if threads == 0 {
             return None;
         }
         let queue = Arc::new(Self {
@@ -182,17 +179,17 @@ impl HashQueue {
                 load: (CpuUse::Idle, Duration::ZERO),
                 is_closed: false,
             }),
-            duties: duties.iter().map(|duty| (*duty, Condvar::new())).collect(),
-            threads_per_duty: threads / duties.len(),
+            sleepers: Condvar::new(),
+            threads,
             clock: RealClock::new(),
             load: CpuLoad::open(),
             md5_metrics: LaneMetrics::new(registry, "md5"),
             sha256_metrics: LaneMetrics::new(registry, "sha256"),
         });
-        for &duty in duties.iter().cycle().take(threads) {
+        for _ in 0..threads {
             let thread = std::thread::Builder::new().name("cairn-hash".to_owned());
             let shared = Arc::clone(&queue);
-            if let Err(error) = thread.spawn(move || shared.run(duty)) {
+            if let Err(error) = thread.spawn(move || shared.run()) {
                 tracing::warn!(%error, "a thread for checksums could not be started");
                 queue.close();
                 return None;
@@ -204,21 +201,7 @@ impl HashQueue {
     /// Lets the threads end when no digest is open.
     pub(super) fn close(&self) {
         lock(&self.backlogs).is_closed = true;
-        for (_, sleepers) in &self.duties {
-            sleepers.notify_all();
-        }
-    }
-
-    fn sleepers(&self, kind: Duty) -> Option<&Condvar> {
-        self.duties
-            .iter()
-            .find_map(|(duty, sleepers)| duty.includes(kind).then_some(sleepers))
-    }
-
-    fn wake(&self, kind: Duty) {
-        if let Some(sleepers) = self.sleepers(kind) {
-            sleepers.notify_one();
-        }
+        self.sleepers.notify_all();
     }
 
     /// Adds the pieces of the body with this number, as soon as each digest has room.
@@ -256,22 +239,31 @@ impl HashQueue {
             backlogs.sha256.push(digest.id, bytes, urgency, now);
         }
         drop(backlogs);
-        for (_, sleepers) in &self.duties {
-            sleepers.notify_one();
-        }
+        self.sleepers.notify_one();
     }
 
     fn is_alone(&self, body: Option<u64>) -> bool {
         let now = self.clock.monotonic();
-        let overlap = &mut lock(&self.backlogs).overlap;
+        let Backlogs {
+            md5,
+            sha256,
+            overlap,
+            ..
+        } = &mut *lock(&self.backlogs);
+        // An upload has at most one MD5, but can have many SHA-256s.
+        let uploads = if md5.is_empty() {
+            sha256.len()
+        } else {
+            md5.len()
+        };
         if let Some(body) = body {
-            overlap.note(body, now);
+            overlap.note(body, uploads, now);
         }
         overlap.is_alone(now)
     }
 
-    fn run(&self, duty: Duty) {
-        while let Some(mut batch) = self.next_batch(duty) {
+    fn run(&self) {
+        while let Some(mut batch) = self.next_batch() {
             add_both(additions(&mut batch.md5), additions(&mut batch.sha256));
             self.md5_metrics.count(batch.md5.len());
             self.sha256_metrics.count(batch.sha256.len());
@@ -287,8 +279,7 @@ impl HashQueue {
     }
 
     /// Sleeps until a batch is due. Returns `None` when the thread ends.
-    fn next_batch(&self, duty: Duty) -> Option<HashBatch> {
-        let sleepers = self.sleepers(duty)?;
+    fn next_batch(&self) -> Option<HashBatch> {
         let mut backlogs = lock(&self.backlogs);
         let (now, cpus) = loop {
             if backlogs.is_closed && backlogs.md5.is_empty() && backlogs.sha256.is_empty() {
@@ -296,21 +287,15 @@ impl HashQueue {
             }
             let now = self.clock.monotonic();
             let cpus = backlogs.cpus(&self.load, now);
-            backlogs = match backlogs.delay(duty, now, cpus) {
+            backlogs = match backlogs.delay(now, cpus) {
                 Some(delay) if delay.is_zero() => break (now, cpus),
-                Some(delay) => ignore_poison(sleepers.wait_timeout(backlogs, delay)).0,
-                None => ignore_poison(sleepers.wait(backlogs)),
+                Some(delay) => ignore_poison(self.sleepers.wait_timeout(backlogs, delay)).0,
+                None => ignore_poison(self.sleepers.wait(backlogs)),
             };
         };
-        let mut batch = HashBatch::default();
-        if duty.includes(Duty::Md5) {
-            batch.md5 = backlogs.md5.take(self.threads_per_duty, cpus);
-        }
-        if duty.includes(Duty::Sha256) {
-            batch.sha256 = backlogs.sha256.take(self.threads_per_duty, cpus);
-        }
-        if self.threads_per_duty > 1 && backlogs.delay(duty, now, cpus) == Some(Duration::ZERO) {
-            sleepers.notify_one();
+        let batch = backlogs.take(self.threads, now, cpus);
+        if backlogs.delay(now, cpus) == Some(Duration::ZERO) {
+            self.sleepers.notify_one();
         }
         Some(batch)
     }
@@ -351,7 +336,7 @@ impl<R: QueuedRounds> QueuedDigest<R> {
                 now,
             );
             if poll.is_pending() {
-                self.queue.wake(R::DUTY);
+                self.queue.sleepers.notify_one();
             }
             poll
         })

@@ -3,20 +3,19 @@ use std::time::Duration;
 
 use cairn_digest::{Md5, Sha256};
 
-use super::backlog::{BEHIND, CpuUse, DigestBacklog, DigestId, FULL_BATCH, LOAD_INTERVAL, SLICE};
+use super::backlog::{
+    AWAITED_NANOS_PER_BYTE, BEHIND, CpuUse, DigestBacklog, DigestId, FULL_BATCH, LOAD_INTERVAL,
+    PATIENCE, SLICE,
+};
 use super::queue::{ALONE_AFTER, UploadOverlap};
 use super::*;
 
 const LONG: u64 = 1 << 20;
 const NOW: Duration = Duration::from_secs(7);
 const DUE: Option<Duration> = Some(Duration::ZERO);
-const BOTH: &[Duty] = &[Duty::Both];
-const APART: &[Duty] = &[Duty::Sha256, Duty::Md5];
 
-fn hashing(threads: usize, duties: &[Duty]) -> Arc<Hashing> {
-    let mut hashing = Hashing::default();
-    hashing.queue = HashQueue::start(threads, duties, &Registry::new());
-    Arc::new(hashing)
+fn hashing(threads: usize) -> Arc<Hashing> {
+    Arc::new(Hashing::start(threads, &Registry::new()))
 }
 
 /// Hashes a body with signed ranges, whose pieces are stored with a few more bytes.
@@ -68,8 +67,8 @@ async fn hash(hashing: Arc<Hashing>, number: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "full check: slow"]
 async fn each_body_chunk_and_range_gets_its_own_digest() {
-    for (threads, duties) in [(0, BOTH), (1, BOTH), (3, BOTH), (2, APART), (5, APART)] {
-        let hashing = hashing(threads, duties);
+    for threads in [0, 1, 2, 5] {
+        let hashing = hashing(threads);
         let tasks: Vec<_> = (0..20)
             .map(|number| tokio::spawn(hash(Arc::clone(&hashing), number)))
             .collect();
@@ -81,7 +80,7 @@ async fn each_body_chunk_and_range_gets_its_own_digest() {
 
 #[tokio::test]
 async fn threads_finish_the_open_digests_and_then_end() {
-    let hashing = hashing(2, APART);
+    let hashing = hashing(2);
     let queue = Arc::downgrade(hashing.queue.as_ref().unwrap());
     assert!(matches!(
         hashing.digest::<md5::Rounds>(SHORT),
@@ -114,12 +113,12 @@ fn add(backlog: &mut Md5Backlog, len: usize, urgency: Urgency) -> DigestId {
 
 #[test]
 fn pieces_wait_for_a_full_batch_or_their_deadline() {
-    let (mut backlog, patience) = (Md5Backlog::new(), Urgency::Relaxed.patience());
+    let mut backlog = Md5Backlog::new();
     assert_eq!(backlog.delay(NOW, CpuUse::Idle), None);
     for _ in 1..FULL_BATCH {
         add(&mut backlog, 1, Urgency::Relaxed);
-        assert_eq!(backlog.delay(NOW, CpuUse::Idle), Some(patience));
-        assert_eq!(backlog.delay(NOW + patience, CpuUse::Busy), DUE);
+        assert_eq!(backlog.delay(NOW, CpuUse::Idle), Some(PATIENCE));
+        assert_eq!(backlog.delay(NOW + PATIENCE, CpuUse::Busy), DUE);
     }
     add(&mut backlog, 1, Urgency::Relaxed);
     assert_eq!(backlog.delay(NOW, CpuUse::Busy), DUE);
@@ -128,13 +127,16 @@ fn pieces_wait_for_a_full_batch_or_their_deadline() {
 #[test]
 fn an_upload_waits_only_briefly_and_while_the_cpus_are_busy() {
     let mut backlog = Md5Backlog::new();
-    let id = add(&mut backlog, 1, Urgency::Relaxed);
+    let id = add(&mut backlog, 1 << 20, Urgency::Relaxed);
     assert!(backlog.poll_pieces(id, 1, Waker::noop(), NOW).is_ready());
     assert!(backlog.poll_pieces(id, 0, Waker::noop(), NOW).is_pending());
     assert_eq!(backlog.delay(NOW, CpuUse::Idle), DUE);
     assert_eq!(backlog.delay(NOW, CpuUse::Busy), Some(LOAD_INTERVAL));
     assert_eq!(
-        backlog.delay(NOW + Urgency::Awaited.patience(), CpuUse::Busy),
+        backlog.delay(
+            NOW + Duration::from_nanos(AWAITED_NANOS_PER_BYTE << 20),
+            CpuUse::Busy
+        ),
         DUE
     );
     backlog.push(id, Bytes::from("needs its memory"), Urgency::Immediate, NOW);
@@ -184,14 +186,14 @@ fn a_short_piece_ends_before_long_pieces_and_a_closed_digest_is_skipped() {
 }
 
 #[test]
-fn consecutive_uploads_are_alone() {
+fn consecutive_uploads_and_pairs_are_alone() {
     let mut overlap = UploadOverlap::default();
-    for body in [0, 0, 1, 1, 2] {
-        overlap.note(body, NOW);
+    for (body, uploads) in [(0, 9), (0, 9), (1, 9), (2, 9), (1, 2), (2, 2)] {
+        overlap.note(body, uploads, NOW);
         assert!(overlap.is_alone(NOW));
     }
-    overlap.note(1, NOW);
+    overlap.note(1, 3, NOW);
     assert!(!overlap.is_alone(NOW));
-    overlap.note(1, NOW + ALONE_AFTER);
+    overlap.note(1, 3, NOW + ALONE_AFTER);
     assert!(overlap.is_alone(NOW + ALONE_AFTER));
 }
