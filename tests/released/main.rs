@@ -22,6 +22,7 @@ mod digests_and_leases;
 mod due_chunks;
 mod export;
 mod growth;
+mod level_26;
 mod life;
 mod members;
 mod offered;
