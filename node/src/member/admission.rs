@@ -16,8 +16,12 @@ use cairn_wire::metadata::{MembersAnswer, Node, Refusal, RegisterNode};
 
 use super::peers::{Peers, members_of};
 use super::{Inviter, returning};
+use crate::startup_calls;
 
 const OTHER_MASTER_KEY: &str = "this is not the master key of the cluster. Give --master-key-file or CAIRN_MASTER_KEY the key of the other members, or leave the key out if they are started without one";
+
+/// The highest feature level of the releases that do not name their level when they join.
+const UNREPORTED_LEVEL: u32 = 25;
 
 /// The voter's side of a join. The leader decides, and every voter can sign the certificate.
 #[derive(Debug)]
@@ -68,6 +72,16 @@ fn judge(refusal: Refusal, detail: &str) -> Result<(), NotAdmitted> {
     }
 }
 
+/// Refuses a voter that could not apply the log. It would get its vote, stop, and leave a small cluster without a majority.
+fn check_voter_level(reported: u32, cluster_level: u32) -> Result<(), NotAdmitted> {
+    if reported.max(UNREPORTED_LEVEL) >= cluster_level {
+        return Ok(());
+    }
+    Err(refused(
+        "this release of cairn is too old for the cluster's feature level. Install the release that the other members run, and start it again",
+    ))
+}
+
 impl VoterAdmission {
     async fn register(
         metadata: &dyn MetadataService,
@@ -114,6 +128,10 @@ impl Admission for VoterAdmission {
         let (Some(metadata), Some(peers)) = (self.metadata.get(), self.peers.get()) else {
             return Err(later("it is starting"));
         };
+        if roles.has(Role::MetadataVoter) {
+            let cluster = startup_calls::cluster(metadata.as_ref()).await;
+            check_voter_level(join.feature_level, cluster.map_err(later)?.feature_level)?;
+        }
         let granted =
             returning::grant_token(metadata.as_ref(), &self.authority, &node, &join.secret);
         granted.await.map_err(later)?;
@@ -184,5 +202,19 @@ mod tests {
     fn the_cluster_knows_a_token_by_its_sha256() {
         let empty = digest(b"");
         assert_eq!(empty[..4], [0xe3, 0xb0, 0xc4, 0x42]);
+    }
+
+    #[test]
+    fn a_voter_must_support_the_level_of_the_cluster() {
+        for (reported, cluster_level) in [(0, 19), (0, 25), (26, 25), (26, 26)] {
+            assert_eq!(check_voter_level(reported, cluster_level), Ok(()));
+        }
+        for (reported, cluster_level) in [(0, 26), (26, 27)] {
+            assert!(
+                !check_voter_level(reported, cluster_level)
+                    .unwrap_err()
+                    .later
+            );
+        }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_keys::MasterKey;
+use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{NodeId, typed};
 use cairn_rpc::quic::join::{self, JoinError, JoinToken};
 use cairn_rpc::quic::{NodeKey, Role, Roles};
@@ -183,6 +184,7 @@ fn need(token: Option<&TokenSource>) -> Result<&TokenSource, Fatal> {
 fn request(profile: &Profile, key: &NodeKey, address: &str, token: &JoinToken) -> Join {
     Join {
         proof: Bytes::new(),
+        feature_level: FEATURE_LEVEL,
         secret: Bytes::copy_from_slice(token.secret.as_slice()),
         node: Some(Node {
             node: profile.node.0,

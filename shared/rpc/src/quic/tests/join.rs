@@ -96,7 +96,7 @@ impl Scene {
                 public_key: Bytes::copy_from_slice(&named.0),
                 ..Node::default()
             }),
-            proof: Bytes::new(),
+            ..Join::default()
         };
         let address = &self.token.addresses[0];
         join(address, &self.token, requested, held, &self.clock).await
@@ -116,7 +116,7 @@ impl Scene {
                     public_key: Bytes::copy_from_slice(&key.public().0),
                     ..Node::default()
                 }),
-                proof: Bytes::new(),
+                ..Join::default()
             }),
             key_proof: Bytes::new(),
         };
