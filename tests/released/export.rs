@@ -1,5 +1,6 @@
 //! `cairn export` reads the directories of every feature level without a server having converted them.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -36,12 +37,29 @@ fn listed(folder: &Path) -> Vec<serde_json::Value> {
         .collect()
 }
 
-/// Exports an archive, and compares the files with the objects that a server then has.
+/// Exports each store of an archive.
 fn exports(archive: &str) {
+    let unpacked = Site::new(0);
+    release::unpack(&format!("../{archive}"), unpacked.home());
+    let mut stores: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
+    for dir in entries(unpacked.home()) {
+        if dir.join("shards").is_dir() {
+            let identity = std::fs::read_to_string(dir.join("cairn-directory.toml"));
+            let identity = identity.expect("a data directory has an identity");
+            let store = identity.lines().filter(|line| line.starts_with("cluster"));
+            stores.entry(store.collect()).or_default().push(dir);
+        }
+    }
+    assert!(!stores.is_empty(), "{archive}");
+    for directories in stores.into_values() {
+        exports_store(archive, directories);
+    }
+}
+
+/// Exports a store, and compares the files with the objects that a server then has.
+fn exports_store(archive: &str, directories: Vec<PathBuf>) {
     let mut site = Site::new(0);
-    release::unpack(&format!("../{archive}"), site.home());
-    site.directories = entries(site.home());
-    site.directories.retain(|dir| dir.join("shards").is_dir());
+    site.directories = directories;
     let folder = site.home().join("exported");
     let mut export = Command::new(binary::cairn());
     let output = export
