@@ -138,6 +138,10 @@ impl Survival {
     /// The number of parts that the store can lose while none is missing.
     #[must_use]
     pub fn losses(&self) -> usize {
+        // The coding protects nothing until a new cluster has the parts for it.
+        if self.codings.awaited.is_some() {
+            return 0;
+        }
         let copies = self.copies_wanted().min(self.parts).saturating_sub(1);
         match self.part {
             Part::Directory => self.coding.parity().min(copies),
@@ -172,6 +176,7 @@ impl Survival {
     pub fn losses_now(&self) -> Option<usize> {
         let left = match self.repair.counted_spare {
             Some(spare) => usize::try_from(spare).ok()?.min(self.losses()),
+            None if self.codings.awaited.is_some() => 0,
             None => self.losses().checked_sub(self.incomplete)?,
         };
         let copies = self.repair.metadata_copies;
@@ -526,6 +531,19 @@ mod tests {
         assert_eq!(nodes.data(), "4+2: survives the loss of any 2 of 6 nodes");
         let young = Survival { parts: 3, ..nodes };
         assert_eq!(young.data(), "4+2: needs 6 nodes, and there are 3");
+    }
+
+    #[test]
+    fn a_cluster_that_waits_for_machines_tolerates_no_failure() {
+        for incomplete in [0, 1] {
+            let mut young = Survival {
+                parts: 2,
+                incomplete,
+                ..cluster(2, &[])
+            };
+            young.codings.awaited = Some("4+2 needs at least 6 nodes".to_owned());
+            assert_eq!((young.losses(), young.losses_now()), (0, Some(0)));
+        }
     }
 
     /// The metadata of a server is in three directories, and all of them may be among the lost ones.
