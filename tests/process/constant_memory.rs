@@ -90,8 +90,7 @@ fn slow_downloads_and_many_uploads_stay_within_the_bound() {
         let response = upload.receive("PUT");
         assert_eq!(response.expect("the server answers").status, 200);
     });
-    // On a slow machine, reading all of them takes so long that the server closes the last ones as stalled.
-    let every = if skip::long_run() { 10 } else { 50 };
+    let every = if skip::long_run() { 1 } else { 50 };
     for mut download in downloads.into_iter().step_by(every) {
         assert!(download.receive("GET").expect("the download ends").body == body);
     }
