@@ -71,6 +71,12 @@ class Minio(Server):
         super().__init__(program, folder, port)
         self.mc_program = mc
 
+    def client(self, who=ROOT):
+        """MinIO sometimes closes a connection just when it is reused, and the clients never retry."""
+        client = super().client(who)
+        client.close()
+        return client
+
     def start(self):
         self.launch("--address", self.address)
 
