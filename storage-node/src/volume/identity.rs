@@ -263,6 +263,22 @@ pub(super) fn read(disk: &dyn Disk) -> Result<Option<VolumeIdentity>, OpenError>
     }
 }
 
+/// Tells a bad sector from a device that fails every read, by reading the identity from the device too. The shards on such a
+/// device may be intact, for example behind a failed controller.
+pub(super) fn check_device(disk: &dyn Disk) -> io::Result<()> {
+    let file = disk.open(FILE, OpenMode::Existing, Access::Buffered);
+    let read = file.and_then(|file| {
+        file.forget_cached()?;
+        file.read_at(&mut [0; LEN], 0)
+    });
+    match read {
+        Err(error) if access::is_damage(&error) && error.kind() != io::ErrorKind::NotFound => {
+            Err(named(disk, FILE, &error))
+        }
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
 fn write(disk: &dyn Disk, identity: &VolumeIdentity) -> io::Result<()> {
     let file = match disk.open(FILE, OpenMode::CreateNew, Access::Buffered) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {

@@ -141,7 +141,7 @@ impl Volume {
             }
             // Compaction, a delete or a repair may have moved the record since it was located.
             if self.is_live(&entry)? {
-                self.report(&entry, problem.clone());
+                self.report(&entry, problem.clone())?;
                 return Err(ShardError::Corrupt(problem));
             }
         }

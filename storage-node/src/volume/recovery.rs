@@ -29,7 +29,7 @@ use super::files::{self, Files};
 use super::index::{Entry, Index, SegmentRow, StateRow};
 use super::ledger::{Ledger, Phase, Place, Segment};
 use super::span::{self, Source};
-use super::{OpenError, RecordedCounter, salt};
+use super::{OpenError, RecordedCounter, identity, salt};
 use crate::format::{Salt, SegmentHeader};
 use crate::tuning::UNIT_U64;
 use admit::{Admission, Tombstones, admit};
@@ -206,6 +206,10 @@ impl Recovery<'_> {
         };
         for number in &unknown {
             self.scan(*number, tombstones, &mut found)?;
+        }
+        // A segment is scanned only once, so the index would never get the records that a failed device has hidden.
+        if found.has_unreadable || !unknown.is_empty() {
+            identity::check_device(self.disk)?;
         }
         // The index lists the shards that those tombstones have deleted, even if their space was freed.
         if was_closed && found.has_cancelled_tombstones {

@@ -7,7 +7,7 @@ use cairn_world::DiskFile;
 
 use super::index::Entry;
 use super::span::{self, Source};
-use super::{Damage, Unreadable, Volume};
+use super::{Damage, Unreadable, Volume, identity};
 use crate::format::checksum::{Crc32c, crc32c};
 use crate::format::record::{decode_header, decode_trailer, encode_header};
 use crate::format::{HEADER_LEN, Salt, Shape, Trailer, cell};
@@ -244,7 +244,7 @@ impl Volume {
             return Ok(None);
         }
         let reason = verdict.problem.clone().unwrap_or_default();
-        self.report(entry, reason);
+        self.report(entry, reason)?;
         Ok(Some(verdict))
     }
 
@@ -266,7 +266,11 @@ impl Volume {
     }
 
     /// Adds a damaged shard to the log, from which it is reported for repair.
-    pub(crate) fn report(&self, entry: &Entry, reason: String) {
+    ///
+    /// # Errors
+    /// `Failed` if the whole disk is unreadable. The disk then fails, and the shard does not count as damaged.
+    pub(crate) fn report(&self, entry: &Entry, reason: String) -> Result<(), ShardError> {
+        identity::check_device(self.disk()).map_err(|error| self.poison("a read", &error))?;
         tracing::warn!(
             disk = %self.id(), incarnation = %entry.shape.incarnation, shard = entry.shape.shard,
             segment = entry.place.segment, unit = entry.place.unit, reason, "a shard is damaged"
@@ -277,5 +281,6 @@ impl Volume {
             chunk: entry.chunk,
             reason,
         });
+        Ok(())
     }
 }

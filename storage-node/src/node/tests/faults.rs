@@ -96,6 +96,45 @@ fn an_unreadable_cell_is_corrupt_and_the_disk_stays_up() {
 }
 
 #[test]
+fn a_disk_that_fails_every_read_has_failed_and_has_no_damaged_shards() {
+    let rig = Rig::new(1);
+    let name = Name::new(1, LARGE);
+    rig.put(name).unwrap();
+    let entry = rig.volume().locate(name.incarnation(), name.shard);
+    rig.sim.inject(Fault::new(FaultOn::Read).lasting());
+    let verdict = rig.volume().verify(&entry.unwrap().unwrap());
+    assert!(matches!(verdict, Err(ShardError::Failed(_))));
+    let read = now(rig.node.read(name.read(rig.disk)));
+    assert!(matches!(read, Err(ShardError::Failed(_))));
+    assert!(rig.node.take_damage(rig.disk).unwrap().is_empty());
+    is_poisoned(&rig, name);
+}
+
+#[test]
+fn a_disk_that_becomes_unreadable_during_recovery_loses_no_shard() {
+    let rig = Rig::new(1);
+    let names = Vec::from_iter((0..4).map(|counter| Name::new(counter, LARGE)));
+    for name in &names {
+        rig.put(*name).unwrap();
+    }
+    for nth in 1.. {
+        let (sim, store) = (rig.sim.after_crash(1), MemoryStore::new());
+        sim.inject(Fault::new(FaultOn::Read).nth(nth).lasting());
+        let first = Rig::open(sim.clone(), store.clone());
+        let has_opened = first.is_ok();
+        sim.clear_faults();
+        let opened = first.or_else(|_| Rig::open(sim, store)).unwrap();
+        for name in &names {
+            assert_eq!(opened.get(*name), Found::Exact, "from read {nth}");
+        }
+        if has_opened {
+            assert!(nth > 2, "no read of a segment has failed");
+            break;
+        }
+    }
+}
+
+#[test]
 fn a_spot_unreadable_during_recovery_hides_nothing_else() {
     let rig = Rig::new(1);
     let names: Vec<Name> = (0..6).map(|counter| Name::new(counter, SMALL)).collect();
