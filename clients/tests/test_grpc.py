@@ -1,5 +1,6 @@
 """The cases of `/cas`, of changes and of jobs, with gRPC clients that are generated for Python and Go."""
 
+import ctypes
 import hashlib
 import json
 import os
@@ -7,6 +8,7 @@ import re
 import statistics
 import sys
 import threading
+import time
 from pathlib import Path
 
 import boto3
@@ -290,8 +292,10 @@ def test_a_call_without_a_token_is_told_how_to_get_one():
 
 
 def server_seconds():
-    threads = Path(f"/proc/{os.environ['CAIRN_SERVER_PID']}/task").iterdir()
-    return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9
+    """The CPU time of the server, including that of threads that have ended."""
+    clock = ctypes.c_int()
+    assert ctypes.CDLL(None).clock_getcpuclockid(int(os.environ["CAIRN_SERVER_PID"]), ctypes.byref(clock)) == 0
+    return time.clock_gettime(clock.value)
 
 
 @pytest.mark.skipif(not IS_LONG, reason="measures processor time")
