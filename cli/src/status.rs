@@ -98,10 +98,10 @@ impl StatusReport {
         match client.fetch::<StoreStatus>("/v1/status") {
             Ok(status) => (self.problems, self.overview) = (status.problems, Some(status.overview)),
             Err(error) => {
-                let text = format!(
-                    "{} They need the credentials of an operator, and a server of release 0.4.0 or later.",
-                    sentence(&error.to_string())
-                );
+                let mut text = sentence(&error.to_string());
+                if !error.has_code("ServiceUnavailable") {
+                    text += " They need the credentials of an operator, and a server of release 0.4.0 or later.";
+                }
                 return self.problems.push(Problem::new(
                     Severity::Warning,
                     "The details cannot be read",
