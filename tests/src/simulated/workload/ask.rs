@@ -215,6 +215,7 @@ fn late_error(reply: Received) -> Received {
     let is_error = text.is_some_and(|text| text.trim_ascii_start().starts_with(b"<Error>"));
     if answer.status == 200 && is_error {
         answer.status = match document::code(&answer.text()).as_str() {
+            "InvalidArgument" | "InvalidRequest" => 400,
             "NoSuchBucket" | "NoSuchKey" | "NoSuchUpload" => 404,
             "OperationAborted" | "ConditionalRequestConflict" => 409,
             "PreconditionFailed" => 412,
@@ -333,6 +334,7 @@ mod tests {
             }
         };
         let error = |code: &str| status(&format!("<Error><Code>{code}</Code></Error>"));
+        assert_eq!(error("InvalidRequest"), 400);
         assert_eq!(error("NoSuchKey"), 404);
         assert_eq!(error("PreconditionFailed"), 412);
         assert_eq!(error("ServiceUnavailable"), 500);
