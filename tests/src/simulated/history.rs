@@ -175,16 +175,6 @@ impl History {
         inner.calls.push(called);
     }
 
-    /// Whether a request with this target has received a successful response at or after `since_secs`.
-    #[must_use]
-    pub fn has_succeeded(&self, target: &str, since_secs: u64) -> bool {
-        self.inner().calls.iter().any(|call| {
-            call.target == target
-                && call.when.answered_secs >= since_secs
-                && (200..300).contains(&call.status)
-        })
-    }
-
     /// Gives access to the known bodies.
     pub fn forms<T>(&self, ask: impl FnOnce(&mut Forms) -> T) -> T {
         ask(&mut self.inner().forms)

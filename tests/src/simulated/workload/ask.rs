@@ -7,7 +7,7 @@ use cairn_compat_suite::Call;
 
 use super::client::Client;
 use super::{Kind, document};
-use crate::simulated::history::{self, Called, History, Time, When};
+use crate::simulated::history::{self, Called, Time, When};
 use crate::simulated::transport::{Answer, Received};
 
 /// Time limit of a request. It is longer than the pauses that buggify adds to reads.
@@ -119,9 +119,7 @@ impl Client {
             called_secs: begun.secs,
             answered_secs: self.transport().now_secs(),
         };
-        if let Some(undue) = undue(&reply).filter(|_| begun.calm && self.history().is_calm())
-            && !met_replaced_bucket(self.history(), &target, &when, &reply)
-        {
+        if let Some(undue) = undue(&reply).filter(|_| begun.calm && self.history().is_calm()) {
             self.fault(
                 &when,
                 &target,
@@ -189,20 +187,6 @@ fn undue(reply: &Received) -> Option<String> {
         )),
         Received::Answer(_) => None,
     }
-}
-
-/// Whether a PUT has received 503 because its bucket was deleted and created again. A gateway caches a bucket for one
-/// second, and cannot commit the bytes that it has stored for the old bucket.
-fn met_replaced_bucket(history: &History, target: &str, when: &When, reply: &Received) -> bool {
-    let path = target.strip_prefix("PUT /");
-    let Some((bucket, _key)) = path.and_then(|path| path.split_once('/')) else {
-        return false;
-    };
-    let since_secs = when.called_secs.saturating_sub(1);
-    let has_succeeded = |method| history.has_succeeded(&format!("{method} /{bucket}?"), since_secs);
-    matches!(reply, Received::Answer(answer) if answer.status == 503)
-        && has_succeeded("DELETE")
-        && has_succeeded("PUT")
 }
 
 /// A long copy can fail after the server has sent status 200. As in SDKs, such a response counts with the
@@ -283,45 +267,6 @@ mod tests {
             headers: Vec::new(),
             body: Bytes::copy_from_slice(body.as_bytes()),
         })
-    }
-
-    #[test]
-    fn only_a_put_just_after_the_replacement_of_its_bucket_may_receive_503() {
-        let at = |secs| When {
-            time: Time {
-                client: 0,
-                called: 0,
-                answered: 0,
-            },
-            called_secs: secs,
-            answered_secs: secs,
-        };
-        let history = History::new();
-        for (target, status) in [
-            ("DELETE /replaced?", 204),
-            ("PUT /replaced?", 200),
-            ("DELETE /deleted?", 204),
-            ("DELETE /kept?", 409),
-            ("PUT /kept?", 200),
-        ] {
-            let called = Called {
-                when: at(10),
-                kind: "",
-                target: target.to_owned(),
-                gateway: 0,
-                status,
-            };
-            history.called(called, history::Received::Unknown);
-        }
-        let is_allowed = |target, secs, status| {
-            met_replaced_bucket(&history, target, &at(secs), &answer(status, ""))
-        };
-        assert!(is_allowed("PUT /replaced/key?", 11, 503));
-        assert!(!is_allowed("PUT /replaced/key?", 12, 503));
-        assert!(!is_allowed("PUT /replaced/key?", 11, 500));
-        assert!(!is_allowed("GET /replaced/key?", 11, 503));
-        assert!(!is_allowed("PUT /deleted/key?", 11, 503));
-        assert!(!is_allowed("PUT /kept/key?", 11, 503));
     }
 
     #[test]
