@@ -3,6 +3,7 @@
 //! A write is decided with a row of the bucket that may be outdated by a second. Its command names
 //! the revision of the settings in that row, and the metadata refuses it if the bucket has another
 //! one. The service then reads the bucket and decides again, so a new `Deny` takes effect at once.
+//! The same happens if the bucket was deleted and created again.
 
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use cairn_policy::RequestedAcl;
 use cairn_wire::commands;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
+use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::entry::Command;
 
 use super::{WritePermit, Writing};
@@ -45,7 +47,7 @@ impl BucketAccess {
 }
 
 impl Service {
-    /// Commits a `PutObject` command.
+    /// Commits a `PutObject` command. Also returns the new access if the write was decided again.
     ///
     /// # Errors
     /// Those of the commit, `AccessDenied` if the new settings do not allow the write, and `ServiceUnavailable` if
@@ -56,7 +58,7 @@ impl Service {
         session: &Entered,
         requested: Requested<'_>,
         mut command: Command,
-    ) -> Result<wire::Reply, WriteError> {
+    ) -> Result<(wire::Reply, Option<BucketAccess>), WriteError> {
         permit.access().name_settings(&mut command);
         session.name_origin(&mut command);
         let named = Arc::new(command);
@@ -65,31 +67,37 @@ impl Service {
                 refusal: Refusal::RowChanged,
                 ..
             }) => {}
-            outcome => return Ok(outcome?),
+            Err(CommitError::Refused {
+                refusal: Refusal::NoSuchBucket,
+                ..
+            }) if permit.access().assumed_settings().is_some() => {}
+            outcome => return Ok((outcome?, None)),
         }
-        let command = self.decide_again(permit, requested, Arc::unwrap_or_clone(named));
-        let command = command.await.map_err(WriteError::Body)?;
-        Ok(session.propose(command).await?)
+        let decided = self.decide_again(permit, requested, Arc::unwrap_or_clone(named));
+        let (command, access) = decided.await.map_err(WriteError::Body)?;
+        Ok((session.propose(command).await?, Some(access)))
     }
 
-    /// Returns the command that the current settings of the bucket make of a write.
+    /// Returns the command that the current settings of the bucket make of a write, and the access with these settings.
     #[boxed]
     async fn decide_again(
         &self,
         permit: &WritePermit<'_>,
         requested: Requested<'_>,
         mut command: Command,
-    ) -> Result<Command, S3Error> {
+    ) -> Result<(Command, BucketAccess), S3Error> {
         let (before, key) = (permit.access(), permit.key());
         let now = self.open_again(before).await?;
-        if now.bucket().id != before.bucket().id {
-            let name = before.bucket().name.as_str();
-            return Err(S3Error::new(Code::NoSuchBucket).with("BucketName", name));
-        }
         now.name_settings(&mut command);
         let Command::PutObject(put) = &mut command else {
             return Err(S3Error::new(Code::InternalError));
         };
+        let is_replaced = put.bucket != now.bucket().id;
+        if is_replaced && !fits_new_bucket(put, before, &now) {
+            let name = before.bucket().name.as_str();
+            return Err(S3Error::new(Code::NoSuchBucket).with("BucketName", name));
+        }
+        put.bucket = now.bucket().id;
         let row = put.attributes.get_or_insert_default();
         let headers = attributes::to_headers(row);
         let writing = Writing {
@@ -98,12 +106,16 @@ impl Service {
         };
         let permit = self.permit_write(&now, key, writing.only_if(requested.conditions));
         let permit = permit.await?;
+        if is_replaced {
+            self.check_additions(&now, !headers.tags.is_empty(), headers.lock)
+                .await?;
+        }
         self.check_encryption_again(before, &now, requested.encryption)?;
         let new = self.new_object(&permit, requested.acl).await?;
         row.acl = new.acl;
         row.storage_class = self.class_of_new(&now, requested.class).await?;
         put.owner = new.owner;
-        Ok(command)
+        Ok((command, now))
     }
 
     /// Checks that the stored bytes are encrypted as the new settings of the bucket demand.
@@ -121,4 +133,26 @@ impl Service {
             "The encryption setting of the bucket was changed during the upload. Please try again.";
         Err(S3Error::because(Code::ServiceUnavailable, message))
     }
+}
+
+/// Whether a write that was prepared for a deleted bucket can be committed in the new bucket of the same name.
+fn fits_new_bucket(put: &wire::PutObject, deleted: &BucketAccess, new: &BucketAccess) -> bool {
+    // Chunks and encryption keys belong to an account, and staged pages belong to a bucket.
+    let is_same_account = deleted.bucket().owner == new.bucket().owner
+        && deleted.bucket().domain == new.bucket().domain;
+    let is_staged = match put
+        .content
+        .as_ref()
+        .and_then(|content| content.place.as_ref())
+    {
+        Some(Place::Pages(_) | Place::PartPages(_)) => true,
+        Some(Place::Inline(_) | Place::Extents(_)) | None => false,
+    };
+    // An import has to prepare each write before its body is read.
+    let involves_import = new.settings().import_source.is_some()
+        || put
+            .attributes
+            .as_ref()
+            .is_some_and(|row| row.original_ms != 0);
+    is_same_account && !is_staged && !involves_import
 }

@@ -8,9 +8,9 @@ use cairn_fakes::keyspace::usage::BucketUsageKey;
 use cairn_fakes::{Call, FakeMetadata, Fault, HandClock};
 use cairn_objects::settings::Tagging;
 use cairn_objects::{BucketName, Code, S3Error};
-use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::Versioning::{Enabled, Suspended};
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{Bucket, Refusal};
 
 use super::*;
 use crate::BucketAccess;
@@ -216,9 +216,10 @@ async fn a_bucket_that_another_gateway_has_removed_takes_no_write() {
 }
 
 /// Replaces the bucket by a new one with the same name, as another gateway can.
-fn replace_bucket(metadata: &FakeMetadata) {
+fn replace_bucket(metadata: &FakeMetadata, change: fn(&mut Bucket)) {
     let (old, mut bucket) = metadata.rows::<BucketKey>().remove(0);
     bucket.id += 1_000;
+    change(&mut bucket);
     let name = BucketNameKey(bucket.name.clone());
     let named = BucketNameRow { id: bucket.id };
     metadata.put_row(&name, &named);
@@ -230,18 +231,31 @@ fn replace_bucket(metadata: &FakeMetadata) {
 async fn a_deletion_reaches_the_bucket_that_was_created_again() {
     let fixture = Fixture::new(false).await;
     assert_eq!(put(&fixture).await, None);
-    replace_bucket(&fixture.metadata);
+    replace_bucket(&fixture.metadata, |_| {});
     assert_eq!(delete(&fixture).await, None);
 }
 
-/// The cached row belongs to the old bucket. A bucket with this name exists, so the client is told to try again.
 #[tokio::test]
-async fn a_write_to_a_bucket_that_was_created_again_has_to_be_repeated() {
+async fn a_write_reaches_the_bucket_that_was_created_again() {
     let fixture = Fixture::new(false).await;
     assert_eq!(put(&fixture).await, None);
-    replace_bucket(&fixture.metadata);
-    assert_eq!(put(&fixture).await, Some(Code::ServiceUnavailable));
+    replace_bucket(&fixture.metadata, |_| {});
     assert_eq!(put(&fixture).await, None);
     let objects = fixture.metadata.rows::<object::ObjectKey>();
     assert_eq!(objects.len(), 2, "one object in each bucket");
+}
+
+#[tokio::test]
+async fn a_write_does_not_follow_a_bucket_name_to_another_account() {
+    let changes: [fn(&mut Bucket); 2] = [
+        |bucket| bucket.owner = "bob".to_owned(),
+        |bucket| bucket.domain += 1,
+    ];
+    for change in changes {
+        let fixture = Fixture::new(false).await;
+        assert_eq!(put(&fixture).await, None);
+        replace_bucket(&fixture.metadata, change);
+        assert_eq!(put(&fixture).await, Some(Code::ServiceUnavailable));
+        assert_eq!(fixture.metadata.rows::<object::ObjectKey>().len(), 1);
+    }
 }

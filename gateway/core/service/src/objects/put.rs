@@ -299,7 +299,8 @@ impl Service {
         };
         let command = Command::PutObject(command);
         let reply = self.propose_put(permit, session, object.requested, command);
-        let reply = reply.await?;
+        let (reply, renewed) = reply.await?;
+        let access = renewed.as_ref().unwrap_or(access);
         let (key, written) = (key.as_str(), Timestamp::from_millis(reply.modified_ms));
         Ok(Committed {
             version_id: written_id(&reply),
