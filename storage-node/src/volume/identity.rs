@@ -14,6 +14,7 @@ use cairn_world::{Access, Disk, Entropy, OpenMode};
 
 use super::files::{self, Files};
 use super::{OpenError, Volume, is_full, salt};
+use crate::format::SegmentHeader;
 use crate::format::checksum::crc32c;
 use crate::format::fields::Fields;
 
@@ -263,8 +264,8 @@ pub(super) fn read(disk: &dyn Disk) -> Result<Option<VolumeIdentity>, OpenError>
     }
 }
 
-/// Tells a bad sector from a device that fails every read, by reading the identity from the device too. The shards on such a
-/// device may be intact, for example behind a failed controller.
+/// Tells a bad sector from a device that fails every read, by reading the identity and a segment header from the device
+/// too. The shards on such a device may be intact, for example behind a failed controller.
 pub(super) fn check_device(disk: &dyn Disk) -> io::Result<()> {
     let file = disk.open(FILE, OpenMode::Existing, Access::Buffered);
     let read = file.and_then(|file| {
@@ -273,10 +274,23 @@ pub(super) fn check_device(disk: &dyn Disk) -> io::Result<()> {
     });
     match read {
         Err(error) if access::is_damage(&error) && error.kind() != io::ErrorKind::NotFound => {
-            Err(named(disk, FILE, &error))
+            match oldest_header(disk) {
+                Some(_) => Ok(()),
+                None => Err(named(disk, FILE, &error)),
+            }
         }
         Ok(_) | Err(_) => Ok(()),
     }
+}
+
+/// Reads the header of the oldest segment from the device. A newer header could still be in the page cache.
+fn oldest_header(disk: &dyn Disk) -> Option<SegmentHeader> {
+    let oldest = segment_numbers(disk).ok()??.into_iter().min()?;
+    let file = disk
+        .open(&files::name(oldest), OpenMode::Existing, Access::Buffered)
+        .ok()?;
+    file.forget_cached().ok()?;
+    salt::read_header(file.as_ref()).ok()?
 }
 
 fn write(disk: &dyn Disk, identity: &VolumeIdentity) -> io::Result<()> {

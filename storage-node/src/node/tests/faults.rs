@@ -111,6 +111,20 @@ fn a_disk_that_fails_every_read_has_failed_and_has_no_damaged_shards() {
 }
 
 #[test]
+fn bad_sectors_in_the_identity_and_in_a_shard_do_not_fail_the_disk() {
+    let rig = Rig::new(1);
+    let name = Name::new(1, LARGE);
+    rig.put(name).unwrap();
+    let (file, at, len) = rig.place(name);
+    let unreadable = || Fault::new(FaultOn::Read).lasting();
+    rig.sim.inject(unreadable().named("identity"));
+    rig.sim
+        .inject(unreadable().named(file).within(at..at + len));
+    assert_eq!(rig.get(name), Found::Corrupt);
+    assert_eq!(state(&rig), DiskState::Ready);
+}
+
+#[test]
 fn a_disk_that_becomes_unreadable_during_recovery_loses_no_shard() {
     let rig = Rig::new(1);
     let names = Vec::from_iter((0..4).map(|counter| Name::new(counter, LARGE)));
