@@ -148,8 +148,9 @@ fn scrub_status(report: &ScrubReport) -> ScrubStatus {
 pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
     let notes = storage.notes();
     let reports = storage.report().into_iter().map(|report| {
+        let shared_device = notes.shared.get(&report.disk);
         let detail = match &report.state {
-            DiskState::Ready => (notes.shared.get(&report.disk))
+            DiskState::Ready => shared_device
                 .map(|device| format!("shares device {device} with another directory"))
                 .unwrap_or_default(),
             DiskState::Failed(why) | DiskState::Unresponsive(why) | DiskState::NotOpened(why) => {
@@ -182,6 +183,7 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
                 .map_or(DiskKind::Unknown, |kind| *kind)
                 .into(),
             condition: condition.into(),
+            shared_device: shared_device.cloned().unwrap_or_default(),
         }
     });
     let left_out = storage.left_out();

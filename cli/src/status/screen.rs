@@ -119,9 +119,12 @@ impl Screen {
                 capacity.disk_bytes,
             ]
             .map(size);
+            let about = if capacity.estimated { "about " } else { "" };
             self.field(
                 "Capacity",
-                &format!("{free} free of {all} for objects; {raw} raw, erasure coding {scheme}"),
+                &format!(
+                    "{free} free of {all} for objects; {about}{raw} raw, erasure coding {scheme}"
+                ),
             );
             if detail != Detail::OneScreen {
                 for unusable in capacity

@@ -178,7 +178,7 @@ impl NamedCluster<'_> {
         };
         let cause = match (&disk.directory, &self.cluster.survival) {
             (None, Some(survival)) if self.cluster.is_single_server() => {
-                format!("missing: {}", survival.missing.join(", "))
+                format!("unavailable directories: {}", survival.missing.join(", "))
             }
             _ => disk.detail.clone().unwrap_or_default(),
         };

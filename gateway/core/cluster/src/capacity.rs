@@ -77,7 +77,8 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
     };
     let is_unmeasured = |disk: &DiskInfo| match &disk.report {
         None => true,
-        Some(report) => disk.is_ready == Some(true) && report.usable.is_none(),
+        Some(report) if disk.is_ready == Some(true) => report.usable.is_none(),
+        Some(report) => report.total == 0 && disk.leaving.is_none(),
     };
     let mut room = StoreCapacity::new(&around_filled(disks, cluster.table(pool), table), table);
     if repair.is_some_and(|repair| repair.refuses_objects) {
@@ -212,6 +213,25 @@ mod tests {
             let ids = rows[0].current.iter().map(AsRef::as_ref);
             let disks = around_filled(ids.zip((0..4).map(disk)).collect(), &rows, table);
             assert_eq!(StoreCapacity::new(&disks, table).free, free, "{filled}");
+        }
+    }
+
+    #[test]
+    fn a_shared_device_counts_once_when_its_directories_fail_or_its_node_is_offline() {
+        for (failed, silent_ms) in [(0, 0), (1, 0), (3, 0), (4, 0), (0, 600_000)] {
+            let (cluster, mut status) = store("disk", &[]);
+            for node in &mut status.nodes {
+                node.silent_ms = silent_ms;
+            }
+            let disks = status.nodes.iter_mut().flat_map(|node| &mut node.disks);
+            for (number, disk) in disks.enumerate() {
+                disk.total = 4_000;
+                disk.shared_device = "8:1".to_owned();
+                disk.ready = number >= failed;
+                disk.detail = format!("remark {}", disk.ready);
+            }
+            let capacity = ClusterInfo::new(&cluster, &status).capacity.unwrap();
+            assert_eq!(capacity.room.disks, 4_000, "{failed} {silent_ms}");
         }
     }
 

@@ -143,6 +143,8 @@ pub struct ReportInfo {
     pub detail: String,
     /// Whether it hangs, or other files have filled it.
     pub condition: wire::DiskCondition,
+    /// Its device, if the node has another directory on that device.
+    pub shared_device: Option<String>,
 }
 
 impl ClusterControl<'_> {
@@ -295,16 +297,24 @@ impl DiskInfo {
                 directory: report.directory.clone(),
                 detail: report.detail.clone(),
                 condition: report.condition(),
+                shared_device: reported_device(report),
             }),
         }
     }
 
-    /// The node and the device of a disk that shares its device with another one. A ready disk has a remark that names
-    /// the device.
+    /// The node and the device of a disk that shares its device with another one.
     pub(super) fn shared_device(&self) -> Option<(u64, &str)> {
-        let remark = self.report.as_ref()?.detail.as_str();
-        (self.is_ready == Some(true) && !remark.is_empty()).then_some((self.node, remark))
+        Some((self.node, self.report.as_ref()?.shared_device.as_deref()?))
     }
+}
+
+fn reported_device(report: &wire::DiskStatus) -> Option<String> {
+    let device = match report.shared_device.as_str() {
+        // Nodes of 0.3.0 and older name the device only in the remark about a ready disk.
+        "" if report.ready => report.detail.as_str(),
+        device => device,
+    };
+    (!device.is_empty()).then(|| device.to_owned())
 }
 
 /// Returns the number of partitions that have a slot on a disk, or that move one to it.
