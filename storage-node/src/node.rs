@@ -120,6 +120,8 @@ pub struct StorageNode {
     disks: RwLock<BTreeMap<DiskId, Arc<DiskSlot>>>,
     /// Notified when a disk is added.
     added: Notify,
+    /// Notified when a disk is added, fails, is isolated or recovers.
+    state_changed: Arc<Notify>,
     /// By the positions of the directories.
     left_out: Mutex<BTreeMap<usize, LeftOut>>,
     notes: Mutex<DirectoryNotes>,
@@ -193,6 +195,7 @@ impl StorageNode {
             clock: Arc::clone(clock),
             disks: RwLock::default(),
             added: Notify::new(),
+            state_changed: Arc::default(),
             left_out: Mutex::default(),
             notes: Mutex::default(),
             partitions: Partitions::default(),
@@ -219,6 +222,7 @@ impl StorageNode {
     /// Replaces what the process knows about the directories.
     pub fn set_notes(&self, notes: DirectoryNotes) {
         *lock(&self.notes) = notes;
+        self.state_changed.notify_one();
     }
 
     /// What the process knows about the directories.

@@ -18,8 +18,6 @@ use cairn_world::{Clock, lock};
 use super::clients::{DiskClients, ReplicaClients};
 use super::members::Members;
 
-/// Interval at which a node reports the state of its disks to the voters.
-const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// Interval at which a process reads the members from the metadata.
 pub const REFRESH_EVERY: Duration = Duration::from_secs(1);
 
@@ -184,7 +182,7 @@ impl Peers {
                 let (network, disks) = (Arc::clone(&self.network), disks.clone());
                 tokio::spawn(async move { network.report(voter, number, disks).await });
             }
-            self.clock.sleep(REPORT_EVERY).await;
+            storage.until_report_is_due(self.clock.as_ref()).await;
         }
     }
 

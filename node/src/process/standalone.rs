@@ -15,8 +15,6 @@ use tokio::task::JoinHandle;
 use crate::member::World;
 use crate::{Fatal, data_dirs};
 
-/// Interval at which the metadata learns the state of the disks.
-const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// How long a start or a stop waits for the counters of the disks.
 const COUNTERS_WITHIN: Duration = Duration::from_secs(10);
 
@@ -48,7 +46,7 @@ impl Standalone {
             loop {
                 let disks = upkeep::status(&self.node);
                 self.metadata.note_status(self.node.id(), disks);
-                self.clock.sleep(REPORT_EVERY).await;
+                self.node.until_report_is_due(self.clock.as_ref()).await;
             }
         };
         tokio::join!(upkeep, report);

@@ -90,6 +90,7 @@ impl StorageNode {
         // The known rows name only the disks that the node had when it read them.
         self.partitions.want(0);
         self.added.notify_one();
+        self.state_changed.notify_one();
         Ok(id)
     }
 

@@ -19,7 +19,7 @@ use cairn_world::{Clock, Disk, Entropy, lock, read_lock, write_lock};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use super::isolation::{Isolation, PAUSE_MAX};
 use super::{DiskReport, DiskSource, DiskState, OpenDisk, StorageNode};
@@ -49,6 +49,7 @@ pub(super) struct DiskSlot {
     pub(super) activity: Arc<Activity>,
     pub(super) isolation: Mutex<Isolation>,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) state_changed: Arc<Notify>,
     /// Whether the last test of the failed disk has found a read-only file system that can be read.
     pub(super) is_read_only: AtomicBool,
     source: DiskSource,
@@ -90,6 +91,7 @@ impl DiskSlot {
             settings: disk.volume.settings.clone(),
             entropy: Arc::clone(&node.entropy),
             clock: Arc::clone(&node.clock),
+            state_changed: Arc::clone(&node.state_changed),
             state: RwLock::new(SlotState::Open(Arc::new(disk))),
         }
     }
@@ -113,6 +115,7 @@ impl DiskSlot {
     async fn keep(self: Arc<Self>) {
         while let Ok(disk) = self.open_disk() {
             disk.volume.failed.notified().await;
+            self.state_changed.notify_one();
             let why = disk.volume.fault().unwrap_or_default().to_owned();
             drop(disk);
             let mut pause = {
@@ -140,6 +143,7 @@ impl DiskSlot {
                     }
                 }
             }
+            self.state_changed.notify_one();
             tracing::warn!(%disk, directory, why, "the disk is open again and accepts writes: check its health");
         }
     }
@@ -154,7 +158,9 @@ impl DiskSlot {
         // A read-only disk still serves reads, so it is closed only if it can be opened again.
         let present = self.blocking(Self::check_present).await;
         let is_read_only = matches!(&present, Err(OpenError::Io(error)) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem);
-        self.is_read_only.store(is_read_only, Ordering::Relaxed);
+        if self.is_read_only.swap(is_read_only, Ordering::Relaxed) != is_read_only {
+            self.state_changed.notify_one();
+        }
         present?;
         if let Some(disk) = self.take_out(format!("{why}, so the disk is being opened again")) {
             self.close(disk).await?;

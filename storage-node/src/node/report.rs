@@ -2,9 +2,10 @@
 //! one that hangs must not delay the heartbeats of its node.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use cairn_model::DiskId;
-use cairn_world::lock;
+use cairn_world::{Clock, lock};
 
 use super::isolation::Delay;
 use super::reopen::{DiskSlot, SlotState};
@@ -12,6 +13,9 @@ use super::{OpenDisk, StorageNode};
 use crate::background::ScrubReport;
 use crate::settings::Drive;
 use crate::volume::MeasuredRoom;
+
+/// The longest time between two reports about the disks.
+const REPORT_EVERY: Duration = Duration::from_secs(2);
 
 /// The state of a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -149,6 +153,16 @@ impl StorageNode {
             self.measure_room();
         }
         self.last_report()
+    }
+
+    /// Waits until the disks have to be reported again. A change of state is reported at once, so that the status does not
+    /// count a disk as protection while it lists the fault of that disk. Only one task may wait.
+    pub async fn until_report_is_due(&self, clock: &dyn Clock) {
+        tokio::select! {
+            biased;
+            () = self.state_changed.notified() => {}
+            () = clock.sleep(REPORT_EVERY) => {}
+        }
     }
 
     pub(super) fn last_report(&self) -> Vec<DiskReport> {

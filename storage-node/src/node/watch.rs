@@ -73,6 +73,9 @@ impl DiskSlot {
         let (after, is_hung) = (isolation.reason(now), isolation.is_hung());
         drop(isolation);
         let (disk, directory) = (self.id(), self.directory.as_str());
+        if before.is_some() != after.is_some() {
+            self.state_changed.notify_one();
+        }
         match (before, after) {
             (None, Some(why)) => tracing::error!(%disk, directory, why, "the disk is isolated"),
             (Some(_), None) => tracing::info!(%disk, directory, "the disk responds again"),

@@ -10,6 +10,7 @@ use cairn_rpc::{ShardError, ShardService};
 use cairn_store::{Batch, MemoryStore, OrderedStore, StoreError};
 use cairn_world::sim::{Fault, FaultOn, SimClock, SimDisk, SimEntropy};
 use cairn_world::{Access, Clock, Disk as _, Entropy, FaultSource as _, OpenMode, lock};
+use futures_util::FutureExt as _;
 
 use super::rig::*;
 use crate::node::{DiskSource, DiskState, StorageNode};
@@ -142,6 +143,31 @@ fn a_disk_that_does_not_open_again_denies_no_shard_and_is_tried_again() {
     *lock(&engine.0) = store;
     pass(&mut keep, &clock, 11);
     assert_healed(&rig);
+}
+
+#[test]
+fn a_failure_and_a_recovery_are_reported_at_once() {
+    let clock = SimClock::new();
+    let (rig, _) = filled(&clock);
+    let mut keep = pin!(rig.node.keep_disks());
+    let is_report_due = || {
+        rig.node
+            .until_report_is_due(&clock)
+            .now_or_never()
+            .is_some()
+    };
+    assert!(is_report_due(), "a disk was added");
+    pass(&mut keep, &clock, 1);
+    assert!(!is_report_due());
+    damage_index(&rig);
+    rig.sim.inject(Fault::new(FaultOn::Sync).lasting());
+    pass(&mut keep, &clock, 1);
+    assert!(is_report_due());
+    pass(&mut keep, &clock, 11);
+    assert!(!is_report_due());
+    rig.sim.clear_faults();
+    pass(&mut keep, &clock, 11);
+    assert!(is_report_due());
 }
 
 #[test]
