@@ -33,7 +33,7 @@ pub(crate) struct Focus {
     pub(crate) ruin: bool,
     /// Uploads that start before a move and end after it, tested at the end.
     pub(crate) late: bool,
-    /// A command that arrives after the end of its session, tested at the end.
+    /// Commands and uploads that outlive their sessions, tested at the end.
     pub(crate) outlived: bool,
     /// A server whose replica lags or hangs, tested at the start. Runs without a planted bug always include it.
     pub(crate) own_replica: bool,
@@ -198,9 +198,10 @@ impl Focus {
                 ..Self::NONE
             }
             .with(&[Call::UploadCreate, Call::UploadPart, Call::UploadRace]),
-            Bug::IncarnationOfClosedSession => Self::on(&[Kind::GatewayCutOff], &[])
-                .pressing(&["put-lingers", "orphans-early"])
-                .with(&[Call::Put]),
+            Bug::IncarnationOfClosedSession => Self {
+                outlived: true,
+                ..Self::NONE
+            },
             _ => return None,
         })
     }

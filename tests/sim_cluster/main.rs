@@ -47,6 +47,7 @@ mod focus;
 mod gateway;
 mod jobs;
 mod late;
+mod lingering;
 mod look;
 mod lost_segments;
 mod machine;

@@ -25,8 +25,8 @@ use crate::options::Options;
 use crate::promises::Loss;
 use crate::trace::Trace;
 use crate::{
-    codings, late, look, lost_segments, observe, outlived, own_replica, promises, receipts,
-    replication, restore, round_trip, ruin, seeded, sites, truth,
+    codings, late, lingering, look, lost_segments, observe, outlived, own_replica, promises,
+    receipts, replication, restore, round_trip, ruin, seeded, sites, truth,
 };
 
 /// Duration of a period without faults. Two slow reads fit into it.
@@ -428,6 +428,10 @@ async fn at_rest(
     if rng.chance(1, 4) || stage.focus.outlived {
         *faults.counts.entry("outlived session").or_default() += 1;
         stage.note(outlived::phase(cluster, transport, rng).await?);
+        if stage.is_over() {
+            return Ok(true);
+        }
+        stage.note(lingering::phase(transport, rng).await?);
     }
     Ok(stage.is_over())
 }
