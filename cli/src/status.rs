@@ -76,8 +76,9 @@ impl StatusReport {
         match client.ask("/health").and_then(|text| read(&text)) {
             Ok(health) => report.health = health,
             Err(error) => {
-                let text =
-                    format!("{error}. Start the server, or name a running server with --endpoint.");
+                let text = format!(
+                    "{error}. Start the server, or name a running server with --endpoint. A server that waits for its peers or recovers from a crash does not respond yet; see its log."
+                );
                 report.problems.push(Problem::new(
                     Severity::Critical,
                     "The server cannot be reached",
@@ -144,8 +145,9 @@ impl StatusReport {
 
     /// Adds the reason of `/health`, unless the other problems say the same in more detail.
     fn add_health(&mut self) {
-        let reason = self.health.reason.as_deref().unwrap_or_default();
-        let reason = sentence(reason.split(": `cairn status`").next().unwrap_or(reason));
+        let explain = |why: &str| sentence(why.split(": `cairn status`").next().unwrap_or(why));
+        let refusal = |why| Problem::new(Severity::Critical, "Writes are refused", why);
+        let reason = explain(self.health.reason.as_deref().unwrap_or_default());
         let is_explained = self.overview.is_some()
             && self
                 .problems
@@ -169,18 +171,18 @@ impl StatusReport {
                 "The store is degraded",
                 reason,
             )),
-            Some("read-only") => Some(Problem::new(
-                Severity::Critical,
-                "Writes are refused",
-                reason,
-            )),
+            Some("read-only") => Some(refusal(reason)),
             _ => Some(Problem::new(
                 Severity::Critical,
                 "This server is not ready",
                 reason,
             )),
         };
-        if let Some(problem) = problem {
+        let also_refused = match (self.health.status.as_deref(), &self.health.write_error) {
+            (Some("degraded"), Some(why)) => Some(refusal(explain(why))),
+            _ => None,
+        };
+        for problem in problem.into_iter().chain(also_refused) {
             self.problems
                 .retain(|other| sentence(&other.title) != problem.text);
             self.problems.insert(0, problem);

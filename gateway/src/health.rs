@@ -221,6 +221,10 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
     });
     if let (Some(reason), Some(fields)) = (reason, summary.as_object_mut()) {
         fields.insert("reason".to_owned(), reason.into());
+        // Unreadable data takes precedence over `read-only` in the status.
+        if let Err(why) = &judged.writes {
+            fields.insert("write_error".to_owned(), why.as_ref().into());
+        }
         // The list of the members cannot tell voters from learners, so it counts only if the metadata is silent. Only then
         // somebody has to know who answers, and nobody can be asked who may know it.
         if let Some(members) = inner.without_majority().filter(|_| judged.is_silent) {

@@ -23,6 +23,9 @@ use crate::{Fatal, console, status};
 pub(crate) struct Health {
     pub(crate) status: Option<String>,
     pub(crate) reason: Option<String>,
+    /// Why writes fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) write_error: Option<String>,
     /// The members of the cluster, if the majority of the voters does not answer.
     #[serde(default)]
     pub(crate) members: Vec<Member>,

@@ -1,5 +1,7 @@
 //! The tables of machines and disks in `cairn status`.
 
+use std::collections::BTreeMap;
+
 use cairn_api::cluster::{Cluster, Disk, Node};
 use cairn_api::names::PartNames;
 use cairn_placement::amounts::size;
@@ -120,15 +122,11 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
         .filter(|disk| disk.node == node.id)
         .collect();
     let online = disks.iter().filter(|disk| disk.ready == Some(true)).count();
-    let sum = |field: fn(&Disk) -> Option<u64>| {
-        amount(
-            disks
-                .iter()
-                .copied()
-                .filter_map(field)
-                .reduce(u64::saturating_add),
-        )
-    };
+    let used = disks.iter().filter_map(|disk| disk.used);
+    let free_by_device: BTreeMap<&String, u64> = disks
+        .iter()
+        .filter_map(|disk| Some((disk.shared_device.as_ref().unwrap_or(&disk.id), free(disk)?)))
+        .collect();
     let mut in_maintenance = cluster.repair.iter().flat_map(|repair| &repair.maintenance);
     let state = if node.roles.is_empty() {
         "lost"
@@ -157,8 +155,8 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
         cells: vec![
             role,
             format!("{online} of {}", disks.len()),
-            sum(|disk| disk.used),
-            sum(free),
+            amount(used.reduce(u64::saturating_add)),
+            amount(free_by_device.into_values().reduce(u64::saturating_add)),
             version.to_owned(),
         ],
         details: vec![node.address.clone(), node.zone.clone(), node.id.clone()],

@@ -84,6 +84,25 @@ fn only_a_store_whose_health_check_agrees_is_healthy() {
 }
 
 #[test]
+fn a_degraded_store_says_when_it_also_refuses_writes() {
+    let mut report = report("degraded", 6, 3);
+    assert!(!shown(&report, Detail::All).contains("Writes are refused"));
+    report.health.write_error = Some("too few disks".to_owned());
+    report.add_health();
+    assert!(shown(&report, Detail::OneScreen).contains("Writes are refused"));
+}
+
+#[test]
+fn the_free_space_of_a_machine_counts_a_shared_device_once() {
+    let mut report = report("ok", 3, 0);
+    assert!(shown(&report, Detail::All).contains("24 TiB"));
+    for disk in &mut report.overview.as_mut().unwrap().cluster.disks[..2] {
+        disk.shared_device = Some("8:1".to_owned());
+    }
+    assert!(shown(&report, Detail::All).contains("16 TiB"));
+}
+
+#[test]
 fn replication_that_waits_or_has_failed_is_a_problem() {
     let advice = |problem: Option<&str>, failures: u64| {
         let rule = json!({"bucket": "b", "rule": "r", "destination": "d", "enabled": true, "lag_seconds": 9, "failures": failures,

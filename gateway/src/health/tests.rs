@@ -125,6 +125,8 @@ async fn the_summary_names_version_and_uptime() {
     let (status, second) = said().await;
     assert_eq!((status, &second["status"]), (200, &json!("read-only")));
     assert_eq!(second["reason"], "too few disks are available");
+    assert_eq!(second["write_error"], second["reason"]);
+    assert_eq!(first.get("write_error"), None);
     site.metadata.set_down(true);
     let (status, third) = said().await;
     assert_eq!((status, &third["status"]), (503, &json!("unavailable")));

@@ -179,6 +179,9 @@ pub struct Disk {
     pub used: Option<u64>,
     /// The directory on its node.
     pub directory: Option<String>,
+    /// Identifies its device, if its node has another directory on that device. Both report the same free bytes and size.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared_device: Option<String>,
     /// Why the disk is not ready.
     pub detail: Option<String>,
 }

@@ -245,6 +245,7 @@ fn render_disk(disk: &DiskInfo) -> Disk {
         usable: report.and_then(|report| report.usable),
         used: report.and_then(|report| report.usable.map(|_| report.used)),
         directory: text(|report| &report.directory),
+        shared_device: report.and_then(|report| report.shared_device.clone()),
         detail: text(|report| &report.detail),
     }
 }
