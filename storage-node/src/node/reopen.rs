@@ -50,7 +50,7 @@ pub(super) struct DiskSlot {
     pub(super) isolation: Mutex<Isolation>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) state_changed: Arc<Notify>,
-    /// Whether the last test of the failed disk has found a read-only file system that can be read.
+    /// Whether the last test of the failed disk has found that it can be read but not written.
     pub(super) is_read_only: AtomicBool,
     source: DiskSource,
     identity: VolumeIdentity,
@@ -157,7 +157,16 @@ impl DiskSlot {
         }
         // A read-only disk still serves reads, so it is closed only if it can be opened again.
         let present = self.blocking(Self::check_present).await;
-        let is_read_only = matches!(&present, Err(OpenError::Io(error)) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem);
+        let is_read_only = match &present {
+            Err(OpenError::Io(error)) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem => {
+                true
+            }
+            Err(OpenError::Io(_)) => {
+                let test = |slot: &Self| Ok(Volume::fails_only_writes(slot.source.disk.as_ref()));
+                self.blocking(test).await?
+            }
+            Ok(()) | Err(_) => false,
+        };
         if self.is_read_only.swap(is_read_only, Ordering::Relaxed) != is_read_only {
             self.state_changed.notify_one();
         }

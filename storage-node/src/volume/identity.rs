@@ -210,6 +210,11 @@ pub fn restore_identity(
 }
 
 impl Volume {
+    /// Tests whether a device can be read but not written.
+    pub(crate) fn fails_only_writes(disk: &dyn Disk) -> bool {
+        check_device(disk).is_ok() && Self::check_writable(disk).is_err()
+    }
+
     /// Verifies the identity, and writes it again if it is lost. The next start can do that too, so a failure is only
     /// logged.
     pub(crate) fn mend_identity(&self) {

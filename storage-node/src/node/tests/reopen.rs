@@ -171,6 +171,21 @@ fn a_failure_and_a_recovery_are_reported_at_once() {
 }
 
 #[test]
+fn a_disk_that_fails_writes_is_reported_as_readable_until_reads_fail_too() {
+    let clock = SimClock::new();
+    let (rig, _) = filled(&clock);
+    let mut keep = pin!(rig.node.keep_disks());
+    rig.sim.inject(Fault::new(FaultOn::Sync).lasting());
+    rig.put(Name::new(4, LEN)).unwrap_err();
+    pass(&mut keep, &clock, 1);
+    assert!(rig.node.report()[0].is_read_only);
+    assert_eq!(read(&rig, 3), Ok(()));
+    rig.sim.inject(Fault::new(FaultOn::Read).lasting());
+    pass(&mut keep, &clock, 11);
+    assert!(!rig.node.report()[0].is_read_only);
+}
+
+#[test]
 fn a_disk_that_cannot_be_written_keeps_serving_reads() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
