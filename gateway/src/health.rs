@@ -43,7 +43,7 @@ const NO_DESCRIPTORS: &str =
     "a server has run out of file descriptors: raise its limit of open files";
 const LACKS_SHARDS: &str =
     "some data is degraded: `cairn admin repair` says what it still survives";
-const VOTER_REJOINS: &str = "a voter rebuilds its metadata, and cannot vote until then: `cairn admin cluster` says what the metadata still survives";
+const VOTER_REJOINS: &str = "a voter verifies or rebuilds its metadata, and cannot vote until then: `cairn admin cluster` says what the metadata still survives";
 
 /// Whether requests can be served, or the reason why not.
 type Verdict = Result<(), Cow<'static, str>>;
