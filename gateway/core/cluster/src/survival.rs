@@ -174,7 +174,7 @@ fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], status: &wire::Status
         if rejoins(node) {
             let name = node.name();
             return Some(format!(
-                "{name} (it runs, but rebuilds its metadata from the other voters)"
+                "{name} (it runs, but verifies or rebuilds its metadata)"
             ));
         }
         let is_stalled = status.stalled.contains(&node.id);
@@ -473,7 +473,7 @@ pub(super) mod tests {
         store.1.rejoining = store.1.stalled.clone();
         assert_eq!(
             survival(&store).voters.unwrap().missing,
-            ["n4 (it runs, but rebuilds its metadata from the other voters)"]
+            ["n4 (it runs, but verifies or rebuilds its metadata)"]
         );
     }
 
