@@ -4,7 +4,7 @@
 //! always runs. This runs the others, from each release:
 //!
 //! ```text
-//! cargo xtask test --long upgrade upgrade-0.2 upgrade-oldest
+//! cargo xtask test --long upgrade upgrade-0.3 upgrade-0.2 upgrade-oldest
 //! ```
 
 mod additions;

@@ -161,6 +161,14 @@ pub(super) const PARTS: &[Part] = &[
         )
     },
     Part {
+        repeated: &[
+            "cairn-tests/process::minio_twins::the_moves_that_the_last_release",
+            "cairn-tests/released::cluster_upgrade::",
+        ],
+        needs: &[Need::Release("0.3.0")],
+        ..part("upgrade-0.3", &[])
+    },
+    Part {
         needs: &[Need::Brokers],
         ..part("brokers", &["cairn-tests/process::notifications::"])
     },
@@ -310,7 +318,7 @@ mod tests {
     fn a_part_repeats_short_tests_and_those_of_other_parts() {
         let released = "cairn-tests/released";
         let short = parts_of(released, "cluster_upgrade::a", Length::Short);
-        assert_eq!(short, ["upgrade-oldest"]);
+        assert_eq!(short, ["upgrade-oldest", "upgrade-0.3"]);
         let long = parts_of(released, "cluster_leaders::a", Length::Long);
         assert_eq!(long, ["upgrade", "upgrade-oldest"]);
     }
