@@ -78,6 +78,8 @@ fn fill(client: &Client) {
         must_put(client, &format!("photos/{key}"), key.as_bytes());
     }
     must_put(client, "photos/notes.txt", b"The first version.\n");
+    // No time tells the versions of one millisecond apart.
+    std::thread::sleep(std::time::Duration::from_millis(2));
     must_put(client, "photos/notes.txt", b"The second version.\n");
 }
 
@@ -211,7 +213,7 @@ fn sign_in_as_new_user(browser: &Browser, server: &Server<'_>, console: &str) {
         found.expect("the keys are printed").trim().to_owned()
     };
     sign_in(browser, console, &value("access key"), &value("secret key"));
-    browser.find("//main[contains(., 'You do not have permission to list buckets.')]");
+    browser.find("//main[contains(., 'No bucket is listed for you.')]");
 }
 
 /// Checks that the pages offer nothing to a user without policies that the server would refuse.
@@ -224,6 +226,12 @@ fn check_few_rights(browser: &Browser, server: &Server<'_>, console: &str) {
         json!(["Buckets", "Access keys"])
     );
     check_accessible(browser);
+    let limit = json!({ "Statement": { "Effect": "Allow", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::photos" } });
+    let put =
+        json!({ "UserName": "anna", "PolicyName": "photos", "PolicyDocument": limit.to_string() });
+    crate::bucket_users::iam(server, "PutUserPolicy", &put);
+    browser.open(console);
+    browser.find("//main//tbody[count(tr) = 1]//a[normalize-space()='photos']");
 }
 
 /// Checks what the pages say about policies, which needs no server.

@@ -141,11 +141,12 @@ async fn versions(
 ) -> Result<PrintedPage, S3Error> {
     let page = store.versions(query.clone()).await?;
     let lines = page.versions.into_iter().map(|one| {
-        let entry = CatalogEntry {
+        let mut entry = CatalogEntry {
             bucket: args.prefix.bucket.clone(),
             key: text(&one.key),
             size: one.length,
             modified: time(one.modified_ms),
+            last_modified: None,
             etag: (!one.delete_marker).then_some(one.etag),
             storage_class: (!one.delete_marker)
                 .then(|| storage_classes::shown(&one.storage_class).to_owned()),
@@ -157,6 +158,7 @@ async fn versions(
             tags: None,
             sha256: None,
         };
+        cairn_transfer::show_commit_time(&mut entry);
         entry_line(&entry, args.format.json, args.human_readable)
     });
     Ok(PrintedPage {

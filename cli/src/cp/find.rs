@@ -8,7 +8,7 @@ use cairn_transfer::{CatalogQuery, ListingPage, ObjectName, RemoteStore, Transfe
 use serde_json::json;
 
 use super::connection::SignedLine;
-use super::ls::print;
+use super::ls::{listed_time, print};
 use super::output::TerminalOutput;
 use super::{fatal, store_options};
 use crate::admin::printable;
@@ -35,6 +35,7 @@ fn search(
     let mut importing = BTreeSet::new();
     let mut token: Option<String> = None;
     let mut has_matches = false;
+    let mut has_shared_time = false;
     loop {
         let page = store
             .search(&query.clone().with("token", &token))
@@ -45,6 +46,13 @@ fn search(
                     "{bucket} is being imported. Objects that have not arrived are left out"
                 ));
             }
+        }
+        if !has_shared_time && let Some(entry) = hidden_by_newer(&page.entries) {
+            has_shared_time = true;
+            output.note(&format!(
+                "versions of {} share the time {}, which selects the newest of them. Select the others with --version-id",
+                entry.key, entry.modified
+            ));
         }
         token.clone_from(&page.token);
         has_matches |= !page.entries.is_empty() || page.total_count.is_some_and(|count| count > 0);
@@ -63,6 +71,13 @@ fn search(
         output.note(&text);
     }
     Ok(())
+}
+
+/// Returns a version that was committed in the same millisecond as another version of its key.
+fn hidden_by_newer(entries: &[CatalogEntry]) -> Option<&CatalogEntry> {
+    let mut seen = BTreeSet::new();
+    let mut entries = entries.iter();
+    entries.find(|entry| !seen.insert((&entry.bucket, &entry.key, &entry.modified)))
 }
 
 /// Returns the likely mistake in a search that has found nothing.
@@ -146,7 +161,7 @@ fn sort_here(args: &FindArgs, query: &CatalogQuery) -> Result<(), Fatal> {
         all.extend(page.entries.into_iter().map(|entry| Found {
             line: entry_line(&entry, args.json, args.human_readable),
             size: entry.size,
-            modified: entry.modified,
+            modified: entry.last_modified.unwrap_or(entry.modified),
         }));
         Ok(true)
     })?;
@@ -172,9 +187,12 @@ pub(crate) fn entry_line(entry: &CatalogEntry, is_json: bool, human_readable: bo
     };
     let version = entry.version_id.as_ref();
     let version = version.map(|id| format!("\t{id}")).unwrap_or_default();
+    let time = match entry.last_modified {
+        Some(_) => entry.modified.clone(),
+        None => listed_time(&entry.modified),
+    };
     format!(
-        "{}\t{size}\ts3://{}/{}{version}\n",
-        entry.modified,
+        "{time}\t{size}\ts3://{}/{}{version}\n",
         entry.bucket,
         printable(&entry.key)
     )

@@ -90,13 +90,19 @@ pub(crate) fn lines_of(
         } else {
             format!(
                 "{}\t{}\t{}",
-                one.last_modified,
+                listed_time(&one.last_modified),
                 SizeArgs::new(human_readable).format(one.size),
                 printable(&one.key)
             )
         }
     });
     folders.chain(objects).map(|line| line + "\n").collect()
+}
+
+/// Formats a time that a listing has cut to its second. People get it without the false fraction, so that it stands for the
+/// end of the second in `--as-of` and `--to`, and includes the write. Programs get the format of S3.
+pub(super) fn listed_time(time: &str) -> String {
+    console::either(time.replace(".000Z", "Z"), time.to_owned())
 }
 
 /// Returns whether anybody is still reading.

@@ -12,6 +12,7 @@ use super::objects::{Reading, read};
 use super::{check_failures, fatal};
 use crate::admin::printable;
 use crate::args::objects::StatArgs;
+use crate::bucket_settings::anonymous::summary;
 use crate::{Fatal, console};
 
 pub(super) fn run(args: &StatArgs) -> Result<(), Fatal> {
@@ -91,6 +92,8 @@ fn print_object(status: &ObjectStatus) {
     console::line(printable(&format!("s3://{}/{}", status.bucket, status.key)));
     field("size", Some(exact_size(status.size)));
     field("modified", status.modified.as_ref());
+    field("first written", status.last_modified.as_ref());
+    field("committed", status.committed.as_ref());
     field("etag", Some(&status.etag));
     field("content type", status.content_type.as_ref());
     field("storage class", Some(&status.storage_class));
@@ -114,6 +117,8 @@ fn print_bucket(status: &BucketStatus) {
     ] {
         field(name, value.as_deref().or(Some("unknown")));
     }
+    let anonymous = status.anonymous.as_ref().map(summary);
+    field("anonymous", anonymous.as_deref().or(Some("unknown")));
     let Some(usage) = &status.usage else {
         return field("size", Some("unknown"));
     };

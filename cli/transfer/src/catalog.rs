@@ -1,6 +1,7 @@
 //! Asks the catalog of a store, for `cairn find` and `cairn du`.
 
-use cairn_api::catalog::CatalogPage;
+use cairn_api::catalog::{CatalogEntry, CatalogPage};
+use cairn_objects::{Timestamp, VersionId};
 
 use crate::store::NO_HEADERS;
 use crate::{RemoteStore, Result, TransferError, escaped};
@@ -20,6 +21,29 @@ impl CatalogQuery {
     }
 }
 
+/// Returns the time of the commit that a version ID of Cairn contains.
+pub(crate) fn commit_time(version_id: Option<&str>) -> Option<Timestamp> {
+    VersionId::parse(version_id?).ok()?.commit_time()
+}
+
+/// Adds the milliseconds to a `Last-Modified`, if the version was committed in that second.
+pub(crate) fn with_fraction(last_modified: Timestamp, version_id: Option<&str>) -> Timestamp {
+    match commit_time(version_id) {
+        Some(time) if time.whole_second() == last_modified => time,
+        Some(_) | None => last_modified,
+    }
+}
+
+/// Gives a version the time that selects it, if the entry has only the `Last-Modified` of S3. Such entries come from
+/// backups and from releases before 0.5.
+pub fn show_commit_time(entry: &mut CatalogEntry) {
+    if entry.last_modified.is_none()
+        && let Some(time) = commit_time(entry.version_id.as_deref())
+    {
+        entry.last_modified = Some(std::mem::replace(&mut entry.modified, time.to_iso8601()));
+    }
+}
+
 impl RemoteStore<'_> {
     /// Sends one request of a search.
     ///
@@ -33,7 +57,9 @@ impl RemoteStore<'_> {
                 "its release has no catalog",
             ));
         }
-        serde_json::from_slice(&answer.success()?.body)
-            .map_err(|error| TransferError::new("the answer", error))
+        let mut page: CatalogPage = serde_json::from_slice(&answer.success()?.body)
+            .map_err(|error| TransferError::new("the answer", error))?;
+        page.entries.iter_mut().for_each(show_commit_time);
+        Ok(page)
     }
 }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::attributes::{
     self, CONTENT_TYPE, CUSTOMER_ALGORITHM, ENCRYPTION, KMS_KEY, METADATA, STORAGE_CLASS, TAG_COUNT,
 };
+use crate::catalog::{commit_time, with_fraction};
 use crate::{HeaderList, ObjectName, Result, TransferError, TransferRun};
 
 /// The beginnings of further headers that describe the object, and not the response.
@@ -29,8 +30,14 @@ pub struct ObjectStatus {
     pub key: String,
     /// The length in bytes.
     pub size: u64,
-    /// When it was written, to the second.
+    /// When it was written. For a version that was asked for by its ID or by a time, this is the time of its commit.
     pub modified: Option<String>,
+    /// The `Last-Modified` of S3, if `modified` is the time of a later commit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_modified: Option<String>,
+    /// The time of the commit, which selects the version, if `modified` is the earlier time of an imported or renamed object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub committed: Option<String>,
     /// The ETag, without quotes.
     pub etag: String,
     /// The content type.
@@ -72,9 +79,12 @@ impl TransferRun<'_> {
             Some((name.strip_prefix(METADATA)?.to_owned(), plain_text(value)))
         });
         let metadata = metadata.collect();
-        let modified = headers
+        let version_id = headers.remove("x-amz-version-id");
+        let written = headers
             .get("last-modified")
-            .and_then(|text| Timestamp::from_http_date(text));
+            .and_then(|text| Timestamp::from_http_date(text))
+            .map(|time| with_fraction(time, version_id.as_deref()));
+        let modified = commit_time(self.store.asked_version(version_id.as_deref())).or(written);
         let of_customer = headers
             .contains_key(CUSTOMER_ALGORITHM)
             .then(|| "SSE-C".to_owned());
@@ -83,12 +93,18 @@ impl TransferRun<'_> {
             key: object.key.clone(),
             size: head.size,
             modified: modified.map(Timestamp::to_iso8601),
+            last_modified: written
+                .filter(|_| written != modified)
+                .map(Timestamp::to_iso8601),
+            committed: commit_time(version_id.as_deref())
+                .filter(|time| Some(*time) != modified)
+                .map(Timestamp::to_iso8601),
             etag: head.etag,
             content_type: headers.remove(CONTENT_TYPE),
             storage_class: headers
                 .remove(STORAGE_CLASS)
                 .unwrap_or_else(|| "STANDARD".to_owned()),
-            version_id: headers.remove("x-amz-version-id"),
+            version_id,
             encryption: headers.remove(ENCRYPTION).or(of_customer),
             kms_key_id: headers.remove(KMS_KEY),
             metadata,

@@ -37,6 +37,7 @@ export interface FoundObject {
   key: string;
   size: number;
   modified: string;
+  last_modified?: string;
   etag?: string;
   storage_class?: string;
   version_id?: string;

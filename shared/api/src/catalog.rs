@@ -14,9 +14,15 @@ pub struct CatalogEntry {
     pub key: String,
     /// The length in bytes.
     pub size: u64,
-    /// When it was written.
+    /// When it was written. With `versions` or `as_of`, this is the time that selects the version in a read of the past or a
+    /// restore.
     #[schema(format = DateTime)]
     pub modified: String,
+    /// The `Last-Modified` of S3, with `versions` or `as_of`. Filters and the order use this time. It is earlier than
+    /// `modified` if the version was imported or renamed, or written before versioning was enabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub last_modified: Option<String>,
     /// The ETag. A delete marker has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,

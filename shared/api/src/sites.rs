@@ -581,7 +581,7 @@ pub struct SiteVersion {
     pub version_id: String,
     /// The name of the site, unless that was removed.
     pub site: Option<String>,
-    /// When it was written.
+    /// When it was committed. This time selects the version in a read of the past.
     pub time: String,
     /// Its length.
     pub size: u64,

@@ -152,6 +152,29 @@ fn check_past(browser: &Browser, console: &str, client: &Client) {
     assert_eq!(text(client, "photos/readme.md"), "readme.md");
     browser.press("Back to the present");
     browser.find("//button[normalize-space()='Time travel'][@aria-pressed='false']");
+    check_listed_times(browser);
+}
+
+/// Pastes the listed time of each version of `notes.txt` into the time travel, and checks that it selects that version.
+fn check_listed_times(browser: &Browser) {
+    open_object(browser, "notes.txt", "Versions");
+    browser.find("//ul[@class='versions'][count(li)=2]");
+    let listed = "return [...document.querySelectorAll('.versions li')]
+        .map((row) => ['strong', 'code'].map((name) => row.querySelector(name).textContent))";
+    let listed: Vec<(String, String)> =
+        serde_json::from_value(browser.run(listed, &json!([]))).expect("times and IDs");
+    browser.press("Time travel");
+    browser.find("//input[@aria-label='Exact time']");
+    for (time, id) in listed {
+        let paste = "const field = document.querySelector('[aria-label=\"Exact time\"]')
+            field.value = arguments[0]
+            field.dispatchEvent(new Event('change'))";
+        browser.run(paste, &json!([time]));
+        browser.find("//main[not(.//aside)]");
+        open_object(browser, "notes.txt", "Overview");
+        browser.find(&format!("//dd/code[.='{id}']"));
+    }
+    browser.press("Back to the present");
 }
 
 /// Checks that a legal hold protects the version for which it was set.
@@ -169,7 +192,7 @@ fn check_protection(browser: &Browser, console: &str, client: &Client) {
     let held = held.expect("the server answers").text();
     assert!(held.contains("<Status>ON</Status>"), "{held}");
     check_accessible(browser);
-    browser.find("//span[@class='badge'][.='Not public']");
+    browser.find("//span[@class='badge'][.='Private']");
     browser.press("Delete");
     browser.click("//dialog//input[@type='checkbox']");
     find_count(browser, "1 version will be deleted permanently");

@@ -51,6 +51,23 @@ export class Matches {
   }
 }
 
+// Returns all versions of one key, the newest first. Unlike a listing of S3, the catalog has the times that select them.
+export const versionsOf = async (bucket, key) => {
+  const found = []
+  let token
+  do {
+    const page = await ask({ bucket, prefix: key, versions: true, token })
+    const own = page.entries.filter((entry) => entry.key === key)
+    found.push(...own.map((entry) => ({
+      version: entry.version_id, size: entry.size, time: entry.modified, written: entry.last_modified ?? entry.modified,
+      latest: entry.latest, gone: entry.delete_marker,
+    })))
+    // The key itself comes before longer ones.
+    token = own.length < page.entries.length ? undefined : page.token
+  } while (token)
+  return found
+}
+
 // Fills `sizes` with the sums of the subfolders, and calls `changed` after each answer.
 export const measure = async ({ bucket, folder, asOf }, sizes, changed, signal) => {
   let token

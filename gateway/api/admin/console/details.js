@@ -1,10 +1,10 @@
 // The details of an object: what it is, a preview, its versions, tags, and links to it.
 
 import { json, link, s3, store, xml } from './api.js'
+import { versionsOf } from './catalog.js'
 import { button, check, copy, empty, field, h, select, show, sure, tabs, tell } from './dom.js'
 import { deleteVersion } from './deletions.js'
-import { bytes, exactTime, time } from './format.js'
-import { history } from './listing.js'
+import { bytes, pointInTime, time } from './format.js'
 import { pairs, readPairs } from './pairs.js'
 import { restoreVersion } from './past.js'
 import { protection } from './protection.js'
@@ -125,7 +125,7 @@ const metadata = ({ bucket, key, version }, headers, { may, changed }) => {
 }
 
 const versions = async ({ bucket, key }, { may, changed, inspect }) => {
-  const found = await history(bucket, key)
+  const found = await versionsOf(bucket, key)
   const restore = async ({ version }) => {
     await restoreVersion(bucket, key, version, found.find(({ latest }) => latest)?.version)
     tell('Restored')
@@ -140,9 +140,10 @@ const versions = async ({ bucket, key }, { may, changed, inspect }) => {
     })
   }
   const row = (version) => h('li', {},
-    h('div', {}, h('strong', {}, exactTime(version.time)), ' ', version.latest && !version.gone && h('span', { class: 'badge good' }, 'current'),
+    h('div', {}, h('strong', {}, pointInTime(version.time)), ' ', version.latest && !version.gone && h('span', { class: 'badge good' }, 'current'),
       version.gone && h('span', { class: 'badge' }, 'deleted'),
-      h('div', { class: 'quiet small wrap' }, version.gone ? 'delete marker' : bytes(version.size), ' · ', h('code', {}, version.version))),
+      h('div', { class: 'quiet small wrap' }, version.gone ? 'delete marker' : bytes(version.size), ' · ', h('code', {}, version.version),
+        version.written !== version.time && ` · first written ${time(version.written)}`)),
     h('div', { class: 'actions' },
       !version.gone && may.has('s3:GetObjectVersion') && button('Show', () => inspect(version.version), { kind: 'plain' }),
       !version.gone && !version.latest && may.has('s3:GetObjectVersion') && may.has('s3:PutObject') && button('Restore', () => restore(version)),

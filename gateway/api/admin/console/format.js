@@ -20,8 +20,17 @@ const EXACT = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyl
 
 export const time = (text, format = TIME) => (text ? format.format(new Date(text)) : '–')
 
-// Writes a time with its second, to tell versions apart.
+// Writes a time with its second.
 export const exactTime = (text) => time(text, EXACT)
+
+// Writes a point in the past of a bucket in RFC 3339, with the browser's time zone, so that it can be pasted into the console
+// and into commands. A time without a fraction stands for the end of its second, and must not get one.
+export const pointInTime = (text) => {
+  const at = new Date(text)
+  const minutes = -at.getTimezoneOffset()
+  const local = new Date(at.getTime() + minutes * 60_000).toISOString().slice(0, text.includes('.') ? 23 : 19)
+  return `${local}${minutes < 0 ? '-' : '+'}${new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16)}`
+}
 
 // Writes a time of the day, with the date if it was on another one.
 export const moment = (text) => {

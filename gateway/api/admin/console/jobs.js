@@ -4,7 +4,7 @@ import { json, operates } from './api.js'
 import { ENDED, jobReport, REASONS_MAX, reasonTable } from './bulk.js'
 import { ask, button, check, empty, fail, h, refresh, show, sure, table, tell } from './dom.js'
 import { snapshotOf } from './folders.js'
-import { bytes, duration, exactTime, number, plural, time } from './format.js'
+import { bytes, duration, number, plural, pointInTime, time } from './format.js'
 
 const EVERY = 2_000
 const KINDS = { done: 'good', failed: 'bad', cancelled: '', running: 'warn' }
@@ -17,7 +17,7 @@ const subject = ({ kind, bucket, specification }) => {
   // A fork is a copy from the alias of a snapshot.
   const forked = snapshotOf(source)
   const place = [forked ? `snapshot ${forked.name} of ${forked.bucket}` : source, objects?.prefix].filter(Boolean).join('/')
-  if (kind === 'restore') return `${place} to ${snapshot ? `snapshot ${snapshot}` : exactTime(to)}`
+  if (kind === 'restore') return `${place} to ${snapshot ? `snapshot ${snapshot}` : pointInTime(to)}`
   if (kind !== 'copy' && kind !== 'move') return place
   return `${place} → ${[to.bucket ?? source, to.prefix].filter(Boolean).join('/')}`
 }

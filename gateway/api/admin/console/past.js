@@ -2,7 +2,7 @@
 
 import { json, s3, xml } from './api.js'
 import { button, h, tell } from './dom.js'
-import { exactTime } from './format.js'
+import { exactTime, pointInTime } from './format.js'
 import { past } from './listing.js'
 
 // Steps of the slider.
@@ -32,8 +32,14 @@ const beginning = async (bucket, folder) => {
   return new Date(0)
 }
 
-// Writes a time as the field wants it: in the local time zone, with seconds.
-const local = (time) => new Date(time - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
+const TYPED_TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?$/
+
+// Converts a typed time to UTC, or returns undefined if it is invalid. A time without a zone is local.
+const readTime = (text) => {
+  const time = new Date(TYPED_TIME.test(text) ? text.replace(' ', 'T') : NaN)
+  if (Number.isNaN(time.getTime())) return undefined
+  return text.includes('.') ? time.toISOString() : time.toISOString().replace('.000', '')
+}
 
 // Creates the controls. `at` is the time that is shown first, and `changed` gets each chosen one, or undefined for the present.
 export const timeChooser = async (bucket, { folder, at, changed, close }) => {
@@ -44,25 +50,25 @@ export const timeChooser = async (bucket, { folder, at, changed, close }) => {
   }
   const begin = first.getTime()
   const now = Date.now()
-  const shown = at ? new Date(at).getTime() : now
-  const step = (time) => String(((time - begin) / (now - begin)) * STEPS)
+  const shown = at ?? new Date(now).toISOString()
+  const step = (time) => String(((new Date(time) - begin) / (now - begin)) * STEPS)
   const slider = h('input', { type: 'range', min: '0', max: String(STEPS), value: step(shown), 'aria-label': 'Time' })
-  const exact = h('input', { type: 'datetime-local', step: '1', min: local(begin), max: local(now), value: local(shown), 'aria-label': 'Exact time' })
+  const exact = h('input', { type: 'text', size: '29', spellcheck: 'false', value: pointInTime(shown), 'aria-label': 'Exact time' })
   let waiting
   const choose = (time) => {
     clearTimeout(waiting)
-    waiting = setTimeout(() => changed(time < now ? new Date(time).toISOString() : undefined), PAUSE)
+    waiting = setTimeout(() => changed(time), PAUSE)
   }
   slider.addEventListener('input', () => {
-    const time = begin + ((now - begin) * Number(slider.value)) / STEPS
-    exact.value = local(time)
-    choose(time)
+    const time = new Date(begin + ((now - begin) * Number(slider.value)) / STEPS).toISOString()
+    exact.value = pointInTime(time)
+    choose(Number(slider.value) < STEPS ? time : undefined)
   })
   exact.addEventListener('change', () => {
-    const time = new Date(exact.value).getTime()
-    if (Number.isNaN(time)) return
+    const time = readTime(exact.value.trim())
+    if (!time) return tell(`Write the time like ${pointInTime(shown)}.`, 'bad')
     slider.value = step(time)
-    choose(time)
+    return choose(time)
   })
   return h('section', { class: 'note past', 'aria-label': 'Point in time' },
     h('span', { class: 'quiet small' }, exactTime(first)), slider, h('span', { class: 'quiet small' }, 'now'), exact,

@@ -4,7 +4,7 @@ import { json } from './api.js'
 import { askWithCounts, counts, Outcome, REASONS_MAX, reasonTable } from './bulk.js'
 import { deleteVersion } from './deletions.js'
 import { fail, h, sure, tell } from './dom.js'
-import { exactTime, number, plural } from './format.js'
+import { number, plural, pointInTime } from './format.js'
 import { history } from './listing.js'
 import { restoreVersion, versionAt } from './past.js'
 
@@ -38,7 +38,7 @@ export const restoreObjects = (bucket, objects) => {
 }
 
 export const restoreObjectsAt = (bucket, objects, asOf) => {
-  const question = `${objects.length === 1 ? 'The object is' : 'The objects are'} replaced by the state of ${exactTime(asOf)}. Existing versions are kept.`
+  const question = `${objects.length === 1 ? 'The object is' : 'The objects are'} replaced by the state of ${pointInTime(asOf)}. Existing versions are kept.`
   return restoreEach(objects, question, async ({ key }) => restoreVersion(bucket, key, await versionAt(bucket, key, asOf)))
 }
 
@@ -94,6 +94,6 @@ export const restoreWithJob = async ({ title, content, specification }) => {
 // Restores everything below a prefix to the state of a time.
 export const restoreFolderAt = (bucket, prefix, asOf) => restoreWithJob({
   title: `Restore ${prefix || bucket}?`,
-  content: h('p', {}, `All objects are restored as of ${exactTime(asOf)}. Existing versions are kept until a lifecycle rule expires them, so this can be undone.`),
+  content: h('p', {}, `All objects are restored as of ${pointInTime(asOf)}. Existing versions are kept until a lifecycle rule expires them, so this can be undone.`),
   specification: () => ({ objects: { bucket, prefix }, to: asOf }),
 })

@@ -4,8 +4,8 @@ use std::fmt;
 
 use cairn_model::RowVersion;
 
-use crate::S3Error;
 use crate::digest::hex_digits;
+use crate::{S3Error, Timestamp};
 
 /// The id of a version, as clients see it: 24 hexadecimal digits, or `null` for a version that was
 /// written while its bucket did not give ids.
@@ -45,6 +45,16 @@ impl VersionId {
         match RowVersion::from_bytes(row_version) {
             Some(version) if versioned => Self::Id(version),
             _ => Self::Null,
+        }
+    }
+
+    /// Returns the time of the version's commit, which selects the version in a read of the past. The null version and the
+    /// IDs from before feature level 8 contain no time.
+    #[must_use]
+    pub fn commit_time(self) -> Option<Timestamp> {
+        match self {
+            Self::Null => None,
+            Self::Id(version) => Some(Timestamp::from_millis(version.timed()?.time_ms)),
         }
     }
 }

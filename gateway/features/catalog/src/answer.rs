@@ -74,11 +74,22 @@ impl SearchCall<'_> {
             let stored = headers.content_type.as_deref();
             stored.unwrap_or(DEFAULT_CONTENT_TYPE).to_owned()
         });
+        let written = Timestamp::from_millis(entry.modified_ms).to_iso8601();
+        // The metadata of an earlier release sends no time that selects the version.
+        let (modified, last_modified) = if self.request.shows_versions() && entry.as_of_ms != 0 {
+            (
+                Timestamp::from_millis(entry.as_of_ms).to_iso8601(),
+                Some(written),
+            )
+        } else {
+            (written, None)
+        };
         api::CatalogEntry {
             bucket: entry.rank().bucket.to_owned(),
             key: entry.rank().key.to_owned(),
             size: entry.length,
-            modified: Timestamp::from_millis(entry.modified_ms).to_iso8601(),
+            modified,
+            last_modified,
             etag: is_object.then(|| entry.etag.clone()),
             storage_class: is_object
                 .then(|| storage_classes::shown(&entry.storage_class).to_owned()),

@@ -79,10 +79,14 @@ async fn fill(gateway: &TestGateway, rng: &mut SeededRng) -> Vec<u64> {
     times
 }
 
-fn listed(bucket: &str, object: ListedObject<'_>, is_marker: bool) -> Value {
+fn listed(bucket: &str, object: ListedObject<'_>, is_marker: bool, is_version: bool) -> Value {
     let modified = object.last_modified.whole_second().to_iso8601();
     let mut entry =
         json!({ "bucket": bucket, "key": object.key, "size": object.size, "modified": modified });
+    if is_version {
+        entry["modified"] = object.last_modified.to_iso8601().into();
+        entry["last_modified"] = entry["modified"].clone();
+    }
     if !is_marker {
         entry["etag"] = object.etag.into();
         entry["storage_class"] = object.storage_class.into();
@@ -156,7 +160,7 @@ impl Model {
                     page.objects
                         .decode()
                         .unwrap()
-                        .map(|one| listed(bucket, one, false)),
+                        .map(|one| listed(bucket, one, false, list.as_of.is_some())),
                 );
                 continue;
             }
@@ -166,7 +170,7 @@ impl Model {
                 .await
                 .unwrap();
             for version in page.versions.decode().unwrap() {
-                let mut entry = listed(bucket, version.object, version.is_delete_marker);
+                let mut entry = listed(bucket, version.object, version.is_delete_marker, true);
                 entry["version_id"] = version.version_id.to_string().into();
                 entry["latest"] = version.is_latest.into();
                 entry["delete_marker"] = version.is_delete_marker.into();

@@ -23,10 +23,12 @@ use crate::members::{self, SiteMembers};
 use crate::{Exchange, SiteError, compare, documents, tuning};
 
 fn described(members: &SiteMembers, version: &ListedVersion) -> SiteVersion {
+    let id = VersionId::of_row(version.versioned, &version.version);
+    let written = Timestamp::from_millis(version.modified_ms);
     SiteVersion {
-        version_id: VersionId::of_row(version.versioned, &version.version).to_string(),
+        version_id: id.to_string(),
         site: members.writer(&version.version).map(|row| row.name.clone()),
-        time: Timestamp::from_millis(version.modified_ms).to_iso8601(),
+        time: id.commit_time().unwrap_or(written).to_iso8601(),
         size: version.length,
         delete_marker: version.delete_marker,
     }

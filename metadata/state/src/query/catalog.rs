@@ -7,6 +7,7 @@ use std::ops::{Bound, ControlFlow};
 
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
+use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::object::ObjectKey;
 use crate::keyspace::object_details::RowDetails;
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use cairn_model::bucket_snapshot::GONE_MS;
 use cairn_model::limits;
 use cairn_wire::metadata::{
     CatalogAnswer, CatalogPlace, DescribeObjects, DescribedObject, DescribedObjects, FindObjects,
-    ListObjects, ListVersions,
+    ListObjects, ListVersions, Versioning,
 };
 
 use self::filter::RowFilter;
@@ -56,7 +57,37 @@ pub(crate) fn find(rows: &Rows<'_>, query: &FindObjects) -> Result<CatalogAnswer
     } else {
         scan_current(rows, from, &mut page)?;
     }
-    Ok(page.finish()?)
+    let mut answer = page.finish()?;
+    if query.versions || query.as_of_ms.is_some() {
+        move_times_into_history(rows, query.bucket, &mut answer)?;
+    }
+    Ok(answer)
+}
+
+/// Reads of the past refuse a time before versioning was enabled or within a live import. A version from such a period
+/// gets the end of the period as its time, if the version was still the newest then. Otherwise no time selects it.
+fn move_times_into_history(
+    rows: &Rows<'_>,
+    bucket: u64,
+    answer: &mut CatalogAnswer,
+) -> Result<(), ApplyError> {
+    let bucket = rows.get(&BucketKey(bucket))?;
+    let Some(bucket) = bucket.filter(|row| row.versioning() == Versioning::Enabled) else {
+        return Ok(());
+    };
+    let now_ms = rows.get(&CountersKey)?.unwrap_or_default().time_ms;
+    let undecided = answer.undecided.iter_mut();
+    let undecided = undecided.filter_map(|undecided| undecided.entry.as_mut());
+    for entry in answer.entries.iter_mut().chain(undecided) {
+        let earliest_ms = versions::earliest(rows, &bucket, entry.as_of_ms)?;
+        if (1..=now_ms).contains(&earliest_ms)
+            && versions::as_of(rows, bucket.id, entry.rank().key.as_bytes(), earliest_ms)?
+                .is_some_and(|row| row.version == entry.version)
+        {
+            entry.as_of_ms = earliest_ms;
+        }
+    }
+    Ok(())
 }
 
 fn scan_current(

@@ -22,11 +22,6 @@ fn pattern(text: &str, ignores_case: bool) -> Result<Option<NamePattern>, QueryE
         .map_err(|_| QueryError::Malformed("a pattern is invalid"))
 }
 
-/// The time that a listing shows, which has no fraction of a second.
-pub(super) fn listed_ms(row: &ListedRow<'_>) -> u64 {
-    row.shown_ms() / 1_000 * 1_000
-}
-
 /// Whether `wanted` is `NAME` or `NAME=VALUE`. It is not split, because the name of a tag can contain `=`.
 fn is_pair(wanted: &str, pair: NamedValue<'_>) -> bool {
     match wanted.as_bytes().strip_prefix(pair.name) {
@@ -54,7 +49,7 @@ impl<'q> RowFilter<'q> {
         self.name.as_ref().is_none_or(|name| name.matches(key))
     }
 
-    pub(super) fn takes_row(&self, row: &ListedRow<'_>, value: &[u8]) -> bool {
+    pub(super) fn takes_row(&self, row: &ListedRow<'_>, time_ms: u64, value: &[u8]) -> bool {
         let CatalogFilter {
             min_size,
             max_size,
@@ -64,7 +59,6 @@ impl<'q> RowFilter<'q> {
             etag,
             ..
         } = self.asked;
-        let time_ms = listed_ms(row);
         if after_ms.is_some_and(|first| time_ms < first)
             || before_ms.is_some_and(|end| time_ms >= end)
         {

@@ -14,7 +14,7 @@ use cairn_wire::metadata::{
     Object, Tag, UndecidedEntry,
 };
 
-use super::filter::{RowFilter, listed_ms};
+use super::filter::RowFilter;
 use crate::apply::ApplyError;
 use crate::query::version_list::{message, text};
 
@@ -41,6 +41,15 @@ pub(super) struct ScannedPage<'q> {
 
 fn key_text(key: &[u8]) -> Result<&str, ApplyError> {
     str::from_utf8(key).map_err(|_| ApplyError::Inconsistent("a key is not UTF-8"))
+}
+
+/// The time that a listing shows. Only versions have a fraction of a second, which tells them apart.
+fn listed_ms(query: &FindObjects, row: &ListedRow<'_>) -> u64 {
+    if query.versions || query.as_of_ms.is_some() {
+        row.shown_ms()
+    } else {
+        row.shown_ms() / 1_000 * 1_000
+    }
 }
 
 impl<'q> ScannedPage<'q> {
@@ -82,7 +91,10 @@ impl<'q> ScannedPage<'q> {
             return Ok(());
         }
         let row = ListedRow::of(value)?;
-        if !self.filter.takes_row(&row, value) {
+        if !self
+            .filter
+            .takes_row(&row, listed_ms(self.query, &row), value)
+        {
             return Ok(());
         }
         let rank = self.rank(key, &row);
@@ -90,7 +102,7 @@ impl<'q> ScannedPage<'q> {
             !row.owner.is_empty() && row.owner == self.query.readable_owner.as_bytes();
         if self.filter.needs_details() && !is_readable {
             self.answer.undecided.push(UndecidedEntry {
-                entry: Some(entry(rank, &row, latest)?),
+                entry: Some(entry(self.query, rank, &row, latest)?),
                 object: Some(for_access(&row, RowDetails::of(value))?),
             });
             return Ok(());
@@ -127,7 +139,7 @@ impl<'q> ScannedPage<'q> {
         CatalogRank {
             value: match self.query.order() {
                 CatalogOrder::Key => 0,
-                CatalogOrder::Time => listed_ms(row),
+                CatalogOrder::Time => listed_ms(self.query, row),
                 CatalogOrder::Size => row.length,
             },
             bucket: self.bucket,
@@ -176,7 +188,7 @@ impl<'q> ScannedPage<'q> {
         }
         for candidate in &candidates {
             let row = ListedRow::of(self.stored(&candidate.row))?;
-            let entry = entry(self.rank_of(candidate), &row, candidate.latest)?;
+            let entry = entry(self.query, self.rank_of(candidate), &row, candidate.latest)?;
             self.answer.entries.push(entry);
         }
         Ok(self.answer)
@@ -184,6 +196,7 @@ impl<'q> ScannedPage<'q> {
 }
 
 fn entry(
+    query: &FindObjects,
     rank: CatalogRank<'_>,
     row: &ListedRow<'_>,
     latest: bool,
@@ -195,7 +208,8 @@ fn entry(
         delete_marker: row.delete_marker,
         latest,
         length: row.length,
-        modified_ms: listed_ms(row),
+        modified_ms: listed_ms(query, row),
+        as_of_ms: row.modified_ms,
         etag: text(row.etag)?,
         storage_class: text(row.storage_class)?,
     })
