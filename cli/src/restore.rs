@@ -40,7 +40,7 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     args.format.select();
     if args.dir.starts_with("s3:") {
         let why = "this command recovers a server's data directory. `cairn undo s3://BUCKET/KEY` brings back an object, \
-                   and `cairn admin bucket restore` a folder or a bucket";
+                   `cairn undo -r s3://BUCKET/FOLDER` a deleted folder, and `cairn admin bucket restore` an earlier state";
         return Err(Fatal::new("restore", why));
     }
     if args.target.are_given() && !complete::is_named(args) {

@@ -60,10 +60,10 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
     ),
     (
         "",
-        "status health profile bench ls find du stat undo presign mb",
+        "status health profile bench ls find du stat presign mb",
         CALL,
     ),
-    ("", "cp sync rm rb", BULK),
+    ("", "cp sync rm undo rb", BULK),
     ("", "mv", BULK_JOB),
     ("versioning", "show enable suspend", CALL),
     ("backup", "list ls verify restore", &[Report]),

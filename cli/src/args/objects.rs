@@ -6,6 +6,7 @@ use cairn_transfer::ObjectName;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Parser, Subcommand};
 
+use super::bucket_settings::{AnonymousCommand, LifecycleCommand};
 use super::cp::{FilterArgs, listed_prefix, place};
 use super::{AccessArgs, FormatArgs, OutputArgs, Place, parse};
 use crate::Fatal;
@@ -17,7 +18,8 @@ const PRESIGNED_SECONDS_MAX: u64 = 7 * 86_400;
 pub(crate) enum ObjectCommand {
     /// Delete objects, or everything in a folder
     Rm(RmArgs),
-    /// Revert the last overwrite or deletion of an object. The earlier version is copied, and no version is removed
+    /// Revert the last overwrite or deletion of an object, or the deletion of a folder. Earlier versions are copied, and no
+    /// version is removed
     Undo(UndoArgs),
     /// Write objects to standard output
     Cat(CatArgs),
@@ -32,6 +34,12 @@ pub(crate) enum ObjectCommand {
     /// Show, enable or suspend the versioning of a bucket
     #[command(subcommand)]
     Versioning(VersioningCommand),
+    /// Show or set what clients without credentials can do in a bucket: make it public or private
+    #[command(subcommand)]
+    Anonymous(AnonymousCommand),
+    /// Expire old objects, and show or remove the lifecycle rules of a bucket
+    #[command(subcommand)]
+    Lifecycle(LifecycleCommand),
 }
 
 #[derive(Debug, Subcommand)]
@@ -118,9 +126,19 @@ pub(crate) struct CatArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct UndoArgs {
-    /// Object in a bucket with versioning, such as s3://photos/2026/beach.jpg
-    #[arg(value_parser = object)]
+    /// Object in a bucket with versioning, such as s3://photos/2026/beach.jpg, or a folder with --recursive
+    #[arg(value_parser = stored)]
     pub(crate) object: ObjectName,
+    /// Restore the objects that the last deletion in the folder removed. Objects that were deleted earlier stay deleted,
+    /// and existing objects are not changed
+    #[arg(long, short)]
+    pub(crate) recursive: bool,
+    /// Restore all objects of the folder that were deleted at or after this time, such as 2026-03-01T12:00:00Z or "1h ago"
+    #[arg(long, value_name = "TIME", requires = "recursive", value_parser = parse::time)]
+    pub(crate) since: Option<String>,
+    /// Show what would be restored, without changing anything
+    #[arg(long, alias = "dryrun")]
+    pub(crate) dry_run: bool,
     #[command(flatten)]
     pub(crate) format: FormatArgs,
     #[command(flatten)]

@@ -2,8 +2,9 @@
 
 use std::io::{self, ErrorKind, Write};
 
+use cairn_objects::Timestamp;
 use cairn_transfer::{
-    BucketRemoval, BucketVersioning, ObjectName, RemoteStore, TransferError, TransferRun,
+    BucketRemoval, BucketVersioning, ObjectName, RemoteStore, TransferError, TransferRun, Undone,
     UndoneChange, WantedAttributes,
 };
 use serde_json::json;
@@ -11,9 +12,10 @@ use serde_json::json;
 use super::output::TerminalOutput;
 use super::{SignedLine, check_failures, customer_key, fatal, presign, stat, store_options};
 use crate::admin::printable;
+use crate::args::FormatArgs;
 use crate::args::objects::{
-    CatArgs, DeletionArgs, ObjectCommand, OneBucketArgs, RbArgs, RmArgs, UndoArgs,
-    VersioningCommand,
+    CatArgs, DeletionArgs, ObjectCommand, OneBucketArgs, PresentAccessArgs, RbArgs, RmArgs,
+    UndoArgs, VersioningCommand,
 };
 use crate::client::Client;
 use crate::{Fatal, console};
@@ -25,6 +27,8 @@ pub(crate) fn run(command: &ObjectCommand) -> Result<(), Fatal> {
         ObjectCommand::Stat(args) => stat::run(args),
         ObjectCommand::Undo(args) => undo(args),
         ObjectCommand::Presign(args) => presign::run(args),
+        ObjectCommand::Anonymous(command) => super::anonymous::run(command),
+        ObjectCommand::Lifecycle(command) => super::lifecycle::run(command),
         ObjectCommand::Mb(args) => make_bucket(args),
         ObjectCommand::Rb(args) => remove_bucket(args),
         ObjectCommand::Versioning(VersioningCommand::Show(args)) => versioning(args, None),
@@ -179,38 +183,83 @@ fn concatenate(args: &CatArgs) -> Result<(), Fatal> {
 
 fn undo(args: &UndoArgs) -> Result<(), Fatal> {
     args.format.select();
+    if args.object.bucket.is_empty() || (args.object.key.is_empty() && !args.recursive) {
+        let why = "name an object, or a folder or bucket with --recursive";
+        return Err(Fatal::new("undo", why));
+    }
+    let since = args.since.as_deref().map(|text| {
+        Timestamp::from_rfc3339(text)
+            .ok_or_else(|| Fatal::new("--since", "the time is out of range"))
+    });
+    let since = since.transpose()?;
     let access = args.access.checked()?;
     let line = SignedLine::new(access)?;
-    let output = TerminalOutput::default();
+    let output = TerminalOutput::of_results(args.dry_run);
     let store = RemoteStore::new(&line, &output, store_options(access, &line, None));
-    let name = args.object.to_string();
-    let undone = store.undo(&args.object);
-    let (change, version_id) =
-        undone.map_err(|error| Fatal::new(printable(&name), fatal(&error)))?;
-    let document = json!({ "action": "undo", "name": name, "undone": change, "source_version_id": version_id });
-    let verb = match change {
+    let run = TransferRun::new(&store, WantedAttributes::default(), args.dry_run);
+    let report = |undone: &Undone| print_undone(&output, undone, args);
+    if !args.recursive {
+        let undone = run.undo(&args.object);
+        let name = printable(&args.object.to_string());
+        report(&undone.map_err(|error| Fatal::new(name, fatal(&error)))?);
+        return Ok(());
+    }
+    let outcome = run.undo_folder(&args.object, since, &report);
+    let totals = run.totals();
+    let failures = totals.failures + u64::from(outcome.is_err());
+    let summary =
+        json!({ "restored": totals.files, "failures": failures, "dry_run": args.dry_run });
+    console::report(&summary, |_| {
+        if totals.files > 0 {
+            output.result(&format!("{} restored", totals.files));
+        }
+    });
+    outcome.map_err(|error| fatal(&error))?;
+    check_failures("undo", totals.failures)
+}
+
+fn print_undone(output: &TerminalOutput, undone: &Undone, args: &UndoArgs) {
+    let (name, version_id) = (undone.object.to_string(), &undone.version_id);
+    let deleted = undone.deleted.map(Timestamp::to_iso8601);
+    let document = json!({
+        "action": "undo", "name": name, "undone": undone.change, "source_version_id": version_id,
+        "deleted": deleted, "dry_run": args.dry_run,
+    });
+    let verb = match undone.change {
         UndoneChange::Overwrite => "overwritten",
         UndoneChange::Deletion => "deleted",
     };
+    let when = deleted
+        .map(|time| format!(" at {time}"))
+        .unwrap_or_default();
     console::report(&document, |_| {
         output.result(&format!(
-            "restored: {name} as it was before it was {verb} (version {version_id})"
+            "restored: {name} as it was before it was {verb}{when} (version {version_id})"
         ));
     });
-    Ok(())
 }
 
-/// Runs a step for the bucket of the arguments. It gets the region of the connection too.
+/// Runs a step with a connection to the store. The step gets the region of the connection too.
+pub(super) fn with_store<T>(
+    format: &FormatArgs,
+    access: &PresentAccessArgs,
+    step: impl FnOnce(&RemoteStore<'_>, &str) -> Result<T, Fatal>,
+) -> Result<T, Fatal> {
+    format.select();
+    let access = access.checked()?;
+    let line = SignedLine::new(access)?;
+    let output = TerminalOutput::default();
+    let store = RemoteStore::new(&line, &output, store_options(access, &line, None));
+    step(&store, line.client.signer()?.region)
+}
+
 fn with_bucket<T>(
     args: &OneBucketArgs,
     step: impl FnOnce(&RemoteStore<'_>, &str) -> Result<T, TransferError>,
 ) -> Result<T, Fatal> {
-    args.format.select();
-    let access = args.access.checked()?;
-    let line = SignedLine::new(access)?;
-    let output = TerminalOutput::default();
-    let store = RemoteStore::new(&line, &output, store_options(access, &line, None));
-    step(&store, line.client.signer()?.region).map_err(|error| fatal(&error))
+    with_store(&args.format, &args.access, |store, region| {
+        step(store, region).map_err(|error| fatal(&error))
+    })
 }
 
 fn make_bucket(args: &OneBucketArgs) -> Result<(), Fatal> {

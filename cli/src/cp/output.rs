@@ -31,6 +31,14 @@ impl TerminalOutput {
         }
     }
 
+    /// Returns an output that only marks the results of a dry run.
+    pub(super) fn of_results(is_dry: bool) -> Self {
+        Self {
+            is_dry,
+            ..Self::default()
+        }
+    }
+
     /// Like [`Self::of_changes`], and marks the changes of a dry run.
     pub(super) fn of_run(args: &OutputArgs, is_dry: bool) -> Self {
         Self {

@@ -48,7 +48,7 @@ use std::path::Path;
 pub use attributes::WantedAttributes;
 pub use bucket_status::BucketStatus;
 pub use buckets::{BucketRemoval, BucketVersioning};
-pub use catalog::CatalogQuery;
+pub use catalog::{CatalogQuery, show_commit_time};
 pub use filter::{NameFilter, NameRule};
 pub use folder::FolderOptions;
 pub use listing::{ListedBucket, ListedObject, ListingPage};
@@ -59,7 +59,7 @@ pub use store::{
     FaultKind, HeaderList, LineFault, ObjectName, RemoteStore, StoreAnswer, StoreLine,
     StoreOptions, StoreRequest, escaped,
 };
-pub use undo::UndoneChange;
+pub use undo::{Undone, UndoneChange};
 pub use upload::digest_by_rule;
 pub use workers::REQUESTS_MAX;
 

@@ -2,14 +2,22 @@
 //!
 //! The request names both versions, so a retry cannot undo the undo.
 
+mod folder;
+
 use cairn_api::objects::VersionRestore;
+use cairn_objects::Timestamp;
 use serde::Serialize;
 use serde_json::json;
 
 use crate::buckets::VersionPage;
 use crate::listing::decoded;
 use crate::store::NO_HEADERS;
-use crate::{BucketVersioning, ObjectName, RemoteStore, Result, TransferError, escaped};
+use crate::{
+    BucketVersioning, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped,
+};
+
+const NEEDS_CAIRN: &str = "undo needs a server with Cairn 0.4 or later";
+const NO_VERSION_LEFT: &str = "no version of the deleted object is left";
 
 /// The last change of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -21,17 +29,37 @@ pub enum UndoneChange {
     Deletion,
 }
 
-impl RemoteStore<'_> {
-    /// Restores the version before the last change, and returns that change and the ID of the version.
+/// A change that was reverted, or that a dry run would revert.
+#[derive(Debug)]
+pub struct Undone {
+    /// The object.
+    pub object: ObjectName,
+    /// What had happened to the object.
+    pub change: UndoneChange,
+    /// The version that was copied.
+    pub version_id: String,
+    /// When an object of a folder was deleted.
+    pub deleted: Option<Timestamp>,
+}
+
+impl TransferRun<'_> {
+    /// Restores the version before the last change.
     ///
     /// # Errors
     /// There is nothing to undo, the object has changed meanwhile, or the store has refused or not answered.
-    pub fn undo(&self, object: &ObjectName) -> Result<(UndoneChange, String)> {
-        let mut page = self.versions_of(object, "&max-keys=2")?;
+    pub fn undo(&self, object: &ObjectName) -> Result<Undone> {
+        let store = self.store;
+        if self.is_dry {
+            store.check_is_versioned(&object.bucket)?;
+        }
+        let mut page = store.versions_of(object, "&max-keys=2")?;
         let (change, latest) = match (page.markers.first(), page.versions.first()) {
             (Some(marker), _) if marker.is_latest => (UndoneChange::Deletion, marker),
             (_, Some(version)) => (UndoneChange::Overwrite, version),
-            (_, None) => return Err(self.nothing_to_undo(object, "there is no such object")),
+            (_, None) => {
+                let why = "there is no such object. A folder needs --recursive";
+                return Err(store.nothing_to_undo(object, why));
+            }
         };
         let if_latest = Some(latest.version_id.clone());
         // Each repeated deletion has added a delete marker.
@@ -39,38 +67,64 @@ impl RemoteStore<'_> {
             && decoded(&page.next_key_marker) == object.key
             && let Some(start) = page.next()
         {
-            page = self.versions_of(object, &start)?;
+            page = store.versions_of(object, &start)?;
         }
         let Some(earlier) = page.versions.into_iter().find(|one| !one.is_latest) else {
             let why = match change {
-                UndoneChange::Deletion => "no version of the deleted object is left",
+                UndoneChange::Deletion => NO_VERSION_LEFT,
                 UndoneChange::Overwrite => {
                     "the last write created the object, or the version that it replaced is gone"
                 }
             };
-            return Err(self.nothing_to_undo(object, why));
+            return Err(store.nothing_to_undo(object, why));
         };
-        let restore = VersionRestore {
-            key: object.key.clone(),
-            version_id: earlier.version_id,
-            if_latest,
-        };
-        let path = format!("/v1/buckets/{}/restore-version", escaped(&object.bucket));
-        let answer = self.send(
-            "POST",
-            &path,
-            NO_HEADERS,
-            json!(restore).to_string().as_bytes(),
-        )?;
-        match answer.confirmation() {
-            Ok(()) => Ok((change, restore.version_id)),
-            Err(error) if error.what == "NotFound" || answer.json("/error").is_none() => Err(
-                TransferError::new("undo needs a server with Cairn 0.4 or later", error),
-            ),
-            Err(error) => Err(error),
+        self.restore_version(object, &earlier.version_id, if_latest)?;
+        if object.is_folder() {
+            let text =
+                "this is only the folder's own object. The objects in the folder need --recursive";
+            self.progress.explain(object, text);
         }
+        Ok(Undone {
+            object: object.clone(),
+            change,
+            version_id: earlier.version_id,
+            deleted: None,
+        })
     }
 
+    /// Makes a copy of a version the current object, if `if_latest` is still the newest version or delete marker.
+    fn restore_version(
+        &self,
+        object: &ObjectName,
+        version_id: &str,
+        if_latest: Option<String>,
+    ) -> Result<()> {
+        if self.is_dry {
+            self.check_permission("s3:PutObject", object)?;
+        } else {
+            let restore = json!(VersionRestore {
+                key: object.key.clone(),
+                version_id: version_id.to_owned(),
+                if_latest,
+            });
+            let path = format!("/v1/buckets/{}/restore-version", escaped(&object.bucket));
+            let body = restore.to_string();
+            let answer = self
+                .store
+                .send("POST", &path, NO_HEADERS, body.as_bytes())?;
+            match answer.confirmation() {
+                Err(error) if error.what == "NotFound" || answer.json("/error").is_none() => {
+                    return Err(TransferError::new(NEEDS_CAIRN, error));
+                }
+                outcome => outcome?,
+            }
+        }
+        self.progress.add_file();
+        Ok(())
+    }
+}
+
+impl RemoteStore<'_> {
     /// Lists a page of the versions of exactly this key.
     fn versions_of(&self, object: &ObjectName, parameters: &str) -> Result<VersionPage> {
         let query = format!("&prefix={}{parameters}", escaped(&object.key));
@@ -81,18 +135,27 @@ impl RemoteStore<'_> {
         Ok(page)
     }
 
-    fn nothing_to_undo(&self, object: &ObjectName, why: &str) -> TransferError {
-        let bucket = &object.bucket;
-        let why = match self.versioning(bucket) {
-            Ok(BucketVersioning::Disabled | BucketVersioning::Suspended) => format!(
-                "versioning is off, so the bucket does not keep what is overwritten or deleted. `cairn versioning enable s3://{bucket}` turns it on"
-            ),
-            Ok(BucketVersioning::Enabled) | Err(_) if object.is_folder() => {
-                "undo takes one object. `cairn admin job submit restore` restores a folder"
-                    .to_owned()
+    /// Refuses a bucket whose versioning is known to be off. Undoing needs no permission to read that setting.
+    fn check_is_versioned(&self, bucket: &str) -> Result<()> {
+        match self.versioning(bucket) {
+            Ok(BucketVersioning::Disabled | BucketVersioning::Suspended) => {
+                let why = format!(
+                    "versioning is off, so the bucket does not keep what is overwritten or deleted. `cairn versioning enable s3://{bucket}` turns it on"
+                );
+                Err(TransferError::new("nothing to undo", why))
             }
-            Ok(BucketVersioning::Enabled) | Err(_) => why.to_owned(),
-        };
-        TransferError::new("nothing to undo", why)
+            Err(error) if !error.is_denied() => Err(error),
+            Ok(BucketVersioning::Enabled) | Err(_) => Ok(()),
+        }
+    }
+
+    fn nothing_to_undo(&self, object: &ObjectName, why: &str) -> TransferError {
+        match self.check_is_versioned(&object.bucket) {
+            Err(error) => error,
+            Ok(()) if object.is_folder() => {
+                TransferError::new("nothing to undo", "a folder needs --recursive")
+            }
+            Ok(()) => TransferError::new("nothing to undo", why),
+        }
     }
 }

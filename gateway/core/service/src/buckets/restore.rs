@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 
 use cairn_boxed::boxed;
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
-use cairn_objects::{ObjectKey, S3Error, Timestamp};
+use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::find_version::Which;
 use futures_util::future::join_all;
@@ -33,6 +33,7 @@ pub use self::object::EditMetadata;
 use self::step::Step;
 use crate::access::ListParameters;
 use crate::listings::{ListObjects, ObjectPage, to_text};
+use crate::objects::{Version, check_time};
 use crate::usage::PlannedUsage;
 use crate::{BucketAccess, Service, tuning};
 
@@ -145,6 +146,35 @@ const COPY_FAILED: &str = "Nothing is deleted, because some objects could not be
 const INCOMPLETE: &str = "Nothing is deleted, because the snapshot is incomplete.";
 
 impl Service {
+    /// Refuses a time that the bucket does not know. The caller must have authorized a listing of the past.
+    ///
+    /// # Errors
+    /// `InvalidArgument`, and `ServiceUnavailable`.
+    #[boxed]
+    pub async fn check_restore_time(
+        &self,
+        access: &BucketAccess,
+        time: Timestamp,
+    ) -> Result<(), S3Error> {
+        let bucket = access.bucket();
+        // Without versioning the bucket knows only the present, which is over when the restore begins.
+        if bucket.versioning() != wire::Versioning::Enabled {
+            return check_time(bucket, self.clock.wall());
+        }
+        // The lookup of any key checks the time.
+        match self.row_of(access, "/".into(), Version::AsOf(time)).await {
+            Err(error) if error.code() == Code::InvalidArgument => {
+                let message = format!(
+                    "{} Choose a later time, or bring back a deleted folder with `cairn undo -r s3://{}/FOLDER`.",
+                    error.message(),
+                    bucket.name
+                );
+                Err(S3Error::because(Code::InvalidArgument, message))
+            }
+            found => found.map(drop),
+        }
+    }
+
     /// Restores the next objects with the prefix. A small bucket takes one call for both phases.
     ///
     /// # Errors

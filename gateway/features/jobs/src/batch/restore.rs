@@ -267,13 +267,17 @@ impl Specified for Specification {
         if self.time()? > now {
             return Err(invalid("the time to restore is in the future"));
         }
+        let access = self.objects.access(service, origin).await?;
+        let listing = self.objects.listing(Listed::Past);
         if !self.objects.is_list() {
-            let access = self.objects.access(service, origin).await?;
-            service
-                .check(&access, self.objects.listing(Listed::Past))
-                .await?;
+            service.check(&access, listing).await?;
+        } else if !service.allows(&access, listing).await? {
+            // The submitter of a list may learn about the past only object by object.
+            return Ok(());
         }
-        Ok(())
+        // A live import hides its whole period, and has the better explanation.
+        service.require_imported(access.bucket(), "the job").await?;
+        service.check_restore_time(&access, self.time()?).await
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
