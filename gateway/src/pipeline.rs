@@ -135,6 +135,7 @@ async fn admit(
     note_operation(op);
     s3_api::bucket_snapshot::check_operation(op, &target)?;
     let demands = headers::check(&head)?;
+    minio::check_headers(&head, op, &target)?;
     let head = HttpConditions::new(&gateway.service, head, client, Some(op));
     let origin = Origin {
         user,

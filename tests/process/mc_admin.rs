@@ -340,3 +340,28 @@ fn the_status_of_a_user_without_keys_follows_its_service_accounts() {
     expect("enabled", 200);
     server.stop();
 }
+
+#[test]
+fn mc_removes_buckets_and_is_told_that_a_purge_is_not_implemented() {
+    let site = Site::new(1);
+    let server = site.start();
+    let Some(mc) = Mc::new(&site, &server) else {
+        return;
+    };
+    for bucket in ["empty", "plain", "versioned"] {
+        make_bucket(&server.client, bucket);
+    }
+    mc.run("version enable new/versioned");
+    for key in ["plain/a", "plain/dir/b", "versioned/a", "versioned/a"] {
+        must_put(&server.client, key, b"content");
+    }
+    for target in ["plain/dir", "versioned/a"] {
+        let refusal = mc.fail(&format!("rm --force --purge new/{target}"));
+        assert!(refusal.contains("not implemented"), "{refusal}");
+    }
+    mc.run("rm --force --purge new/plain/a");
+    mc.run("rm new/versioned/a");
+    mc.run("rb --force new/empty new/plain new/versioned");
+    assert_eq!(mc.run("ls new").trim(), "");
+    server.stop();
+}

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
+use cairn_s3::settings::ObjectEvent;
 use cairn_s3::{Code, Query, S3Error, minio};
 use cairn_service::changes::ChangePage;
 use cairn_service::notifications::Listened;
@@ -27,24 +28,33 @@ const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 const PING: &str = "{\"Records\":null}\n";
 /// The maximum number of seconds between two lines.
 const PING_SECS_MAX: u64 = 3_600;
-/// The groups of events that MinIO or this server has. Some of them never happen here, such as reads of objects, for which
-/// clients of MinIO listen by default.
-const GROUPS: [&str; 15] = [
-    "BucketCreated",
-    "BucketRemoved",
-    "LifecycleDelMarkerExpiration",
-    "LifecycleExpiration",
-    "LifecycleTransition",
-    "ObjectAccessed",
-    "ObjectAcl",
-    "ObjectAnnotation",
-    "ObjectCreated",
-    "ObjectRemoved",
-    "ObjectRestore",
-    "ObjectTagging",
-    "ObjectTransition",
-    "Replication",
-    "Scanner",
+/// The events that MinIO has besides those of [`ObjectEvent`]. Most of them never happen here, such as reads of objects, for
+/// which clients of MinIO listen by default.
+const MINIO_EVENTS: [(&str, &[&str]); 10] = [
+    ("BucketCreated", &["*"]),
+    ("BucketRemoved", &["*"]),
+    ("LifecycleDelMarkerExpiration", &["Delete"]),
+    (
+        "ObjectAccessed",
+        &["Attributes", "Get", "GetLegalHold", "GetRetention", "Head"],
+    ),
+    (
+        "ObjectCreated",
+        &[
+            "DeleteTagging",
+            "PutLegalHold",
+            "PutRetention",
+            "PutTagging",
+        ],
+    ),
+    ("ObjectRemoved", &["DeleteAllVersions", "NoOP"]),
+    ("ObjectRestore", &["Completed", "Post"]),
+    ("ObjectTransition", &["Complete", "Failed"]),
+    (
+        "Replication",
+        &["OperationCompletedReplication", "OperationNotTracked"],
+    ),
+    ("Scanner", &["BigPrefix", "LargeVersions", "ManyVersions"]),
 ];
 
 /// The events for which a client listens.
@@ -75,12 +85,7 @@ impl Wanted {
     }
 
     fn has(&self, name: &str) -> bool {
-        self.events
-            .iter()
-            .any(|wanted| match wanted.strip_suffix('*') {
-                Some(start) => name.starts_with(start),
-                None => name == wanted,
-            })
+        self.events.iter().any(|wanted| selects(wanted, name))
     }
 
     /// Returns the lines for a part of the change log.
@@ -99,10 +104,26 @@ impl Wanted {
     }
 }
 
-fn is_known(event: &str) -> bool {
-    let event = event.strip_prefix("s3:").unwrap_or_default();
-    let group = event.split(':').next().unwrap_or_default();
-    GROUPS.contains(&group)
+/// Returns whether a name, or a beginning of names that ends with an asterisk, selects an event.
+fn selects(wanted: &str, name: &str) -> bool {
+    match wanted.strip_suffix('*') {
+        Some(start) => name.starts_with(start),
+        None => name == wanted,
+    }
+}
+
+fn is_known(wanted: &str) -> bool {
+    let Some(wanted) = wanted.strip_prefix("s3:") else {
+        return false;
+    };
+    let is_of_minio = MINIO_EVENTS.iter().any(|(group, names)| {
+        let mut names = names.iter();
+        names.any(|name| selects(wanted, &format!("{group}:{name}")))
+    });
+    is_of_minio
+        || ObjectEvent::ALL
+            .iter()
+            .any(|event| selects(wanted, event.name()))
 }
 
 fn ping(query: &Query) -> Result<Duration, S3Error> {
@@ -194,6 +215,8 @@ mod tests {
         for query in [
             "events=s3:ObjectCreate:*",
             "events=s3:",
+            "events=s3:ObjectCreated:Invented",
+            "events=s3:ObjectCreated",
             "events=s3:Scanner:*&ping=0",
         ] {
             let refused = wanted(query).unwrap_err();

@@ -1,9 +1,9 @@
 //! `DELETE /bucket/key`
 
-use cairn_s3::S3Error;
 use cairn_s3::api::Response;
 use cairn_s3::api::delete_object::{DeleteObject, DeleteObjectOutput};
 use cairn_s3::api::object_lock::bypasses_governance;
+use cairn_s3::{S3Error, minio};
 use cairn_service::objects;
 
 use crate::call::Call;
@@ -18,6 +18,9 @@ pub(super) async fn delete(call: &Call) -> Result<Response, S3Error> {
         conditions: &input.conditions,
         bypass_governance: bypass,
     };
+    if minio::is_forced(&call.head)? {
+        service.check_forced_deletion(access, &[object]).await?;
+    }
     let deleted = service.delete_object(access, object).await?;
     let output = DeleteObjectOutput {
         delete_marker: deleted.is_delete_marker,

@@ -7,7 +7,7 @@ use cairn_s3::api::delete_objects::{
 };
 use cairn_s3::api::object_lock::bypasses_governance;
 use cairn_s3::upload::Document;
-use cairn_s3::{Code, S3Error};
+use cairn_s3::{Code, S3Error, minio};
 use cairn_service::objects::{DeleteObject, DeletedObject};
 
 use crate::access_log::Deletions;
@@ -21,6 +21,9 @@ pub(super) async fn delete(call: &Call, document: Document) -> Result<Response, 
         for object in &mut named {
             object.bypass_governance = true;
         }
+    }
+    if minio::is_forced(&call.head)? {
+        service.check_forced_deletion(access, &named).await?;
     }
     let outcomes = service.delete_objects(access, &named).await?;
     // The status is 200 even so, but the trace should show the refusal.

@@ -72,6 +72,7 @@ async fn admit(
     form: &Form,
     file: FormFile,
 ) -> Result<(Call, Arc<HttpConditions>, FormFile), S3Error> {
+    form.check_extensions()?;
     let key = form.key()?;
     let (authenticated, user) = if form.is_signed() {
         gateway.authenticator.authenticate_form(form).await?

@@ -22,6 +22,7 @@ mod listing;
 mod locks;
 mod long_copies;
 mod losses;
+mod minio_extensions;
 mod multipart;
 mod notifications;
 mod objects;

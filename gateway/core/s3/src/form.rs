@@ -28,6 +28,7 @@ pub use reader::FormReader;
 use crate::api::object_tagging;
 use crate::error::S3Error;
 use crate::head::{Head, single};
+use crate::minio;
 use crate::object_headers::tags;
 use crate::op::Op;
 use crate::query::Query;
@@ -136,6 +137,15 @@ impl Form {
         let of_version_2 = ["policy", "signature", "awsaccesskeyid"];
         let mut names = of_version_2.iter().chain(&SIGNATURE);
         names.any(|name| self.get(name).is_some())
+    }
+
+    /// Refuses the fields that ask for an extension of MinIO.
+    ///
+    /// # Errors
+    /// `NotImplemented` with the name of the field.
+    pub fn check_extensions(&self) -> Result<(), S3Error> {
+        let mut fields = self.fields.iter();
+        fields.try_for_each(|(name, _)| minio::check_form_field(name))
     }
 
     /// Returns the value of a required field.

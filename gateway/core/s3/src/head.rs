@@ -9,6 +9,7 @@ use http::{Method, Uri};
 use crate::decimal::decimal;
 use crate::digest::Algorithm;
 use crate::error::{Code, S3Error};
+use crate::minio;
 use crate::query::{self, Query};
 use crate::signature_parameters::{has_version_2, is_of_signature};
 
@@ -224,7 +225,7 @@ fn is_disguised_header(name: &str) -> bool {
         .iter()
         .any(|condition| name.eq_ignore_ascii_case(condition.as_str()));
     let is_amz = query::is_amz(name) && !is_of_signature(name) && !is_checksum(name);
-    is_condition || is_amz
+    is_condition || is_amz || minio::has_prefix(name)
 }
 
 /// Returns whether a parameter is treated as a header in URLs of Version 2 only. SDKs move all

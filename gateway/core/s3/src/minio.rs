@@ -5,8 +5,11 @@
 //!   /bucket?events=s3:ObjectCreated:*   mc watch, mc mirror --watch
 //! ```
 
+mod extensions;
+
+pub(crate) use self::extensions::{check_form_field, check_query, has_prefix};
+pub use self::extensions::{check_headers, is_forced};
 use crate::error::{Code, S3Error};
-use crate::query::Query;
 use crate::target::Target;
 
 /// The first segment of MinIO's own paths. A bucket can have this name too.
@@ -39,11 +42,6 @@ pub fn refusal(target: &Target) -> Option<S3Error> {
         let message = format!("MinIO's own API /{BUCKET}/{path} is not implemented: {instead}.");
         S3Error::because(Code::NotImplemented, message)
     })
-}
-
-/// Returns whether a request asks for a stream of events.
-pub(crate) fn listens(query: &Query) -> bool {
-    query.all(EVENTS).any(|event| event.starts_with("s3:"))
 }
 
 #[cfg(test)]

@@ -90,15 +90,6 @@ static PLAIN: LazyLock<Vec<&Row>> = LazyLock::new(|| {
     plain.collect()
 });
 
-/// Returns whether a query has a parameter that selects an operation. S3 ignores `events`, unless it names events as clients
-/// of MinIO do.
-fn is_given(query: &Query, name: &str) -> bool {
-    match name {
-        minio::EVENTS => minio::listens(query),
-        name => query.has(name),
-    }
-}
-
 impl Op {
     /// Returns all operations.
     pub fn all() -> impl Iterator<Item = Op> {
@@ -119,10 +110,11 @@ impl Op {
         headers: &HeaderMap,
     ) -> Result<Self, S3Error> {
         let kind = target.kind();
+        minio::check_query(kind, query)?;
         let selected = |row: &&Row| {
             row.kind == kind
                 && row.method == method.as_str()
-                && row.select.iter().all(|key| is_given(query, key))
+                && row.select.iter().all(|key| query.has(key))
                 && row.header.is_none_or(|header| headers.contains_key(header))
         };
         let others = query.pairs().next().map(|_| table::TABLE.iter());

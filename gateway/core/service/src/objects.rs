@@ -3,6 +3,7 @@
 mod attributes;
 mod delete;
 mod find;
+mod forced_deletion;
 mod get;
 pub(crate) mod inherited_md5;
 mod placement;

@@ -285,3 +285,12 @@ async fn a_post_to_a_bucket_that_is_no_form_is_told_so() {
     let signed = site.call(Method::POST, "/bucket?delete", "<Delete/>").await;
     assert_ne!(signed.refusal().1, "MalformedPOSTRequest");
 }
+
+#[tokio::test]
+async fn a_fan_out_of_minio_is_refused() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let fields = [("key", "a"), ("X-Minio-Fanout-List", "{\"key\":\"b\"}")];
+    let got = Posted::new(&site, &fields, "x").send().await;
+    assert_eq!(got.refusal(), (501, "NotImplemented".to_owned()));
+    assert_eq!(site.call(Method::HEAD, "/bucket/a", "").await.status, 404);
+}

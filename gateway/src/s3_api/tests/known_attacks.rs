@@ -102,21 +102,6 @@ async fn a_copy_source_with_dots_stays_in_its_bucket() {
     }
 }
 
-/// Some stores unpack such archives, and wrote outside of the bucket.
-#[tokio::test]
-async fn an_archive_is_stored_as_one_object() {
-    let site = Site::new(1, 0).with_bucket().await;
-    let mut archive = vec![0; 1_024];
-    archive[..12].copy_from_slice(b"../other/key");
-    let headers = [("x-amz-meta-snowball-auto-extract", "true")];
-    let target = "/bucket/a.tar";
-    let got = site.call_with(Method::PUT, target, &headers, archive).await;
-    assert_eq!(got.status, 200);
-    let listed = site.call(Method::GET, "/bucket?list-type=2", "").await;
-    assert_eq!(listed.element("KeyCount"), "1");
-    assert_eq!(listed.element("Key"), "a.tar");
-}
-
 /// The stored headers of an object have the names of request headers. User metadata must not become one of them.
 #[tokio::test]
 async fn user_metadata_never_becomes_another_attribute() {
