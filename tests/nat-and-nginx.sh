@@ -201,6 +201,7 @@ http {
     ssl_certificate cert.pem;
     ssl_certificate_key key.pem;
     client_max_body_size 0;
+    ignore_invalid_headers off;
     proxy_http_version 1.1;
     location / {
       proxy_pass http://cairn;

@@ -33,7 +33,7 @@ use cairn_s3::{Kind, S3Error, Target, Timestamp, error};
 use cairn_telemetry::RequestId;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Either};
-use http::header::{AUTHORIZATION, DATE, HeaderName, HeaderValue, SERVER};
+use http::header::{AUTHORIZATION, DATE, HeaderName, HeaderValue, SERVER, VARY};
 use http::{Method, Request, Response};
 use tower::ServiceExt;
 
@@ -244,6 +244,8 @@ pub(crate) fn refuse<B>(
     {
         cross_origin.add_known_headers(inner, response.headers_mut());
     }
+    let vary = cairn_s3::cors::vary(request.headers());
+    response.headers_mut().insert(VARY, vary);
     stamp(inner, id, &mut response);
     if inner.admin.trace_listeners.is_active() {
         ObservedRequest::new(inner, None, None, "http", request).refuse(refused, &response);
@@ -342,6 +344,7 @@ pub(crate) async fn s3(
 ) -> Response<Body> {
     let begun = inner.clock.monotonic();
     let (asked, cross_origin, request) = note(&inner, request);
+    let vary = cairn_s3::cors::vary(request.headers());
     let mut lines = Lines::default();
     let pending = Pending::of_s3(&inner, &asked, begun);
     let effect = if request.method().is_safe() {
@@ -376,6 +379,7 @@ pub(crate) async fn s3(
         let headers = response.headers_mut();
         Box::pin(cross_origin.add_headers(&inner, headers)).await;
     }
+    response.headers_mut().insert(VARY, vary);
     let status = response.status();
     let took = inner.clock.monotonic().saturating_sub(begun);
     inner.metrics.answered(operation, status.as_u16(), took);

@@ -19,7 +19,7 @@ use axum::body::Body;
 use cairn_requests::trail;
 use cairn_s3::settings::Settings;
 use cairn_s3::{BucketName, Code, Kind, S3Error, cors, error, website};
-use http::header::HOST;
+use http::header::{HOST, VARY};
 use http::request::Parts;
 use http::{Method, Request, Response};
 
@@ -82,7 +82,9 @@ async fn visit(gateway: &Arc<AppState>, request: Request<Body>) -> Response<Body
         Ok(bucket) => enter(gateway, &parts, bucket, &asked).await,
         Err(refused) => Err(refused.clone()),
     };
-    let response = answered.unwrap_or_else(|refused| page(gateway, &asked, &refused.into()));
+    let mut response = answered.unwrap_or_else(|refused| page(gateway, &asked, &refused.into()));
+    let vary = cors::vary(&parts.headers);
+    response.headers_mut().insert(VARY, vary);
     let status = response.status();
     let took = gateway.clock.monotonic().saturating_sub(begun);
     gateway.metrics.answered(OPERATION, status.as_u16(), took);

@@ -26,7 +26,8 @@ use crate::state::AppState;
 const USE_CHUNKS: &str = "cairn:UseChunks";
 
 /// The `x-amz-*` headers that requests may have.
-const AMZ_HEADERS: [&str; 5] = [
+const AMZ_HEADERS: [&str; 6] = [
+    cairn_s3::headers::CLOUDFRONT_ID,
     "x-amz-content-sha256",
     "x-amz-date",
     "x-amz-expected-bucket-owner",

@@ -17,7 +17,7 @@ use std::sync::Mutex;
 use axum::body::Body;
 use http::header::{
     ACCEPT_RANGES, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, DATE, ETAG, HeaderName, LAST_MODIFIED,
-    SERVER, TRANSFER_ENCODING,
+    SERVER, TRANSFER_ENCODING, VARY,
 };
 use http::{Extensions, Request, Response};
 use hyper::body::Incoming;
@@ -44,6 +44,7 @@ pub(super) const NAMES: [&str; 28] = [
     "Last-Modified",
     "Accept-Ranges",
     "Content-Type",
+    "Vary",
     "Content-Range",
     "Content-Encoding",
     "Content-Disposition",
@@ -62,11 +63,10 @@ pub(super) const NAMES: [&str; 28] = [
     "Access-Control-Max-Age",
     "Vary",
     "Vary",
-    "Vary",
 ];
 
 /// The first of these names, which suffice for most responses. hyper itself adds the first three.
-static COMMON: [HeaderName; 9] = [
+static COMMON: [HeaderName; 10] = [
     CONTENT_LENGTH,
     TRANSFER_ENCODING,
     CONNECTION,
@@ -76,6 +76,7 @@ static COMMON: [HeaderName; 9] = [
     LAST_MODIFIED,
     ACCEPT_RANGES,
     CONTENT_TYPE,
+    VARY,
 ];
 
 /// hyper's maps of these spellings.

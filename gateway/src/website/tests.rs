@@ -324,6 +324,8 @@ async fn cors_rules_apply_to_pages_and_errors() {
         assert_eq!(got.header("access-control-allow-origin"), origin.1);
         let got = send(&site, "GET", HOST, path, &[("origin", "https://b.example")]).await;
         assert_eq!(got.header("access-control-allow-origin"), "");
+        assert!(got.header("vary").starts_with("Origin, "));
+        assert_eq!(get(&site, path).await.header("vary"), "Origin");
     }
 }
 

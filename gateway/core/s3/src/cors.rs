@@ -104,6 +104,20 @@ pub fn add_headers(headers: &mut HeaderMap, request: &CorsRequest, rules: &Cors)
     true
 }
 
+/// Returns the `Vary` header for the response to a request with these headers.
+///
+/// Every response of a bucket needs it, even if no rule applies. A cache would otherwise reuse a response without CORS headers
+/// for a page that a rule allows, or will allow after the next change of the rules.
+#[must_use]
+pub fn vary(request: &HeaderMap) -> HeaderValue {
+    const ALL: &str = "Origin, Access-Control-Request-Headers, Access-Control-Request-Method";
+    if request.contains_key(ORIGIN) {
+        const { HeaderValue::from_static(ALL) }
+    } else {
+        const { HeaderValue::from_static("Origin") }
+    }
+}
+
 fn invalid_method(method: &str) -> S3Error {
     let message = format!("Invalid Access-Control-Request-Method: {method}");
     S3Error::because(Code::BadRequest, message)

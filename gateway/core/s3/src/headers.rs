@@ -20,6 +20,9 @@ use self::table::{Rule, TABLE};
 use crate::error::{Code, S3Error};
 use crate::head::Head;
 
+/// The header that CloudFront adds to a request after the client has signed it. It has no effect, so it may be unsigned.
+pub const CLOUDFRONT_ID: &str = "x-amz-cf-id";
+
 /// The maximum number of characters of a header value in a message.
 const SHOWN_VALUE_LEN_MAX: usize = 100;
 

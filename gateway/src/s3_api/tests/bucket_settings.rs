@@ -206,7 +206,6 @@ async fn every_response_of_the_bucket_has_the_headers_of_its_rule() {
     // No rule allows these, and they work without its headers.
     let deleted = call(Method::DELETE, "/bucket/key").await;
     assert_eq!((deleted.status.as_u16(), allowed(&deleted)), (204, None));
-    assert!(!deleted.headers.contains_key("vary"));
     let same_origin = site.call(Method::GET, "/bucket", "").await;
     assert_eq!(
         (same_origin.status.as_u16(), allowed(&same_origin)),
@@ -214,6 +213,32 @@ async fn every_response_of_the_bucket_has_the_headers_of_its_rule() {
     );
     let buckets = call(Method::GET, "/").await;
     assert_eq!((buckets.status.as_u16(), allowed(&buckets)), (200, None));
+}
+
+#[tokio::test]
+async fn caches_keep_the_responses_for_different_origins_apart() {
+    let site = Site::new(1, 0).with_bucket().await;
+    site.call(Method::PUT, "/bucket?cors", RULES).await;
+    site.call(Method::PUT, "/bucket/key", "x").await;
+    let all = "Origin, Access-Control-Request-Headers, Access-Control-Request-Method";
+    for (origin, vary) in [
+        (None, "Origin"),
+        (Some(ORIGIN), all),
+        (Some(("origin", "https://other.test")), all),
+    ] {
+        for (method, target, condition) in [
+            (Method::GET, "/bucket/key", None),
+            (Method::GET, "/bucket/key", Some(("if-none-match", "*"))),
+            (Method::HEAD, "/bucket/missing", None),
+            (Method::GET, "/bucket", None),
+            (Method::GET, "/nowhere/key", None),
+            (Method::OPTIONS, "/bucket/key", None),
+        ] {
+            let headers: Vec<_> = origin.into_iter().chain(condition).collect();
+            let got = site.call_with(method.clone(), target, &headers, "").await;
+            assert_eq!(got.header("vary"), vary, "{method} {target} {headers:?}");
+        }
+    }
 }
 
 #[tokio::test]

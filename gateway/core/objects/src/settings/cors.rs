@@ -218,7 +218,7 @@ impl CorsRule {
     /// Returns the headers of the response to a request that the rule allows.
     #[must_use]
     pub fn response_headers(&self, request: &CorsRequest) -> Vec<(&'static str, String)> {
-        let mut headers = Vec::with_capacity(7);
+        let mut headers = Vec::with_capacity(6);
         if self.origins.iter().any(|origin| origin == "*") {
             headers.push(("access-control-allow-origin", "*".to_owned()));
         } else {
@@ -235,8 +235,6 @@ impl CorsRule {
         if let Some(seconds) = &self.max_age {
             headers.push(("access-control-max-age", seconds.clone()));
         }
-        let vary = "Origin, Access-Control-Request-Headers, Access-Control-Request-Method";
-        headers.push(("vary", vary.to_owned()));
         headers
     }
 }
@@ -323,13 +321,11 @@ mod tests {
             Some(rule.response_headers(request))
         };
         let put = answer(&request("https://a.example", "PUT", &["x-amz-date"])).unwrap();
-        let vary = "Origin, Access-Control-Request-Headers, Access-Control-Request-Method";
         let expected = [
             ("access-control-allow-origin", "https://a.example"),
             ("access-control-allow-credentials", "true"),
             ("access-control-allow-methods", "PUT"),
             ("access-control-allow-headers", "x-amz-date"),
-            ("vary", vary),
         ];
         assert_eq!(put, expected.map(|(name, value)| (name, value.to_owned())));
         let get = answer(&request("https://a.example", "GET", &[])).unwrap();

@@ -15,6 +15,7 @@ use http::header::CONTENT_TYPE;
 
 use crate::error::S3Error;
 use crate::head::Head;
+use crate::headers::CLOUDFRONT_ID;
 use crate::query::{self, Query};
 use crate::target::{Hosts, Target};
 use crate::uri;
@@ -145,8 +146,9 @@ impl<'h> Canonical<'h> {
 /// move them into the URL.
 fn amz_headers(head: &Head) -> Vec<u8> {
     let mut lines: BTreeMap<String, Vec<u8>> = BTreeMap::new();
+    let is_signed = |name: &str| query::is_amz(name) && name != CLOUDFRONT_ID;
     let headers = head.headers().iter();
-    for (name, value) in headers.filter(|(name, _)| query::is_amz(name.as_str())) {
+    for (name, value) in headers.filter(|(name, _)| is_signed(name.as_str())) {
         let value = value.as_bytes().trim_ascii();
         lines
             .entry(name.as_str().to_owned())

@@ -131,6 +131,7 @@ fn headers_in_the_url_may_be_sent_too_and_are_obeyed() {
 #[test]
 fn every_change_of_a_signed_part_is_refused() {
     for signed in of_clients().filter(Signed::is_accepted) {
+        assert!(signed.with("x-amz-cf-id", "added later").is_accepted());
         let mut changes = vec![
             signed.with("content-type", "text/html"),
             signed.with("content-md5", "rL0Y20zC+Fzt72VPzMSk2A=="),

@@ -10,6 +10,7 @@ use super::{ALGORITHM, Place, Presented, TERMINATOR};
 use crate::as_of;
 use crate::error::{Code, S3Error};
 use crate::head::Head;
+use crate::headers::CLOUDFRONT_ID;
 use crate::target::without_port;
 use crate::uri;
 
@@ -252,11 +253,12 @@ pub(super) fn string_to_sign(canonical: &[u8], presented: &Presented<'_>) -> Vec
 }
 
 /// Checks that `host` and every `x-amz-*` and `x-cairn-*` header are signed. Headers from the query are
-/// signed as part of it.
+/// signed as part of it. The payload hash is part of the canonical request anyway, and [`CLOUDFRONT_ID`] has no effect.
 fn check_coverage(head: &Head, signed: &[&str]) -> Result<(), S3Error> {
     let must = |name: &HeaderName| {
         let name_text = name.as_str();
-        let is_amz = name_text.starts_with("x-amz-") && name_text != "x-amz-content-sha256";
+        let is_exempt = matches!(name_text, "x-amz-content-sha256" | CLOUDFRONT_ID);
+        let is_amz = name_text.starts_with("x-amz-") && !is_exempt;
         (is_amz || as_of::is_own(name_text)) && !head.is_hoisted(name)
     };
     let mut unsigned: Vec<&str> = head

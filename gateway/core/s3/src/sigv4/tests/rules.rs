@@ -125,6 +125,7 @@ fn every_header_of_s3_and_of_this_server_must_be_signed() {
         ("x-amz-acl", "public-read"),
         ("x-amz-meta-a", "1"),
         ("x-amz-invented", "1"),
+        ("x-amz-cf-pop", "1"),
         ("x-amz-decoded-content-length", "1"),
         ("x-cairn-as-of", "1"),
     ] {
@@ -134,6 +135,15 @@ fn every_header_of_s3_and_of_this_server_must_be_signed() {
             assert_eq!(error.code(), Code::AccessDenied, "{name}");
             assert_eq!(error.field("HeadersNotSigned"), Some(name));
         }
+    }
+}
+
+#[test]
+fn the_request_id_of_cloudfront_may_be_unsigned() {
+    let unsigned = || get().unsigned("x-amz-cf-id", "id");
+    let signed = get().header("x-amz-cf-id", "id").authorized();
+    for head in [unsigned().authorized(), unsigned().presigned("60"), signed] {
+        assert!(verify(&head).is_ok());
     }
 }
 
