@@ -75,10 +75,8 @@ const check = async (response) => {
 const send = async (path, { headers, ...request } = {}) => {
   let response
   try {
-    // Objects can allow caches to keep them, but the next user of the browser must not get them. With this mode, a browser
-    // sends `Cache-Control: no-cache`, which S3 would store with an object.
-    const isRead = ['GET', 'HEAD'].includes(request.method ?? 'GET')
-    response = await fetch(local(path), { cache: isRead ? 'no-store' : 'default', ...request, headers: { ...OWN, ...headers } })
+    // Objects can allow caches to keep them, but the next user of the browser must not get them.
+    response = await fetch(local(path), { cache: 'no-store', ...request, headers: { ...OWN, ...headers } })
   } catch (error) {
     if (error.name === 'AbortError') throw error
     throw new ServerError(0, '', 'The server cannot be reached.')

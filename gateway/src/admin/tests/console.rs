@@ -180,6 +180,18 @@ async fn a_user_signs_in_works_and_signs_out() {
 }
 
 #[tokio::test]
+async fn an_upload_does_not_store_the_cache_control_of_the_browser() {
+    let mut browser = Browser::signed_in().await;
+    let request = Request::put("/s3/bucket/key")
+        .header("x-cairn-console", "1")
+        .header("cache-control", "max-age=0");
+    assert_eq!(browser.request(request, "content").await.status, 200);
+    let stored = browser.site.call(Method::HEAD, "/bucket/key", "").await;
+    assert_eq!(stored.status, 200);
+    assert_eq!(stored.header("cache-control"), "");
+}
+
+#[tokio::test]
 async fn a_proxy_may_keep_or_remove_the_path_of_the_console() {
     let settings = ConsoleSettings {
         url: below_a_path(),

@@ -10,7 +10,7 @@ use cairn_requests::json::JsonError;
 use cairn_s3::sigv4::Credentials;
 use cairn_s3::{Code, S3Error, Timestamp};
 use http::header::{
-    AUTHORIZATION, CONNECTION, COOKIE, HOST, HeaderMap, HeaderValue, ORIGIN, UPGRADE,
+    AUTHORIZATION, CACHE_CONTROL, CONNECTION, COOKIE, HOST, HeaderMap, HeaderValue, ORIGIN, UPGRADE,
 };
 use http::{Request, Response, StatusCode, Uri};
 
@@ -45,6 +45,8 @@ pub(super) fn clean(headers: &mut HeaderMap) {
     for name in ["x-amz-date", "x-amz-security-token", "x-cairn-console"] {
         headers.remove(name);
     }
+    // Browsers add this header to conditional requests, and S3 would store it with the object. The pages never set it.
+    headers.remove(CACHE_CONTROL);
     headers.insert(HOST, HeaderValue::from_static(SELF));
 }
 
