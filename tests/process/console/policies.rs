@@ -65,3 +65,48 @@ fn uploads_follow_a_policy_that_demands_encryption_and_write_once() {
     assert_eq!(text(&server.client, "photos/readme.md"), "readme.md");
     server.stop();
 }
+
+#[test]
+#[ignore = "long: a browser; no other test runs the scripts of the console"]
+fn a_removed_permission_is_neither_shown_as_saved_nor_discarded_silently() {
+    let Some(browser) = Browser::start() else {
+        return;
+    };
+    let address = format!("127.0.0.1:{}", free_port());
+    let mut site = Site::new(1);
+    let arguments = ["--console", &address, "--buckets", "media"];
+    site.arguments = arguments.map(str::to_owned).into();
+    let server = site.start();
+    let public = json!({"Version": "2012-10-17", "Statement": [
+        {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::media/*"},
+    ]});
+    let set = Call::new("PUT", "media").query("policy", "");
+    let set = set.body(public.to_string());
+    assert_eq!(server.client.send(&set).unwrap().status, 204);
+    let console = format!("http://{address}/");
+    sign_in(&browser, &console, ACCESS_KEY, SECRET_KEY);
+    browser.find("//main//a[normalize-space()='media']");
+    browser.open(&format!("{console}#/settings?bucket=media&part=policy"));
+    browser.press("Remove");
+    browser.find("//p[contains(., 'The stored policy applies until you save.')]");
+    browser.find("//p[not(@hidden)][contains(., 'Unsaved changes')]");
+    browser.click("//nav[@class='sections']/a[.='Tags']");
+    browser.find("//dialog[contains(., 'Discard the unsaved changes?')]");
+    browser.press("Cancel");
+    browser.press("Save");
+    browser.find("//p[contains(., 'Only the owning account')]");
+    browser.click("//nav[@class='sections']/a[.='Tags']");
+    browser.find("//h2[.='Tags']");
+
+    let slow_tab = "return import('./dom.js').then(async ({ tabs }) => {
+        let finish
+        const slow = new Promise((resolve) => { finish = resolve })
+        const parts = tabs('Test', [['slow', 'Slow', () => slow], ['quick', 'Quick', () => 'quick']])
+        await parts.open('quick')
+        finish('slow')
+        await slow
+        return parts.panel.textContent
+    })";
+    assert_eq!(browser.run(slow_tab, &json!([])), "quick");
+    server.stop();
+}

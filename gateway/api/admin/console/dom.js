@@ -222,7 +222,9 @@ export const tile = (title, value, hint, kind) =>
 // Creates tabs. A tab is [name, label, content], and its content is made when it is opened.
 export const tabs = (label, all, first = all[0][0]) => {
   const panel = h('div', { class: 'stack', role: 'tabpanel', tabindex: '-1' })
+  let openings = 0
   const open = async (name) => {
+    const opening = ++openings
     for (const one of list.children) {
       const isOpen = one.dataset.name === name
       one.setAttribute('aria-selected', isOpen)
@@ -231,11 +233,14 @@ export const tabs = (label, all, first = all[0][0]) => {
     const [, title, content] = all.find(([known]) => known === name)
     panel.setAttribute('aria-label', title)
     show(panel, h('p', { class: 'quiet' }, 'Loading…'))
+    let loaded
     try {
-      show(panel, await content())
+      loaded = await content()
     } catch (error) {
-      show(panel, h('p', { class: 'note bad' }, error.message))
+      loaded = h('p', { class: 'note bad' }, error.message)
     }
+    // A tab that takes long to load must not replace a tab that was opened later.
+    if (opening === openings) show(panel, loaded)
   }
   const list = h('div', { class: 'tabs', role: 'tablist', 'aria-label': label }, all.map(([name, title]) =>
     h('button', { type: 'button', role: 'tab', 'data-name': name, onclick: () => open(name) }, title)))

@@ -1,7 +1,7 @@
 // The frame around all pages: signing in, the menu, and the page that the address names.
 
 import { allowed, endSession, json, operates, server, storageName } from './api.js'
-import { button, field, h, icon, show, tell } from './dom.js'
+import { button, field, h, icon, show, sure, tell } from './dom.js'
 
 const THEMES = ['', 'dark', 'light']
 // Where the tab remembers the open page while the user is at the identity provider.
@@ -26,6 +26,8 @@ let main
 let side
 // Ends what the open page does in the background.
 let leaving = new AbortController()
+// The address at which the open page was opened.
+let address
 
 const setTheme = (theme) => {
   if (theme) document.documentElement.dataset.theme = theme
@@ -40,8 +42,15 @@ const changeTheme = () => {
   tell({ '': 'System theme', dark: 'Dark theme', light: 'Light theme' }[next])
 }
 
+// A page with unsaved changes cancels the event `beforeleave`.
+const hasUnsavedChanges = () => !window.dispatchEvent(new Event('beforeleave', { cancelable: true }))
+
+const mayLeave = async () =>
+  !hasUnsavedChanges() || sure('Discard the unsaved changes?', 'The changes on this page have not been saved.', 'Discard')
+
 // Opens the page that the address names: #/PAGE?PARAMETERS
 const route = async () => {
+  address = location.href
   const [, name = '', query = ''] = location.hash.match(/^#\/?([a-z]*)\??(.*)$/) ?? []
   const page = PAGES.find((page) => page.name === name) ?? PAGES[0]
   leaving.abort()
@@ -86,7 +95,7 @@ const showMenu = (isOpen) => {
 
 const signOut = async () => {
   const { endUploads } = await import('./uploads.js')
-  if (!await endUploads()) return
+  if (!await mayLeave() || !await endUploads()) return
   leaving.abort()
   await endSession()
   const { caller, provider } = session
@@ -208,7 +217,12 @@ const start = async () => {
 }
 
 setTheme(localStorage.getItem('theme') ?? '')
-window.addEventListener('hashchange', () => session?.caller && main && route())
+window.addEventListener('hashchange', async () => {
+  if (!session?.caller || !main) return
+  if (await mayLeave()) await route()
+  else if (location.href !== address) history.pushState(null, '', address)
+})
+window.addEventListener('beforeunload', (event) => hasUnsavedChanges() && event.preventDefault())
 window.addEventListener('signedout', () => {
   if (!session?.caller) return
   const isFromProvider = session.provider && session.caller.temporary

@@ -37,7 +37,7 @@ const ENDING = ['s3:DeleteBucket', 's3:DeleteObjectVersion', 's3:ListBucketVersi
 const SECTIONS = [versioning, lock, lifecycle, policy, cors, encryption, notifications, replication, siteOptions, conflicts, tags, quota, compression]
 
 class Editor {
-  constructor(section, bucket, context) {
+  constructor(section, bucket, context, signal) {
     Object.assign(this, { section, bucket, context })
     this.place = h('div', { class: 'stack', tabindex: '-1' })
     this.modes = ['Form', section.format].map((name, index) => h('button', {
@@ -47,12 +47,32 @@ class Editor {
       h('div', { class: 'head' }, h('div', {}, h('h2', { id: 'section' }, section.title), h('p', { class: 'quiet' }, section.about)),
         h('div', { class: 'switch', role: 'group', 'aria-label': 'View' }, this.modes)),
       this.place)
+    this.unsaved = h('p', { class: 'note warn', role: 'status', hidden: true }, 'Unsaved changes. They take effect when you save them.')
+    const mark = () => { this.unsaved.hidden = !this.isChanged() }
+    this.place.addEventListener('input', mark)
+    new MutationObserver(mark).observe(this.place, { childList: true, subtree: true })
+    window.addEventListener('beforeleave', (event) => this.isChanged() && event.preventDefault(), { signal })
   }
 
   async load() {
     this.text = await this.section.load(this.bucket, this.context)
     this.isText = false
     this.draw()
+    // A form writes the stored setting in its own way, so later drafts are compared with its first draft.
+    this.saved = this.draft()
+  }
+
+  // Returns the source text, or the mistake in the form.
+  draft() {
+    try {
+      return this.source()
+    } catch (error) {
+      return error.message
+    }
+  }
+
+  isChanged() {
+    return this.saved !== undefined && this.draft() !== this.saved
   }
 
   source() {
@@ -87,7 +107,7 @@ class Editor {
       show(this.place, h('fieldset', { class: 'stack', disabled: !context.canWrite }, this.form.element))
     }
     if (!context.canWrite) this.place.append(h('p', { class: 'quiet' }, 'You can view this setting, but not change it.'))
-    else this.place.append(this.actions())
+    else this.place.append(this.unsaved, this.actions())
   }
 
   actions() {
@@ -148,7 +168,7 @@ export const open = async ({ main, session, signal, parameters }) => {
     return
   }
   const canWrite = has(section.write, section.operatorWrite)
-  const editor = section.open ? report(section, bucket, { canWrite, may, signal }) : new Editor(section, bucket, { canWrite, seesKeys: operates(session, 'ReadKmsKeys') })
+  const editor = section.open ? report(section, bucket, { canWrite, may, signal }) : new Editor(section, bucket, { canWrite, seesKeys: operates(session, 'ReadKmsKeys') }, signal)
   main.append(h('div', { class: 'split' }, h('nav', { class: 'sections', 'aria-label': 'Settings' }, links), editor.element))
   // On narrow screens, the sections are in a row that can be longer than the screen.
   main.querySelector('.sections [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' })

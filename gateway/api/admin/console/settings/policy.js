@@ -61,18 +61,22 @@ export default {
     const found = await unless(['NoSuchBucketPolicy'], s3('GET', bucket, '', { query: { policy: true } }))
     const status = found && await unless(['AccessDenied', 'NoSuchBucketPolicy'], xml('GET', bucket, '', { query: { policyStatus: true } }))
     context.isPublic = text(status, 'IsPublic').toLowerCase() === 'true'
+    context.isStored = Boolean(found)
     return found ? JSON.stringify(await found.json(), null, 2) : ''
   },
   save: (bucket, document) => store(bucket, { policy: true }, document),
   remove: (bucket) => s3('DELETE', bucket, '', { query: { policy: true } }),
   parse: (document) => (document.trim() ? parsePolicy(document) : { Version: '2012-10-17', Statement: [] }),
-  form: (policy, { bucket, isPublic, canWrite }) => {
+  form: (policy, { bucket, isPublic, isStored, canWrite }) => {
     const all = statements(policy)
     const place = h('div')
+    const none = isStored
+      ? 'No permissions are left. The stored policy applies until you save.'
+      : 'Only the owning account and the users that it authorizes have access.'
     const draw = () => show(place, all.length
       ? h('ul', { class: 'card sentences' }, all.map((statement) => h('li', {}, shown(statement),
         canWrite && button('Remove', () => { all.splice(all.indexOf(statement), 1); draw() }, { kind: 'plain danger' }))))
-      : h('p', { class: 'quiet' }, 'Only the owning account and the users that it authorizes have access.'))
+      : h('p', { class: 'quiet' }, none))
     const add = async () => {
       all.push(...await create(bucket) ?? [])
       draw()
