@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use cairn_node::credentials::Credentials;
+use cairn_node::credentials::{Credentials, REMAINING_ACCESS};
 use cairn_node::{borrowed_identity, files};
 use serde::Serialize;
 
@@ -70,5 +70,6 @@ pub(crate) async fn root_keys(args: RootKeysArgs) -> Result<(), Fatal> {
             root.access_key, root.secret_key
         ));
     }
+    console::notice(format_args!("{REMAINING_ACCESS}."));
     Ok(())
 }

@@ -13,7 +13,7 @@ use cairn_rpc::quic::{Role, Roles};
 use cairn_rpc::sockets::ANY_ADDRESS;
 use zeroize::Zeroizing;
 
-use crate::credentials::Credentials;
+use crate::credentials::{Credentials, KeySource};
 use crate::member::node_dir::{NodeDir, State};
 use crate::member::{Member, Members, World, members_of};
 use crate::storage_node::founding::TokenIssuer;
@@ -114,7 +114,8 @@ pub async fn replace_root_keys(
     let world = World::real();
     let member = connect_as_voter(dir, &world).await?;
     let root = given.unwrap_or_else(|| Credentials::generate(world.entropy.as_ref()));
-    users::ensure_root(member.metadata.as_ref(), &root, world.entropy.as_ref()).await?;
+    let (metadata, entropy) = (member.metadata.as_ref(), world.entropy.as_ref());
+    users::ensure_root(metadata, &root, KeySource::Other, entropy).await?;
     member.leave().await;
     root.keep(dir);
     Ok(root)

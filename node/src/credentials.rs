@@ -4,13 +4,15 @@
 //! there are none, it generates new ones. The data directory keeps the current ones for `cairn admin --dir` and for a
 //! start without the environment variables.
 
+mod key_source;
 mod variables;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use cairn_model::{limits, typed};
 use cairn_world::Entropy;
 
+pub(crate) use self::key_source::KeySource;
 use self::variables::OF_CAIRN;
 use crate::{Fatal, files, text};
 
@@ -18,8 +20,8 @@ use crate::{Fatal, files, text};
 pub const FILE: &str = "root-credentials";
 /// The keys that an edit of the file has replaced.
 const REPLACED: &str = "root-credentials.replaced";
-/// This file records that the credentials follow the variables of MinIO, with which the store was created.
-const FOLLOWS_MINIO: &str = "root-credentials-from-minio";
+/// What an operator must know after replacing the root credentials.
+pub const REMAINING_ACCESS: &str = "Additional keys and service accounts of root remain valid, and so does everything else that was created with the previous keys. After a leak, review `cairn admin key list --account root`, and follow the runbook \"Rotate a leaked key\"";
 const UPPER: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 /// Letters and digits only: a key that begins with a hyphen would be an option on a command line.
 const MIXED: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
@@ -55,25 +57,6 @@ pub enum Origin {
 }
 
 impl Origin {
-    /// Records in all directories whether later starts read the variables of MinIO. That ends when the credentials are
-    /// changed in another way. `source` is the directory that this start has read.
-    pub(crate) fn keep(self, is_unchanged: bool, source: &Path, dirs: &[PathBuf]) {
-        let follows =
-            self == Self::MinioVariables || (is_unchanged && source.join(FOLLOWS_MINIO).exists());
-        let paths = dirs.iter().map(|dir| dir.join(FOLLOWS_MINIO));
-        for path in paths.filter(|path| path.exists() != follows) {
-            let recorded = if follows {
-                let text = b"MINIO_ROOT_USER and MINIO_ROOT_PASSWORD set the keys of root.\n";
-                files::replace(&path, text, files::OPEN)
-            } else {
-                std::fs::remove_file(&path)
-            };
-            if let Err(error) = recorded {
-                tracing::warn!(path = %path.display(), %error, "the source of the root credentials could not be recorded");
-            }
-        }
-    }
-
     /// Adds to the error of a start where the credentials are that it has generated and not shown.
     pub(crate) fn explain(self, error: Fatal, dir: &Path) -> Fatal {
         match self {
@@ -257,20 +240,31 @@ impl Credentials {
         }
     }
 
-    /// Finds the root credentials, or generates and writes new ones. `of_store` are those in the metadata.
+    /// Finds the root credentials, or generates and writes new ones. `of_store` are those in the metadata, and
+    /// `source` is what has set them.
     ///
     /// If only the directory has credentials, an interrupted first start wrote them before it could show them to the
     /// operator, so they count as generated now.
     pub(crate) fn find(
         dir: &Path,
         of_store: Option<Self>,
+        source: KeySource,
         entropy: &dyn Entropy,
     ) -> Result<(Self, Origin), Fatal> {
         if let Some(found) = OF_CAIRN.read_for_store(of_store.as_ref())? {
             return Ok((found, Origin::Environment));
         }
         if let Some(names) = variables::of_minio() {
-            if of_store.is_some() && !dir.join(FOLLOWS_MINIO).exists() {
+            let follows = of_store.as_ref().is_none_or(|known| match source {
+                KeySource::Minio => true,
+                KeySource::Other => false,
+                // Variables that name the store's own root user have most likely set its keys.
+                KeySource::Unknown => matches!(
+                    names.read_unchecked(),
+                    Ok(Some(given)) if given.access_key == known.access_key
+                ),
+            });
+            if !follows {
                 names.warn_of_leftover();
             } else if let Some(found) = names.read_for_store(of_store.as_ref())? {
                 return Ok((found, Origin::MinioVariables));
@@ -376,7 +370,13 @@ mod tests {
         for damaged in cut.chain([vec![0; text.len()]]) {
             let dir = tempfile::tempdir().unwrap();
             std::fs::write(dir.path().join(FILE), &damaged).unwrap();
-            let found = Credentials::find(dir.path(), Some(known.clone()), &OsEntropy).unwrap();
+            let found = Credentials::find(
+                dir.path(),
+                Some(known.clone()),
+                KeySource::Other,
+                &OsEntropy,
+            )
+            .unwrap();
             assert_eq!(found, (known.clone(), Origin::Kept), "{}", damaged.len());
             known.keep(dir.path());
             assert_eq!(Credentials::read(dir.path()).unwrap(), Some(known.clone()));
@@ -392,7 +392,13 @@ mod tests {
         let flipped = Credentials::typed("root", "password3");
         flipped.write(dir.path()).unwrap();
         let find = |of_store: &Credentials| {
-            Credentials::find(dir.path(), Some(of_store.clone()), &OsEntropy).unwrap()
+            Credentials::find(
+                dir.path(),
+                Some(of_store.clone()),
+                KeySource::Other,
+                &OsEntropy,
+            )
+            .unwrap()
         };
         assert_eq!(find(&known), (flipped.clone(), Origin::Edited));
         assert_eq!(find(&flipped).1, Origin::Kept);

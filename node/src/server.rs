@@ -30,7 +30,7 @@ use cairn_world::Entropy;
 
 use crate::bootstrap::Bootstrap;
 use crate::budget::ProcessBudget;
-use crate::credentials::{Credentials, Origin};
+use crate::credentials::{Credentials, Origin, REMAINING_ACCESS};
 use crate::dir_probe::{self, Needed};
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
@@ -346,21 +346,28 @@ async fn root(
     }
     // The credentials are read from the directory whose metadata is in use, because one that was missing for a while
     // may have older ones.
+    let dir = &parts.dirs.found_in;
+    let recorded = users::root_key_source(parts.metadata.as_ref()).await?;
+    let source = recorded.with_directory(dir, known.as_ref());
     let (root, origin) = match settings.serve.gateway.preset {
-        Preset::Production => Credentials::find(&parts.dirs.found_in, known.clone(), entropy)?,
+        Preset::Production => Credentials::find(dir, known.clone(), source, entropy)?,
         // The keys in the environment of a test are well known too.
-        Preset::Development => {
-            Credentials::find_stored(&parts.dirs.found_in, known.clone(), entropy)?
-        }
+        Preset::Development => Credentials::find_stored(dir, known.clone(), entropy)?,
     };
-    users::ensure_root(parts.metadata.as_ref(), &root, entropy).await?;
+    let is_unchanged = known.as_ref() == Some(&root);
+    let source = source.after_start(origin, is_unchanged);
+    users::ensure_root(parts.metadata.as_ref(), &root, source, entropy).await?;
+    if !is_new && !is_unchanged {
+        tracing::warn!("the root credentials were replaced. {REMAINING_ACCESS}");
+    }
     let mut dirs = directories.paths.clone();
     let mut fast = parts.dirs.mirror().places;
     fast.retain(|dir| !dirs.contains(dir) && parts.dirs.has_copy(dir) && !dir_probe::is_hung(dir));
     dirs.extend(fast);
-    dirs.iter().for_each(|dir| root.keep(dir));
-    let is_unchanged = known.as_ref() == Some(&root);
-    origin.keep(is_unchanged, &parts.dirs.found_in, &dirs);
+    for dir in &dirs {
+        root.keep(dir);
+        source.keep(dir);
+    }
     // MinIO's volume shows that the disk is mounted.
     if is_new && settings.serve.takeover.is_none() {
         (settings.notify)(&Notice::StoreCreated(&directories.paths));

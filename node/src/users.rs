@@ -16,20 +16,30 @@ use cairn_wire::metadata::{
 use cairn_world::Entropy;
 
 use crate::bootstrap::Bootstrap;
-use crate::credentials::Credentials;
+use crate::credentials::{Credentials, KeySource};
 use crate::startup_calls::{self, ask, command};
 use crate::{Fatal, Notice, Notify, buckets};
 
 /// The id of the root user.
 pub const ROOT: &str = "root";
 
-/// The credentials of the root user in the metadata; `None` if there is no root user yet.
-pub(crate) async fn root(metadata: &dyn MetadataService) -> Result<Option<Credentials>, Fatal> {
+async fn root_row(metadata: &dyn MetadataService) -> Result<Option<User>, Fatal> {
     let all = Asked::ListUsers(ListUsers { sealed: true });
     let Kind::Users(found) = ask(metadata, all).await? else {
         return Err(Fatal::new("metadata", "an unexpected response"));
     };
-    let Some(mut root) = found.users.into_iter().find(|user| user.root) else {
+    Ok(found.users.into_iter().find(|user| user.root))
+}
+
+/// What has set the credentials of the root user, according to the metadata.
+pub(crate) async fn root_key_source(metadata: &dyn MetadataService) -> Result<KeySource, Fatal> {
+    let root = root_row(metadata).await?.unwrap_or_default();
+    Ok(KeySource::of_settings(&root.extra))
+}
+
+/// The credentials of the root user in the metadata; `None` if there is no root user yet.
+pub(crate) async fn root(metadata: &dyn MetadataService) -> Result<Option<Credentials>, Fatal> {
+    let Some(mut root) = root_row(metadata).await? else {
         return Ok(None);
     };
     open(metadata, &mut root).await?;
@@ -67,10 +77,11 @@ async fn open(metadata: &dyn MetadataService, user: &mut User) -> Result<(), Fat
     }
 }
 
-/// Gives the root user these credentials.
+/// Gives the root user these credentials, and records their source.
 pub(crate) async fn ensure_root(
     metadata: &dyn MetadataService,
     credentials: &Credentials,
+    source: KeySource,
     entropy: &dyn Entropy,
 ) -> Result<(), Fatal> {
     let user = User {
@@ -79,6 +90,7 @@ pub(crate) async fn ensure_root(
         access_key: credentials.access_key.clone(),
         secret_key: credentials.secret_key.clone(),
         root: true,
+        extra: source.settings(),
         ..User::default()
     };
     ensure(metadata, user, entropy).await
@@ -180,8 +192,22 @@ async fn ensure(
     };
     if let Some(mut stored) = found.users.into_iter().next() {
         check_holder(&stored, &user)?;
+        let sealed = stored.clone();
         open(metadata, &mut stored).await?;
         if is_same(stored, &user) {
+            // Only the source of root's keys can differ. A store that cannot record it, as on a full disk, must still start.
+            if sealed.extra != user.extra
+                && let Err(error) = put(
+                    metadata,
+                    User {
+                        extra: user.extra,
+                        ..sealed
+                    },
+                )
+                .await
+            {
+                tracing::warn!(%error, "the source of the root credentials could not be recorded");
+            }
             return Ok(());
         }
     }
@@ -192,6 +218,10 @@ async fn ensure(
         // An account that exists keeps its number.
         user.number = cairn_model::account_number(entropy.next_u64());
     }
+    put(metadata, user).await
+}
+
+async fn put(metadata: &dyn MetadataService, user: User) -> Result<(), Fatal> {
     let put = Command::PutUser(PutUser {
         user: Some(user),
         origin: None,
@@ -234,6 +264,7 @@ fn is_same(stored: User, user: &User) -> bool {
         ..stored
     };
     if stored.root && typed::trim(&stored.secret_key) == typed::trim(&user.secret_key) {
+        stored.extra.clone_from(&user.extra);
         stored.secret_key.clone_from(&user.secret_key);
     }
     stored == *user

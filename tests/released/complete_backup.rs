@@ -10,7 +10,7 @@ use cairn_compat_suite::Call;
 use cairn_tests::backups::{SavedStore, backup};
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{must_put, put};
-use cairn_tests::server::Site;
+use cairn_tests::server::{ACCESS_KEY, Site};
 use cairn_tests::tools::must_run;
 use cairn_tests::{log_files, s3};
 
@@ -84,6 +84,28 @@ fn the_stored_backups_are_restored() {
     let home = Site::new(0);
     release::unpack("../level-20/complete-backup.tar.gz", home.home());
     must_restore(&SavedStore::at(home.home()));
+}
+
+/// The backup does not record whether the original followed MinIO's variables.
+#[test]
+fn the_variables_of_minio_count_if_they_name_the_root_user_of_an_old_backup() {
+    let home = Site::new(0);
+    release::unpack("../level-20/complete-backup.tar.gz", home.home());
+    let saved = SavedStore::at(home.home());
+    for (user, status) in [(ACCESS_KEY, 200), ("leftover", 403)] {
+        let mut site = saved.new_site(1);
+        must_run(
+            saved
+                .restore(&site)
+                .args(["--backup", "1", "--clock-is-behind"]),
+        );
+        let name = format!("MINIO_ROOT_USER={user}");
+        site.set_variables(&[&name, "MINIO_ROOT_PASSWORD=current-secret"]);
+        let server = site.start();
+        let client = server.client.with_credentials(user, "current-secret");
+        send(&client, &Call::new("GET", "kept"), status);
+        server.stop();
+    }
 }
 
 fn pack_bytes(target: &Path) -> u64 {

@@ -15,7 +15,7 @@ use cairn_world::{Disk, Space};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::pace::Pace;
-use crate::credentials::{Credentials, Origin};
+use crate::credentials::{Credentials, KeySource};
 use crate::data_dirs::{self, METADATA, OpenMirror, TableReads};
 use crate::identity::{self, Directories};
 use crate::{dir_probe, fast_dirs, files, master_key};
@@ -178,7 +178,7 @@ impl Refill {
         {
             root.write(dir).map_err(io::Error::other)?;
         }
-        Origin::Kept.keep(true, source, &[dir.to_path_buf()]);
+        KeySource::of_directory(source).keep(dir);
         Ok(())
     }
 }

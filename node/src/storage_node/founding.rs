@@ -23,7 +23,7 @@ use cairn_world::Entropy;
 use zeroize::Zeroizing;
 
 use crate::bootstrap::first_settings;
-use crate::credentials::{Credentials, Origin};
+use crate::credentials::{Credentials, KeySource, Origin};
 use crate::identity::Directories;
 use crate::member::node_dir::{NodeDir, Profile, State};
 use crate::member::{World, digest};
@@ -116,8 +116,8 @@ pub(super) async fn found(
     let metadata = metadata.as_ref();
     let first = directories.first()?;
     let known = users::root(metadata).await?;
-    let (root, origin) = Credentials::find(first, known, entropy)?;
-    users::ensure_root(metadata, &root, entropy).await?;
+    let (root, origin) = Credentials::find(first, known, KeySource::Other, entropy)?;
+    users::ensure_root(metadata, &root, KeySource::Other, entropy).await?;
     root.keep(first);
     if origin == Origin::Generated {
         notify(&Notice::RootGenerated(&root));

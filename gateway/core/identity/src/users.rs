@@ -18,8 +18,7 @@ use crate::Identities;
 use crate::caller::Identity;
 use crate::rates::RateLimits;
 
-pub use change::ROOT;
-pub use change::{NewUser, UserError, UserInfo};
+pub use change::{NewUser, ROOT, ROOT_KEY_SOURCE, UserError, UserInfo};
 pub(crate) use key_use::KeyUses;
 pub(crate) use secrets::KnownKey;
 

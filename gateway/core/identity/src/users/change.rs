@@ -13,6 +13,8 @@ use crate::{Identities, trail};
 
 /// The id of the root user of the cluster.
 pub const ROOT: &str = "root";
+/// The setting of the root account that records what has set its keys. A server reads it when it starts.
+pub const ROOT_KEY_SOURCE: &str = "root_key_source";
 /// The maximum length of an id.
 const ID_LEN_MAX: usize = 128;
 /// The maximum length of a display name and of an email address.
@@ -172,7 +174,12 @@ impl Identities {
             Some(known) => Some(self.open(known).await?),
             None => None,
         };
-        if let Some(known) = &known {
+        if user.root && replace_keys {
+            user.extra = vec![wire::Header {
+                name: ROOT_KEY_SOURCE.to_owned(),
+                value: "other".to_owned(),
+            }];
+        } else if let Some(known) = &known {
             user.extra.clone_from(&known.extra);
         }
         if !replace_keys && let Some(known) = &known {
