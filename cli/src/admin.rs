@@ -29,6 +29,7 @@ mod storage_classes;
 mod targets;
 mod trace;
 mod usage;
+mod user_permissions;
 mod users;
 
 use cairn_api::cluster::Clock;

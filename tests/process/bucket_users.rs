@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
-use cairn_tests::tools::{self, Tool, must_fail, must_run};
+use cairn_tests::tools::{self, Tool, must_fail, must_run, must_run_and_say};
 use cairn_tests::{binary, skip};
+use serde_json::{Value, json};
 
 // Each script uploads `file`, renames `tagged` to `moved`, lists and deletes. `$0` is the client.
 const CAIRN: &str = r#""$0" cp file s3://photos/; "$0" mv s3://photos/tagged s3://photos/moved
@@ -31,6 +32,16 @@ fn add_user(server: &Server<'_>, arguments: &[&str]) -> [String; 2] {
 
 fn status(client: &Client, call: &Call) -> u16 {
     client.send(call).expect("the server answers").status
+}
+
+/// Carries out an operation of IAM on the account root.
+pub(crate) fn iam(server: &Server<'_>, operation: &str, parameters: &Value) {
+    let call = Call::new("POST", &format!("v1/accounts/root/{operation}"));
+    assert_eq!(
+        status(&server.client, &call.body(parameters.to_string())),
+        200,
+        "{operation}"
+    );
 }
 
 fn check_client(name: &str, program: Option<PathBuf>, script: &str) {
@@ -128,5 +139,91 @@ fn a_user_has_only_the_access_that_was_named() {
     must_fail(&mut server.admin(&["user", "add", "all", "--bucket", "photos*"]));
     // Nobody gets a root key by forgetting `--user`.
     must_fail(&mut server.admin(&["key", "add"]));
+    server.stop();
+}
+
+#[test]
+fn a_user_of_several_buckets_is_added_shown_and_removed() {
+    let site = Site::new(1);
+    let server = site.start();
+    let admin = |command: &str| server.admin(&command.split(' ').collect::<Vec<_>>());
+    let keys = "--access-key app-key --secret-key app-secret";
+    let add = format!("user add app --bucket one,two --bucket three {keys}");
+    assert_eq!(must_run(&mut admin(&add)), must_run(&mut admin(&add)));
+    let app = server.client.with_credentials("app-key", "app-secret");
+    for (bucket, expected) in [("one", 200), ("two", 200), ("three", 200), ("four", 403)] {
+        make_bucket(&server.client, bucket);
+        assert_eq!(status(&app, &Call::new("GET", bucket)), expected);
+    }
+    must_fail(&mut admin(&format!("{add} --read-only")));
+    must_fail(&mut admin(&format!("{add}-other")));
+    // The access key is taken, and no user without a key is left.
+    must_fail(&mut admin(&format!("user add other --bucket one {keys}")));
+    must_fail(&mut admin("user show other"));
+
+    must_run(&mut admin("group add staff"));
+    must_run(&mut admin("group join staff app"));
+    must_run(&mut admin("policy attach readonly --group staff"));
+    let shown = must_run_and_say(&mut admin("user show app"));
+    for part in [
+        "access key app-key (Active)",
+        "inline policy buckets of user app",
+        "arn:aws:s3:::three/*",
+        "attached policy readonly of group staff",
+        "Bucket policies, ACLs and roles are not included",
+    ] {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
+
+    // An account with the same name is removed first.
+    must_run(&mut admin("user add app"));
+    assert!(must_run_and_say(&mut admin("user remove app")).contains("remains"));
+    assert_eq!(status(&app, &Call::new("GET", "one")), 200);
+    must_run(&mut admin("user remove app"));
+    assert_eq!(status(&app, &Call::new("GET", "one")), 403);
+    must_fail(&mut admin("user remove app"));
+    server.stop();
+}
+
+#[test]
+fn a_user_learns_the_names_of_only_the_buckets_that_it_can_use() {
+    let site = Site::new(1);
+    let server = site.start();
+    for bucket in ["closed", "inbox", "photos", "secret"] {
+        make_bucket(&server.client, bucket);
+    }
+    let [access_key, secret_key] = add_user(&server, &["app", "--bucket", "closed,photos,absent"]);
+    let app = server.client.with_credentials(&access_key, &secret_key);
+    let denial = json!({ "Statement": {
+        "Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": ["arn:aws:s3:::closed", "arn:aws:s3:::closed/*"],
+    } });
+    let close = Call::new("PUT", "closed").query("policy", "");
+    assert_eq!(status(&server.client, &close.body(denial.to_string())), 204);
+    let list = |effect: &str, action: &str, resource: &str| {
+        let policy = json!({ "Version": "2012-10-17", "Statement": { "Effect": effect, "Action": action, "Resource": resource } });
+        let put = json!({ "UserName": "app", "PolicyName": "more", "PolicyDocument": policy.to_string() });
+        iam(&server, "PutUserPolicy", &put);
+        let listed = app.send(&Call::new("GET", "v1/caller/buckets"));
+        let listed: Value = serde_json::from_str(&listed.unwrap().text()).unwrap();
+        let buckets = listed["buckets"].as_array().into_iter().flatten();
+        buckets
+            .map(|bucket| bucket["name"].clone())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(list("Allow", "s3:GetBucketLocation", "*"), ["photos"]);
+    assert_eq!(
+        list(
+            "Allow",
+            "s3:GetObject",
+            "arn:aws:s3:::in*/${aws:username}/*.pdf"
+        ),
+        ["inbox", "photos"]
+    );
+    assert_eq!(
+        list("Allow", "s3:PutObject", "arn:aws:s3:::inbox/*"),
+        ["inbox", "photos"]
+    );
+    assert_eq!(status(&app, &Call::new("GET", "/")), 403);
+    assert!(list("Deny", "s3:ListAllMyBuckets", "*").is_empty());
     server.stop();
 }

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use cairn_node::credentials::Credentials;
 use cairn_node::import_iam::IamTarget as _;
 use cairn_node::{ROOT, text};
 use cairn_objects::Timestamp;
@@ -18,6 +19,11 @@ use crate::args::{
 };
 use crate::{Fatal, console};
 
+/// The code of IAM's error for a user or a key that does not exist.
+pub(super) const NO_SUCH_ENTITY: &str = "NoSuchEntity";
+/// The name of the inline policy of `user add --bucket`. The console shows the policy with this name as a form.
+const BUCKETS_POLICY: &str = "buckets";
+
 /// An account of the store.
 pub(super) struct Account<'a> {
     pub(super) client: &'a Client,
@@ -29,6 +35,50 @@ impl Account<'_> {
     pub(super) fn call(&self, operation: &str, parameters: &Value) -> Result<Value, Fatal> {
         let path = format!("/v1/accounts/{}/{operation}", encoded(self.id));
         self.client.submit("POST", &path, parameters)
+    }
+
+    /// Returns the user with a name, or the root user.
+    pub(super) fn user(&self, name: Option<&str>) -> Result<Value, Fatal> {
+        let response = self.call("GetUser", &owner(name))?;
+        Ok(response.get("User").cloned().unwrap_or_default())
+    }
+
+    /// Returns all users and service accounts.
+    pub(super) fn users(&self) -> Result<Vec<Value>, Fatal> {
+        self.list("ListUsers", &json!({ "MaxItems": 1000 }), "Users")
+    }
+
+    /// Returns the user with a name, or else the service account with this access key.
+    pub(super) fn find_user(&self, name: &str) -> Result<Value, Fatal> {
+        if name.is_empty() {
+            // IAM would answer for the root user.
+            return Err(Fatal::new("user", "the name is empty"));
+        }
+        match self.user(Some(name)) {
+            Err(why) if why.has_code(NO_SUCH_ENTITY) => self.service_account(name)?.ok_or(why),
+            found => found,
+        }
+    }
+
+    /// Returns the service account with an access key. Its name is another one if its user chose the key.
+    fn service_account(&self, access_key: &str) -> Result<Option<Value>, Fatal> {
+        let key = json!({ "AccessKeyId": access_key });
+        let holder = match self.call("GetAccessKeyLastUsed", &key) {
+            Err(why) if why.has_code(NO_SUCH_ENTITY) => return Ok(None),
+            holder => holder?,
+        };
+        let name = Some(text_of(&holder, "UserName")).filter(|name| !name.is_empty());
+        let user = self.user(name)?;
+        Ok(user.get("OwnerId").is_some().then_some(user))
+    }
+
+    /// Returns the access keys of a user, or of the root user. IAM has no status for a key that has expired.
+    pub(super) fn access_keys(&self, user: Option<&str>) -> Result<Vec<Value>, Fatal> {
+        let mut keys = self.list("ListAccessKeys", &owner(user), "AccessKeyMetadata")?;
+        for key in keys.iter_mut().filter(|key| has_expired(key)) {
+            set(key, "Status", json!("Expired"));
+        }
+        Ok(keys)
     }
 
     /// Shows fields of each item of a list. JSON has all fields.
@@ -82,7 +132,6 @@ fn document(path: &Path) -> Result<String, Fatal> {
 fn heading(field: &str) -> &str {
     match field {
         "AccessKeyId" => "access key",
-        "AccessKeyMetadata" => "access keys",
         "CreateDate" => "created",
         "DefaultVersionId" => "version",
         "Expiration" => "expires",
@@ -92,16 +141,17 @@ fn heading(field: &str) -> &str {
 
 fn print_list(name: &str, items: &[Value], fields: &[&str]) {
     console::report(&json!({ name: items }), |_| {
-        let headings: Vec<&str> = fields.iter().map(|field| heading(field)).collect();
-        console::table(
-            &headings,
-            &format!("There are no {}.", heading(name).to_lowercase()),
-        );
-        for item in items {
-            let fields: Vec<&str> = fields.iter().map(|field| text_of(item, field)).collect();
-            console::line(fields.join("\t"));
-        }
+        print_rows(heading(name), items, fields);
     });
+}
+
+fn print_rows(noun: &str, items: &[Value], fields: &[&str]) {
+    let headings: Vec<&str> = fields.iter().map(|field| heading(field)).collect();
+    console::table(&headings, &format!("There are no {}.", noun.to_lowercase()));
+    for item in items {
+        let fields: Vec<&str> = fields.iter().map(|field| text_of(item, field)).collect();
+        console::line(fields.join("\t"));
+    }
 }
 
 /// Reports a change that has no other result.
@@ -112,34 +162,66 @@ pub(super) fn done(action: &str, name: &str) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// Creates a user of an account, with an access key and optionally a policy for its bucket.
+/// Creates a user of an account, with an access key and optionally a policy for its buckets. Without `keys`, the store
+/// generates them.
 pub(super) fn add_user(
-    client: &Client,
-    id: &str,
+    account: &Account<'_>,
     name: &str,
     policy: Option<&Value>,
+    keys: Option<&Credentials>,
 ) -> Result<(), Fatal> {
-    let account = Account { client, id };
-    let user = json!({ "UserName": name });
-    account.call("CreateUser", &user)?;
-    if let Some(policy) = policy {
-        // The console shows the policy with this name as a form.
-        let inline = json!({ "UserName": name, "PolicyName": "buckets", "PolicyDocument": policy.to_string() });
-        account.call("PutUserPolicy", &inline).map_err(|why| {
-            let what = format!(
-                "the user {name} was created without permissions or a key; `cairn admin user remove {name} --account {id}` removes it"
-            );
-            Fatal::new(what, why)
-        })?;
+    let mut new_key = owner(Some(name));
+    if let Some(keys) = keys {
+        set(&mut new_key, "AccessKeyId", json!(keys.access_key));
+        set(&mut new_key, "SecretAccessKey", json!(keys.secret_key));
     }
-    let created = account.call("CreateAccessKey", &user).map_err(|why| {
-        let what = format!(
-            "the user {name} was created without an access key; `cairn admin key add --user {name} --account {id}` adds one"
-        );
+    if let Err(why) = account.call("CreateUser", &owner(Some(name))) {
+        let Some(keys) = keys.filter(|keys| is_added(account, name, policy, keys)) else {
+            return Err(why);
+        };
+        let listed = account.access_keys(Some(name))?;
+        let key = listed
+            .iter()
+            .find(|key| text_of(key, "AccessKeyId") == keys.access_key);
+        let mut key = key.ok_or(why)?.clone();
+        set(&mut key, "SecretAccessKey", json!(keys.secret_key));
+        show_key(account, Some(name), &json!({ "AccessKey": key }));
+        return Ok(());
+    }
+    let complete = || {
+        if let Some(policy) = policy {
+            let inline = json!({ "UserName": name, "PolicyName": BUCKETS_POLICY, "PolicyDocument": policy.to_string() });
+            account.call("PutUserPolicy", &inline)?;
+        }
+        account.call("CreateAccessKey", &new_key)
+    };
+    let created = complete().map_err(|why| {
+        let what = match delete_user(account, name) {
+            Ok(()) => format!("the user {name} was not created"),
+            Err(_) => format!(
+                "the user {name} is incomplete; `cairn admin user remove {name} --account {}` removes it",
+                account.id
+            ),
+        };
         Fatal::new(what, why)
     })?;
-    show_key(&account, Some(name), &created);
+    show_key(account, Some(name), &created);
     Ok(())
+}
+
+/// Returns whether the keys work and a user has the policy, as after an earlier run of the same command.
+fn is_added(account: &Account<'_>, name: &str, policy: Option<&Value>, keys: &Credentials) -> bool {
+    let has_policy = |policy: &Value| {
+        let wanted = json!({ "UserName": name, "PolicyName": BUCKETS_POLICY });
+        let stored = account.call("GetUserPolicy", &wanted).unwrap_or_default();
+        serde_json::from_str(text_of(&stored, "PolicyDocument"))
+            .is_ok_and(|stored: Value| stored == *policy)
+    };
+    policy.is_none_or(has_policy)
+        && account
+            .client
+            .try_keys(&keys.access_key, &keys.secret_key)
+            .is_ok()
 }
 
 /// Lists the users of an account.
@@ -153,9 +235,8 @@ pub(super) fn list_users(client: &Client, id: &str) -> Result<(), Fatal> {
     )
 }
 
-/// Removes a user of an account with its access keys, groups and policies.
-pub(super) fn remove_user(client: &Client, id: &str, name: &str) -> Result<(), Fatal> {
-    let account = Account { client, id };
+/// Deletes a user of an account with its access keys, groups and policies.
+fn delete_user(account: &Account<'_>, name: &str) -> Result<(), Fatal> {
     let user = json!({ "UserName": name });
     let with = |field: &str, value: &str| json!({ "UserName": name, field: value });
     for (list, items, field, remove, parameter) in [
@@ -193,9 +274,21 @@ pub(super) fn remove_user(client: &Client, id: &str, name: &str) -> Result<(), F
             account.call(remove, &with(parameter, value))?;
         }
     }
-    account.call("DeleteUser", &user)?;
-    // The user is gone, so a failure of this listing is no failure of the command.
-    let below = json!({ "PathPrefix": cairn_policy::minio::keys_path(Some(name)) });
+    account.call("DeleteUser", &user).map(drop)
+}
+
+/// Removes the user with a name, or else the service account with this access key.
+pub(super) fn remove_user(account: &Account<'_>, name: &str) -> Result<(), Fatal> {
+    let (user, id) = (account.find_user(name)?, account.id);
+    let user = text_of(&user, "UserName");
+    delete_user(account, user)?;
+    // The user is gone, so a failure of these requests is no failure of the command.
+    if let Ok(Some(_)) = account.service_account(name) {
+        console::notice(format_args!(
+            "A service account still has the access key {name}. `cairn admin key remove {name} --account {id}` removes it."
+        ));
+    }
+    let below = json!({ "PathPrefix": cairn_policy::minio::keys_path(Some(user)) });
     for left in account
         .list("ListUsers", &below, "Users")
         .unwrap_or_default()
@@ -213,20 +306,38 @@ pub(super) fn has_expired(key: &Value) -> bool {
     Timestamp::from_rfc3339(text_of(key, "Expiration")).is_some_and(|end| end <= now)
 }
 
-/// Lists access keys. IAM has no status for a key that has expired.
-fn list_keys(account: &Account<'_>, owner: &Value) -> Result<(), Fatal> {
-    const LIST: &str = "AccessKeyMetadata";
-    let mut keys = account.list("ListAccessKeys", owner, LIST)?;
-    for key in &mut keys {
-        if has_expired(key) {
-            set(key, "Status", json!("Expired"));
+/// Lists the access keys of a user or of the root user, and then the keys of its service accounts.
+fn list_keys(account: &Account<'_>, user: Option<&str>) -> Result<(), Fatal> {
+    const FIELDS: [&str; 4] = ["AccessKeyId", "Status", "CreateDate", "Expiration"];
+    let (keys, owner) = (account.access_keys(user)?, account.user(user)?);
+    let mut service_keys = Vec::new();
+    // The path of a service account names its owner too, but a path can be changed.
+    for other in account.users()? {
+        if other
+            .get("OwnerId")
+            .is_some_and(|id| id == text_of(&owner, "UserId"))
+        {
+            service_keys.extend(account.access_keys(Some(text_of(&other, "UserName")))?);
         }
     }
-    print_list(
-        LIST,
-        &keys,
-        &["AccessKeyId", "Status", "CreateDate", "Expiration"],
-    );
+    let all = json!({ "AccessKeyMetadata": keys, "ServiceAccounts": service_keys });
+    console::report(&all, |_| {
+        let noun = user.map_or("additional access keys", |_| "access keys");
+        print_rows(noun, &keys, &FIELDS);
+        if user.is_some() && !console::is_for_people() {
+            // Programs that rotate the keys of a user remove every key in these rows.
+            for key in &service_keys {
+                console::notice(format_args!(
+                    "service account {}",
+                    text_of(key, "AccessKeyId")
+                ));
+            }
+        } else if !service_keys.is_empty() {
+            console::end_table();
+            explain("\nService accounts:");
+            print_rows("service accounts", &service_keys, &FIELDS);
+        }
+    });
     Ok(())
 }
 
@@ -291,14 +402,42 @@ fn owner(user: Option<&str>) -> Value {
     Value::Object(parameters)
 }
 
+/// Changes or deletes an access key of a user, or of a service account. `new` is a parameter of the operation.
+fn change_key(
+    account: &Account<'_>,
+    args: &KeyArgs,
+    operation: &str,
+    new: Option<(&str, &str)>,
+) -> Result<(), Fatal> {
+    let user = args.owner.user.as_deref();
+    let mut parameters = owner(user);
+    set(&mut parameters, "AccessKeyId", json!(args.access_key));
+    if let Some((name, value)) = new {
+        set(&mut parameters, name, json!(value));
+    }
+    let missing = match account.call(operation, &parameters) {
+        Err(why) if why.has_code(NO_SUCH_ENTITY) => why,
+        changed => return changed.map(drop),
+    };
+    let Some(holder) = account.service_account(&args.access_key)? else {
+        return Err(missing);
+    };
+    if user.is_some() && holder.get("OwnerId") != account.user(user)?.get("UserId") {
+        return Err(missing);
+    }
+    let name = text_of(&holder, "UserName");
+    set(&mut parameters, "UserName", json!(name));
+    account.call(operation, &parameters)?;
+    // A service account ends with its last key.
+    if account.access_keys(Some(name))?.is_empty() {
+        delete_user(account, name)?;
+    }
+    Ok(())
+}
+
 pub(super) fn key(client: &Client, command: &KeyCommand) -> Result<(), Fatal> {
     let change = |args: &KeyArgs, operation: &str, new: Option<(&str, &str)>, what: &str| {
-        let mut parameters = owner(args.owner.user.as_deref());
-        set(&mut parameters, "AccessKeyId", json!(args.access_key));
-        if let Some((name, value)) = new {
-            set(&mut parameters, name, json!(value));
-        }
-        of(client, &args.owner.account).call(operation, &parameters)?;
+        change_key(&of(client, &args.owner.account), args, operation, new)?;
         done(what, &args.access_key)
     };
     match command {
@@ -314,8 +453,14 @@ pub(super) fn key(client: &Client, command: &KeyCommand) -> Result<(), Fatal> {
         }
         KeyCommand::List(args) => {
             match args.account.as_deref().or(args.user.as_ref().map(|_| ROOT)) {
-                None => kms_keys::list(client),
-                Some(id) => list_keys(&Account { client, id }, &owner(args.user.as_deref())),
+                None => {
+                    let listed = kms_keys::list(client).inspect(|()| console::end_table());
+                    console::notice(
+                        "This lists KMS keys. For access keys, add --user NAME or --account root. `cairn admin user list --account root` shows the users.",
+                    );
+                    listed
+                }
+                Some(id) => list_keys(&Account { client, id }, args.user.as_deref()),
             }
         }
         KeyCommand::Deactivate(args) => change(

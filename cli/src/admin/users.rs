@@ -7,8 +7,8 @@ use cairn_policy::AccessLevel;
 use cairn_world::real::OsEntropy;
 use serde_json::Value;
 
-use super::accounts::{Account, CreatedKey, explain};
-use super::{Client, accounts, usage};
+use super::accounts::{Account, CreatedKey, NO_SUCH_ENTITY, explain};
+use super::{Client, accounts, usage, user_permissions};
 use crate::args::{NewUserArgs, UserCommand};
 use crate::{Fatal, console};
 
@@ -18,76 +18,94 @@ pub(super) fn run(client: &Client, command: UserCommand) -> Result<(), Fatal> {
     match command {
         UserCommand::List { account: None } => list(client),
         UserCommand::List { account: Some(id) } => accounts::list_users(client, &id),
+        UserCommand::Show { name, account } => {
+            let id = &account.account;
+            user_permissions::show(&Account { client, id }, &name)
+        }
         UserCommand::Usage { account, sizes } => usage::accounts(client, account.as_deref(), sizes),
         UserCommand::Quota(args) => usage::limit_account(client, args),
         UserCommand::Remove {
             access_key: name,
             account: Some(id),
-        } => accounts::remove_user(client, &id, &name),
+        } => accounts::remove_user(&Account { client, id: &id }, &name),
         UserCommand::Remove {
             access_key: name,
             account: None,
         } => remove(client, &name),
-        UserCommand::Add(args) if args.account.is_some() || args.bucket.is_some() => {
+        UserCommand::Add(args) if args.account.is_some() || !args.bucket.is_empty() => {
             add_user(client, &args)
         }
         UserCommand::Add(args) => add_account(client, args),
     }
 }
 
+fn given_keys(args: &NewUserArgs) -> Option<Credentials> {
+    Some(Credentials {
+        access_key: args.access_key.clone()?,
+        secret_key: args.secret_key.clone()?,
+    })
+}
+
 fn add_user(client: &Client, args: &NewUserArgs) -> Result<(), Fatal> {
-    let (name, account) = (&args.id, args.account.as_deref().unwrap_or(ROOT));
-    let Some(bucket) = &args.bucket else {
-        accounts::add_user(client, account, name, None)?;
-        explain(format_args!(
-            "The user has no permissions yet. To allow all buckets of the account, run\n`cairn admin policy attach readwrite --user {name} --account {account}`."
-        ));
-        return Ok(());
-    };
+    let (name, id) = (&args.id, args.account.as_deref().unwrap_or(ROOT));
     let (level, verbs) = if args.read_only {
         (AccessLevel::Read, "read")
     } else {
         (AccessLevel::ReadWrite, "read and write")
     };
-    accounts::add_user(client, account, name, Some(&level.policy(bucket)))?;
-    match client.fetch::<Value>(&format!("/v1/buckets/{bucket}/usage")) {
-        Err(why) if why.has_code("NoSuchBucket") => console::notice(format_args!(
-            "The bucket {bucket} does not exist yet, and this user cannot create it."
-        )),
-        Ok(usage) if accounts::text_of(&usage, "account") != account => {
-            console::notice(format_args!(
-                "The bucket {bucket} belongs to another account, so its bucket policy must allow this user too."
-            ))
+    let policy = (!args.bucket.is_empty()).then(|| level.policy(&args.bucket));
+    let (account, keys) = (Account { client, id }, given_keys(args));
+    accounts::add_user(&account, name, policy.as_ref(), keys.as_ref())?;
+    if policy.is_none() {
+        explain(format_args!(
+            "A new user has no permissions. To allow all buckets of the account, run\n`cairn admin policy attach readwrite --user {name} --account {id}`."
+        ));
+    }
+    for bucket in &args.bucket {
+        match client.fetch::<Value>(&format!("/v1/buckets/{bucket}/usage")) {
+            Err(why) if why.has_code("NoSuchBucket") => console::notice(format_args!(
+                "The bucket {bucket} does not exist yet, and this user cannot create it."
+            )),
+            Ok(usage) if accounts::text_of(&usage, "account") != id => {
+                console::notice(format_args!(
+                    "The bucket {bucket} belongs to another account, so its bucket policy must allow this user too."
+                ))
+            }
+            // An administrator of users need not have the permission to read usage.
+            Ok(_) | Err(_) => explain(format_args!("The user can {verbs} the bucket {bucket}.")),
         }
-        // An administrator of users need not have the permission to read usage.
-        Ok(_) | Err(_) => explain(format_args!("The user can {verbs} the bucket {bucket}.")),
     }
     Ok(())
 }
 
-/// Removes the account with this access key or this id.
+/// Removes the account with this access key or this id, or else a user of the account root.
 fn remove(client: &Client, name: &str) -> Result<(), Fatal> {
     let known = users(client)?;
     let is_key = known.iter().any(|user| user.access_key == name);
     let named = known.iter().find(|user| !is_key && user.id == name);
+    let root = Account { client, id: ROOT };
+    let user = root.find_user(name);
+    let is_no_user = user.as_ref().is_err_and(|why| why.has_code(NO_SUCH_ENTITY));
+    if !is_key && named.is_none() && !is_no_user {
+        return accounts::remove_user(&root, name);
+    }
     let access_key = named.map_or(name, |user| &user.access_key);
     let path = format!("{USERS}/{}", usage::encoded(access_key));
     client.call("DELETE", &path, Vec::new()).inspect_err(|why| {
         if why.has_code("NoSuchUser") {
-            console::notice("No account has this name. To remove a user, name its account, such as --account root.");
+            console::notice("No account and no user of the account root has this name. For a user of another account, add --account.");
         }
     })?;
+    if user.is_ok() {
+        console::notice(format_args!(
+            "The account was removed, but the user {name} of the account root remains. `cairn admin user remove {name} --account root` removes it."
+        ));
+    }
     accounts::done("removed", name)
 }
 
 fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
-    let keys = match (args.access_key, args.secret_key) {
-        (Some(access_key), Some(secret_key)) => Credentials {
-            access_key,
-            secret_key,
-        },
-        _ => Credentials::generate(&OsEntropy),
-    };
+    let keys = given_keys(&args).unwrap_or_else(|| Credentials::generate(&OsEntropy));
     let user = NewUser {
         id: args.id.clone(),
         display_name: args.display_name.unwrap_or_else(|| args.id.clone()),
@@ -118,6 +136,10 @@ fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
     );
     if args.replace_keys {
         console::line("keys that this user had before no longer work");
+        console::notice(format_args!(
+            "The additional keys, service accounts and users of the account remain valid. Review `cairn admin key list --account {0}` and `cairn admin user list --account {0}`.",
+            args.id
+        ));
     } else if args.id != ROOT {
         explain(
             "This is a separate account, which cannot see the buckets of other accounts.\nTo create a user for an existing bucket, use --bucket.",

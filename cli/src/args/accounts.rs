@@ -19,7 +19,7 @@ pub(crate) struct AccountArgs {
 pub(crate) enum KeyCommand {
     /// Create an additional access key. The secret key is shown only once
     Add(NewKeyArgs),
-    /// List a user's access keys, without secret keys. Without --user or --account, list the KMS keys
+    /// List a user's access keys and service accounts, without secret keys. Without --user or --account, list the KMS keys
     List(ListKeysArgs),
     /// Deactivate an access key
     Deactivate(KeyArgs),
@@ -27,7 +27,7 @@ pub(crate) enum KeyCommand {
     Activate(KeyArgs),
     /// Set or remove the time at which an access key expires
     Expire(ExpireKeyArgs),
-    /// Delete an access key
+    /// Delete an access key or a service account
     Remove(KeyArgs),
     #[command(flatten)]
     Kms(KmsKeyCommand),
@@ -116,7 +116,7 @@ pub(crate) struct ExpireKeyArgs {
 pub(crate) struct KeyArgs {
     #[command(flatten)]
     pub(crate) owner: KeyOwnerArgs,
-    /// Access key
+    /// Access key of the user, or of one of its service accounts. With only --account, of any service account in the account
     pub(crate) access_key: String,
 }
 

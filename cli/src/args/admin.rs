@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use cairn_model::{Coding, typed};
 use clap::{ArgGroup, Parser, Subcommand};
 
-use super::accounts::{GroupCommand, KeyCommand, KmsKeysCommand, PolicyCommand, RoleCommand};
+use super::accounts::{
+    AccountArgs, GroupCommand, KeyCommand, KmsKeysCommand, PolicyCommand, RoleCommand,
+};
 use super::codings::CodingCommand;
 use super::import::{ImportArgs, ImportIamArgs};
 use super::jobs::JobCommand;
@@ -48,7 +50,8 @@ pub(crate) enum AdminCommand {
     Policy(PolicyCommand),
     /// Create or update the buckets, policies and users that a file declares for the account root
     Apply {
-        /// JSON file with the lists `buckets`, `policies` and `users`
+        /// JSON file with the lists `buckets` (name, anonymous, policy, cors, lifecycle, versioning, `object_lock`, retention),
+        /// `policies` (name, document) and `users` (name, `secret_key_file`, policies)
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
@@ -346,6 +349,13 @@ pub(crate) enum UserCommand {
         #[arg(long, value_name = "ID")]
         account: Option<String>,
     },
+    /// Show what a user or a service account may do: its keys, and its own policies and those of its groups
+    Show {
+        /// User name, or the access key of a service account
+        name: String,
+        #[command(flatten)]
+        account: AccountArgs,
+    },
     /// Show the usage and quotas of accounts
     Usage {
         /// Show only the account with this ID
@@ -357,17 +367,18 @@ pub(crate) enum UserCommand {
     Quota(AccountQuotaArgs),
     /// Revoke the access of an account or one of its users. Buckets and objects are kept
     Remove {
-        /// Account ID, or the access key of its root user. With --account, a user name
+        /// Account ID, or the access key of its root user. With --account, or if there is no such account, a user name or the
+        /// access key of a service account
         #[arg(value_name = "NAME")]
         access_key: String,
-        /// Account that the user belongs to
+        /// Account that the user belongs to. Defaults to root
         #[arg(long, value_name = "ID")]
         account: Option<String>,
     },
 }
 
 /// The options of `user add` that apply only to a new account.
-const ACCOUNT_OPTIONS: [&str; 4] = ["display_name", "email", "access_key", "replace_keys"];
+const ACCOUNT_OPTIONS: [&str; 3] = ["display_name", "email", "replace_keys"];
 
 #[derive(Debug, Parser)]
 pub(crate) struct NewUserArgs {
@@ -377,10 +388,11 @@ pub(crate) struct NewUserArgs {
     /// Add a user to this account. Without --bucket, the user has no permissions until a policy is attached
     #[arg(long, value_name = "ID", conflicts_with_all = ACCOUNT_OPTIONS)]
     pub(crate) account: Option<String>,
-    /// Create a user that can read and write only this bucket. The account defaults to root
-    #[arg(long, value_parser = parse::granted_bucket, conflicts_with_all = ACCOUNT_OPTIONS)]
-    pub(crate) bucket: Option<String>,
-    /// Allow only listing and reading the bucket
+    /// Create a user that can read and write only this bucket. Repeat the option, or separate names with commas, for
+    /// several buckets. The account defaults to root
+    #[arg(long, value_delimiter = ',', value_parser = parse::granted_bucket, conflicts_with_all = ACCOUNT_OPTIONS)]
+    pub(crate) bucket: Vec<String>,
+    /// Allow only listing and reading the buckets
     #[arg(long, requires = "bucket", conflicts_with_all = ACCOUNT_OPTIONS)]
     pub(crate) read_only: bool,
     /// Display name in listings. Defaults to the ID

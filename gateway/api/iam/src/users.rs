@@ -30,10 +30,10 @@ pub(super) fn create(ask: &Ask<'_>) -> Result<Task, QueryError> {
 }
 
 pub(super) fn get(ask: &Ask<'_>) -> Result<Task, QueryError> {
-    let who = ask.user_or_caller()?;
+    let (who, is_operator) = (ask.user_or_caller()?, ask.caller.is_none());
     Ok(Task::new(Target::User(who.clone()), move |all| {
         let user = all.user(&who)?;
-        let shown = match &who {
+        let mut shown = match &who {
             Who::Named(_) => show::with_tags(show::user(all, &user), &user.tags),
             Who::Root => json!({
                 "UserId": all.account.to_string(),
@@ -42,6 +42,10 @@ pub(super) fn get(ask: &Ask<'_>) -> Result<Task, QueryError> {
                 "CreateDate": show::date(0),
             }),
         };
+        // AWS has no service accounts, so no operation of IAM reads their policy.
+        if is_operator && let Some(policy) = user.own_policy() {
+            show::set(&mut shown, "ServiceAccountPolicy", json!(policy));
+        }
         Ok(json!({ "User": shown }))
     }))
 }

@@ -58,15 +58,16 @@ impl AccessLevel {
         }
     }
 
-    /// Returns the policy of a user with this access to a bucket, in the shape that the console's form can edit.
+    /// Returns the policy of a user with this access to some buckets, in the shape that the console's form can edit.
     #[must_use]
-    pub fn policy(self, bucket: &str) -> Value {
+    pub fn policy(self, buckets: &[String]) -> Value {
         let sid = match self {
             Self::Read => "Read",
             Self::ReadWrite => "Write",
         };
         let actions = [self.object_actions(), self.bucket_actions()].concat();
-        let resources = ["", "/*"].map(|keys| format!("arn:aws:s3:::{bucket}{keys}"));
+        let arns = |bucket| ["", "/*"].map(|keys| format!("arn:aws:s3:::{bucket}{keys}"));
+        let resources: Vec<String> = buckets.iter().flat_map(arns).collect();
         json!({ "Version": "2012-10-17", "Statement": [
             { "Sid": sid, "Effect": "Allow", "Action": actions, "Resource": resources },
         ] })

@@ -1,0 +1,160 @@
+//! Replacing the root keys ends the old access, or names what remains.
+
+use std::path::Path;
+use std::process::Command;
+
+use cairn_compat_suite::{Call, Client};
+use cairn_tests::binary;
+use cairn_tests::server::{Server, Site, without_settings};
+use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
+use serde_json::json;
+
+use crate::bucket_users::iam;
+
+type Keys = (&'static str, &'static str);
+
+const LEAKED: Keys = ("admin", "leaked-secret");
+const CURRENT: Keys = ("other-admin", "current-secret");
+const MINIO: Keys = ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD");
+const CAIRN: Keys = ("CAIRN_ROOT_ACCESS_KEY", "CAIRN_ROOT_SECRET_KEY");
+
+fn is_accepted(client: &Client, (access_key, secret_key): (&str, &str)) -> bool {
+    let client = client.with_credentials(access_key, secret_key);
+    let response = client.send(&Call::new("GET", "/"));
+    response.expect("the server answers").status == 200
+}
+
+fn start(site: &mut Site, names: Keys, keys: Keys) -> Server<'_> {
+    site.credentials_given = false;
+    let variables =
+        [(names.0, keys.0), (names.1, keys.1)].map(|(name, key)| format!("{name}={key}"));
+    site.set_variables(&variables.each_ref().map(String::as_str));
+    site.start()
+}
+
+fn run(words: &[&str], paths: &[&Path]) {
+    let mut command = Command::new(binary::cairn());
+    without_settings(&mut command);
+    must_run(command.args(words).args(paths));
+}
+
+/// Returns whether a server that has `given` in MinIO's variables accepts the leaked and the current keys.
+fn accepted(site: &mut Site, given: Keys) -> [bool; 2] {
+    let server = start(site, MINIO, given);
+    let accepted = [LEAKED, CURRENT].map(|keys| is_accepted(&server.client, keys));
+    server.stop();
+    accepted
+}
+
+#[test]
+fn a_restored_store_follows_the_variables_of_minio_if_the_original_did() {
+    // Whether the variables name the root user of the backup makes no difference.
+    for (names, given, expected) in [
+        (MINIO, CURRENT, [false, true]),
+        (CAIRN, (LEAKED.0, CURRENT.1), [true, false]),
+    ] {
+        let mut site = Site::new(1);
+        let dir = site.directories[0].clone();
+        let [backup, restored] = ["backup", "restored"].map(|name| site.home().join(name));
+        let server = start(&mut site, names, LEAKED);
+        run(&["backup", "create", "--dir"], &[&dir, &backup]);
+        server.stop();
+        let key = format!("--master-key-file={}/master-key", dir.display());
+        run(&["backup", "restore", &key], &[&backup, &restored]);
+        site.arguments = vec![key];
+        site.directories = vec![restored];
+        assert_eq!(accepted(&mut site, given), expected);
+    }
+}
+
+#[test]
+fn metadata_that_is_restored_without_the_files_beside_it_follows_them_too() {
+    let mut site = Site::new(1);
+    let (dir, backup) = (site.directories[0].clone(), site.home().join("backup"));
+    let server = start(&mut site, MINIO, LEAKED);
+    let store = dir.display().to_string();
+    run(&["admin", "--dir", &store, "backup"], &[&backup]);
+    server.stop();
+    for name in ["root-credentials", "root-credentials-from-minio"] {
+        std::fs::remove_file(dir.join(name)).unwrap();
+    }
+    run(&["restore", "--backup"], &[&backup, &dir]);
+    assert_eq!(accepted(&mut site, CURRENT), [false, true]);
+}
+
+#[test]
+fn restored_metadata_does_not_undo_a_change_of_the_keys() {
+    let mut site = Site::new(1);
+    let (dir, backup) = (site.directories[0].clone(), site.home().join("backup"));
+    let server = start(&mut site, MINIO, LEAKED);
+    let store = dir.display().to_string();
+    run(&["admin", "--dir", &store, "backup"], &[&backup]);
+    server.stop();
+    start(&mut site, CAIRN, CURRENT).stop();
+    assert!(site.printed().contains("key list --account root"));
+    run(&["restore", "--backup"], &[&backup, &dir]);
+    assert_eq!(accepted(&mut site, LEAKED), [false, true]);
+}
+
+#[test]
+fn service_accounts_are_listed_with_their_owner_and_removed_by_their_key() {
+    let site = Site::new(1);
+    let server = site.start();
+    let admin = |command: &str| server.admin(&command.split(' ').collect::<Vec<_>>());
+    must_run(&mut admin("user add anna --account root"));
+    must_run(&mut admin("policy attach readwrite --user anna"));
+    // The name of a service account is not its access key if its user chose the key.
+    let limit =
+        json!({ "Statement": { "Effect": "Allow", "Action": "s3:List*", "Resource": "*" } });
+    for (owner, name, key) in [
+        ("", "one", "of-root"),
+        ("", "two", "hidden"),
+        ("anna", "three", "of-anna"),
+    ] {
+        let new = json!({
+            "UserName": owner, "ServiceAccountName": name, "AccessKeyId": key, "SecretAccessKey": "their-secret",
+            "PolicyDocument": limit.to_string(),
+        });
+        iam(&server, "CreateServiceAccount", &new);
+        assert!(is_accepted(&server.client, (key, "their-secret")));
+    }
+    iam(
+        &server,
+        "UpdateUser",
+        &json!({ "UserName": "two", "NewPath": "/" }),
+    );
+    let listed = must_run(&mut admin("key list --account root"));
+    let rows: Vec<Vec<&str>> = listed
+        .lines()
+        .map(|row| row.split('\t').collect())
+        .collect();
+    let keys: Vec<_> = rows.iter().map(|row| (row[0], row.len())).collect();
+    assert_eq!(keys, [("of-root", 4), ("hidden", 4)]);
+    assert_eq!(
+        must_run(&mut admin("key list --user anna")).lines().count(),
+        1
+    );
+    assert!(must_run_and_say(&mut admin("key list --user anna")).contains("of-anna"));
+    assert!(must_run_and_say(&mut admin("key list")).contains("--account root"));
+    let shown = must_run(&mut admin("user show of-anna"));
+    for part in ["user/anna.", "policy readwrite of user anna", "s3:List*"] {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
+
+    must_fail(&mut admin("key remove of-root --user anna"));
+    for (command, key) in [
+        ("key remove of-root --account root", "of-root"),
+        ("user remove hidden --account root", "hidden"),
+        ("key remove of-anna --account root", "of-anna"),
+    ] {
+        must_run(&mut admin(command));
+        assert!(!is_accepted(&server.client, (key, "their-secret")));
+    }
+    assert_eq!(
+        must_run(&mut admin("user list --account root"))
+            .lines()
+            .count(),
+        1
+    );
+    server.stop();
+}
