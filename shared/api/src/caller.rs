@@ -41,6 +41,24 @@ pub struct Person {
     pub name: String,
 }
 
+/// A page of the buckets that the caller can use.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct UsableBuckets {
+    /// The buckets, sorted by name.
+    pub buckets: Vec<UsableBucket>,
+    /// The value of `after` for the next page. Null on the last page.
+    pub next: Option<String>,
+}
+
+/// A bucket that the caller can use.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct UsableBucket {
+    /// The name.
+    pub name: String,
+    /// When the bucket was created.
+    pub created: String,
+}
+
 /// Asks which of some actions the caller may carry out.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

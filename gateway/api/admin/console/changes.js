@@ -22,7 +22,7 @@ const EVENTS = {
 const choices = async (session, wanted) => {
   const everything = operates(session, 'ReadChanges') ? [['', 'All buckets']] : []
   // A policy can allow this for a single bucket, whose page then has a link to this one.
-  if (!session.allowed.bucketChanges || !session.allowed.buckets) return wanted ? [[wanted, wanted], ...everything] : everything
+  if (!session.allowed.bucketChanges) return wanted ? [[wanted, wanted], ...everything] : everything
   const names = (await buckets(session)).map(({ name }) => [name, name])
   return [...everything, ...names]
 }

@@ -1,5 +1,6 @@
 //! What a policy allows at most. Denials and conditions are ignored, so an answer can name too much, but never too little.
 
+use crate::Context;
 use crate::actions::operator::OperatorAction;
 use crate::actions::s3;
 use crate::document::Policy;
@@ -10,7 +11,7 @@ use crate::services::Service;
 use crate::statement::Statement;
 
 /// Nearly every policy has these for all resources, and they reveal no more than the name of a bucket.
-const OF_NAMES: [&str; 3] = ["CreateBucket", "GetBucketLocation", "ListAllMyBuckets"];
+pub(crate) const OF_NAMES: [&str; 3] = ["CreateBucket", "GetBucketLocation", "ListAllMyBuckets"];
 /// The actions on buckets that S3 does not have.
 const OF_CAIRN: [&str; 6] = [
     "CreateSnapshot",
@@ -66,6 +67,27 @@ impl Policy {
                 .copied()
                 .find(|bucket| reaches(statement, bucket))
         })
+    }
+
+    /// Returns a key for each resource of an `Allow` statement that names some objects of a bucket. Only the evaluation of a
+    /// request tells whether such a key can be used.
+    #[must_use]
+    pub fn example_keys(&self, bucket: &str, context: &dyn Context) -> Vec<String> {
+        let allowing = self
+            .statements
+            .iter()
+            .filter(|one| one.effect == Effect::Allow);
+        let resources = allowing.filter_map(|statement| statement.resources.as_ref());
+        let example = |pattern: &ResourcePattern| match pattern {
+            ResourcePattern::Named { name, .. } if name.reaches(bucket) => {
+                Some(name.example(context)?.split_once('/')?.1.to_owned())
+            }
+            ResourcePattern::Named { .. } | ResourcePattern::All | ResourcePattern::Foreign => None,
+        };
+        resources
+            .flat_map(|choice| choice.patterns.iter())
+            .filter_map(example)
+            .collect()
     }
 
     /// Returns whom a bucket policy or a trust policy allows something: ARNs, canonical IDs, and `*` for any identity. What

@@ -111,6 +111,11 @@ impl Pattern {
         matches!(&*self.runs, [run] if run.is_empty())
     }
 
+    /// Whether a text that matches still does with any suffix.
+    pub(crate) fn ends_with_star(&self) -> bool {
+        matches!(&*self.runs, [_, .., last] if last.is_empty())
+    }
+
     /// Whether the pattern has this text, without a wildcard or a variable in it.
     pub(crate) fn spells(&self, text: &str) -> bool {
         let mut pieces = self.runs.iter().flatten();
@@ -121,6 +126,26 @@ impl Pattern {
     /// The keys of the variables.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
         self.variables.iter().map(|variable| &variable.key)
+    }
+
+    /// Returns a text that matches for a request, or `None` if the request has no value for a variable.
+    pub(crate) fn example(&self, context: &dyn Context) -> Option<String> {
+        let mut text = self.start.to_string();
+        for (index, run) in self.runs.iter().enumerate() {
+            text.extend((index > 0).then_some('_'));
+            for piece in run {
+                match piece {
+                    Piece::Text(own) => text.push_str(own),
+                    Piece::One => text.push('_'),
+                    Piece::Variable(index) => {
+                        let Variable { key, default } = self.variables.get(*index)?;
+                        let value = context.value(key, 0);
+                        text.push_str(value.as_deref().or(default.as_deref())?);
+                    }
+                }
+            }
+        }
+        Some(text)
     }
 
     /// Matches a text for a request.

@@ -5,13 +5,17 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use cairn_api::caller::{Caller, PermissionQuestion, Permissions, Person};
+use cairn_api::caller::{
+    Caller, PermissionQuestion, Permissions, Person, UsableBucket, UsableBuckets,
+};
 use cairn_identity::{OperatorAction, Origin};
+use cairn_model::limits::LIST_BUCKETS_MAX;
 use cairn_policy::Resource;
 use cairn_requests::{json, trail};
 use cairn_s3::encryption::RequestedEncryption;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::access::{BucketRequest, Entry, Writing};
+use cairn_service::buckets::ListBuckets;
 use cairn_service::{BucketAccess, Service};
 use http::{Request, Response, StatusCode};
 use utoipa::OpenApi;
@@ -21,11 +25,13 @@ use crate::api_error::ApiError;
 use crate::state::AdminState;
 
 #[derive(OpenApi)]
-#[openapi(paths(show, permissions))]
+#[openapi(paths(show, buckets, permissions))]
 pub(super) struct Description;
 
 /// The maximum number of actions in one question.
 const ACTIONS_MAX: usize = 100;
+/// The maximum number of buckets in a page. Each of them costs a read of the metadata.
+const BUCKETS_MAX: usize = 100;
 
 /// What the actions of a question are about.
 enum Place {
@@ -50,11 +56,20 @@ impl Place {
                 return Err(ApiError::invalid(message));
             }
         };
-        let key = question.key.clone().map(ObjectKey::parse).transpose()?;
+        Ok(Self::of_bucket(service, origin, &name, question.key.as_deref()).await?)
+    }
+
+    async fn of_bucket(
+        service: &Service,
+        origin: &Origin,
+        name: &BucketName,
+        key: Option<&str>,
+    ) -> Result<Self, S3Error> {
+        let key = key.map(str::to_owned).map(ObjectKey::parse).transpose()?;
         // The client goes on with S3 requests, in which the defaults of the bucket do not count as named.
         let request = BucketRequest {
             entry: Entry::S3,
-            ..BucketRequest::new(origin, &name)
+            ..BucketRequest::new(origin, name)
         };
         let access = Box::new(service.open_bucket(&request).await?);
         Ok(Self::Bucket(access, key))
@@ -158,6 +173,83 @@ pub(crate) async fn show(
         person: user.person().map(describe_person),
     };
     reply(StatusCode::OK, &caller)
+}
+
+/// Returns whether the caller may list a bucket of its account, or read or write some objects in that bucket.
+async fn can_use(service: &Service, origin: &Origin, bucket: &str) -> Result<bool, ApiError> {
+    let mut probes = vec![("s3:ListBucket", None)];
+    let keys = service.identities.example_keys(origin, bucket);
+    for key in keys
+        .iter()
+        .filter(|key| ObjectKey::parse((*key).clone()).is_ok())
+    {
+        probes.extend(["s3:GetObject", "s3:PutObject"].map(|action| (action, Some(key.as_str()))));
+    }
+    for (action, key) in probes {
+        // The caller's own policies rule out most buckets without a read of the metadata.
+        let resource = key.map_or(Resource::Bucket(bucket), |key| {
+            Resource::Object(bucket, key)
+        });
+        if service
+            .identities
+            .check_own(origin, action, resource)
+            .is_err()
+        {
+            continue;
+        }
+        let name = BucketName::parse_readable(bucket)?;
+        let place = match Place::of_bucket(service, origin, &name, key).await {
+            Err(error) if error.code() == Code::NoSuchBucket => return Ok(false),
+            place => place?,
+        };
+        if place.allows(service, origin, action).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Lists the buckets of the caller's account that its policies let it use
+///
+/// Every caller may ask, unless a policy explicitly denies `s3:ListAllMyBuckets`. A bucket is listed if the caller may list it,
+/// or read or write some objects in it. Buckets that only a bucket policy or an ACL opens are not listed.
+#[utoipa::path(
+    get, path = "/v1/caller/buckets", operation_id = "usableBuckets", tag = "callers",
+    params(("after" = Option<String>, Query, description = "The `next` of the previous page.")),
+    responses((status = 200, body = UsableBuckets))
+)]
+pub(crate) async fn buckets(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let query = cairn_s3::Query::try_from(request.uri().query())?;
+    let (_, origin) = admit(&gateway, request).await?;
+    let service = &gateway.service;
+    service.identities.check_usable_bucket_list(&origin)?;
+    let mut page = UsableBuckets::default();
+    let mut next = Some(query.get("after").unwrap_or_default().to_owned());
+    while let Some(after) = next {
+        let list = ListBuckets {
+            region: None,
+            prefix: String::new(),
+            after,
+            limit: LIST_BUCKETS_MAX,
+        };
+        let listed = service.list_buckets(&origin.user, list).await?;
+        for bucket in listed.buckets {
+            if page.buckets.len() == BUCKETS_MAX {
+                // The name of any other bucket would be revealed.
+                page.next = page.buckets.last().map(|last| last.name.clone());
+                return reply(StatusCode::OK, &page);
+            }
+            if can_use(service, &origin, &bucket.name).await? {
+                let (name, created) = (bucket.name, bucket.created.to_iso8601());
+                page.buckets.push(UsableBucket { name, created });
+            }
+        }
+        next = listed.next;
+    }
+    reply(StatusCode::OK, &page)
 }
 
 /// Shows which of some actions the caller may carry out

@@ -2,9 +2,12 @@
 //!
 //! All persons share one account. As in MinIO, a person without `s3:ListAllMyBuckets` sees the buckets that its policies open.
 
-use cairn_objects::S3Error;
+use std::collections::BTreeSet;
+
+use cairn_objects::{S3Error, Timestamp};
 use cairn_policy::Resource;
 
+use crate::access::{Circumstances, own_policies};
 use crate::{Identities, Origin};
 
 /// The buckets that a caller sees.
@@ -29,6 +32,38 @@ impl Identities {
             }
             Err(_) => Ok(BucketList::Accessible),
         }
+    }
+
+    /// Authorizes the list of the buckets that the caller can use, which needs no permission.
+    ///
+    /// # Errors
+    /// `AccessDenied` if a policy explicitly denies `s3:ListAllMyBuckets`.
+    pub fn check_usable_bucket_list(&self, origin: &Origin) -> Result<(), S3Error> {
+        self.check_not_denied(origin, "s3:ListAllMyBuckets", Resource::Buckets)
+    }
+
+    /// Returns keys that stand for the parts of a bucket that the caller's own policies name.
+    #[must_use]
+    pub fn example_keys(&self, origin: &Origin, bucket: &str) -> BTreeSet<String> {
+        let context = Circumstances {
+            origin,
+            now: Timestamp::from_millis(self.clock.wall()),
+            owner: origin.user.account(),
+            settings: None,
+        };
+        let own = own_policies(&origin.user);
+        let limits = own
+            .delegation
+            .iter()
+            .flat_map(|one| one.limits.iter().flatten());
+        let all = own
+            .identity
+            .iter()
+            .chain(own.session.into_iter().flatten())
+            .chain(limits);
+        let named = all.flat_map(|policy| policy.example_keys(bucket, &context));
+        // The last key stands for the whole bucket.
+        named.chain(["_".to_owned()]).collect()
     }
 
     /// Returns whether the caller's own policies let it list or locate a bucket of its account.
