@@ -42,7 +42,7 @@ const OF_A_BUCKET: &str = "
     PutBucketOwnershipControls, PutBucketPolicy, PutBucketReplication, PutBucketRequestPayment, PutBucketTagging,
     PutBucketVersioning, PutBucketWebsite, PutObjectLockConfiguration, PutPublicAccessBlock,
     GET /v1/buckets/{bucket}/usage, GET /v1/buckets/{bucket}/notification-targets, GET /v1/buckets/{bucket}/snapshots,
-    DELETE /v1/buckets/{bucket}/snapshot-schedules/{name},
+    GET /v1/buckets/{bucket}/anonymous-access, DELETE /v1/buckets/{bucket}/snapshot-schedules/{name},
     DELETE /v1/buckets/{bucket}/snapshot-schedule, GET /v1/buckets/{bucket}/site-options, PUT /v1/buckets/{bucket}/site-options";
 
 /// They report on or steer a feature of a bucket, and need the action of that feature. Reports can name keys.
@@ -70,7 +70,7 @@ const OF_THE_STORE: &str = "
 const WITHOUT_OBJECTS: &str = "
     CreateBucket, ListBuckets, CasToken, CasEndLeases,
     GET /v1/openapi.json, GET /v1/caller, POST /v1/permissions, POST /v1/iam/{operation}, GET /v1/site/tunnel,
-    GET /v1/personal-keys, POST /v1/personal-keys, DELETE /v1/personal-keys/{access_key},
+    GET /v1/caller/buckets, GET /v1/personal-keys, POST /v1/personal-keys, DELETE /v1/personal-keys/{access_key},
     POST /v1/witness/add-checkpoint, GET /v1/witness/{origin}/checkpoint,
     GET /v1/jobs, GET /v1/jobs/{name}, GET /v1/jobs/{name}/failures, POST /v1/jobs/{name}/{change},
     Jobs/ListJobs, Jobs/GetJob, Jobs/WatchJob, Jobs/ReadJobFailures, Jobs/PauseJob, Jobs/ResumeJob, Jobs/CancelJob,

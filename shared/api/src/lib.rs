@@ -7,6 +7,7 @@
 //! the command line also talks to servers of earlier releases. Only requests refuse unknown fields.
 
 pub mod accounts;
+pub mod anonymous;
 pub mod archives;
 pub mod backups;
 pub mod bucket_snapshots;

@@ -20,9 +20,10 @@ fn a_user_sees_the_sizes_of_folders_and_finds_objects_in_all_of_them() {
         ACCESS_KEY,
         SECRET_KEY,
     );
+    browser.find("//table[@aria-label='Buckets']//tr[td='photos'][td='Custom access']");
     browser.click("//main//a[normalize-space()='photos']");
     browser.find("//*[@role='option'][contains(., '2025/')][*[@class='size']='3 KiB'][*[@class='count']='2 objects']");
-    browser.find("//span[contains(@class, 'badge')][.='Public']");
+    browser.find("//span[contains(@class, 'badge')][.='Custom access']");
     keep_picture(&browser, "sizes.png");
     open_object(&browser, "notes.txt", "Overview");
     browser.find("//*[@role='option'][@aria-current][contains(., 'notes.txt')]");

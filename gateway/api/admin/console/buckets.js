@@ -2,44 +2,49 @@
 
 import { allowed, json, operates, s3, store, unless, xml } from './api.js'
 import { ask, button, check, empty, field, h, icon, refresh, show, table } from './dom.js'
+import { accessBadge, anonymousAccess } from './folders.js'
 import { bytes, number, time } from './format.js'
 import { all, one, text, write } from './xml.js'
 
-// Buckets whose usage is asked for at the same time.
+// Buckets whose details are asked for at the same time.
 const AT_ONCE = 6
-// How often the list is drawn while usages arrive.
+// How often the list is drawn while details arrive.
 const DRAWN_EVERY = 300
 
 const address = (page, bucket) => `#/${page}?${new URLSearchParams({ bucket })}`
 
-// Returns all buckets that the user may list. An administrator lists those of every account.
-export const buckets = async ({ caller, allowed }) => {
-  if (operates({ caller }, 'ReadUsage')) {
-    const found = []
-    for (let after = ''; after !== null;) {
-      const page = await json('GET', `/v1/buckets?after=${encodeURIComponent(after)}`)
-      found.push(...page.usages)
-      after = page.next
-    }
-    return found
+// Returns the items of all pages of a list.
+const pages = async (path, items) => {
+  const found = []
+  for (let after = ''; after !== null;) {
+    const page = await json('GET', `${path}?after=${encodeURIComponent(after)}`)
+    found.push(...page[items])
+    after = page.next
   }
-  if (!allowed.buckets) return []
+  return found
+}
+
+// Returns all buckets that the user may list, or else those that the user can use. An administrator lists those of every account.
+export const buckets = async ({ caller, allowed }) => {
+  if (operates({ caller }, 'ReadUsage')) return pages('/v1/buckets', 'usages')
+  if (!allowed.buckets) return await unless(['AccessDenied'], pages('/v1/caller/buckets', 'buckets')) ?? []
   const listed = await unless(['AccessDenied'], xml('GET'))
   if (!listed) return []
   return all(one(listed, 'Buckets'), 'Bucket').map((bucket) => ({ name: text(bucket, 'Name'), created: text(bucket, 'CreationDate') }))
 }
 
-// Adds the usage to the buckets of a user, some at a time. The audit log would show each question that is refused.
-const addUsage = async (buckets, { caller }, signal, changed) => {
-  const isRoot = caller.arn.endsWith(':root')
-  const mayAsk = async (bucket) => isRoot || (await allowed(['cairn:ReadUsage'], { bucket })).size > 0
-  const waiting = buckets.filter((bucket) => bucket.bytes === undefined)
+// Adds the usage and the anonymous access to the buckets, some at a time. The audit log would show each question that is refused.
+const addDetails = async (buckets, { caller }, signal, changed) => {
+  const actions = ['cairn:ReadUsage', 's3:GetBucketPolicy']
+  const add = async (bucket) => {
+    const may = caller.arn.endsWith(':root') ? new Set(actions) : await allowed(actions, { bucket: bucket.name })
+    if (may.has('s3:GetBucketPolicy')) bucket.anonymous = await anonymousAccess(bucket.name, signal).catch(() => undefined)
+    if (bucket.bytes === undefined && may.has('cairn:ReadUsage')) Object.assign(bucket, await json('GET', `/v1/buckets/${bucket.name}/usage`))
+  }
+  const waiting = [...buckets]
   const work = async () => {
     for (let bucket = waiting.shift(); bucket && !signal.aborted; bucket = waiting.shift()) {
-      if (await mayAsk(bucket.name)) {
-        Object.assign(bucket, await json('GET', `/v1/buckets/${bucket.name}/usage`))
-        changed()
-      }
+      await add(bucket).finally(changed)
     }
   }
   await Promise.all(Array.from({ length: AT_ONCE }, work))
@@ -80,6 +85,7 @@ const usage = ({ bytes: used, quota }) => {
 const columns = (buckets, { caller }) => [
   ['Name', ({ name }) => h('a', { href: address('objects', name) }, name), 'name'],
   operates({ caller }, 'ReadUsage') && ['Account', (bucket) => bucket.account],
+  buckets.some((bucket) => bucket.anonymous) && ['Access', ({ anonymous }) => (anonymous ? accessBadge(anonymous) : 'Unknown')],
   ['Objects', (bucket) => number(bucket.objects), 'number'],
   ['Size', usage, 'number'],
   buckets.some((bucket) => bucket.open_upload_bytes) && ['Open uploads', (bucket) => bytes(bucket.open_upload_bytes), 'number'],
@@ -95,7 +101,6 @@ const showSavings = async (place) => {
 }
 
 export const open = async ({ main, session, signal }) => {
-  const mayList = session.allowed.buckets || operates(session, 'ReadUsage')
   const mayCreate = session.allowed.newBuckets
   const found = await buckets(session)
   const search = h('input', { type: 'search', placeholder: 'Bucket name', 'aria-label': 'Bucket name', spellcheck: 'false', autocapitalize: 'off' })
@@ -105,10 +110,9 @@ export const open = async ({ main, session, signal }) => {
   // A policy can give access to a bucket that is not in the list.
   const other = () => {
     const name = search.value.trim()
-    const hint = mayList ? 'No listed bucket matches this name.' : 'You do not have permission to list buckets.'
-    if (name) return [hint, h('a', { class: 'button', href: address('objects', name) }, `Open bucket ${name}`)]
+    if (name) return ['No listed bucket matches this name.', h('a', { class: 'button', href: address('objects', name) }, `Open bucket ${name}`)]
     if (session.allowed.allBuckets) return ['There are no buckets yet.']
-    return [`${mayList ? 'No bucket is listed for you.' : hint} Type the name of a bucket that you can access.`]
+    return ['No bucket is listed for you. Type the name of a bucket that you can access.']
   }
   const draw = () => {
     const shown = matching()
@@ -128,5 +132,5 @@ export const open = async ({ main, session, signal }) => {
   if (operates(session, 'ReadUsage') && found.length) showSavings(savings).catch(console.error)
   let timer
   const changed = () => { timer ??= setTimeout(() => { timer = undefined; draw() }, DRAWN_EVERY) }
-  addUsage(found, session, signal, changed).catch(console.error)
+  addDetails(found, session, signal, changed).catch(console.error)
 }

@@ -1,10 +1,9 @@
 // The path to a folder, the rows of what is in it, and new folders.
 
-import { s3, writeHeaders, xml } from './api.js'
+import { json, s3, writeHeaders } from './api.js'
 import { ask, field, h, icon } from './dom.js'
 import { bytes, plural, time } from './format.js'
 import { nameOf } from './names.js'
-import { text } from './xml.js'
 
 // Returns the address of a folder, and of a time in its past.
 export const address = (bucket, prefix, at) => `#/objects?${new URLSearchParams({ bucket, ...(prefix && { prefix }), ...(at && { at }) })}`
@@ -28,13 +27,23 @@ export const crumbs = (bucket, prefix, at) => {
       index === places.length - 1 ? h('h1', {}, name) : h('a', { href: address(bucket, place, at) }, name)))))
 }
 
-// Creates the badge that says whether the policy or the ACL of a bucket makes it public.
-export const accessBadge = async (bucket, signal) => {
-  const status = await xml('GET', bucket, '', { query: { policyStatus: true }, signal })
-  return text(status, 'IsPublic').toLowerCase() === 'true'
-    ? h('span', { class: 'badge warn', title: 'The policy or the ACL of this bucket grants public access.' }, 'Public')
-    : h('span', { class: 'badge', title: 'Neither the policy nor the ACL of this bucket grants public access. Objects can have ACLs of their own.' }, 'Not public')
+const ANONYMOUS = {
+  private: 'Private',
+  read: 'Public read',
+  download: 'Public read and list',
+  upload: 'Public write',
+  public: 'Public read and write',
+  custom: 'Custom access',
 }
+
+// Asks what clients without credentials can do in a bucket.
+export const anonymousAccess = (bucket, signal) => json('GET', `/v1/buckets/${bucket}/anonymous-access`, undefined, signal)
+
+// Creates the badge for such a report.
+export const accessBadge = ({ access, grants }) => h('span', {
+  class: access === 'private' ? 'badge' : 'badge warn',
+  title: `Anonymous access: ${grants.map((grant) => grant.description).join('; ') || 'none'}`,
+}, ANONYMOUS[access] ?? ANONYMOUS.custom)
 
 // Asks for a name, and creates and opens a folder in `parent`. As in the console of AWS, an empty object marks the folder.
 export const createFolder = (bucket, parent) => {

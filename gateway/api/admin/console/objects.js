@@ -8,7 +8,7 @@ import { button, empty, fail, h, icon, show, tell } from './dom.js'
 import { deleteObjects } from './deletions.js'
 import { details } from './details.js'
 import { acceptFiles, chosenFiles } from './files.js'
-import { accessBadge, address, createFolder, crumbs, row, snapshotOf } from './folders.js'
+import { accessBadge, address, anonymousAccess, createFolder, crumbs, row, snapshotOf } from './folders.js'
 import { bytes, number, plural } from './format.js'
 import { NAMES_MAX, nameOf, Names } from './names.js'
 import { timeChooser, versionAt } from './past.js'
@@ -26,7 +26,7 @@ const SETTINGS = [
   's3:GetBucketVersioning', 's3:GetLifecycleConfiguration', 's3:GetBucketPolicy', 's3:GetBucketCORS',
   's3:GetEncryptionConfiguration', 's3:GetBucketNotification', 's3:GetBucketTagging', 'cairn:ReadUsage',
 ]
-const ON_BUCKET = [...SETTINGS, 's3:GetBucketObjectLockConfiguration', 's3:GetBucketPolicyStatus', 's3:ListBucketVersions', 'cairn:ReadChanges']
+const ON_BUCKET = [...SETTINGS, 's3:GetBucketObjectLockConfiguration', 's3:ListBucketVersions', 'cairn:ReadChanges']
 
 // Returns the folder with the name of the user, if the user can read objects there.
 const homeFolder = async (bucket, { arn, person }) => {
@@ -377,7 +377,7 @@ class Browser {
     const place = h('div', { class: 'place' }, this.path)
     const isBucket = !snapshotOf(bucket)
     // The list is of use without the badge.
-    if (isBucket && may.has('s3:GetBucketPolicyStatus')) accessBadge(bucket, signal).then((badge) => place.append(badge), () => undefined)
+    if (isBucket && may.has('s3:GetBucketPolicy')) anonymousAccess(bucket, signal).then((report) => place.append(accessBadge(report)), () => undefined)
     const goTo = (page, title) => h('a', { class: 'button plain', href: `#/${page}?${new URLSearchParams({ bucket })}` }, icon(page), title)
     return h('div', { class: 'head' }, place, h('div', { class: 'actions' },
       button('Refresh', () => this.reload(), { kind: 'plain', picture: 'refresh' }),

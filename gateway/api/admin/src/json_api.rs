@@ -7,6 +7,7 @@
 //! of its buckets.
 
 mod accounts;
+mod anonymous;
 mod archive;
 mod backup;
 mod bucket_snapshots;

@@ -17,6 +17,7 @@
 //!   claims             the claims about a person that a session keeps
 //!   acl                Acl, Grant, CannedAcl; RequestedAcl: what a client asks for
 //!   public             which statements give access to the public; PublicAccessBlock
+//!   anonymous          AnonymousAccess: what clients without credentials can do in a bucket
 //!   bounds             what a policy allows at most, whatever the request
 //!   actions::operator  OperatorAction: the administration of the cluster, which no wildcard grants
 //!   simulation         which statements apply to a request, for tests of policies
@@ -32,6 +33,7 @@ mod access_level;
 mod account;
 mod acl;
 mod actions;
+mod anonymous;
 mod arn;
 mod bounds;
 mod bytes;
@@ -66,6 +68,9 @@ pub use acl::{
     Acl, CannedAcl, Grant, Grantee, Permission, RequestedAcl, RequestedGrant, RequestedGrantee,
 };
 pub use actions::operator::OperatorAction;
+pub use anonymous::{
+    AnonymousAccess, AnonymousGrant, AnonymousLevel, Extent, GrantSource, MAIN_ACTIONS,
+};
 pub use caller::{Caller, Identity, Member};
 pub use claims::{JWT, KEPT_CLAIMS, LDAP, UnknownClaims};
 pub use conditions::AddressRange;

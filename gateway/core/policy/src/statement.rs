@@ -72,6 +72,17 @@ impl Statement {
             && self.conditions.iter().all(may_be_met)
     }
 
+    /// Whether the principals of the statement include anonymous callers.
+    pub(crate) fn names_anonymous(&self) -> bool {
+        self.principals.as_ref().is_some_and(|choice| {
+            if choice.is_negated {
+                !exempt(&choice.patterns, &Caller::Anonymous)
+            } else {
+                choice.patterns.contains(&Principal::Everyone)
+            }
+        })
+    }
+
     /// All keys of conditions and variables.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
         let of_conditions = self.conditions.iter().flat_map(Condition::keys);

@@ -89,6 +89,14 @@ impl Statements {
             .flat_map(|group| &group.statements)
     }
 
+    /// The statements that allow or deny an action of S3 in lower case.
+    pub(crate) fn naming(&self, action: &[u8]) -> impl Iterator<Item = &Statement> {
+        let groups = self.denying.iter().chain(&self.allowing);
+        groups
+            .filter(move |group| group.has(action))
+            .flat_map(|group| &group.statements)
+    }
+
     /// Whether a statement denies an action in lower case to anyone.
     pub(crate) fn can_deny(&self, action: &[u8]) -> bool {
         let mut groups = self.denying.iter();

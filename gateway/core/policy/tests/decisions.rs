@@ -4,6 +4,9 @@
 #[path = "decisions/agreement.rs"]
 mod agreement;
 #[cfg(test)]
+#[path = "decisions/anonymous.rs"]
+mod anonymous;
+#[cfg(test)]
 #[path = "decisions/comparison.rs"]
 mod comparison;
 #[cfg(test)]

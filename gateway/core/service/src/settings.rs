@@ -73,7 +73,8 @@ impl Deref for BucketSettings {
 
 impl BucketSettings {
     /// Returns what the bucket blocks.
-    pub(crate) fn blocked(&self) -> PublicAccessBlock {
+    #[must_use]
+    pub fn blocked(&self) -> PublicAccessBlock {
         let block = self.settings.public_access_block.as_ref();
         block.map_or_else(PublicAccessBlock::default, |block| {
             let is_on = |flag: &str| flag == "true";

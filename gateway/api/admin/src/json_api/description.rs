@@ -37,6 +37,7 @@ struct Description;
 /// The descriptions of the modules with handlers.
 const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     super::accounts::Description::openapi,
+    super::anonymous::Description::openapi,
     super::archive::Description::openapi,
     super::backup::Description::openapi,
     super::bucket_snapshots::Description::openapi,

@@ -8,11 +8,11 @@ use cairn_identity::OperatorAction;
 use http::Request;
 
 use super::{
-    accounts, archive, backup, bucket_snapshots, caller, catalog, change_log, claim_mappings,
-    clock, cluster, codings, commit, complete_backups, compression, cors, description, disks,
-    imports, jobs, keys, limits, load, lost, nodes, objects, personal_keys, receipts, release,
-    repair, replication, replication_targets, restore, sites, storage_classes, targets, trace,
-    usage, users, witness,
+    accounts, anonymous, archive, backup, bucket_snapshots, caller, catalog, change_log,
+    claim_mappings, clock, cluster, codings, commit, complete_backups, compression, cors,
+    description, disks, imports, jobs, keys, limits, load, lost, nodes, objects, personal_keys,
+    receipts, release, repair, replication, replication_targets, restore, sites, storage_classes,
+    targets, trace, usage, users, witness,
 };
 use crate::gzip;
 use crate::state::AdminState;
@@ -96,6 +96,7 @@ macro_rules! routes {
 routes! {
     get "/v1/openapi.json" [Public] description::show;
     get "/v1/caller" [Policies] caller::show;
+    get "/v1/caller/buckets" [Policies] caller::buckets;
     post "/v1/permissions" [Policies] caller::permissions;
     // An operation that changes an account needs `ControlAccounts` in addition.
     post "/v1/iam/{operation}" [PoliciesOr(ReadAccounts)] accounts::carry_out_own;
@@ -119,6 +120,7 @@ routes! {
     get "/v1/catalog" [Policies] catalog::search;
     get "/v1/buckets" [Operator(ReadUsage)] usage::buckets;
     get "/v1/buckets/{bucket}/usage" [PoliciesOr(ReadUsage)] usage::bucket;
+    get "/v1/buckets/{bucket}/anonymous-access" [Policies] anonymous::show;
     get "/v1/buckets/{bucket}/notification-targets" [Policies] targets::list;
     post "/v1/buckets/{bucket}/commit" [Policies] commit::commit;
     post "/v1/buckets/{bucket}/restore-version" [Policies] objects::restore_version;

@@ -127,7 +127,7 @@ impl World {
         })
     }
 
-    fn decide<T>(&self, decide: impl FnOnce(&Policies<'_>, &Request<'_>) -> T) -> T {
+    pub(crate) fn decide<T>(&self, decide: impl FnOnce(&Policies<'_>, &Request<'_>) -> T) -> T {
         let parse = |document: &Value, place| {
             let text = document.to_string();
             Policy::parse(&text, place).unwrap_or_else(|fault| panic!("{fault}\n{text}"))

@@ -3,7 +3,7 @@
 use cairn_boxed::boxed;
 use cairn_objects::S3Error;
 use cairn_objects::settings::{Kind, Setting};
-use cairn_policy::{Acl, CannedAcl, RequestedAcl};
+use cairn_policy::{Acl, AnonymousAccess, CannedAcl, RequestedAcl};
 
 use crate::acls::{self, Holder};
 use crate::{BucketAccess, BucketPermit, Service};
@@ -57,5 +57,26 @@ impl Service {
         let has_public_list =
             !settings.blocked().ignore_public_acls && self.bucket_acl(access).await?.is_public();
         Ok(has_public_list || settings.has_public_policy())
+    }
+
+    /// Returns what clients without credentials can do in a bucket.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn anonymous_access(
+        &self,
+        access: &BucketPermit,
+    ) -> Result<AnonymousAccess, S3Error> {
+        let (bucket, settings) = (access.bucket(), access.settings());
+        let has_acls = self.has_acls(settings).await?;
+        let acl = has_acls.then(|| acls::of_bucket(bucket, settings));
+        let (policy, block) = (settings.policy.as_ref(), settings.blocked());
+        Ok(AnonymousAccess::of(
+            &bucket.name,
+            policy,
+            acl.as_ref(),
+            block,
+        ))
     }
 }
