@@ -7,6 +7,7 @@ mod backup_contents;
 mod backup_jobs;
 mod backup_restore;
 mod bench;
+pub(crate) mod bucket_settings;
 mod bucket_snapshots;
 mod codings;
 mod connection;

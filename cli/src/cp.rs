@@ -2,8 +2,10 @@
 //!
 //! The crate `cairn-transfer` does the work; this module connects and prints.
 
+mod anonymous;
 mod connection;
 mod find;
+mod lifecycle;
 mod ls;
 mod mv;
 pub(crate) mod objects;
@@ -115,7 +117,7 @@ fn store_options(args: &AccessArgs, line: &SignedLine, version_id: Option<String
 }
 
 pub(crate) fn fatal(error: &TransferError) -> Fatal {
-    Fatal::new(printable(&error.what), printable(&error.why))
+    Fatal::refused(printable(&error.what), printable(&error.why))
 }
 
 fn check_failures(command: &str, failures: u64) -> Result<(), Fatal> {

@@ -6,10 +6,8 @@ use clap::Command;
 type Groups = &'static [(&'static str, &'static str)];
 
 const OF_PROGRAM: Groups = &[
-    (
-        "Object",
-        "ls cp sync mv rm undo cat stat find du presign mb rb versioning",
-    ),
+    ("Object", "ls cp sync mv rm undo cat stat find du presign"),
+    ("Bucket", "mb rb versioning anonymous lifecycle"),
     ("Data protection", "snapshot backup receipt verify witness"),
     ("Server", "server storage-node gateway token doctor health"),
     ("Administration", "status admin site profile"),

@@ -8,6 +8,7 @@ mod allocator;
 mod args;
 mod backup;
 mod bench;
+mod bucket_settings;
 mod client;
 mod command_line;
 mod console;

@@ -1,7 +1,8 @@
 //! Creates the buckets that an option or the bootstrap file names, before the store takes requests.
 
-mod anonymous;
+pub mod anonymous;
 mod entry;
+mod rules;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,6 +22,7 @@ use crate::{Fatal, certificate, startup_calls};
 
 pub use cairn_service::buckets::BucketDeclaration;
 pub use entry::BucketEntry;
+pub use rules::read_rules;
 
 /// Reads the name of a bucket that a person has typed.
 ///
@@ -136,7 +138,7 @@ fn differs(
     let was_public = found
         .settings
         .iter()
-        .any(|stored| String::from_utf8_lossy(&stored.document).contains(anonymous::SID));
+        .any(|stored| String::from_utf8_lossy(&stored.document).contains(anonymous::SID_PREFIX));
     (was_public && !declared.is_public)
         || wanted
             .settings

@@ -6,6 +6,7 @@
 mod applied_secret;
 mod bucket;
 mod declaration;
+mod lockout;
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -66,6 +66,8 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
     ("", "cp sync rm undo rb", BULK),
     ("", "mv", BULK_JOB),
     ("versioning", "show enable suspend", CALL),
+    ("anonymous", "show set", CALL),
+    ("lifecycle", "show expire remove", CALL),
     ("backup", "list ls verify restore", &[Report]),
     ("backup", "schedule forget release", CALL),
     ("backup", "create", JOB),
@@ -84,7 +86,7 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
     ("admin", "import-iam backup cluster repair lost trace", CALL),
     ("admin", "import", JOB),
     ("admin", "apply", CALL),
-    ("admin user", "add list usage quota remove", CALL),
+    ("admin user", "add list show usage quota remove", CALL),
     (
         "admin key",
         "add list deactivate activate expire remove",

@@ -1,5 +1,6 @@
 //! Describes a bucket, for `cairn stat`.
 
+use cairn_api::anonymous::AnonymousReport;
 use cairn_api::usage::Usage;
 use quick_xml::events::Event;
 use serde::Serialize;
@@ -18,6 +19,8 @@ pub struct BucketStatus {
     pub object_lock: Option<String>,
     /// The default encryption: `AES256`, `aws:kms` or `Disabled`.
     pub encryption: Option<String>,
+    /// What clients without credentials can do.
+    pub anonymous: Option<AnonymousReport>,
     /// The usage and the quota.
     pub usage: Option<Usage>,
 }
@@ -61,8 +64,25 @@ impl RemoteStore<'_> {
             versioning,
             object_lock: self.setting(bucket, "object-lock", "ObjectLockEnabled")?,
             encryption: self.default_encryption(bucket)?,
+            anonymous: self.anonymous_access(bucket).unwrap_or_default(),
             usage: self.look_up("GET", &format!("/v1/buckets/{name}/usage"), &[]),
         })
+    }
+
+    /// Returns what clients without credentials can do in a bucket, or `None` if the user may not know, or if the store
+    /// lacks the route.
+    ///
+    /// # Errors
+    /// Another refusal, or no response.
+    pub fn anonymous_access(&self, bucket: &str) -> Result<Option<AnonymousReport>> {
+        let path = format!("/v1/buckets/{}/anonymous-access", escaped(bucket));
+        let response = self.send("GET", &path, NO_HEADERS, &[])?;
+        let refusal = response.refusal();
+        let is_of_cairn = response.json("/error").is_some();
+        if is_of_cairn && !refusal.is_denied() && refusal.what != "NotFound" {
+            return Err(refusal);
+        }
+        Ok(serde_json::from_slice(&response.body).ok())
     }
 
     pub(crate) fn default_encryption(&self, bucket: &str) -> Result<Option<String>> {

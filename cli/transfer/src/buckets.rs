@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::listing::decoded;
 use crate::removal::{DeletionTarget, check_is_no_snapshot};
-use crate::store::NO_HEADERS;
+use crate::store::{HeaderList, NO_HEADERS, StoreAnswer, with_md5};
 use crate::{NameFilter, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped};
 
 const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
@@ -154,14 +154,13 @@ impl RemoteStore<'_> {
         .confirmation()
     }
 
-    /// Returns the document of the setting with this query parameter, such as `cors`.
+    /// Returns the setting with this query parameter, such as `cors`.
     ///
     /// # Errors
     /// A refusal, also for a missing setting, or no response.
-    pub fn bucket_setting(&self, bucket: &str, parameter: &str) -> Result<String> {
+    pub fn bucket_setting(&self, bucket: &str, parameter: &str) -> Result<StoreAnswer> {
         let path = format!("/{}?{parameter}", escaped(bucket));
-        let response = self.send("GET", &path, NO_HEADERS, &[])?.success()?;
-        Ok(String::from_utf8_lossy(&response.body).into_owned())
+        self.send("GET", &path, NO_HEADERS, &[])?.success()
     }
 
     /// Replaces a setting, or removes it if there is no document.
@@ -173,10 +172,13 @@ impl RemoteStore<'_> {
         bucket: &str,
         parameter: &str,
         document: Option<&str>,
+        headers: HeaderList,
     ) -> Result<()> {
         let path = format!("/{}?{parameter}", escaped(bucket));
         match document {
-            Some(document) => self.send_document("PUT", &path, document)?.confirmation(),
+            Some(text) => self
+                .send("PUT", &path, &with_md5(headers, text), text.as_bytes())?
+                .confirmation(),
             None => self.send("DELETE", &path, NO_HEADERS, &[])?.deletion(),
         }
     }

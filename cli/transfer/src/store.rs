@@ -40,6 +40,11 @@ pub fn escaped(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
+pub(crate) fn with_md5(mut headers: HeaderList, document: &str) -> HeaderList {
+    headers.insert("content-md5".into(), STANDARD.encode(Md5::of(document)));
+    headers
+}
+
 /// An object, or the prefix of several.
 #[derive(Clone, Debug, Default)]
 pub struct ObjectName {
@@ -84,7 +89,9 @@ impl ObjectName {
         self.key.is_empty() || self.key.ends_with('/')
     }
 
-    pub(crate) fn as_folder(&self) -> Self {
+    /// Returns the folder with this name.
+    #[must_use]
+    pub fn as_folder(&self) -> Self {
         self.joined(if self.is_folder() { "" } else { "/" })
     }
 
@@ -358,8 +365,7 @@ impl<'a> RemoteStore<'a> {
         path: &str,
         document: &str,
     ) -> Result<StoreAnswer> {
-        let headers =
-            HeaderList::from([("content-md5".into(), STANDARD.encode(Md5::of(document)))]);
+        let headers = with_md5(HeaderList::new(), document);
         self.send(method, path, &headers, document.as_bytes())
     }
 

@@ -1,65 +1,158 @@
-//! The access that a declaration gives to requests without credentials.
+//! Writes a level of anonymous access into a bucket policy.
 
-use serde::Deserialize;
+use cairn_policy::{
+    AnonymousAccess, AnonymousGrant, AnonymousLevel, GrantSource, Place, Policy, PublicAccessBlock,
+};
 use serde_json::{Map, Value, json};
 
-/// Marks the statement, so that a later declaration can replace it and keep the others.
-pub(super) const SID: &str = "DeclaredAnonymousAccess";
-const DOWNLOAD: &[&str] = &["s3:GetObject", "s3:ListBucket"];
-const UPLOAD: &[&str] = &[
-    "s3:AbortMultipartUpload",
-    "s3:DeleteObject",
-    "s3:ListBucketMultipartUploads",
-    "s3:ListMultipartUploadParts",
-    "s3:PutObject",
-];
-const LOCATE: &[&str] = &["s3:GetBucketLocation"];
+/// How the Sids of the generated statements begin, including the single statement of release 0.4.0.
+pub(super) const SID_PREFIX: &str = "DeclaredAnonymous";
+const EMPTY_POLICY: &str = r#"{"Version": "2012-10-17"}"#;
 
-/// All but `read` mean the same as in `mc anonymous set`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum AnonymousAccess {
-    #[serde(alias = "private")]
-    None,
-    Read,
-    Download,
-    Upload,
-    Public,
+/// What happens to a statement that gives anonymous clients more than the level.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WiderStatements {
+    /// The statement stays, because the policy was declared together with the level.
+    Keep,
+    /// The policy is not changed.
+    Refuse,
+    /// The statement is removed.
+    Remove,
 }
 
-impl AnonymousAccess {
-    /// Returns `policy` with this access, or `None` if no statement is left.
-    pub(super) fn merge_into(
-        self,
-        policy: Option<&str>,
-        bucket: &str,
-    ) -> serde_json::Result<Option<String>> {
-        let policy = policy.unwrap_or(r#"{"Version": "2012-10-17"}"#);
-        let mut document: Map<String, Value> =
-            serde_json::from_str(policy.trim_start_matches('\u{feff}'))?;
-        let mut statements = match document.remove("Statement") {
-            Some(Value::Array(statements)) => statements,
-            single => Vec::from_iter(single),
-        };
-        statements.retain(|statement| statement.get("Sid").is_none_or(|sid| sid != SID));
-        let actions = match self {
-            Self::None => Vec::new(),
-            Self::Read => vec!["s3:GetObject"],
-            Self::Download => [LOCATE, DOWNLOAD].concat(),
-            Self::Upload => [LOCATE, UPLOAD].concat(),
-            Self::Public => [LOCATE, DOWNLOAD, UPLOAD].concat(),
-        };
-        if !actions.is_empty() {
-            let resources = ["", "/*"].map(|keys| format!("arn:aws:s3:::{bucket}{keys}"));
-            statements.push(json!({
-                "Sid": SID, "Effect": "Allow", "Principal": { "AWS": ["*"] },
-                "Action": actions, "Resource": resources,
-            }));
+/// Why a policy cannot get a level.
+#[derive(Debug, thiserror::Error)]
+pub enum LevelError {
+    /// The policy is invalid.
+    #[error("{0}")]
+    InvalidPolicy(String),
+    /// A statement allows more than the level.
+    #[error("anonymous clients would keep more access, because {0}")]
+    WiderStatement(AnonymousGrant),
+}
+
+/// A policy with a level.
+#[derive(Debug)]
+pub struct LevelledPolicy {
+    /// The document, or `None` if no statement is left.
+    pub text: Option<String>,
+    /// The statements that [`WiderStatements::Remove`] has removed.
+    pub removed: Vec<Value>,
+}
+
+/// Replaces the level in the policy of a bucket.
+///
+/// # Errors
+/// See [`LevelError`].
+pub fn with_level(
+    policy: Option<&str>,
+    bucket: &str,
+    level: AnonymousLevel,
+    wider: WiderStatements,
+) -> Result<LevelledPolicy, LevelError> {
+    let parsed = policy.map(|text| Policy::parse(text, Place::Bucket(bucket)));
+    let parsed = parsed
+        .transpose()
+        .map_err(|why| LevelError::InvalidPolicy(why.message().to_owned()))?;
+    let access = AnonymousAccess::of(bucket, parsed.as_ref(), None, PublicAccessBlock::default());
+    let json = policy
+        .unwrap_or(EMPTY_POLICY)
+        .trim_start_matches('\u{feff}');
+    let mut document: Map<String, Value> =
+        serde_json::from_str(json).map_err(|why| LevelError::InvalidPolicy(why.to_string()))?;
+    let before = list(document.get("Statement"));
+    let (mut statements, mut removed) = (Vec::new(), Vec::new());
+    for (number, statement) in (1..).zip(&before) {
+        let is_unnamed_level = wider != WiderStatements::Keep && is_like_mc(statement, bucket);
+        if sid(statement).starts_with(SID_PREFIX) || is_unnamed_level {
+            continue;
         }
-        if statements.is_empty() {
-            return Ok(None);
+        let wider_grant = access.grants.iter().find(|grant| {
+            matches!(grant.source, GrantSource::Statement(own, _) if own == number)
+                && grant.exceeds(level)
+        });
+        match (wider_grant, wider) {
+            (None, _) | (Some(_), WiderStatements::Keep) => statements.push(statement.clone()),
+            (Some(_), WiderStatements::Remove) => removed.push(statement.clone()),
+            (Some(grant), WiderStatements::Refuse) => {
+                return Err(LevelError::WiderStatement(grant.clone()));
+            }
         }
+    }
+    statements.extend(statements_of(level, bucket));
+    let text = if statements.is_empty() {
+        None
+    } else if statements == before {
+        policy.map(str::to_owned)
+    } else {
         document.insert("Statement".to_owned(), statements.into());
-        serde_json::to_string(&document).map(Some)
+        Some(Value::Object(document).to_string())
+    };
+    Ok(LevelledPolicy { text, removed })
+}
+
+/// mc removes only one resource from a statement, so the bucket and its objects each get their own statement.
+fn statements_of(level: AnonymousLevel, bucket: &str) -> impl Iterator<Item = Value> {
+    let [of_bucket, of_objects] = resources(bucket);
+    let parts = [
+        ("BucketAccess", level.bucket_actions(), of_bucket),
+        ("ObjectAccess", level.object_actions(), of_objects),
+    ];
+    let parts = parts
+        .into_iter()
+        .filter(|(_, actions, _)| !actions.is_empty());
+    parts.map(|(name, actions, resource)| {
+        json!({
+            "Sid": format!("{SID_PREFIX}{name}"), "Effect": "Allow", "Principal": { "AWS": ["*"] },
+            "Action": actions, "Resource": [resource],
+        })
+    })
+}
+
+/// Whether a statement has the form in which mc and the console open a whole bucket: no Sid, no condition, and only the
+/// actions of the levels.
+fn is_like_mc(statement: &Value, bucket: &str) -> bool {
+    let has_only = |element: Option<&Value>, is_expected: &dyn Fn(&str) -> bool| {
+        let values = list(element);
+        !values.is_empty()
+            && values
+                .iter()
+                .all(|value| value.as_str().is_some_and(is_expected))
+    };
+    let principal = statement.get("Principal");
+    let principal = match principal.and_then(Value::as_object) {
+        Some(kinds) if kinds.len() == 1 => kinds.get("AWS"),
+        Some(_) | None => principal,
+    };
+    let resources = resources(bucket);
+    sid(statement).is_empty()
+        && statement.get("Condition").is_none()
+        && has_only(statement.get("Effect"), &|effect| effect == "Allow")
+        && has_only(principal, &|name| name == "*")
+        && has_only(statement.get("Action"), &|action| {
+            AnonymousLevel::Public.allows(action)
+        })
+        && has_only(statement.get("Resource"), &|arn| {
+            resources.iter().any(|own| own == arn)
+        })
+}
+
+fn resources(bucket: &str) -> [String; 2] {
+    ["", "/*"].map(|keys| format!("arn:aws:s3:::{bucket}{keys}"))
+}
+
+fn sid(statement: &Value) -> &str {
+    statement
+        .get("Sid")
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+}
+
+/// Reads an element of a policy, in which a single value stands for a list.
+#[must_use]
+pub fn list(element: Option<&Value>) -> Vec<Value> {
+    match element {
+        Some(Value::Array(values)) => values.clone(),
+        single => Vec::from_iter(single.cloned()),
     }
 }

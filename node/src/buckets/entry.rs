@@ -2,15 +2,17 @@
 
 use cairn_gateway::typed;
 use cairn_objects::lock::{DefaultRetention, Period, RetentionMode};
-use cairn_objects::settings::{BucketPolicy, Document, Kind, Setting};
-use cairn_objects::{Code, S3Error};
-use cairn_policy::{Place, Policy};
+use cairn_objects::settings::{BucketPolicy, Kind, Setting};
+use cairn_policy::{AnonymousLevel, Place, Policy};
 use cairn_service::buckets::{BucketDeclaration, DeclaredLock};
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use serde_json::{Value, json};
 
-use super::anonymous::AnonymousAccess;
+use super::anonymous::{LevelError, WiderStatements, with_level};
+use super::rules::read_rules;
+
+const REMEDY: &str = "Declare the statement in `policy`, or remove it with \"policy\": \"\"";
 
 /// A bucket as it was typed. Readers of files must refuse duplicate keys, because a [`Value`] keeps only the last one.
 #[derive(Debug, Default, Deserialize)]
@@ -19,13 +21,14 @@ pub struct BucketEntry {
     /// The name of the bucket.
     pub name: String,
     owner: Option<String>,
-    #[serde(default, deserialize_with = "typed::switch")]
+    #[serde(default, deserialize_with = "switch")]
     versioning: Option<bool>,
     /// Whether the bucket has Object Lock.
-    #[serde(default, deserialize_with = "typed::switch")]
+    #[serde(default, deserialize_with = "switch")]
     pub object_lock: Option<bool>,
     retention: Option<RetentionEntry>,
-    anonymous: Option<AnonymousAccess>,
+    /// The access of clients without credentials.
+    pub anonymous: Option<AnonymousLevel>,
     /// A document, or a string with its JSON.
     policy: Option<Value>,
     cors: Option<Vec<Value>>,
@@ -38,6 +41,17 @@ struct RetentionEntry {
     mode: String,
     days: Option<i64>,
     years: Option<i64>,
+}
+
+/// Refuses an empty text, which options read as "off": a value that a template has left out must not suspend versioning.
+fn switch<'de, D: Deserializer<'de>>(from: D) -> Result<Option<bool>, D::Error> {
+    let value = Value::deserialize(from)?;
+    if value.as_str().is_some_and(|text| text.trim().is_empty()) {
+        return Err(D::Error::custom(
+            "expected true or false, not an empty string",
+        ));
+    }
+    typed::switch(value).map_err(D::Error::custom)
 }
 
 impl BucketEntry {
@@ -55,15 +69,17 @@ impl BucketEntry {
         })
     }
 
-    /// The settings that the entry replaces or removes. The policy comes last, because it may deny the other changes.
-    pub fn kinds(&self) -> impl Iterator<Item = Kind> {
-        let has_policy = self.policy.is_some() || self.anonymous.is_some();
-        let kinds = [
-            self.cors.is_some().then_some(Kind::Cors),
-            self.lifecycle.is_some().then_some(Kind::Lifecycle),
-            has_policy.then_some(Kind::BucketPolicy),
-        ];
-        kinds.into_iter().flatten()
+    /// The rules that the entry replaces or removes.
+    pub fn rules(&self) -> impl Iterator<Item = (Kind, &[Value])> {
+        let all = [(Kind::Cors, &self.cors), (Kind::Lifecycle, &self.lifecycle)];
+        all.into_iter()
+            .filter_map(|(kind, rules)| Some((kind, rules.as_deref()?)))
+    }
+
+    /// Whether the entry replaces the whole policy.
+    #[must_use]
+    pub fn has_policy(&self) -> bool {
+        self.policy.is_some()
     }
 
     /// Validates the entry with the rules of the server. `stored_policy` is the policy of an existing bucket.
@@ -77,44 +93,37 @@ impl BucketEntry {
         bucket.owner.clone_from(&self.owner);
         bucket.versioning = self.versioning;
         bucket.object_lock = self.lock().map_err(|why| fail("Object Lock", &why))?;
-        for (kind, element, rules) in [
-            (Kind::Cors, "CORSRule", &self.cors),
-            (Kind::Lifecycle, "Rule", &self.lifecycle),
-        ] {
-            if rules.as_ref().is_some_and(|rules| !rules.is_empty()) {
-                let read = kind.read(&AwsCliJson(json!({ element: rules })));
-                bucket.settings.push(read.map_err(|why| {
-                    let why = why
-                        .message()
-                        .trim_start_matches(Code::MalformedXML.message());
-                    fail(kind.parameter(), why.trim_start_matches(": "))
-                })?);
-            }
+        for (kind, rules) in self.rules() {
+            let setting = read_rules(kind, rules).map_err(|why| fail(kind.parameter(), &why))?;
+            bucket.settings.extend(setting);
         }
-        let parse = |text: &str| {
-            Policy::parse_new(text, Place::Bucket(name))
-                .map_err(|why| fail("policy", why.message()))
+        let (mut policy, wider) = match &self.policy {
+            Some(Value::String(text)) => (
+                Some(text.trim().to_owned()).filter(|text| !text.is_empty()),
+                WiderStatements::Keep,
+            ),
+            Some(document) => (Some(document.to_string()), WiderStatements::Keep),
+            None => (stored_policy.map(str::to_owned), WiderStatements::Refuse),
         };
-        let mut policy = match &self.policy {
-            Some(Value::String(text)) => {
-                Some(text.trim().to_owned()).filter(|text| !text.is_empty())
-            }
-            Some(document) => Some(document.to_string()),
-            None => stored_policy.map(str::to_owned),
-        };
-        if let Some(access) = self.anonymous {
-            policy.as_deref().map(parse).transpose()?;
-            let merged = access.merge_into(policy.as_deref(), name);
-            policy = merged.map_err(|why| fail("policy", &why.to_string()))?;
+        if let Some(level) = self.anonymous {
+            let levelled = with_level(policy.as_deref(), name, level, wider);
+            let levelled = levelled.map_err(|error| match error {
+                LevelError::InvalidPolicy(why) => fail("policy", &why),
+                LevelError::WiderStatement(_) => fail("anonymous", &format!("{error}. {REMEDY}")),
+            })?;
+            policy = levelled.text;
         }
         if let Some(text) = policy {
-            bucket.is_public = parse(&text)?.is_public();
+            let parsed = Policy::parse_new(&text, Place::Bucket(name));
+            bucket.is_public = parsed
+                .map_err(|why| fail("policy", why.message()))?
+                .is_public();
             bucket
                 .settings
                 .push(Setting::BucketPolicy(BucketPolicy { text }));
         }
-        if bucket.is_public && self.anonymous == Some(AnonymousAccess::None) {
-            let why = "it is none, but the bucket policy allows public access. Declare another policy, or an empty string";
+        if bucket.is_public && self.has_policy() && self.anonymous == Some(AnonymousLevel::None) {
+            let why = "it is none, but the declared policy allows public access";
             return Err(fail("anonymous", why));
         }
         Ok(bucket)
@@ -147,45 +156,6 @@ impl RetentionEntry {
     }
 }
 
-/// A setting in the JSON of `aws s3api`.
-struct AwsCliJson(Value);
-
-impl Document for AwsCliJson {
-    fn read<T: DeserializeOwned>(&self, _root: &str) -> Result<T, S3Error> {
-        as_elements(&self.0)
-            .and_then(|json| serde_json::from_value(json).map_err(|why| why.to_string()))
-            .map_err(|why| S3Error::because(Code::InvalidArgument, why))
-    }
-}
-
-/// Converts to the form of XML, where all values are text and a list has the singular name of its items.
-fn as_elements(json: &Value) -> Result<Value, String> {
-    match json {
-        // A prefix that a template has left out would make a rule expire the whole bucket.
-        Value::Null => Err("a value is null".to_owned()),
-        Value::String(_) => Ok(json.clone()),
-        Value::Bool(_) | Value::Number(_) => Ok(json.to_string().into()),
-        Value::Array(items) => items.iter().map(as_elements).collect(),
-        Value::Object(fields) => {
-            let mut elements = Map::new();
-            for (name, value) in fields {
-                let element = match value.as_array() {
-                    Some(items) if items.is_empty() => continue,
-                    Some(_) => name.strip_suffix('s').unwrap_or(name),
-                    None => name.as_str(),
-                };
-                if elements
-                    .insert(element.to_owned(), as_elements(value)?)
-                    .is_some()
-                {
-                    return Err(format!("{name} occurs twice"));
-                }
-            }
-            Ok(elements.into())
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -214,7 +184,12 @@ mod tests {
         assert_eq!(policy("read", Some(&read)).as_ref(), Some(&read));
         assert!(!policy("none", Some(&read)).unwrap().contains("Allow"));
         assert_eq!(policy("private", policy("upload", None).as_deref()), None);
-        assert!(declared("anonymous = 'none'", Some(&DENY.replace("Deny", "Allow"))).is_err());
+        let named = DENY.replace(r#""Effect":"Deny""#, r#""Sid":"Cleanup","Effect":"Allow""#);
+        let error = declared("anonymous = 'read'", Some(&named)).unwrap_err();
+        assert!(error.contains("statement 1 (Cleanup)"), "{error}");
+        assert!(declared("anonymous = 'upload'", Some(&named)).is_ok());
+        assert!(declared(&format!("anonymous = 'read'\npolicy = '{named}'"), None).is_ok());
+        assert!(declared(&format!("anonymous = 'none'\npolicy = '{named}'"), None).is_err());
         assert!(BucketEntry::of_option("media:open").is_err());
     }
 

@@ -42,6 +42,10 @@ impl Declaration {
 
     fn parse(text: &str) -> Result<Self, String> {
         cairn_policy::check_unique_names(text.as_bytes()).map_err(|why| why.to_string())?;
+        // serde would read a list as the fields of the declaration.
+        if !text.trim_start().starts_with('{') {
+            return Err("expected a JSON object with buckets, policies or users".to_owned());
+        }
         let all: Self = serde_json::from_str(text).map_err(|why| why.to_string())?;
         check_names("bucket", all.buckets.iter().map(|bucket| &bucket.name))?;
         for bucket in &all.buckets {

@@ -1,0 +1,77 @@
+//! Arguments of `cairn anonymous` and `cairn lifecycle`.
+
+use cairn_policy::AnonymousLevel;
+use cairn_transfer::ObjectName;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Parser, Subcommand};
+
+use super::objects::{OneBucketArgs, PresentAccessArgs, stored};
+use super::{FormatArgs, parse};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AnonymousCommand {
+    /// Show what clients without credentials can do, and which statements and ACLs allow it
+    #[command(alias = "get")]
+    Show(OneBucketArgs),
+    /// Give clients without credentials this access to the whole bucket, and no more
+    Set(SetAnonymousArgs),
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct SetAnonymousArgs {
+    /// What clients without credentials can do
+    #[arg(value_name = "ACCESS", ignore_case = true, value_parser = level())]
+    pub(crate) level: AnonymousLevel,
+    /// Remove the statements of the bucket policy that allow more, instead of failing
+    #[arg(long)]
+    pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) target: OneBucketArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum LifecycleCommand {
+    /// List the lifecycle rules of a bucket
+    #[command(aliases = ["list", "ls"])]
+    Show(OneBucketArgs),
+    /// Delete the objects in a bucket or folder when they reach an age, including the existing objects. Replaces the rule
+    /// that this command has made for the same folder, and keeps all other rules
+    Expire(ExpireArgs),
+    /// Remove a lifecycle rule
+    #[command(alias = "rm")]
+    Remove {
+        #[command(flatten)]
+        target: OneBucketArgs,
+        /// ID of the rule, as `cairn lifecycle show` lists it
+        id: String,
+    },
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct ExpireArgs {
+    /// Bucket or folder. s3://logs/tmp means s3://logs/tmp/, and spares s3://logs/tmp.zip
+    #[arg(value_parser = stored)]
+    pub(crate) folder: ObjectName,
+    /// Delete objects this many days after they were written. A bucket with versioning keeps them as old versions
+    #[arg(long, value_name = "DAYS", required_unless_present = "noncurrent_days", value_parser = parse::days)]
+    pub(crate) days: Option<u64>,
+    /// Permanently delete old versions this many days after they were overwritten or deleted
+    #[arg(long, value_name = "DAYS", value_parser = parse::days)]
+    pub(crate) noncurrent_days: Option<u64>,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
+    #[command(flatten)]
+    pub(crate) access: PresentAccessArgs,
+}
+
+fn level() -> impl TypedValueParser<Value = AnonymousLevel> {
+    let names = [
+        PossibleValue::new("none").alias("private").help("Nothing"),
+        PossibleValue::new("read").help("Get objects"),
+        PossibleValue::new("download").help("Get and list objects"),
+        PossibleValue::new("upload").help("Write and delete objects"),
+        PossibleValue::new("public").help("Get, list, write and delete objects"),
+    ];
+    PossibleValuesParser::new(names)
+        .try_map(|name| serde_json::from_value(name.to_ascii_lowercase().into()))
+}

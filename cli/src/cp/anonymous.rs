@@ -1,0 +1,80 @@
+//! `cairn anonymous`: shows and sets what clients without credentials can do in a bucket.
+
+use cairn_api::anonymous::AnonymousReport;
+use cairn_node::buckets::anonymous::{LevelError, WiderStatements, with_level};
+
+use super::objects::with_store;
+use crate::admin::printable;
+use crate::args::bucket_settings::{AnonymousCommand, SetAnonymousArgs};
+use crate::bucket_settings::RemoteBucket;
+use crate::bucket_settings::anonymous::{NO_REPORT, summary};
+use crate::{Fatal, console};
+
+pub(super) fn run(command: &AnonymousCommand) -> Result<(), Fatal> {
+    let target = match command {
+        AnonymousCommand::Show(target) => target,
+        AnonymousCommand::Set(args) => &args.target,
+    };
+    let name = target.bucket.as_str();
+    let report = with_store(&target.format, &target.access, |store, _| {
+        let bucket = RemoteBucket { store, name };
+        // Only a store that reports the result lets this command know that it has had its effect.
+        let before = bucket.anonymous_access()?;
+        match command {
+            AnonymousCommand::Set(args) if before.is_some() => set(bucket, args),
+            AnonymousCommand::Set(_) | AnonymousCommand::Show(_) => Ok(before),
+        }
+    })?;
+    let report = report.ok_or_else(|| Fatal::new(printable(&format!("s3://{name}")), NO_REPORT))?;
+    console::report(&report, print);
+    Ok(())
+}
+
+fn set(
+    bucket: RemoteBucket<'_>,
+    args: &SetAnonymousArgs,
+) -> Result<Option<AnonymousReport>, Fatal> {
+    let wider = if args.force {
+        WiderStatements::Remove
+    } else {
+        WiderStatements::Refuse
+    };
+    let stored = bucket.policy()?;
+    let wanted =
+        with_level(stored.as_deref(), bucket.name, args.level, wider).map_err(|error| {
+            let remedy = match error {
+                LevelError::InvalidPolicy(_) => "",
+                LevelError::WiderStatement(_) => ". --force removes such statements",
+            };
+            Fatal::new(
+                "nothing was changed",
+                printable(&format!("{error}{remedy}")),
+            )
+        })?;
+    bucket.prepare_level(args.level)?;
+    if wanted.text != stored {
+        bucket.set_policy(wanted.text.as_deref())?;
+    }
+    for statement in &wanted.removed {
+        console::notice(printable(&format!(
+            "Removed from the bucket policy: {statement}"
+        )));
+    }
+    bucket.confirm_level(args.level, |_| false)
+}
+
+fn print(report: &AnonymousReport) {
+    console::line(printable(&format!(
+        "s3://{}: {}",
+        report.bucket,
+        summary(report)
+    )));
+    for grant in &report.grants {
+        console::line(format_args!("  {}", printable(&grant.description)));
+    }
+    if report.restricted {
+        console::line(
+            "  a public policy has no effect, because the bucket has RestrictPublicBuckets",
+        );
+    }
+}
