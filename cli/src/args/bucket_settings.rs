@@ -34,8 +34,8 @@ pub(crate) enum LifecycleCommand {
     /// List the lifecycle rules of a bucket
     #[command(aliases = ["list", "ls"])]
     Show(OneBucketArgs),
-    /// Delete the objects in a bucket or folder when they reach an age, including the existing objects. Replaces the rule
-    /// that this command has made for the same folder, and keeps all other rules
+    /// Delete the objects in a bucket or folder when they reach an age, including the existing objects. A repeated
+    /// command changes the given ages of its rule for that folder, and all other rules stay
     Expire(ExpireArgs),
     /// Remove a lifecycle rule
     #[command(alias = "rm")]

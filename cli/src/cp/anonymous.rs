@@ -74,7 +74,7 @@ fn print(report: &AnonymousReport) {
     }
     if report.restricted {
         console::line(
-            "  a public policy has no effect, because the bucket has RestrictPublicBuckets",
+            "  RestrictPublicBuckets is set, so `cairn anonymous set` cannot open the bucket",
         );
     }
 }

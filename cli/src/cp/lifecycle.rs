@@ -48,13 +48,20 @@ fn expire(bucket: RemoteBucket<'_>, args: &ExpireArgs) -> Result<(), Fatal> {
         let why = "a lifecycle rule selects a folder, and knows no wildcards";
         return Err(Fatal::new(printable(&args.folder.to_string()), why));
     }
+    if !args.folder.is_folder() && !bucket.store.lacks(&args.folder) {
+        let why = "this may be an object, but a lifecycle rule selects a folder. Add a slash if you mean the folder";
+        return Err(Fatal::new(printable(&args.folder.to_string()), why));
+    }
     let id = format!("expire/{prefix}");
+    let mut keeps_versions = false;
     edit(bucket, |rules| {
-        if let Some(position) = position(rules, &id) {
-            rules.remove(position);
-        }
+        let earlier = position(rules, &id).map(|position| rules.remove(position));
         // S3 refuses a mix of rules with a filter and rules of the older form.
         let has_old_form = rules.iter().any(|rule| rule.get("Prefix").is_some());
+        let action = |name, field: &str, days: Option<u64>| {
+            let given = days.map(|days| json!({ field: days }));
+            (name, given.or_else(|| earlier.as_ref()?.get(name).cloned()))
+        };
         let fields = [
             ("ID", Some(json!(id))),
             ("Status", Some(json!("Enabled"))),
@@ -63,23 +70,23 @@ fn expire(bucket: RemoteBucket<'_>, args: &ExpireArgs) -> Result<(), Fatal> {
                 "Filter",
                 (!has_old_form).then(|| json!({ "Prefix": prefix })),
             ),
-            ("Expiration", args.days.map(|days| json!({ "Days": days }))),
-            (
+            action("Expiration", "Days", args.days),
+            action(
                 "NoncurrentVersionExpiration",
-                args.noncurrent_days
-                    .map(|days| json!({ "NoncurrentDays": days })),
+                "NoncurrentDays",
+                args.noncurrent_days,
             ),
         ];
         let fields = fields
             .into_iter()
             .filter_map(|(name, value)| Some((name.to_owned(), value?)));
-        rules.push(Value::Object(fields.collect()));
+        let rule: Map<String, Value> = fields.collect();
+        keeps_versions = !rule.contains_key("NoncurrentVersionExpiration");
+        rules.push(rule.into());
         Ok(())
     })?;
     let versioning = bucket.store.versioning(bucket.name);
-    if args.noncurrent_days.is_none()
-        && versioning.is_ok_and(|state| state != BucketVersioning::Disabled)
-    {
+    if keeps_versions && versioning.is_ok_and(|state| state != BucketVersioning::Disabled) {
         console::notice(
             "The bucket has versioning, so this rule keeps expired objects as old versions. Add --noncurrent-days to free their space.",
         );

@@ -66,7 +66,13 @@ fn one_command_expires_a_folder_and_keeps_the_other_rules() {
     must_run(&mut store.cairn("versioning enable s3://filter"));
     let said = must_run_and_say(&mut store.cairn("lifecycle expire s3://filter --days 1"));
     assert!(said.contains("--noncurrent-days"), "{said}");
+    let both = must_run(&mut store.cairn("lifecycle expire s3://filter --noncurrent-days 2"));
+    assert!(
+        both.contains("Expiration(Days=1), NoncurrentVersionExpiration(NoncurrentDays=2)"),
+        "{both}"
+    );
     for wrong in [
+        "s3://filter/tmp.zip --days 1",
         "s3://filter --days 0",
         "s3://filter/*.log --days 1",
         "s3://filter",
