@@ -22,6 +22,9 @@ const (
 	commitRepeats = 2
 )
 
+// A bad connection causes these refusals, so they only interrupt an upload.
+var connectionFaults = []string{"BadDigest", "IncompleteBody", "RequestTimeout"}
+
 type upload struct {
 	object
 	file   *os.File
@@ -183,7 +186,8 @@ func (u upload) tryChunks(ctx context.Context) (obstacle string, _ error) {
 		}
 	}
 	var refusal *Error
-	if hasCode(err, "FileChanged") || (errors.As(err, &refusal) && refusal.Status != 0 && !isPassing(refusal.Status)) {
+	isRefused := errors.As(err, &refusal) && refusal.Status != 0 && !isPassing(refusal.Status)
+	if (isRefused && !contains(connectionFaults, refusal.Code)) || hasCode(err, "FileChanged") {
 		u.endLeases(ctx)
 	}
 	switch {

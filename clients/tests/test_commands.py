@@ -165,6 +165,26 @@ def test_only_an_interruption_leaves_leases(command, proxy, iam, bucket, url, st
         assert stored("a") == content + end and leased() == before
 
 
+def test_uploads_that_do_not_fit_end_only_their_own_leases(command, proxy, bucket, url, tmp_path):
+    before, content = leased(), noise(bucket, MIB)
+    write(tmp_path, {"same": content, "folder/a": content, "folder/b": noise(f"{bucket}-b", MIB)})
+    refuse(proxy, "POST /cas/objects", 503, "SlowDown")
+    command("cp", "same", url, "--retry-for=0", code=1)
+    refuse(proxy, "POST /cas/objects", 507, "InsufficientStorage")
+    for arguments in [("sync", "folder", url), ("cp", "-", f"{url}piped")]:
+        assert "InsufficientStorage" in command(*arguments, stdin=noise(f"{bucket}-c", MIB), code=1).stderr
+        assert leased() == before + MIB
+    proxy.before = lambda _: None
+    command("cp", "same", url)
+    assert proxy.take_bytes() < MIB / 10 and leased() == before
+
+
+def test_leases_that_could_not_be_ended_are_reported(command, proxy, bucket, url):
+    refusals = {"POST /cas/objects": (507, "InsufficientStorage"), "DELETE /cas/leases": (503, "SlowDown")}
+    proxy.before = lambda sent: [sent.refuse(*why) for step, why in refusals.items() if step in sent.requestline]
+    assert "may stay leased" in command("cp", "-", f"{url}a", "--retry-for=0", stdin=noise(bucket, MIB), code=1).stderr
+
+
 @pytest.mark.parametrize("size, options", [(10, []), (MIB, []), (9 * MIB, ["--sse=AES256"])])
 def test_a_write_once_object_is_created_and_not_replaced(command, s3, bucket, url, stored, tmp_path, size, options):
     condition = {"Null": {"s3:if-none-match": "true"}, "Bool": {"s3:ObjectCreationOperation": "true"}}

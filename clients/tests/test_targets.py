@@ -1,5 +1,6 @@
 """All clients name targets and bases, so that every user gets deltas and no lease is left."""
 
+import itertools
 import json
 import os
 from datetime import UTC, datetime
@@ -103,12 +104,27 @@ def test_a_file_beyond_the_quota_does_not_travel(client, proxy, bucket, order):
 def test_leases_outlast_an_outage_but_not_a_refusal(client, proxy, bucket, become_user, order, monkeypatch):
     monkeypatch.setenv("AWS_MAX_ATTEMPTS", "1")
     become_user(READ_AND_WRITE)
-    for status, code, is_leased in [(503, "SlowDown", True), (403, "QuotaExceeded", False)]:
+    refusals = [(503, "SlowDown", True), (400, "IncompleteBody", True), (403, "QuotaExceeded", False)]
+    for status, code, is_leased in refusals:
         proxy.take_bytes()
         proxy.before = lambda sent, refusal=(status, code): is_commit(sent) and sent.refuse(*refusal)
         client.refuses(code, "upload", **order)
         assert has_leases(proxy, bucket) == is_leased
     assert proxy.take_bytes() < MIB / 10
+
+
+@pytest.mark.basic
+@pytest.mark.parametrize("step", ["PUT /cas/chunks", "POST /cas/objects"])
+def test_an_upload_that_does_not_fit_ends_its_leases(client, step, proxy, bucket, become_user, order):
+    def refuse_all_but_one_chunk(exchange):
+        if exchange.requestline.startswith(step) and (is_commit(exchange) or next(chunks) > 0):
+            exchange.refuse(507, "InsufficientStorage")
+
+    become_user(READ_AND_WRITE)
+    order["path"].write_bytes(noise(bucket, 5 * MIB))
+    chunks, proxy.before = itertools.count(), refuse_all_but_one_chunk
+    client.refuses("InsufficientStorage", "upload", **order)
+    assert not has_leases(proxy, bucket)
 
 
 def test_a_denied_commit_leads_to_s3(client, proxy, bucket, become_user, stored, order):

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cairn_compat_suite::Call;
+use cairn_compat_suite::checksums::sha256_hex;
 use cairn_node::recovery::backup_dir::newest_state;
 use cairn_store::{Batch, LsmSettings, LsmStore, OrderedStore as _};
 use cairn_tests::objects::Objects;
@@ -41,6 +42,23 @@ fn wait_for_writes(server: &Server<'_>, status: u16) {
     });
 }
 
+/// Leases a chunk for the object `other/KEY`.
+fn lease_chunk(server: &Server<'_>, key: &str) {
+    let chunk = key.repeat(2_000).into_bytes();
+    let call = s3::put(&format!("cas/chunks/{}", sha256_hex(&chunk)), chunk)
+        .header("x-cairn-target", &format!("other/{key}"));
+    assert_eq!(s3::send_when_available(&server.client, &call).status, 201);
+}
+
+/// Ends the leases of `other/refused` as a client does, and then the remaining lease as an operator does.
+fn must_end_leases(server: &Server<'_>) {
+    let call = Call::new("DELETE", "cas/leases").header("x-cairn-target", "other/refused");
+    assert_eq!(s3::send_when_available(&server.client, &call).status, 204);
+    let said = must_run(&mut server.admin(&["lease", "end", "--account", "root", "--yes"]));
+    assert!(said.contains("Ended 1 target lease of"), "{said}");
+    assert!(said.contains("No leased bytes are left"), "{said}");
+}
+
 /// Checks that the server takes writes again, and that everything survives a kill.
 fn must_recover(site: &Site, server: Server<'_>, mut objects: Objects) {
     wait_for_writes(&server, 200);
@@ -64,6 +82,8 @@ fn a_server_outlasts_a_file_system_that_another_program_has_filled() {
     objects.write(&server.client, &LENGTHS);
     s3::make_bucket(&server.client, "other");
     s3::must_put(&server.client, "other/small", b"deleted later");
+    lease_chunk(&server, "refused");
+    lease_chunk(&server, "abandoned");
 
     let metadata = home.path().join("metadata-backup");
     let update = || must_run(server.admin(&["backup", "--incremental"]).arg(&metadata));
@@ -79,6 +99,7 @@ fn a_server_outlasts_a_file_system_that_another_program_has_filled() {
     });
     assert_eq!(status(s3::put("other/new", vec![1; 100])), 507);
     assert_eq!(status(Call::new("DELETE", "other/small")), 204);
+    must_end_leases(&server);
     wait_for_writes(&server, 503);
     let target = home.path().join("backup");
     let backup = |action| {

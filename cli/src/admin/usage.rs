@@ -69,7 +69,11 @@ pub(super) fn bucket_names(client: &Client) -> Result<Vec<String>, Fatal> {
     for_all(client, "buckets", |usage| names.push(usage.name)).map(|()| names)
 }
 
-fn for_all(client: &Client, holders: &str, mut see: impl FnMut(Usage)) -> Result<(), Fatal> {
+pub(super) fn for_all(
+    client: &Client,
+    holders: &str,
+    mut see: impl FnMut(Usage),
+) -> Result<(), Fatal> {
     let mut after = String::new();
     loop {
         let path = format!("/v1/{holders}?after={}", encoded(&after));

@@ -1,7 +1,40 @@
-//! Arguments of the commands about the usage and the quotas of buckets and accounts.
+//! Arguments of the commands about the usage, quotas and leases of buckets and accounts.
 
 use cairn_model::typed;
-use clap::{Args, Parser};
+use clap::{Args, Parser, Subcommand};
+
+use super::{SizeArgs, parse};
+
+#[derive(Debug, Parser)]
+pub(crate) struct AbortUploadsArgs {
+    /// Bucket name
+    #[arg(value_parser = super::bucket_snapshots::bucket)]
+    pub(crate) bucket: String,
+    /// Only uploads that started before this time, such as 2026-03-01 or 1d (ago). By default, running uploads are aborted too
+    #[arg(long, value_name = "TIME", value_parser = parse::time)]
+    pub(crate) before: Option<String>,
+    /// List the uploads without aborting them
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum LeaseCommand {
+    /// Show the size of each account's uploaded chunks that belong to no object yet
+    List {
+        #[command(flatten)]
+        sizes: SizeArgs,
+    },
+    /// End the target leases of an account, which frees the chunks of its unfinished uploads. Account leases stay
+    End {
+        /// Account ID, from `cairn admin lease list`
+        #[arg(long, value_name = "ID", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        account: String,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
+}
 
 #[derive(Debug, Parser)]
 pub(crate) struct BucketQuotaArgs {

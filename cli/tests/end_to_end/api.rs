@@ -5,6 +5,7 @@ use cairn_compat_suite::{Call, Signing, runner};
 use cairn_tests::content::Piece;
 use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::s3;
+use cairn_tests::tools::{must_fail, must_run};
 
 use crate::new_site;
 
@@ -67,4 +68,26 @@ fn only_a_debug_server_says_that_it_is_slow() {
     site.start().stop();
     let warnings = site.printed().matches("cargo build --release").count();
     assert_eq!(warnings, usize::from(cfg!(debug_assertions)));
+}
+
+#[test]
+fn target_leases_end_after_a_confirmation_and_account_leases_stay() {
+    let site = new_site(1);
+    let server = site.start();
+    s3::make_bucket(&server.client, "media");
+    let put = |chunk: Vec<u8>| s3::put(&format!("cas/chunks/{}", sha256_hex(&chunk)), chunk);
+    let for_target = put(vec![1; 5_000]).header("x-cairn-target", "media/film");
+    for call in [for_target, put(vec![2; 7_000])] {
+        assert_eq!(s3::send_when_available(&server.client, &call).status, 201);
+    }
+    let list = || must_run(&mut server.admin(&["lease", "list"]));
+    let end = |account| server.admin(&["lease", "end", "--account", account]);
+    assert!(must_fail(&mut end("root")).contains("--yes"));
+    assert!(must_fail(end("nobody").arg("--yes")).contains("no account"));
+    assert_eq!(list().trim(), "root\t12000 bytes");
+    let said = must_run(end("root").arg("--yes"));
+    assert!(said.contains("Ended 1 target lease of"), "{said}");
+    assert!(said.contains("Still leased: 7000 bytes"), "{said}");
+    assert_eq!(list().trim(), "root\t7000 bytes");
+    server.stop();
 }

@@ -24,6 +24,8 @@ use crate::{Result, TransferError, TransferOutput};
 const SILENT_ATTEMPTS: u32 = 4;
 /// Refusals that the line has caused.
 const LINE_FAULTS: [&str; 3] = ["BadDigest", "IncompleteBody", "RequestTimeout"];
+/// Refusals for lack of space. They have various statuses, and even 200 if the answer had begun.
+const LACK_OF_SPACE: [&str; 2] = ["InsufficientStorage", "QuotaExceeded"];
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -207,9 +209,10 @@ impl StoreAnswer {
         };
         match refusal {
             Some(Refusal { code, message }) => TransferError {
-                is_final: (400..500).contains(&self.status)
-                    && !self.is_temporary()
-                    && !LINE_FAULTS.contains(&code.as_str()),
+                is_final: LACK_OF_SPACE.contains(&code.as_str())
+                    || ((400..500).contains(&self.status)
+                        && !self.is_temporary()
+                        && !LINE_FAULTS.contains(&code.as_str())),
                 ..TransferError::new(code, message)
             },
             None => TransferError::new("an unexpected response", format!("status {}", self.status)),

@@ -35,6 +35,8 @@ export const chunkLimits = { object: 10_000, part: 1_000 };
 const BASE_CHUNKS_MAX = 100_000;
 /** The store names first the chunks that the user cannot reach, and then those that it has lost. */
 const COMMIT_REPEATS = 2;
+/** A bad connection causes these refusals, so they only interrupt an upload. */
+const CONNECTION_FAULTS = ["BadDigest", "IncompleteBody", "RequestTimeout"];
 
 /** Returns the length of the parts of a content that is uploaded through S3. */
 export const partLength = (size: number): number => Math.max(PART_LENGTH, Math.ceil(size / 10_000 / 2 ** 20) * 2 ** 20);
@@ -160,7 +162,8 @@ export class Upload {
       return undefined;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      if (error.code === "FileChanged" || (error.status && !PASSING.includes(error.status))) await this.#endLeases();
+      const isRefused = error.status && !PASSING.includes(error.status) && !CONNECTION_FAULTS.includes(error.code);
+      if (isRefused || error.code === "FileChanged") await this.#endLeases();
       if (error.code === "QuotaExceeded" && isFirst && this.#doneInChunks < this.source.size) {
         // The chunks of an interrupted upload of another content may have filled the quota.
         this.counter.add({ bytes: -this.#doneInChunks });

@@ -37,6 +37,7 @@ mod due;
 mod encryption_keys;
 mod garbage;
 mod jobs;
+mod leases;
 mod listing;
 mod moment;
 pub(crate) mod objects;
@@ -135,6 +136,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::GetUpload(query) => Kind::Uploads(uploads::get(&rows, &query)?),
         Asked::ListUploads(query) => Kind::Uploads(uploads::list(&rows, &query)?),
         Asked::ListParts(query) => Kind::Parts(uploads::parts(&rows, &query)?),
+        Asked::FindTargetLeases(query) => Kind::TargetLeases(leases::find(&rows, query)?),
         Asked::GetGarbage(query) => Kind::Garbage(garbage::work(&rows, &query)?),
         Asked::GetMissingShards(query) => Kind::ChunkPage(chunk_pages::to_repair(&rows, &query)?),
         Asked::GetChunkRows(query) => Kind::ChunkPage(chunk_pages::all(&rows, &query)?),

@@ -55,6 +55,19 @@ pub struct Usage {
     pub counting: bool,
 }
 
+/// The result of a request that ends the target leases of an account.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct EndedLeases {
+    /// The account.
+    pub account: String,
+    /// The number of leases that have ended.
+    pub ended: u64,
+    /// The length of the account's chunks that still belong to no object.
+    pub leased_bytes: u64,
+    /// The `from` of the next request, if more target leases may be left.
+    pub next: Option<String>,
+}
+
 /// A page of buckets or accounts.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct UsagePage {

@@ -199,6 +199,10 @@ pub const MARK_NAMED_MAX: usize = 1_024;
 pub const LEASE_MS: u64 = 7 * 24 * 3_600 * 1_000;
 /// Leases that one entry creates, renews or ends.
 pub const LEASES_PER_ENTRY: usize = 512;
+/// Holders of target leases that one query visits.
+pub const LEASE_HOLDERS_PER_QUERY: usize = 256;
+/// Entries with which one request ends the target leases of an account.
+pub const LEASE_ENTRIES_PER_REQUEST: usize = 32;
 /// The chunks of a base version among which one request of the chunk API searches.
 pub const CAS_BASE_CHUNKS_MAX: usize = 100_000;
 /// Hashes per `/cas/missing` request.

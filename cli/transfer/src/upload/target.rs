@@ -67,15 +67,17 @@ impl ObjectUpload<'_> {
         }
     }
 
-    /// Older stores refuse this, and leases also end with their time, so the answer does not matter.
+    /// Older stores refuse this, so a refusal does not matter. Only a request without a result is reported.
     pub(super) fn end_leases(&self) {
         if self.has_leases.swap(false, Ordering::Relaxed) {
             let headers = self.chunk_headers(&[]);
-            drop(
-                self.run
-                    .store
-                    .send_at_most(2, "DELETE", "/cas/leases", &headers, &[]),
-            );
+            let store = self.run.store;
+            if let Err(error) = store.send_at_most(2, "DELETE", "/cas/leases", &headers, &[]) {
+                store.output.note(&format!(
+                    "{}: the uploaded chunks may stay leased for seven days (see `cairn admin lease list`): {error}",
+                    self.object
+                ));
+            }
         }
     }
 }

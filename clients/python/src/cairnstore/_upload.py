@@ -22,6 +22,8 @@ PART_CHUNKS = 1_000
 _BASE_CHUNKS_MAX = 100_000
 # The store names first the chunks that the user cannot reach, and then those that it has lost.
 _COMMIT_REPEATS = 2
+# A bad connection causes these refusals, so they only interrupt an upload.
+_CONNECTION_FAULTS = {"BadDigest", "IncompleteBody", "RequestTimeout"}
 
 
 class Upload:
@@ -114,7 +116,8 @@ class Upload:
         try:
             self._in_chunks()
         except CairnError as error:
-            if error.code == "FileChanged" or (error.status and error.status not in PASSING):
+            is_refused = error.status and error.status not in PASSING and error.code not in _CONNECTION_FAULTS
+            if is_refused or error.code == "FileChanged":
                 self._end_leases()
             if error.code == "QuotaExceeded" and is_first and self._done_in_chunks < self._size:
                 # The chunks of an interrupted upload of another content may have filled the quota.

@@ -326,6 +326,8 @@ queries! {
     usage(GetUsage) -> Usage: wire::UsageAnswer;
     /// Returns a page of all buckets or accounts with their usage and quotas.
     usages(ListUsage) -> UsagePage: wire::UsagePage;
+    /// Returns the next target leases of an account. Leaders up to 0.4.0 refuse this query.
+    target_leases(FindTargetLeases) -> TargetLeases: wire::FoundTargetLeases;
     /// Returns pages of a manifest.
     pages(GetPages) -> Pages: wire::PagesAnswer;
     /// Returns chunk rows.

@@ -37,7 +37,7 @@ pub use healing::ChunkHealing;
 pub use list::{ChunkListing, ChunkPage};
 pub use object::OwnBucket;
 pub use put::StoredChunk;
-pub use target::{ChunkTarget, LeaseHolder};
+pub use target::{ChunkTarget, LeaseHolder, LeaseSweep};
 
 /// The SHA-256 of no bytes (FIPS 180-4).
 pub const EMPTY: Sha256 = Sha256([

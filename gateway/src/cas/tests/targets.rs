@@ -284,3 +284,42 @@ async fn chunks_count_towards_the_quota_but_can_replace_an_object() {
     }
     assert_eq!(leased_bytes(&site).await, 0);
 }
+
+#[tokio::test]
+async fn an_operator_ends_only_the_target_leases_of_one_account() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let alice = User::owner(&site);
+    let signer = site.signer("bob");
+    let bob = User {
+        site: &site,
+        signer,
+    };
+    assert_eq!(bob.call(Method::PUT, "/bobs", &[], b"").await.status, 200);
+    assert_eq!(bob.put(&[("x-cairn-target", "bobs/a")], b"both").await, 201);
+    assert_eq!(alice.put(&[], b"both").await, 201);
+    // One request cannot end the leases of so many holders.
+    let holders = cairn_model::limits::LEASE_ENTRIES_PER_REQUEST + 1;
+    for number in 0..holders {
+        let target = format!("bucket/{number}");
+        let headers = [("x-cairn-target", target.as_str())];
+        assert_eq!(alice.put(&headers, b"both").await, 200);
+    }
+    assert_eq!(alice.put(&[TARGET], b"unfinished").await, 201);
+    assert_eq!(leased_bytes(&site).await, 14);
+
+    let end = async |caller: &str, rest: &str| {
+        let target = format!("/v1/accounts/{rest}");
+        site.call_as(caller, Method::DELETE, &target, &[], "").await
+    };
+    assert_eq!(end("alice", "alice/leases").await.status, 403);
+    assert_eq!(end("root", "zoe/leases").await.status, 404);
+    assert_eq!(end("root", "alice/leases?from=x").await.status, 400);
+    let first = body(&end("root", "alice/leases").await);
+    assert_eq!(first["ended"], holders - 1);
+    let rest = format!("alice/leases?from={}", first["next"].as_str().unwrap());
+    assert_eq!(
+        body(&end("root", &rest).await),
+        json!({ "account": "alice", "ended": 2, "leased_bytes": 4, "next": null })
+    );
+    assert_eq!(body(&end("root", "bob/leases").await)["ended"], 1);
+}

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
-use cairn_api::usage::{NewQuota, Quota, Usage, UsagePage};
+use cairn_api::usage::{EndedLeases, NewQuota, Quota, Usage, UsagePage};
 use cairn_identity::{OperatorAction, Scope};
 use cairn_requests::{Caller, json};
 use cairn_s3::BucketName;
@@ -18,7 +18,15 @@ use crate::api_error::ApiError;
 use crate::state::AdminState;
 
 #[derive(OpenApi)]
-#[openapi(paths(buckets, accounts, bucket, limit_bucket, account, limit_account))]
+#[openapi(paths(
+    buckets,
+    accounts,
+    bucket,
+    limit_bucket,
+    account,
+    limit_account,
+    end_leases
+))]
 pub(super) struct Description;
 
 fn read_quota(document: &[u8]) -> Result<usage::Quota, ApiError> {
@@ -182,4 +190,34 @@ pub(crate) async fn limit_account(
     let quota = read_quota(&admit(&gateway, request).await?)?;
     let holder = Holder::Account(&account);
     answer(gateway.service.set_quota(holder, quota).await?)
+}
+
+/// Ends the target leases of an account
+///
+/// Interrupted uploads lose their chunks, and running uploads have to send theirs again. Account leases stay.
+/// One request ends a limited number of leases, so repeat it until `next` is null.
+#[utoipa::path(
+    delete, path = "/v1/accounts/{account}/leases", operation_id = "endTargetLeases", tag = "usage",
+    params(("from" = Option<String>, Query, description = "The `next` of the previous response.")),
+    responses((status = 200, body = EndedLeases))
+)]
+pub(crate) async fn end_leases(
+    State(gateway): State<Arc<AdminState>>,
+    Path(account): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let query = cairn_s3::Query::try_from(request.uri().query())?;
+    admit(&gateway, request).await?;
+    let from = hex::decode(query.get("from").unwrap_or_default()).map_err(|_| {
+        ApiError::invalid("from must be the value of next in the previous response")
+    })?;
+    let sweep = gateway.service.sweep_leases(&account, from.into()).await?;
+    let left = gateway.service.account_usage(&account).await?;
+    let ended = EndedLeases {
+        account,
+        ended: sweep.ended,
+        leased_bytes: left.leased_bytes,
+        next: (!sweep.next.is_empty()).then(|| hex::encode(&sweep.next)),
+    };
+    reply(StatusCode::OK, &ended)
 }

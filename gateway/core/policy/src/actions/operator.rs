@@ -56,7 +56,7 @@ actions! {
     ManageCluster,
     /// Sets the compression of buckets, and restores buckets as far as the caller may change their objects.
     ManageBuckets,
-    /// Sets quotas and rate limits.
+    /// Sets quotas and rate limits, and ends target leases.
     ManageQuotas,
     /// Creates, rotates, disables and deletes KMS keys.
     ManageKmsKeys,

@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
+use cairn_data::metadata::QueryError;
 use cairn_identity::{Identity, User};
 use cairn_model::format_version::LEVEL_OF_TARGET_LEASES;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
-use cairn_objects::{BucketName, ObjectKey, S3Error};
+use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
@@ -52,6 +53,15 @@ pub struct ChunkTarget {
     pub(super) holder: LeaseHolder,
     /// Whether the user must not learn which chunks the account has.
     pub(super) is_confined: bool,
+}
+
+/// The result of one step of ending the target leases of an account.
+#[derive(Clone, Debug)]
+pub struct LeaseSweep {
+    /// The number of leases that have ended.
+    pub ended: u64,
+    /// Where the next step begins. It is empty after the last step.
+    pub next: Bytes,
 }
 
 impl Service {
@@ -127,19 +137,58 @@ impl Service {
         Ok(())
     }
 
+    /// Ends a limited number of the target leases of an account. `from` is empty for the first step.
+    ///
+    /// # Errors
+    /// `NotImplemented` while an older release leads the metadata, and `ServiceUnavailable`.
+    #[boxed]
+    pub async fn sweep_leases(&self, account: &str, from: Bytes) -> Result<LeaseSweep, S3Error> {
+        let mut sweep = LeaseSweep {
+            ended: 0,
+            next: from,
+        };
+        for _ in 0..limits::LEASE_ENTRIES_PER_REQUEST {
+            let query = wire::FindTargetLeases {
+                account: account.to_owned(),
+                from: sweep.next.clone(),
+            };
+            let found = match self.path.metadata.target_leases(query).await {
+                Ok(found) => found,
+                Err(QueryError::Protocol(_)) => {
+                    let message = "The metadata leader runs an older release, which cannot list leases. Finish the upgrade first.";
+                    return Err(S3Error::because(Code::NotImplemented, message));
+                }
+                Err(error) => return Err(error::of_query(error)),
+            };
+            if let Some(leases) = found.leases {
+                sweep.ended += self.propose_end(leases).await?;
+            }
+            sweep.next = found.next;
+            if sweep.next.is_empty() {
+                break;
+            }
+        }
+        Ok(sweep)
+    }
+
     async fn end_some_leases(
         &self,
         holder: &LeaseHolder,
         chunks: &[Sha256],
     ) -> Result<u64, S3Error> {
         let domain = holder.domain;
-        let command = Command::EndLeases(wire::EndLeases {
+        let leases = wire::EndLeases {
             holder: holder.id.clone(),
             chunks: chunks
                 .iter()
                 .map(|&sha256| ChunkId { domain, sha256 }.into())
                 .collect(),
-        });
+        };
+        self.propose_end(leases).await
+    }
+
+    async fn propose_end(&self, leases: wire::EndLeases) -> Result<u64, S3Error> {
+        let command = Command::EndLeases(leases);
         let reply = self.enter().await?.propose(command).await;
         Ok(reply.map_err(error::of_commit)?.number)
     }

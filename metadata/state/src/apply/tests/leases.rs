@@ -3,13 +3,13 @@
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_wire::metadata::{
-    AcceptClock, EndLeases, ExpireLeases, MarkSuspect, PutLeases, PutQuota, Quota,
+    AcceptClock, EndLeases, ExpireLeases, FindTargetLeases, MarkSuspect, PutLeases, PutQuota, Quota,
 };
 
 use super::*;
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::condemned::CondemnedKey;
-use crate::keyspace::lease::{LeaseEndKey, LeaseKey};
+use crate::keyspace::lease::{LeaseEndKey, LeaseKey, TargetLeaseKey};
 use crate::keyspace::usage::AccountUsageKey;
 
 const DOMAIN: u64 = 1;
@@ -403,6 +403,45 @@ fn a_chunk_counts_once_and_until_its_last_lease_ends() {
     assert_eq!(chunk(&state, 4).unwrap().state(), ChunkState::Condemned);
     assert_eq!(pass(&mut state, limits::LEASE_MS + 1_000), 3);
     assert_eq!(counted_chunks(&state), 0);
+}
+
+#[test]
+fn the_search_finds_all_target_leases_of_a_holder_with_more_than_one_entry_can_end() {
+    let (mut state, session) = upgraded();
+    let chunks = (0..limits::LEASES_PER_ENTRY as u64).map(|number| ExtentWrite {
+        sha256: number.to_be_bytes().repeat(4).into(),
+        ..state.extent(session, 2)
+    });
+    let full = Command::PutLeases(PutLeases {
+        domain: DOMAIN,
+        chunks: chunks.collect(),
+        ..PutLeases::default()
+    });
+    state.done_in(session, held_by(7, full));
+    for (holder, name) in [(7, 3), (u8::MAX, 4)] {
+        let put = bring(&mut state, session, &[name]);
+        state.done_in(session, held_by(holder, put));
+    }
+    let mut query = FindTargetLeases {
+        account: "alice".to_owned(),
+        ..FindTargetLeases::default()
+    };
+    let mut ended = Vec::new();
+    loop {
+        let Kind::TargetLeases(found) = state.answer(Asked::FindTargetLeases(query.clone())) else {
+            panic!("unexpected answer");
+        };
+        if let Some(leases) = found.leases {
+            ended.push(state.done(Command::EndLeases(leases)).number);
+        }
+        if found.next.is_empty() {
+            break;
+        }
+        query.from = found.next;
+    }
+    assert_eq!(ended, [limits::LEASES_PER_ENTRY as u64, 1, 1]);
+    assert!(state.rows_of::<TargetLeaseKey>().is_empty());
+    assert!(end_of(&state, 1).is_some(), "the account lease stays");
 }
 
 #[test]
