@@ -15,6 +15,7 @@ mod import_all;
 mod import_iam;
 pub(crate) mod jobs;
 mod kms_keys;
+mod leases;
 mod limits;
 mod lost;
 mod part_ids;
@@ -24,6 +25,7 @@ mod receipts;
 pub(crate) mod repair;
 mod replication;
 pub(crate) mod sites;
+mod space;
 mod stopping;
 mod storage_classes;
 mod targets;
@@ -53,6 +55,7 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Policy(command) => accounts::policy(&client, &command),
         AdminCommand::Apply { file } => apply::run(&client, &file),
         AdminCommand::Provider(command) => providers::run(&client, command),
+        AdminCommand::Lease(command) => leases::run(&client, command),
         AdminCommand::Limit(command) => limits::run(&client, command),
         AdminCommand::Bucket(command) => buckets::run(&client, command),
         AdminCommand::Job(command) => jobs::run(&client, command),
@@ -75,6 +78,7 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
             incremental: true,
         } => backup::update(&client, &file),
         AdminCommand::Cluster => cluster::show(&client),
+        AdminCommand::Space { sizes } => space::show(&client, sizes),
         AdminCommand::Repair(args) => repair::run(&client, &args),
         AdminCommand::Trace(args) => trace::run(&client, &args),
         AdminCommand::Lost(args) => lost::run(&client, &args),

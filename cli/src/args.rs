@@ -100,7 +100,9 @@ use setting::Setting;
 pub(crate) use sites::{ConflictPolicy, SiteCommand, SiteJoinArgs, SiteOptionsArgs};
 pub(crate) use status::StatusArgs;
 pub(crate) use tools::{DoctorArgs, HealthArgs, ProfileArgs, RestoreArgs, RootKeysArgs, TokenArgs};
-pub(crate) use usage::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
+pub(crate) use usage::{
+    AbortUploadsArgs, AccountQuotaArgs, BucketQuotaArgs, LeaseCommand, QuotaArgs,
+};
 pub(crate) use waiting::{WaitArgs, Waiting};
 
 /// An S3-compatible object store

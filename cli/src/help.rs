@@ -22,11 +22,11 @@ const OF_ADMIN: Groups = &[
     ),
     (
         "Bucket",
-        "bucket cors job replication target receipts witness change-log",
+        "bucket lease cors job replication target receipts witness change-log",
     ),
     (
         "Cluster",
-        "cluster disk node repair lost coding storage-class clock backup",
+        "cluster space disk node repair lost coding storage-class clock backup",
     ),
     ("Migration", "import import-iam"),
     ("Other", "help"),

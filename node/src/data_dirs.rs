@@ -137,6 +137,7 @@ pub fn settings(smallest: u64, keep_free: u8) -> StorageSettings {
     StorageSettings {
         segment_len: segment_len(smallest),
         keep_free,
+        metadata_folders: &[METADATA, INDEX],
         ..StorageSettings::default()
     }
 }

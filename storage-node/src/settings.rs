@@ -30,6 +30,8 @@ pub struct Settings {
     /// segments are always left free, because deletes, compaction and repair need them to free
     /// space.
     pub keep_free: u8,
+    /// The folders beside the folder of a disk whose files are reported as metadata, and not as files of other programs.
+    pub metadata_folders: &'static [&'static str],
     /// Reader threads per disk.
     pub readers: usize,
     /// The number to which they grow on a disk that serves concurrent reads quickly.
@@ -63,6 +65,7 @@ impl Default for Settings {
             segment_len: 256 << 20,
             preallocates: true,
             keep_free: KEEP_FREE_PERCENT,
+            metadata_folders: &[],
             readers: 4,
             readers_max: 32,
             writers: 3,

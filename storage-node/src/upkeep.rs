@@ -176,6 +176,7 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
             directory: report.directory,
             usable: report.usable,
             used: report.used,
+            usage: Some(report.usage),
             scrub: Some(scrub_status(&report.scrub)),
             kind: notes
                 .kinds

@@ -5,7 +5,7 @@ use cairn_api::restore::{Restoration, RestoreChange, Restored, RestoredKey};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
-use super::{Client, compression, jobs, usage};
+use super::{Client, compression, jobs, space, usage};
 use crate::args::{BucketCommand, RestoreBucketArgs, Waiting};
 use crate::{Fatal, console};
 
@@ -26,6 +26,7 @@ struct Tally {
 pub(super) fn run(client: &Client, command: BucketCommand) -> Result<(), Fatal> {
     match command {
         BucketCommand::Usage { bucket, sizes } => usage::buckets(client, bucket.as_deref(), sizes),
+        BucketCommand::AbortUploads(args) => space::abort_uploads(client, &args),
         BucketCommand::Quota(args) => usage::limit_bucket(client, args),
         BucketCommand::Compression {
             bucket,

@@ -15,7 +15,7 @@ use super::providers::ProviderCommand;
 use super::receipts::{ReceiptsCommand, WitnessCommand};
 use super::repair::{LostArgs, MaintenanceArgs, RepairArgs};
 use super::replication::{ReplicationArgs, TargetCommand};
-use super::usage::{AccountQuotaArgs, BucketQuotaArgs};
+use super::usage::{AbortUploadsArgs, AccountQuotaArgs, BucketQuotaArgs, LeaseCommand};
 use super::{ConnectArgs, FormatArgs, SizeArgs, WaitArgs, parse, setting};
 
 #[derive(Debug, Parser)]
@@ -66,6 +66,9 @@ pub(crate) enum AdminCommand {
     /// Manage bucket usage, quotas, compression and point-in-time restore
     #[command(subcommand)]
     Bucket(BucketCommand),
+    /// Show or free the space that unfinished uploads of chunks hold
+    #[command(subcommand)]
+    Lease(LeaseCommand),
     /// Submit batch jobs and monitor background work
     #[command(subcommand)]
     Job(JobCommand),
@@ -110,6 +113,11 @@ pub(crate) enum AdminCommand {
     },
     /// Show cluster status: fault tolerance, capacity, and the state and version of nodes and disks
     Cluster,
+    /// Show what holds the space of the disks, and how to free it
+    Space {
+        #[command(flatten)]
+        sizes: SizeArgs,
+    },
     /// Show data redundancy and the progress of repair and rebalancing, or throttle them
     Repair(RepairArgs),
     /// List the objects whose data is lost, in all buckets. Exits with 1 if there are any
@@ -180,6 +188,8 @@ pub(crate) enum BucketCommand {
     },
     /// Set a bucket's quota, replacing the previous quota
     Quota(BucketQuotaArgs),
+    /// Abort a bucket's open multipart uploads, which deletes their parts
+    AbortUploads(AbortUploadsArgs),
     /// Turn a bucket's compression on or off, or show the space saved by compression and deduplication
     #[command(mut_arg("wait", |arg| arg.requires("bucket").help("Wait until the existing objects are compressed")))]
     Compression {

@@ -87,7 +87,7 @@ pub(crate) struct ScheduleArgs {
 }
 
 /// Reads `photos` or `s3://photos/`.
-fn bucket(text: &str) -> Result<String, &'static str> {
+pub(super) fn bucket(text: &str) -> Result<String, &'static str> {
     let text = text.trim();
     let name = text
         .strip_prefix("s3://")

@@ -16,6 +16,7 @@ mod release;
 mod repair;
 mod replication;
 mod restore;
+mod space;
 mod status_tokens;
 mod storage_classes;
 mod trace;

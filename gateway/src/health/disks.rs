@@ -7,7 +7,8 @@ use cairn_placement::{PartitionRow, PartitionTable, Slot};
 
 use super::{Judged, Verdict};
 
-const DISKS_FULL: &str = "the disks are full: delete objects, or add disks";
+const DISKS_FULL: &str =
+    "the disks are full up to their reserve (--keep-free): `cairn status` says how to free space";
 const FULL_AND_AWAY: &str =
     "some disks are full and others are unavailable: `cairn status` names them";
 const TOO_FEW: &str = "too few disks are available";

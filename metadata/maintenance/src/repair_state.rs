@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_model::DiskId;
 use cairn_placement::survival::MOVES_AWAIT_UPLOADS;
-use cairn_placement::{LossRule, Move, PlacementError};
+use cairn_placement::{DomainLevel, LossRule, Move, PlacementError};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Pool, Protection, Remedy, RepairAnswer};
 
@@ -214,6 +214,7 @@ impl RepairFacts<'_> {
         }
         answer.chunk_bytes = self.totals.iter().map(|total| total.row.bytes).sum();
         answer.saved_bytes = self.totals.iter().map(|total| total.row.saved_bytes).sum();
+        answer.record_bytes = Some(self.totals.iter().map(record_bytes).sum());
         let rule = loss_rule(self.cluster, seats);
         let is_lost = |key: &TotalKey, gone| facts.is_lost(&rule, key, gone);
         let RefinedTotals {
@@ -341,7 +342,18 @@ impl RepairFacts<'_> {
     ) -> Vec<String> {
         let mut all = Vec::new();
         if let Some(error) = notes.plan_error {
-            all.push(format!("No slot can move: {error}. Add disks."));
+            let remedy = match error {
+                PlacementError::TooFewDomains {
+                    level: DomainLevel::Node,
+                    ..
+                } => "Add a machine",
+                PlacementError::TooFewDomains {
+                    level: DomainLevel::Zone,
+                    ..
+                } => "Add a machine in another zone",
+                _ => "Add disks",
+            };
+            all.push(format!("No slot can move: {error}. {remedy}."));
         }
         for disk in notes.full.iter().take(DISKS_NAMED) {
             all.push(format!("Disk {disk} has no free space for the slots that it should get. Add disks, or delete objects."));
@@ -410,6 +422,13 @@ fn disks_of(away: &[AwayDisk], is_chosen: impl Fn(&&AwayDisk) -> bool) -> BTreeS
 
 fn count(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+/// Estimates what the shards of some chunks take on the disks. A record has a header, and is padded to whole blocks.
+fn record_bytes(total: &ChunkTotal) -> u64 {
+    const OVERHEAD: u64 = 4_096;
+    let shards = u64::from(total.key.data) + u64::from(total.key.parity);
+    shards * (total.row.shard_bytes + total.row.chunks * OVERHEAD)
 }
 
 #[cfg(test)]

@@ -31,6 +31,7 @@ pub mod repair;
 pub mod replication;
 pub mod restore;
 pub mod sites;
+pub mod space;
 pub mod status;
 pub mod trace;
 pub mod typed;

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cairn_model::DiskId;
+use cairn_wire::metadata::DiskUsage;
 use cairn_world::{Clock, lock};
 
 use super::isolation::Delay;
@@ -55,6 +56,8 @@ pub struct DiskReport {
     pub usable: u64,
     /// The bytes of the live records.
     pub used: u64,
+    /// What else the file system holds.
+    pub usage: DiskUsage,
     /// The bytes of other files, if they have left no space for clients.
     pub filled_with: Option<u64>,
     /// The state of the disk.
@@ -103,6 +106,7 @@ impl OpenDisk {
             total: room.total,
             usable: usable(device, volume.settings.headroom(room.total)),
             used: room.live,
+            usage: volume.usage(device),
             filled_with: volume.filled_with(device),
             state,
             is_read_only: false,

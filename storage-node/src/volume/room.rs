@@ -11,6 +11,7 @@ use cairn_rpc::ShardError;
 use cairn_world::{Space, lock};
 
 use super::Volume;
+use super::usage::MetadataSize;
 use crate::tuning::{SEGMENT_UNITS_MIN, UNIT_U64};
 
 /// One measurement of a disk. All numbers are bytes.
@@ -24,6 +25,9 @@ pub(crate) struct MeasuredRoom {
     pub(crate) allocated: u64,
     /// The live records.
     pub(crate) live: u64,
+    /// The ends of the segments that are being filled.
+    pub(crate) unfilled: u64,
+    pub(crate) metadata: MetadataSize,
 }
 
 impl MeasuredRoom {
@@ -86,19 +90,26 @@ impl Volume {
     /// Measures the room. If that fails, the last measurement stays.
     pub(crate) fn measure_space(&self) {
         // A segment that is being created is neither free nor in the ledger.
-        let _lock = lock(&self.creation);
+        let creation = lock(&self.creation);
         let Ok(space) = self.space() else {
             return;
         };
+        let metadata = self.measured_room().metadata;
         let ledger = self.ledger();
         let measured = MeasuredRoom {
             total: space.total,
             free: space.free,
             allocated: ledger.allocated(),
             live: ledger.live(),
+            unfilled: ledger.unfilled(),
+            metadata,
         };
         drop(ledger);
         *lock(&self.measured_room) = measured;
+        drop(creation);
+        let outside = space.total.saturating_sub(space.free + measured.allocated);
+        let metadata = self.metadata_size(metadata, outside);
+        lock(&self.measured_room).metadata = metadata;
     }
 
     /// The last measurement.

@@ -42,6 +42,7 @@ mod replication_targets;
 mod restore;
 mod routes;
 mod sites;
+mod space;
 mod storage_classes;
 mod targets;
 mod tasks;

@@ -18,11 +18,14 @@ pub mod json_api;
 pub mod minio_admin;
 mod own_gateway;
 mod problems;
+mod space;
+mod space_problem;
 mod state;
 mod trace_listeners;
 
 pub use cairn_api::typed;
 pub use console::{BaseUrl, Console, ConsoleSettings, ProviderSettings};
 pub use own_gateway::{OwnGateway, RequestHandler};
+pub use space::ContentSurvey;
 pub use state::AdminState;
 pub use trace_listeners::TraceListeners;

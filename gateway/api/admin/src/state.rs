@@ -1,7 +1,7 @@
 //! The parts of a gateway that the admin APIs show and control.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use cairn_backup_jobs::Backups;
@@ -17,6 +17,7 @@ use cairn_service::Service;
 use cairn_world::Clock;
 
 use crate::history::History;
+use crate::space::ContentSurvey;
 use crate::trace_listeners::TraceListeners;
 
 /// The parts of a gateway that the admin APIs show and control. The gateway creates and runs them.
@@ -54,8 +55,12 @@ pub struct AdminState {
     pub exchange: Arc<Exchange>,
     /// The logs of receipts, and the witness of other logs.
     pub receipts: Arc<Receipts>,
+    /// What the buckets and accounts contain, for the view of the space.
+    pub content_survey: ContentSurvey,
     /// The load of the last hour.
     pub history: Arc<History>,
+    /// Why the TLS certificate of this gateway needs attention, and the remedy.
+    pub certificate_warning: Mutex<Option<String>>,
     /// Who watches the requests live.
     pub trace_listeners: TraceListeners,
 }

@@ -252,11 +252,11 @@ impl RepairInfo {
     pub fn metadata_full(state: &wire::RepairAnswer) -> Option<&'static str> {
         if state.refuses_objects {
             Some(
-                "a disk with the metadata is full, so all new objects are refused: free space on it, or delete objects",
+                "a disk with the metadata is full, so all new objects are refused: free space on it, delete objects, or lower --keep-free",
             )
         } else if state.refuses_small_objects {
             Some(
-                "a disk with the metadata is nearly full, so objects of up to 4 KiB are refused: free space on it, or delete objects",
+                "a disk with the metadata is nearly full, so objects of up to 4 KiB are refused: free space on it, delete objects, or lower --keep-free",
             )
         } else {
             None
@@ -297,6 +297,9 @@ impl AwayInfo {
         let not_rebuilt = |why: &str| format!("its shards are not rebuilt, because {why}");
         match disk.remedy() {
             Remedy::Unknown => "this gateway is too old to know what happens to it".to_owned(),
+            Remedy::Waiting if disk.begins_in_ms == 0 => {
+                "the rebuild of its shards on other disks is about to begin".to_owned()
+            }
             Remedy::Waiting => format!(
                 "its shards are rebuilt on other disks unless it is back in {}",
                 duration(disk.begins_in_ms.div_ceil(1_000))

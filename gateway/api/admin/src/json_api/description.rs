@@ -69,6 +69,7 @@ const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     super::replication::Description::openapi,
     super::replication_targets::Description::openapi,
     super::sites::Description::openapi,
+    super::space::Description::openapi,
     super::storage_classes::Description::openapi,
     super::targets::Description::openapi,
     super::trace::Description::openapi,

@@ -11,8 +11,8 @@ use super::{
     accounts, anonymous, archive, backup, bucket_snapshots, caller, catalog, change_log,
     claim_mappings, clock, cluster, codings, commit, complete_backups, compression, cors,
     description, disks, imports, jobs, keys, limits, load, lost, nodes, objects, personal_keys,
-    receipts, release, repair, replication, replication_targets, restore, sites, storage_classes,
-    targets, trace, usage, users, witness,
+    receipts, release, repair, replication, replication_targets, restore, sites, space,
+    storage_classes, targets, trace, usage, users, witness,
 };
 use crate::gzip;
 use crate::state::AdminState;
@@ -130,6 +130,7 @@ routes! {
     post "/v1/buckets/{bucket}/archive" [Policies] archive::download;
     get "/v1/buckets/{bucket}/compression" [Operator(ReadUsage)] compression::show;
     put "/v1/buckets/{bucket}/compression" [Operator(ManageBuckets)] compression::set;
+    get "/v1/space" [Operator(ReadUsage)] space::show;
     get "/v1/savings" [Operator(ReadUsage)] compression::savings;
     put "/v1/buckets/{bucket}/quota" [Operator(ManageQuotas)] usage::limit_bucket;
     post "/v1/buckets/{bucket}/restore" [Operator(ManageBuckets)] restore::restore;
@@ -192,6 +193,7 @@ routes! {
     get "/v1/accounts" [Operator(ReadUsage)] usage::accounts;
     get "/v1/accounts/{account}/usage" [Operator(ReadUsage)] usage::account;
     put "/v1/accounts/{account}/quota" [Operator(ManageQuotas)] usage::limit_account;
+    delete "/v1/accounts/{account}/leases" [Operator(ManageQuotas)] usage::end_leases;
     get "/v1/jobs" [PoliciesOr(ReadJobs)] jobs::list;
     post "/v1/jobs" [Policies] jobs::submit;
     post "/v1/dry-runs" [Policies] jobs::dry_run;
