@@ -159,6 +159,8 @@ impl Metrics {
         repair::show(&self.registry, repair.map(|repair| &repair.state));
         let capacity = cluster.and_then(|cluster| cluster.capacity.as_ref());
         repair::show_capacity(&self.registry, capacity);
+        let tolerance = cluster.and_then(|cluster| cluster.tolerance.as_ref());
+        repair::show_tolerance(&self.registry, tolerance);
         repair::show_release(&self.registry, cluster.map(|cluster| cluster.is_unreleased));
     }
 

@@ -34,6 +34,7 @@ impl Planner {
     /// Creates a planner that proposes entries through `metadata` and calls `disks`.
     #[must_use]
     pub fn new(metadata: Arc<Metadata>, disks: Arc<dyn ShardRoutes>) -> Self {
+        *cairn_world::lock(&metadata.disks) = Some(Arc::downgrade(&disks));
         let tasks = MaintenanceTasks::new(metadata.clone(), disks);
         Self { metadata, tasks }
     }

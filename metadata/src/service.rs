@@ -1,7 +1,7 @@
 //! The metadata service of one replica. It proposes entries with their time stamps, and answers queries with
 //! linearizable reads.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
@@ -14,7 +14,7 @@ use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{NodeId, limits};
 use cairn_rpc::quic::HeartbeatSink;
-use cairn_rpc::{MetadataError, MetadataService, read_index};
+use cairn_rpc::{MetadataError, MetadataService, ShardRoutes, read_index};
 use cairn_state::apply;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::cluster::LAYOUT;
@@ -136,6 +136,8 @@ pub struct Metadata {
     tasks: TaskBoard,
     audited: Mutex<Option<MarkStatus>>,
     check_notes: Mutex<checks::CheckNotes>,
+    /// The disks of the cluster, for as long as the planner runs.
+    pub(crate) disks: Mutex<Option<Weak<dyn ShardRoutes>>>,
     /// The master key of this process.
     pub(crate) keys: Option<Arc<Keys>>,
     /// Locked for reading while a secret key in clear text is proposed.
@@ -169,6 +171,7 @@ impl Metadata {
             backups: Backups::default(),
             audited: Mutex::default(),
             check_notes: Mutex::default(),
+            disks: Mutex::default(),
             keys: None,
             clear_text: tokio::sync::RwLock::default(),
         }

@@ -5,6 +5,8 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use cairn_world::real::io_errors;
+
 use crate::Fatal;
 
 /// Permissions of a file with a secret.
@@ -19,6 +21,10 @@ pub(crate) const PRIVATE: u32 = 0o700;
 /// # Errors
 /// A file that cannot be written.
 pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    write_and_rename(path, bytes, mode).inspect_err(|error| io_errors::note(path, error))
+}
+
+fn write_and_rename(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let temporary = temporary(path);
     // The file of an interrupted write may have other permissions.
     match std::fs::remove_file(&temporary) {

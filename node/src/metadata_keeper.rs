@@ -26,6 +26,7 @@ use cairn_metadata::keys::Keys;
 use cairn_metadata::mirror::CopyState;
 use cairn_metadata::raft::{Impairment, RaftHost};
 use cairn_model::limits;
+use cairn_world::real::io_errors;
 use cairn_world::{Clock, Fault, FaultSource, Space, lock};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -295,12 +296,16 @@ impl Rounds<'_> {
         self.watch_pace(&mirror);
         host.set_impairment(self.impairment(&mirror));
         let is_source_gone = self.look_for_copies(&mirror);
-        host.set_copies(mirror.copies.count().saturating_sub(is_source_gone.into()));
+        let copies = mirror.copies.count().saturating_sub(is_source_gone.into());
+        host.set_copies(copies);
+        *lock(&self.keeper.voter.world.health.metadata_copies) = copies.try_into().ok();
         host.set_copies_wanted(self.keeper.copy_rule.alone);
         if is_source_gone && self.can_do_without_source(&mirror).await {
             return self.reopen(VANISHED, Departure::Failure).await;
         }
         if let Some(cause) = self.failure(&mirror).await? {
+            // The tables do their own I/O, so their errors have not been noted.
+            io_errors::suspect(&mirror.source);
             return self.reopen(&cause, Departure::Failure).await;
         }
         if self.hung_rounds() >= FAULT_ROUNDS {

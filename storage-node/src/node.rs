@@ -412,7 +412,7 @@ impl StorageNode {
 impl OpenDisk {
     /// Starts the threads and the background work of a volume.
     fn start(volume: Arc<Volume>, clock: &Arc<dyn Clock>) -> Result<Self, OpenError> {
-        tracing::info!(disk = %volume.id(), directory = volume.directory(), "a disk is open");
+        tracing::debug!(disk = %volume.id(), directory = volume.directory(), "a disk is open");
         volume.measure_space();
         let share = Arc::new(DiskShare::new(clock));
         let maintenance = Arc::new(Maintenance::new(&volume, &share, clock));
@@ -599,6 +599,10 @@ impl ShardService for StorageNode {
         disk.volume.check_deletion()?;
         let deletes = only_named_incarnations(&disk.volume, deletes)?;
         disk.commit(|ack| Job::Delete { deletes, ack }).await
+    }
+
+    async fn probe(&self, disk: DiskId) -> Result<(), ShardError> {
+        self.disk(disk)?.on_reader(Volume::probe).await
     }
 
     async fn space(&self, disk: DiskId) -> Result<(u64, u64), ShardError> {

@@ -33,6 +33,7 @@ mod segments;
 mod span;
 mod txn;
 mod unchanged;
+mod usage;
 pub(crate) mod verify;
 mod windows;
 
@@ -86,6 +87,8 @@ pub(crate) struct Volume {
     ledger: Mutex<Ledger>,
     /// Locked while a segment is created.
     creation: Mutex<()>,
+    /// Locked during a test write, because all of them use the same file.
+    testing: Mutex<()>,
     queue: Queue,
     /// Locked during a commit step.
     commit_state: Mutex<CommitState>,

@@ -55,10 +55,22 @@ pub(crate) type Gateways = Arc<Mutex<Vec<Option<GatewayProcess>>>>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClusterShape {
     pub(crate) machines: u64,
+    /// The first so many machines keep the metadata.
+    pub(crate) voters: u64,
+    /// The machines are dealt to so many zones, unless it is 0.
+    pub(crate) zones: u64,
     /// The data disks of each machine, also of those that join later.
     pub(crate) disks: usize,
     pub(crate) coding: &'static str,
     pub(crate) domain: &'static str,
+}
+
+impl ClusterShape {
+    /// The zone of a process.
+    pub(crate) fn zone(self, id: u64) -> String {
+        let number = id.checked_rem(self.zones).filter(|_| id < FIRST_GATEWAY);
+        number.map_or_else(String::new, |number| format!("zone-{number}"))
+    }
 }
 
 /// The simulated cluster, as its operator controls it.
@@ -117,6 +129,8 @@ impl Cluster {
             tuning,
             shape: ClusterShape {
                 machines: NODES,
+                voters: VOTERS,
+                zones: 0,
                 disks: 1,
                 coding: "4+2",
                 domain: "node",
@@ -134,7 +148,7 @@ impl Cluster {
     /// Initializes the cluster on machine 1 and adds the others, as operators do.
     pub(crate) async fn create(&mut self) -> Result<(), String> {
         for id in 1..=self.shape.machines {
-            self.add_machine(id <= VOTERS);
+            self.add_machine(id <= self.shape.voters);
         }
         self.start(1).await?;
         let founder = self.nodes.get(&1).and_then(|node| node.metadata.clone());
@@ -223,7 +237,7 @@ impl Cluster {
         done(founder, Command::PutSettings(settings)).await?;
         let ids = (1..=self.shape.machines).chain(FIRST_GATEWAY..FIRST_GATEWAY + GATEWAYS);
         for id in ids {
-            for command in registration(id, id <= VOTERS) {
+            for command in registration(id, id <= self.shape.voters, self.shape) {
                 done(founder, command).await?;
             }
         }
@@ -332,7 +346,7 @@ impl Cluster {
             .machines
             .get(&id)
             .is_some_and(|one| one.voter.is_some());
-        for command in registration(id, is_voter) {
+        for command in registration(id, is_voter, self.shape) {
             self.command(command).await?;
         }
         self.start(id).await
@@ -384,7 +398,7 @@ impl Cluster {
     /// Adds a new machine if the metadata group answers immediately.
     pub(crate) async fn try_join(&mut self) -> Result<u64, String> {
         let id = self.add_machine(false);
-        for command in registration(id, false) {
+        for command in registration(id, false, self.shape) {
             let reply = self.operator.propose(0, 0, command).await;
             let taken = reply.map(|reply| reply.refusal() == Refusal::None);
             if !matches!(taken, Ok(true)) {
@@ -470,7 +484,7 @@ impl Cluster {
             tokio::time::sleep(Duration::from_secs(1)).await;
             let voting = self.voting();
             let placed = self.cluster().await?;
-            if !placed.partitions.is_empty() && voting == usize::try_from(VOTERS).unwrap() {
+            if !placed.partitions.is_empty() && voting as u64 >= self.shape.voters.min(VOTERS) {
                 return Ok(());
             }
         }
@@ -597,7 +611,7 @@ pub(crate) fn address(id: u64) -> String {
 }
 
 /// The commands that make `id` a member.
-fn registration(id: u64, is_voter: bool) -> [Command; 2] {
+fn registration(id: u64, is_voter: bool, shape: ClusterShape) -> [Command; 2] {
     let roles = match id {
         FIRST_GATEWAY.. => Role::Gateway as u32,
         _ if is_voter => Role::Storage as u32 | Role::Metadata as u32,
@@ -607,6 +621,7 @@ fn registration(id: u64, is_voter: bool) -> [Command; 2] {
     let row = NodeRow {
         node: id,
         address: address(id),
+        zone: shape.zone(id),
         public_key: key.clone(),
         roles,
         ..NodeRow::default()

@@ -20,6 +20,8 @@ use crate::faults::Kind as Fault;
 /// A server that two more machines have joined, and whose coding does not know of them yet.
 pub(crate) const THREE_MACHINES: ClusterShape = ClusterShape {
     machines: 3,
+    voters: 3,
+    zones: 0,
     disks: 4,
     coding: "2+2",
     domain: "disk",

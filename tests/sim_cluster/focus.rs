@@ -51,6 +51,8 @@ pub(crate) struct Focus {
     pub(crate) codings: bool,
     /// The losses that the status allows, and no other test.
     pub(crate) promises: &'static [Loss],
+    /// The first line of the status in a layout that the seed chooses, and no other test.
+    pub(crate) layouts: bool,
 }
 
 impl Focus {
@@ -76,6 +78,13 @@ impl Focus {
         checks: false,
         codings: false,
         promises: &[],
+        layouts: false,
+    };
+
+    /// The promises of the status in many layouts.
+    pub(crate) const LAYOUTS: Self = Self {
+        layouts: true,
+        ..Self::NONE
     };
 
     /// Moves, releases and automatic repair, under changing leaders.
@@ -327,6 +336,7 @@ impl Focus {
                 promises: &[Loss::Stop; 3],
                 ..Self::NONE
             },
+            Bug::StatusIgnoresVoters | Bug::StopTrustsIdleDisks => Self::LAYOUTS,
             Bug::IndexLacksChunk | Bug::CheckSkipsRange => Self {
                 checks: true,
                 ..Self::NONE

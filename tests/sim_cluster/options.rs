@@ -9,7 +9,7 @@ use crate::focus::Focus;
 
 pub(crate) const USAGE: &str =
     "usage: sim_cluster --seed N [--rounds N] [--minutes N] [--plant BUG [--control]] \
-[--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]
+[--sites N] [--loss] [--receipts] [--moves] [--codings] [--layouts] [--calm] [--restore] [--trace FILE] [--log FILTER]
        sim_cluster --list-bugs";
 
 /// Options of a run.
@@ -34,6 +34,8 @@ pub(crate) struct Options {
     pub(crate) moves: bool,
     /// Runs three machines with several disks and changes their coding, as a run with a bug of pools does.
     pub(crate) codings: bool,
+    /// Only checks the promises of the status, in a layout that the seed chooses.
+    pub(crate) layouts: bool,
     /// Runs without faults. Errors are then in the simulation itself or in the normal operation of the
     /// product.
     pub(crate) calm: bool,
@@ -64,6 +66,7 @@ impl Options {
             receipts: false,
             moves: false,
             codings: false,
+            layouts: false,
             calm: false,
             restore: false,
             trace: None,
@@ -103,25 +106,34 @@ impl Options {
             Some(Area::Receipts) => options.receipts = true,
             _ => {}
         }
-        if options.control && options.plant.is_none() {
+        options.check()?;
+        Ok(options)
+    }
+
+    /// Refuses options that do not go together.
+    fn check(&self) -> Result<(), String> {
+        if self.control && self.plant.is_none() {
             return Err("--control needs --plant".to_owned());
         }
-        if options.loss && options.sites == 0 {
+        if self.loss && self.sites == 0 {
             return Err("--loss needs --sites".to_owned());
         }
-        if options.receipts && options.sites != 0 {
+        if self.receipts && self.sites != 0 {
             return Err("--receipts always runs four clusters, so it excludes --sites".to_owned());
         }
-        if options.moves && (options.receipts || options.sites != 0 || options.plant.is_some()) {
+        if self.moves && (self.receipts || self.sites != 0 || self.plant.is_some()) {
             return Err("--moves excludes --sites, --receipts and --plant".to_owned());
         }
-        let has_subject = options.receipts || options.sites != 0 || options.plant.is_some();
-        if options.codings && (has_subject || options.moves || options.restore) {
+        let has_subject = self.receipts || self.sites != 0 || self.plant.is_some();
+        if self.codings && (has_subject || self.moves || self.restore) {
             return Err(
                 "--codings excludes --sites, --receipts, --plant, --moves and --restore".to_owned(),
             );
         }
-        Ok(options)
+        if self.layouts && (has_subject || self.moves || self.codings) {
+            return Err("--layouts excludes the other subjects of a run".to_owned());
+        }
+        Ok(())
     }
 
     /// Returns the option without a value that has this name.
@@ -129,6 +141,7 @@ impl Options {
         match name {
             "--moves" => Some(&mut self.moves),
             "--codings" => Some(&mut self.codings),
+            "--layouts" => Some(&mut self.layouts),
             "--control" => Some(&mut self.control),
             "--calm" => Some(&mut self.calm),
             "--restore" => Some(&mut self.restore),
@@ -144,6 +157,7 @@ impl Options {
             .map(Focus::of)
             .or(self.moves.then_some(Focus::MOVES))
             .or(self.codings.then_some(Focus::CODINGS))
+            .or(self.layouts.then_some(Focus::LAYOUTS))
     }
 
     /// The command that repeats this run.
@@ -173,6 +187,9 @@ impl Options {
         }
         if self.codings {
             command += " --codings";
+        }
+        if self.layouts {
+            command += " --layouts";
         }
         if self.calm {
             command += " --calm";

@@ -8,6 +8,8 @@
 //! [`crate::truth`] compares the leader's figures with the disks. This test goes on from there, through the status that
 //! operators read, and through the reads of a gateway.
 
+pub(crate) mod layouts;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -98,6 +98,9 @@ pub(crate) async fn run(options: &Options) -> Report {
             .into_iter()
             .fold(faults, Faults::without);
     }
+    if focus.layouts {
+        cluster.shape = promises::layouts::shape(options.seed);
+    }
     let stage = Stage {
         options,
         focus,
@@ -179,6 +182,9 @@ async fn drive(
         gateways: Arc::clone(&cluster.gateways),
         time: cluster.time,
     });
+    if stage.focus.layouts {
+        return promises::layouts::phase(cluster, &transport, options.seed).await;
+    }
     if let losses @ [_, ..] = stage.focus.promises {
         stage.note(promises::phase(cluster, &transport, options.seed, losses).await?);
         return Ok(());

@@ -1,7 +1,7 @@
 //! The layout of `cairn status`.
 
 use cairn_api::backups::BackupTargetStatus;
-use cairn_api::cluster::{Cluster, ClusterOverview};
+use cairn_api::cluster::ClusterOverview;
 use cairn_api::status::{Problem, Severity};
 use cairn_placement::amounts::{duration, size};
 use textwrap::{Options, WordSplitter};
@@ -46,6 +46,9 @@ impl Screen {
         let mut screen = Self::default();
         let (tone, verdict) = verdict(report);
         screen.wrapped(tone, "", &verdict);
+        if let (_, details @ [_, ..]) = tolerance(report) {
+            screen.wrapped(Tone::Plain, "", &details.join(" "));
+        }
         for (shown, problem) in report.problems.iter().enumerate() {
             screen.text("");
             if detail == Detail::OneScreen && screen.0.len() > PROBLEM_LINES_MAX {
@@ -222,31 +225,36 @@ fn verdict(report: &StatusReport) -> (Tone, String) {
         Some("ok") => (Tone::Good, "Healthy"),
         Some("degraded") => (Tone::Warning, "Degraded"),
         Some("read-only") => (Tone::Bad, "Read-only"),
+        None if report
+            .problems
+            .iter()
+            .any(|problem| problem.title == super::HTTPS_EXPECTED) =>
+        {
+            (Tone::Warning, "Not connected")
+        }
         _ => (Tone::Bad, "Unavailable"),
     };
-    let safety = cluster
-        .and_then(tolerance)
-        .unwrap_or_else(|| "The state of the data is unknown.".to_owned());
+    let (safety, _) = tolerance(report);
     (tone, format!("{word}. {safety}"))
 }
 
-fn tolerance(cluster: &Cluster) -> Option<String> {
-    let survival = cluster.survival.as_ref()?;
-    let part = match cluster.failure_domain.as_deref()? {
-        "node" => "machine",
-        "disk" if survival.shares_device => "directory",
-        domain => domain,
-    };
-    Some(match survival.losses_now {
-        None => "Some data cannot be read.".to_owned(),
-        Some(0) if survival.losses == 0 => format!("The data tolerates no {part} failure."),
-        Some(0) => "Another failure could lose data.".to_owned(),
-        Some(left) => {
-            let more = if left < survival.losses { " more" } else { "" };
-            format!(
-                "The data tolerates {left}{more} {part} failure{}.",
-                if left == 1 { "" } else { "s" }
-            )
+/// The sentence about the fault tolerance, and those for the line below it.
+fn tolerance(report: &StatusReport) -> (&str, &[String]) {
+    let cluster = report.overview.as_ref().map(|overview| &overview.cluster);
+    match cluster.map(|cluster| (&cluster.tolerance, &cluster.survival)) {
+        // `/health` is another request, and can meet a failure a second earlier.
+        Some((Some(tolerance), _)) if report.is_less_tolerant() && !tolerance.degraded => (
+            "The fault tolerance is changing. Ask again in a few seconds.",
+            &[],
+        ),
+        Some((Some(tolerance), _)) => (&tolerance.summary, &tolerance.details),
+        Some((None, Some(survival))) if survival.losses_now.is_none() => {
+            ("Some data cannot be read.", &[])
         }
-    })
+        Some((None, Some(_))) => (
+            "The server runs an older release, so see `cairn admin cluster` for the fault tolerance.",
+            &[],
+        ),
+        Some((None, None)) | None => ("The state of the data is unknown.", &[]),
+    }
 }

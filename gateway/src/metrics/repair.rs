@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_service::cluster::{CapacityInfo, REMEDIES, RepairInfo, UnusableReason};
+use cairn_service::cluster::{CapacityInfo, REMEDIES, RepairInfo, ToleranceInfo, UnusableReason};
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_wire::metadata::RepairAnswer;
 
@@ -36,6 +36,17 @@ fn set_each<const N: usize>(
 ) {
     let known = |(value, number): (&str, Option<u64>)| Some(([value.to_owned()], number?));
     replace(registry, metric, series.into_iter().filter_map(known));
+}
+
+/// Updates the failures that the store tolerates.
+pub(super) fn show_tolerance(registry: &Registry, tolerance: Option<&ToleranceInfo>) {
+    let numbers = [
+        ("reads", tolerance.and_then(|known| known.reads)),
+        ("uploads", tolerance.and_then(|known| known.uploads)),
+        ("data", tolerance.and_then(|known| known.data)),
+    ];
+    let series = numbers.map(|(kind, number)| (kind, number.map(|number| number as u64)));
+    set_each(registry, &catalog::TOLERATED_FAILURES, series);
 }
 
 /// Updates whether a restored store waits for its release.

@@ -1,20 +1,24 @@
 //! Gathers the evidence for `CheckStop`. All of it is newer than the question.
 
 use std::collections::BTreeSet;
+use std::sync::Weak;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cairn_maintenance::disk_health::DiskHealth;
 use cairn_maintenance::pace::{millis, within};
 use cairn_maintenance::placement::disk_id;
 use cairn_maintenance::repair::RepairReplica as _;
 use cairn_maintenance::replica::read_rows;
 use cairn_maintenance::stop_check::{self, FreshEvidence, StopFacts};
+use cairn_model::planted::{Bug, planted};
 use cairn_rpc::{MetadataError, MetadataService as _};
 use cairn_state::query;
 use cairn_store::View;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Disk, Fitness, Health, RecordMoves, StopAnswer};
 use cairn_world::{FaultKind, lock};
+use futures_util::future::{join, join_all};
 
 use super::Metadata;
 
@@ -22,6 +26,8 @@ use super::Metadata;
 const REPORTS_WITHIN: Duration = Duration::from_secs(3);
 /// How long it then waits for the voters to store an entry.
 const STORED_WITHIN: Duration = Duration::from_secs(2);
+/// How long the disks may take for their probes meanwhile. A disk that has to spin up passes the next check.
+const PROBED_WITHIN: Duration = Duration::from_secs(4);
 /// A process whose last heartbeat is older does not count as running.
 const HEARTBEAT_WITHIN: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(50);
@@ -39,9 +45,17 @@ impl Metadata {
         if let Some(refusal) = stop_check::refuse_at_once(&cluster, node) {
             return Ok(refusal);
         }
-        self.await_reports(&cluster.disks, asked_at).await;
-        let current_voters = self.current_voters().await;
+        let heard = self.heard_disks(&cluster.disks);
+        let processes = async {
+            self.await_reports(&heard, asked_at).await;
+            self.current_voters().await
+        };
+        let (current_voters, working) = join(processes, self.probe_others(&heard, node)).await;
         let mut evidence = self.evidence(asked_at, current_voters);
+        let others = evidence.reports.iter_mut().filter(|(id, _)| **id != node);
+        for status in others.flat_map(|(_, disks)| disks) {
+            status.ready &= working.contains(&status.disk) || planted(Bug::StopTrustsIdleDisks);
+        }
         // A check marks its suspects before it ends, so the rows are read after the state of the checks.
         let view = self.view_for(None).await?;
         if self.host.leadership() != Some(term) {
@@ -62,15 +76,38 @@ impl Metadata {
         read_rows(self, decide).await
     }
 
-    /// Waits for a report of each node that is not known to be silent.
-    async fn await_reports(&self, disks: &[Disk], asked_at: Duration) {
+    /// The disks that are not known to be silent.
+    fn heard_disks(&self, disks: &[Disk]) -> Vec<Disk> {
         let health = self.health(disks);
         let may_report = |member: &&Disk| {
             let state = disk_id(&member.disk).and_then(|disk| health.get(&disk));
             !matches!(state, Some(DiskHealth::Silent(_)))
         };
-        let awaited = disks.iter().filter(may_report).map(|member| member.node);
-        let awaited: BTreeSet<u64> = awaited.collect();
+        disks.iter().filter(may_report).cloned().collect()
+    }
+
+    /// Tests the disks of all nodes but `node`, and returns those that pass in time. A report proves nothing about an idle
+    /// disk, because its node has not touched it.
+    async fn probe_others(&self, disks: &[Disk], node: u64) -> BTreeSet<Bytes> {
+        let routes = lock(&self.disks).as_ref().and_then(Weak::upgrade);
+        let mut probes = Vec::new();
+        for member in disks.iter().filter(|member| member.node != node) {
+            if let (Some(disk), Some(routes)) = (disk_id(&member.disk), &routes)
+                && let Some(shards) = routes.shards(disk).filter(|_| routes.is_reachable(disk))
+                && !planted(Bug::StopTrustsIdleDisks)
+            {
+                probes.push(async move {
+                    let outcome = within(self.clock.as_ref(), PROBED_WITHIN, shards.probe(disk));
+                    matches!(outcome.await, Some(Ok(()))).then(|| member.disk.clone())
+                });
+            }
+        }
+        join_all(probes).await.into_iter().flatten().collect()
+    }
+
+    /// Waits for a report of the node of each disk.
+    async fn await_reports(&self, disks: &[Disk], asked_at: Duration) {
+        let awaited: BTreeSet<u64> = disks.iter().map(|member| member.node).collect();
         while !self.reports.have_all_since(&awaited, asked_at)
             && self.clock.monotonic() < asked_at + REPORTS_WITHIN
         {

@@ -61,6 +61,7 @@ impl Rounds<'_> {
         let keeper = self.keeper;
         let is_alone = keeper.host().is_alone();
         let mut closed = self.close(cause, departure);
+        *lock(&keeper.voter.world.health.metadata_copies) = Some(0);
         let (mut obstacle, mut pause) = (None, ROUND);
         loop {
             // A rejoin may have started another host meanwhile.

@@ -56,6 +56,9 @@ pub struct Cluster {
     pub disks: Vec<Disk>,
     /// What the store survives. Null before the store is founded.
     pub survival: Option<Survival>,
+    /// The failures that the store tolerates now, counting shards, voters and metadata copies. Null before the store is founded.
+    /// Gateways of 0.4.0 and older omit this field.
+    pub tolerance: Option<Tolerance>,
     /// Null if the leader runs 0.1.0 or older.
     pub repair: Option<Repair>,
     /// Null before the store is founded.
@@ -205,6 +208,26 @@ pub struct Survival {
     pub advice: Option<String>,
     /// Sentences that say what is missing and what to do.
     pub warnings: Vec<String>,
+}
+
+/// The failures that a store tolerates now. Each number holds whichever parts fail.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Tolerance {
+    /// What fails: `disk`, `machine` or `zone`. It is `directory` if directories share a device, and `node` if all nodes share
+    /// a machine.
+    pub part: String,
+    /// The failures after which every object can be read. Null if some data cannot be read now.
+    pub reads: Option<usize>,
+    /// The failures after which all storage classes also take uploads. Null if uploads may fail now.
+    pub uploads: Option<usize>,
+    /// The failures that lose no acknowledged data, although the store may stop. Null if some data cannot be read now.
+    pub data: Option<usize>,
+    /// Whether a disk, a voter or a shard is missing.
+    pub degraded: bool,
+    /// A sentence such as: All objects stay readable after 2 machine failures.
+    pub summary: String,
+    /// Sentences that say whether the data survives more failures, or uploads survive fewer.
+    pub details: Vec<String>,
 }
 
 /// How much a store can hold.

@@ -178,6 +178,10 @@ bugs! {
     StatusIgnoresRepair = "status-ignores-repair",
     /// `ok-to-stop` considers only the voters and the gateways.
     StopIgnoresDisks = "stop-ignores-disks",
+    /// The first line of the status counts only the shards.
+    StatusIgnoresVoters = "status-ignores-voters",
+    /// `ok-to-stop` believes the reports about disks that nothing has touched.
+    StopTrustsIdleDisks = "stop-trusts-idle-disks",
     /// The table of an old coding is dropped although chunks still need it.
     PoolDroppedEarly = "pool-dropped-early",
     /// A failure domain gets one shard of a chunk more than its pool allows.

@@ -443,7 +443,8 @@ fn majority_losses(voters: usize) -> usize {
 }
 
 /// Joins names, of which a warning has a limited number.
-pub(crate) fn names(names: &[String]) -> Option<String> {
+#[must_use]
+pub fn names(names: &[String]) -> Option<String> {
     const MOST: usize = 8;
     let shown = names.get(..MOST).unwrap_or(names).join(", ");
     match names.len() {

@@ -2,7 +2,7 @@
 
 use cairn_model::limits;
 use cairn_wire::metadata as wire;
-use cairn_world::{Clock, Fault, Fitness, HealthBoard};
+use cairn_world::{Clock, Fault, Fitness, HealthBoard, lock};
 
 /// Describes the health of this process. `system` is its system clock.
 #[must_use]
@@ -21,6 +21,7 @@ pub fn describe(board: &HealthBoard, system: &dyn Clock) -> wire::Health {
         fitness: fitness.into(),
         clock_ahead_ms: board.clocks.offset(system).map(|offset| offset.ahead_ms),
         process: process_usage(board),
+        metadata_copies: *lock(&board.metadata_copies),
     }
 }
 

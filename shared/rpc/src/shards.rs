@@ -206,6 +206,15 @@ pub trait ShardService: Send + Sync + std::fmt::Debug {
     /// # Errors
     /// `Failed`, `NotMine`, `Unavailable`.
     async fn space(&self, disk: DiskId) -> Result<(u64, u64), ShardError>;
+
+    /// Reads from a disk and writes to it, which wakes it and shows whether it still works. A node of 0.4.0 or older only
+    /// says whether it knows of a failure.
+    ///
+    /// # Errors
+    /// `Failed`, `NotMine`, `Unavailable`; `Refused` if the service has no disk to test.
+    async fn probe(&self, _disk: DiskId) -> Result<(), ShardError> {
+        Err(ShardError::Refused("this service cannot test disks"))
+    }
 }
 
 /// The upload of one shard to a disk. If it is dropped before `finish`, its space is freed.

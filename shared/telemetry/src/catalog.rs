@@ -161,6 +161,9 @@ catalog! {
         PROTECTION_BYTES: Gauge "cairn_protection_bytes" ["spare", "state"]
             "Data by the number of further failure domains that it can lose (`spare`); -1 means unreadable. `state` is \
             `whole` (healthy) or `degraded`.";
+        TOLERATED_FAILURES: Gauge "cairn_tolerated_failures" ["kind"]
+            "Further failures of disks, machines or zones after which all objects can be read (`reads`), uploads work too \
+            (`uploads`), or no data is lost (`data`). The first line of `cairn status` has the same numbers.";
         LOST_BYTES: Gauge "cairn_lost_bytes" []
             "Data that has too few shards left, even if all offline disks come back. It is part of the unreadable data.";
         REPAIR_LEFT_BYTES: Gauge "cairn_repair_left_bytes" ["kind"]

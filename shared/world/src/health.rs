@@ -136,6 +136,8 @@ pub struct HealthBoard {
     fitness: Mutex<Fitness>,
     /// Whether several other members report this process as slow. Only voters know that.
     pub is_reported_slow: AtomicBool,
+    /// The directories in which the metadata replica of this process has a complete copy that works.
+    pub metadata_copies: Mutex<Option<u32>>,
     /// What the voters have said about the time.
     pub clocks: VoterClocks,
     /// Measures the resources of the process. A simulated process has no meter.

@@ -7,6 +7,7 @@ pub mod clock;
 mod cpu_load;
 pub mod disk;
 pub mod entropy;
+pub mod io_errors;
 mod process;
 mod thread_progress;
 mod time_service;

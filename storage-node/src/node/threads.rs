@@ -1,10 +1,12 @@
 //! The threads of one disk. They only call the steps that the other modules provide.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use cairn_world::real::io_errors;
 use cairn_world::{ignore_poison, lock};
 
 use super::maintenance::Maintenance;
@@ -134,6 +136,18 @@ fn commit(volume: &Volume, go_on: &AtomicBool) {
     }
 }
 
+/// Probes the disk if any file of its data directory has met an I/O error.
+fn probe_after_error(volume: &Volume) {
+    let directory = volume.directory();
+    let directory = Path::new(directory.strip_suffix("/shards").unwrap_or(&directory));
+    if directory.is_absolute() && io_errors::take_below(directory) {
+        // A failure is recorded in the volume.
+        let _ = volume.probe();
+        // A bad sector that the probe itself has met must not cause the next probe.
+        io_errors::take_below(directory);
+    }
+}
+
 /// Runs background steps with pauses between them. The pauses leave clients their share of the disk.
 fn run_maintenance(
     volume: &Volume,
@@ -154,8 +168,9 @@ fn run_maintenance(
             volume.check_open_segments();
             if probing.load(Ordering::Relaxed) && volume.fault().is_none() {
                 // Only its duration matters. The writes of clients find out whether the disk is full or has failed.
-                let _ = Volume::check_writable(volume.disk());
+                let _ = volume.test_write();
             }
+            probe_after_error(volume);
             urgency = Maintenance::urgency(volume);
             until_look = ROOM_PAUSE;
         }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use cairn_model::NodeId;
+use cairn_rpc::ShardError;
 use cairn_store::StoreError;
 use cairn_world::{Access, Disk, DiskLock, Entropy, OpenMode};
 use tokio::sync::Notify;
@@ -125,6 +126,7 @@ impl Volume {
             failed: Notify::new(),
             committer: Workers::default(),
             is_shedding: AtomicBool::new(false),
+            testing: Mutex::default(),
             damage: DamageLog::default(),
             measured_room: Mutex::default(),
             punches: Mutex::new(found.punches),
@@ -139,6 +141,26 @@ impl Volume {
             volume.poison("opening the disk for writes", &error);
         }
         Ok(volume)
+    }
+
+    /// Reads from the device and writes to it. A disk that fails this test is taken out of service. A full disk passes.
+    pub(crate) fn probe(&self) -> Result<(), ShardError> {
+        self.check()?;
+        let disk = self.disk();
+        let tested = disk
+            .list(files::DIR)
+            .and_then(|_| identity::check_device(disk))
+            .and_then(|()| self.test_write());
+        match tested.map_err(|error| self.write_failed("a test of the disk", &error)) {
+            Err(ShardError::Full) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    /// [`Volume::check_writable`] for a disk that is open.
+    pub(crate) fn test_write(&self) -> std::io::Result<()> {
+        let _alone = cairn_world::lock(&self.testing);
+        Self::check_writable(self.disk())
     }
 
     /// Tests whether a disk takes writes, with a new file. No sync that has failed is repeated.

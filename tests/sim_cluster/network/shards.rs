@@ -106,6 +106,11 @@ impl ShardService for RemoteShards {
         self.there(work).await
     }
 
+    async fn probe(&self, disk: DiskId) -> Result<(), ShardError> {
+        let work = async move |storage: Arc<StorageNode>| storage.probe(disk).await;
+        self.there(work).await
+    }
+
     async fn space(&self, disk: DiskId) -> Result<(u64, u64), ShardError> {
         let work = async move |storage: Arc<StorageNode>| storage.space(disk).await;
         self.there(work).await

@@ -2,8 +2,8 @@
 
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
-[--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
-cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG [--control]] [--sites N] [--loss] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]";
+[--sites N] [--loss] [--receipts] [--moves] [--codings] [--layouts] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
+cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG [--control]] [--sites N] [--loss] [--receipts] [--moves] [--codings] [--layouts] [--calm] [--restore] [--trace FILE] [--log FILTER]";
 
 /// Options of a sweep, of a hunt or of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +36,8 @@ pub(crate) struct Options {
     pub(crate) moves: bool,
     /// Runs three machines with several disks, and changes their coding.
     pub(crate) codings: bool,
+    /// Only checks the promises of the status, in a layout that the seed chooses.
+    pub(crate) layouts: bool,
     /// Runs without faults.
     pub(crate) calm: bool,
     /// Restores the cluster from a backup after every storm.
@@ -61,6 +63,7 @@ impl Options {
             receipts: false,
             moves: false,
             codings: false,
+            layouts: false,
             calm: false,
             restore: false,
             shown: Vec::new(),
@@ -73,6 +76,14 @@ impl Options {
             minutes,
             rounds: 1,
             ..Self::new()
+        }
+    }
+
+    /// The promises of the status in the layout of a seed. Ten consecutive seeds have all layouts.
+    pub(crate) fn of_layout(seed: u64) -> Self {
+        Self {
+            layouts: true,
+            ..Self::of_one_storm(seed, 1)
         }
     }
 
@@ -103,7 +114,9 @@ impl Options {
             loss: true,
             ..Self::of_one_storm(seed, 1)
         });
-        several.into_iter().chain(losses).chain(single).collect()
+        let layouts = (2..=10).map(Self::of_layout);
+        let all = several.into_iter().chain(losses).chain(single);
+        all.chain(layouts).collect()
     }
 
     /// The hunt of the long run.
@@ -125,6 +138,7 @@ impl Options {
                 "--receipts" => options.receipts = true,
                 "--moves" => options.moves = true,
                 "--codings" => options.codings = true,
+                "--layouts" => options.layouts = true,
                 "--control" => options.shown.push((*word).to_owned()),
                 "--calm" => options.calm = true,
                 "--restore" => options.restore = true,
@@ -191,6 +205,7 @@ impl Options {
         words.extend(self.moves.then(|| "--moves".to_owned()));
         words.extend(self.loss.then(|| "--loss".to_owned()));
         words.extend(self.codings.then(|| "--codings".to_owned()));
+        words.extend(self.layouts.then(|| "--layouts".to_owned()));
         words.extend(self.calm.then(|| "--calm".to_owned()));
         words.extend(self.restore.then(|| "--restore".to_owned()));
         words

@@ -32,7 +32,8 @@ pub(super) fn jobs(program: &Path) -> Vec<Job> {
     let short = short.map(|(suffix, length)| job(&Options::of_short_test(), suffix, length));
     let long = Options::of_long_tests().into_iter();
     let long = long.map(|options| job(&options, "", Length::Long));
-    short.into_iter().chain(long).collect()
+    let layout = job(&Options::of_layout(1), "", Length::Short);
+    short.into_iter().chain([layout]).chain(long).collect()
 }
 
 /// Prints the sums of the runs. Counts a test for each repeated run, which passes if its trace is that of the first.

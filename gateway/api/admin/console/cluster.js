@@ -12,8 +12,6 @@ const EVERY = 5_000
 // Returns whether one process has the whole store.
 const isServer = ({ nodes }) => nodes.every((node) => !node.address)
 
-const lacksParity = ({ coding }) => Boolean(coding?.endsWith('+0'))
-
 // Returns the address of a node, by which people know it.
 const nameOf = (nodes, id) => nodes.find((node) => node.id === id)?.address || id
 
@@ -62,17 +60,14 @@ const tiles = (cluster, load) => {
     parity === 0 && !(cluster.repair?.least_spare < 0) ? tile('Redundancy', 'none', 'a failed disk loses data', 'warn') : repair(cluster, load))
 }
 
-// Says what the store survives. The lack of parity is among the warnings above it.
-const survival = (cluster) => {
-  const known = cluster.survival
-  if (!known) return undefined
-  const { data, advice } = lacksParity(cluster) ? {} : known
-  const [states, hints] = [[data, known.metadata].filter(Boolean), [advice].filter(Boolean)]
-  if (!states.length && !hints.length) return undefined
-  const kind = known.losses_now === null ? 'bad' : known.losses_now === 0 || isDegraded(known) ? 'warn' : 'good'
+// Says what the store tolerates, in the words of `cairn status`. A gateway of 0.4.0 behind the same load balancer does not say it.
+const survival = ({ tolerance, survival: known }) => {
+  if (!tolerance) return undefined
+  const kind = tolerance.reads === null ? 'bad' : tolerance.reads === 0 || tolerance.degraded ? 'warn' : 'good'
   return h('section', { class: `card padded stack tight survival ${kind}`, 'aria-label': 'Fault tolerance' },
-    states.map((text) => h('p', {}, sentence(text))),
-    hints.map((text) => h('p', { class: 'small' }, sentence(text))))
+    h('p', {}, h('strong', {}, tolerance.summary)),
+    tolerance.details.map((text) => h('p', {}, text)),
+    known.advice ? h('p', { class: 'small' }, sentence(known.advice)) : undefined)
 }
 
 const warning = ({ title, text, command: line, severity }) =>

@@ -11,6 +11,7 @@ use cairn_wire::metadata as wire;
 use super::{
     BuildInfo, CapacityInfo, ClockInfo, FaultInfo, RepairInfo, capacity, codings, survival,
 };
+use crate::tolerance::{ToleranceFacts, ToleranceInfo};
 use crate::{ClusterControl, tuning};
 
 /// The cluster.
@@ -48,6 +49,8 @@ pub struct ClusterInfo {
     pub disks: Vec<DiskInfo>,
     /// What the cluster survives. Unknown before it is founded.
     pub survival: Option<Survival>,
+    /// The failures that it tolerates now. Only [`ClusterControl::cluster_info`] counts them.
+    pub tolerance: Option<ToleranceInfo>,
     /// The protection of the data and the work that is left. Unknown if the leader runs 0.1.0 or older.
     pub repair: Option<RepairInfo>,
     /// How much the cluster can hold. Unknown before it is founded.
@@ -137,6 +140,8 @@ pub struct ReportInfo {
     pub usable: Option<u64>,
     /// The bytes that shards use of these.
     pub used: u64,
+    /// What else its file system holds. Nodes of 0.4.0 and older do not report that.
+    pub usage: Option<wire::DiskUsage>,
     /// Its directory on the node.
     pub directory: String,
     /// Why it is not ready.
@@ -158,7 +163,19 @@ impl ClusterControl<'_> {
         // A leader that has just started waits for the reports of the nodes before it gives this answer.
         let repair = self.read_repair().await?;
         let status = self.read_status().await?;
-        Ok(ClusterInfo::with_repair(&cluster, &status, repair))
+        let info = ClusterInfo::with_repair(&cluster, &status, repair.clone());
+        let tolerance = info.survival.as_ref().map(|survival| {
+            let facts = ToleranceFacts {
+                info: &info,
+                survival,
+                cluster: &cluster,
+                status: &status,
+                repair: repair.as_ref(),
+                is_reachable: &|disk| self.path.nodes.is_reachable(disk),
+            };
+            facts.tolerance()
+        });
+        Ok(ClusterInfo { tolerance, ..info })
     }
 }
 
@@ -204,6 +221,7 @@ impl ClusterInfo {
             faults: FaultInfo::all(cluster, status),
             audit: status.mark.as_ref().map(AuditInfo::new),
             survival,
+            tolerance: None,
             repair: repair.map(|repair| RepairInfo::new(repair, &nodes, &disks)),
             capacity: None,
             server_build: nodes
@@ -294,6 +312,7 @@ impl DiskInfo {
                 usable: (report.usable > 0 || (report.free == 0 && report.scrub.is_some()))
                     .then_some(report.usable),
                 used: report.used,
+                usage: report.usage,
                 directory: report.directory.clone(),
                 detail: report.detail.clone(),
                 condition: report.condition(),

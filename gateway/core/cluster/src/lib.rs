@@ -8,6 +8,7 @@
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
 //!   stopping   asks whether a node may be stopped
 //!   survival   what the cluster survives, and which parts are missing
+//!   tolerance  the failures after which every object is still served, for the first lines of the status
 //!   capacity   how much it can hold, and which room cannot be used
 //!   repair     how much data has how much protection, and the work that is left
 //!   repair_settings  the pace of that work, when it begins, and the maintenance of nodes
@@ -38,6 +39,7 @@ mod repair_settings;
 mod space_watch;
 mod stopping;
 mod survival;
+mod tolerance;
 mod tuning;
 
 use std::sync::Arc;
@@ -64,6 +66,7 @@ pub use refusal::{ClusterError, Obstacle};
 pub use repair::{AwayInfo, MaintenanceInfo, REMEDIES, RepairInfo};
 pub use repair_settings::{BeginAfter, RepairChange, RepairDeadline, RepairRate};
 pub use space_watch::SpaceWatch;
+pub use tolerance::ToleranceInfo;
 
 /// Shows and changes a cluster through the connections of a gateway.
 #[derive(Clone, Copy, Debug)]

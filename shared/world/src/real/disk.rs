@@ -15,6 +15,7 @@ mod probe;
 mod request_len;
 
 use crate::disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
+use crate::real::io_errors;
 use crate::{is_shortage, name};
 use early_syncs::EarlySyncs;
 use file::RealFile;
@@ -34,7 +35,7 @@ const DIR_MODE: u32 = 0o700;
 /// A directory in the real file system.
 #[derive(Debug)]
 pub struct RealDisk {
-    root: PathBuf,
+    root: Arc<Path>,
     /// Names the file system when no descriptor is free.
     root_handle: File,
     capabilities: Capabilities,
@@ -70,10 +71,10 @@ impl RealDisk {
         if !found.is_dir() {
             return Err(io::ErrorKind::NotADirectory.into());
         }
-        let capabilities = probe(&root)?;
+        let capabilities = probe(&root).inspect_err(|error| io_errors::note(&root, error))?;
         Ok(Self {
             root_handle: File::open(&root)?,
-            root,
+            root: root.into(),
             capabilities,
             request_len: request_len::of_device(found.dev()),
             early_syncs: Arc::default(),
@@ -89,13 +90,17 @@ impl RealDisk {
         }
     }
 
+    fn noting<T>(&self, outcome: io::Result<T>) -> io::Result<T> {
+        outcome.inspect_err(|error| io_errors::note(&self.root, error))
+    }
+
     fn file_path(&self, name: &str) -> io::Result<PathBuf> {
         Ok(self.root.join(name::file(name)?))
     }
 
     fn dir_path(&self, dir: &str) -> io::Result<PathBuf> {
         Ok(if name::directory(dir)?.is_empty() {
-            self.root.clone()
+            self.root.to_path_buf()
         } else {
             self.root.join(dir)
         })
@@ -107,7 +112,7 @@ impl Disk for RealDisk {
         let path = self.file_path(name)?;
         let buffered = match open_buffered(&path, mode) {
             Err(error) if is_read_only(&error) && mode == OpenMode::Existing => File::open(&path)?,
-            opened => opened?,
+            opened => self.noting(opened)?,
         };
         // The file is first created without `O_DIRECT`, because a file system that refuses the flag
         // may leave the file behind.
@@ -122,12 +127,13 @@ impl Disk for RealDisk {
             self.capabilities,
             self.request_len,
             Arc::clone(&self.early_syncs),
+            Arc::clone(&self.root),
         )))
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(self.dir_path(dir)?)? {
+        for entry in self.noting(fs::read_dir(self.dir_path(dir)?))? {
             let entry = entry?;
             // Cairn's own file names are always valid UTF-8.
             if let (false, Ok(name)) =
@@ -141,7 +147,7 @@ impl Disk for RealDisk {
     }
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {
-        let mut path = self.root.clone();
+        let mut path = self.root.to_path_buf();
         for part in name::directory(dir)?
             .split('/')
             .filter(|part| !part.is_empty())
@@ -163,7 +169,7 @@ impl Disk for RealDisk {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.file_path(name)?)
+        self.noting(fs::remove_file(self.file_path(name)?))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -171,15 +177,15 @@ impl Disk for RealDisk {
         if fs::symlink_metadata(&from)?.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
-        fs::rename(from, to).map_err(full)
+        self.noting(fs::rename(from, to).map_err(full))
     }
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
-        self.sync_directory(&self.dir_path(dir)?)
+        self.noting(self.sync_directory(&self.dir_path(dir)?))
     }
 
     fn space(&self) -> io::Result<Space> {
-        let stat = rustix::fs::statvfs(&self.root)?;
+        let stat = rustix::fs::statvfs(&*self.root)?;
         Ok(Space {
             total: stat.f_blocks.saturating_mul(stat.f_frsize),
             free: stat.f_bavail.saturating_mul(stat.f_frsize),

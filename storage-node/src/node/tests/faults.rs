@@ -29,6 +29,28 @@ fn is_poisoned(rig: &Rig, kept: Name) {
     assert_eq!(rig.get(kept), Found::Exact);
 }
 
+#[test]
+fn a_probe_finds_a_disk_that_has_died_while_idle() {
+    for on in [FaultOn::Read, FaultOn::Write, FaultOn::Sync] {
+        let rig = Rig::new(1);
+        let kept = Name::new(1, SMALL);
+        rig.put(kept).unwrap();
+        assert_eq!(now(rig.node.probe(rig.disk)), Ok(()));
+        rig.sim.inject(Fault::new(on).lasting());
+        assert_eq!(state(&rig), DiskState::Ready);
+        assert!(now(rig.node.probe(rig.disk)).is_err(), "{on:?}");
+        is_poisoned(&rig, kept);
+    }
+}
+
+#[test]
+fn a_full_disk_passes_a_probe() {
+    let rig = Rig::new(1);
+    rig.sim.set_capacity(0);
+    assert_eq!(now(rig.node.probe(rig.disk)), Ok(()));
+    assert_eq!(state(&rig), DiskState::Ready);
+}
+
 /// Any write or sync that fails makes the disk read-only, and no acknowledged data is lost.
 #[test]
 fn a_failed_write_or_sync_poisons_and_is_never_retried() {

@@ -224,8 +224,18 @@ impl ShardService for ShardClient {
 
     async fn space(&self, disk: DiskId) -> Result<(u64, u64), ShardError> {
         let disk = convert::disk_to(disk);
-        match self.exchange(RequestCall::Space(Space { disk })).await? {
+        let asked = Space { disk, probe: false };
+        match self.exchange(RequestCall::Space(asked)).await? {
             Outcome::Room(room) => Ok((room.free, room.total)),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn probe(&self, disk: DiskId) -> Result<(), ShardError> {
+        let disk = convert::disk_to(disk);
+        let asked = Space { disk, probe: true };
+        match self.exchange(RequestCall::Space(asked)).await? {
+            Outcome::Room(_) => Ok(()),
             _ => Err(unexpected()),
         }
     }

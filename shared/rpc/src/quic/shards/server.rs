@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_model::limits;
+use cairn_model::{DiskId, limits};
 use cairn_wire::storage::reply::Outcome;
 use cairn_wire::storage::request::Call as RequestCall;
 use cairn_wire::storage::{Accepted, Cells, Deleted, Reply, Request, Room, Trailer};
@@ -95,7 +95,7 @@ impl ShardHandler {
             }
             RequestCall::Space(space) => {
                 let disk = convert::disk_of(&space.disk).ok_or_else(malformed)?;
-                let room = self.shards.space(disk).await;
+                let room = self.space(disk, space.probe).await;
                 let room = room.map(|(free, total)| Outcome::Room(Room { free, total }));
                 answer(call, room).await
             }
@@ -133,6 +133,13 @@ impl ShardHandler {
                 answer(call, served.ok_or_else(malformed)?).await
             }
         }
+    }
+
+    async fn space(&self, disk: DiskId, probe_first: bool) -> Result<(u64, u64), ShardError> {
+        if probe_first {
+            self.shards.probe(disk).await?;
+        }
+        self.shards.space(disk).await
     }
 
     async fn send_cells(

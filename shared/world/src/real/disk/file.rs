@@ -6,6 +6,7 @@ use crate::aligned::AlignedBuf;
 use crate::clock::Clock as _;
 use crate::disk::{Access, Capabilities, DiskFile};
 use crate::real::clock::RealClock;
+use crate::real::io_errors;
 use crate::{alignment, read_lock, write_lock};
 use rustix::fs::{Advice, FallocateFlags};
 use rustix::io::{Errno, ReadWriteFlags};
@@ -14,6 +15,7 @@ use std::io;
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::sync::{Arc, RwLock};
 
 /// Number of zeros per write, where space cannot be reserved.
@@ -34,6 +36,8 @@ pub(super) struct RealFile {
     growth: RwLock<()>,
     /// The early syncs of all files in the directory.
     early_syncs: Arc<EarlySyncs>,
+    /// The directory of the disk.
+    root: Arc<Path>,
 }
 
 impl RealFile {
@@ -46,6 +50,7 @@ impl RealFile {
         capabilities: Capabilities,
         request_len: u64,
         early_syncs: Arc<EarlySyncs>,
+        root: Arc<Path>,
     ) -> Self {
         let (file, cached) = match direct {
             Some(direct) => (direct, Some(buffered)),
@@ -59,7 +64,12 @@ impl RealFile {
             request_len,
             growth: RwLock::new(()),
             early_syncs,
+            root,
         }
+    }
+
+    fn noting<T>(&self, outcome: io::Result<T>) -> io::Result<T> {
+        outcome.inspect_err(|error| io_errors::note(&self.root, error))
     }
 
     fn check(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
@@ -134,12 +144,12 @@ impl DiskFile for RealFile {
         // With direct I/O, an incomplete unit is the end of the file. Another read would fail because it is not
         // aligned.
         let unit = if self.is_direct() { self.unit() } else { 1 };
-        read_all(&self.file, buf, offset, unit)
+        self.noting(read_all(&self.file, buf, offset, unit))
     }
 
     fn read_cached(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.check(offset, buf)?;
-        read_all(self.cached(), buf, offset, 1)
+        self.noting(read_all(self.cached(), buf, offset, 1))
     }
 
     fn read_now(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
@@ -167,13 +177,13 @@ impl DiskFile for RealFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.check(offset, bytes)?;
         let _beside_others = read_lock(&self.growth);
-        self.file.write_all_at(bytes, offset).map_err(full)
+        self.noting(self.file.write_all_at(bytes, offset).map_err(full))
     }
 
     fn sync(&self) -> io::Result<()> {
         // This is called only once, whatever the result. An interrupted or failed call must not be
         // repeated.
-        Ok(rustix::fs::fdatasync(&self.file)?)
+        self.noting(rustix::fs::fdatasync(&self.file).map_err(io::Error::from))
     }
 
     fn sync_early(&self) -> io::Result<()> {
