@@ -39,8 +39,11 @@ pub(crate) use self::settings::StoreSettings;
 pub(crate) use self::sources::AwsUse;
 pub(crate) use self::trust::{StoreStream, StoreTrust};
 use crate::Fatal;
+use crate::admin::printable;
 use crate::args::ConnectArgs;
 
+/// The code of the error for a plain HTTP request to an HTTPS port.
+pub(crate) const EXPECTS_HTTPS: &str = "HttpsRequired";
 const USUAL_REGION: &str = "us-east-1";
 /// Timeout of a call.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,7 +55,9 @@ struct Refusal {
 
 #[derive(Debug, Deserialize)]
 struct RefusalBody {
+    #[serde(alias = "Code")]
     code: String,
+    #[serde(alias = "Message")]
     message: String,
 }
 
@@ -126,14 +131,18 @@ impl Client {
         Ok(self.connection.signer(self.keys()?, "s3"))
     }
 
-    /// Sends a request that needs no credentials and returns the body of the answer, whatever its status.
+    /// Sends a request that needs no credentials and returns the body of the answer, also if its status is 503.
     pub(crate) fn ask(&self, path: &str) -> Result<String, Fatal> {
         let fail = |error: &dyn std::fmt::Display| Fatal::new(&self.endpoint.url, error);
         let request = http::Request::get(format!("{}{path}", self.endpoint.url));
         let request = request.body(Vec::new()).map_err(|error| fail(&error))?;
         let mut response = self.send(request, Some(TIMEOUT))?;
         let text = response.body_mut().read_to_string();
-        text.map_err(|error| fail(&error))
+        let text = text.map_err(|error| fail(&error))?;
+        match response.status() {
+            http::StatusCode::OK | http::StatusCode::SERVICE_UNAVAILABLE => Ok(text),
+            status => Err(self.refusal(status, &text)),
+        }
     }
 
     /// Sends one signed request and returns the body of the answer.
@@ -151,8 +160,11 @@ impl Client {
             return Ok(());
         }
         // `refusal` would take an inactive key for a sign of a wrong endpoint, and drop the code.
-        let Refusal { error } = read(&response.body_mut().read_to_string().unwrap_or_default())?;
-        Err(Fatal::refused(error.code, error.message))
+        let text = response.body_mut().read_to_string().unwrap_or_default();
+        Err(match serde_json::from_str(&text) {
+            Ok(Refusal { error }) => Fatal::refused(error.code, error.message),
+            Err(_) => self.refusal(response.status(), &text),
+        })
     }
 
     fn response_text(&self, request: http::Request<Vec<u8>>) -> Result<String, Fatal> {
@@ -217,7 +229,7 @@ impl Client {
                 self.endpoint.unreached(error.message)
             }
             Ok(Refusal { error }) => Fatal::refused(error.code, error.message),
-            Err(_) => self.endpoint.unreached(status),
+            Err(_) => unexpected_response(&self.endpoint, status, text),
         }
     }
 
@@ -309,6 +321,24 @@ impl RequestSigner<'_> {
             request = request.header(name, value);
         }
         request.body(()).map_err(|error| fail(&error))
+    }
+}
+
+/// Returns the error for a response that does not come from the API that was called. A port that expects HTTPS, for example,
+/// sends an S3 error.
+pub(crate) fn unexpected_response(
+    endpoint: &Endpoint,
+    status: http::StatusCode,
+    text: &str,
+) -> Fatal {
+    match quick_xml::de::from_str::<RefusalBody>(text) {
+        Ok(error) if error.message.contains("expects HTTPS") => {
+            let url = endpoint.url.replacen("http://", "https://", 1);
+            let why = format!("this port expects HTTPS. Use {url} in --endpoint or CAIRN_ENDPOINT");
+            Fatal::refused(EXPECTS_HTTPS, why)
+        }
+        Ok(error) => endpoint.unreached(format_args!("{status}: {}", printable(&error.message))),
+        Err(_) => endpoint.unreached(status),
     }
 }
 

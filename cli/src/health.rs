@@ -103,6 +103,11 @@ fn ask(args: &HealthArgs) -> Result<String, Fatal> {
             &endpoint.url,
             format_args!("503 {}", answer.trim_end()),
         )),
+        400 => Err(crate::client::unexpected_response(
+            endpoint,
+            response.status(),
+            &answer,
+        )),
         // A redirect is an error too, because it is not an answer of this process.
         status => Err(fail(&format_args!("{status} {}", answer.trim_end()))),
     }

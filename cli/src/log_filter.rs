@@ -1,7 +1,5 @@
 //! Reads `CAIRN_LOG`, which selects the lines of the log.
 
-use std::io::IsTerminal as _;
-
 use cairn_model::typed;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
@@ -30,16 +28,10 @@ const LIBRARIES: [&str; 14] = [
     "tower",
 ];
 
-/// Hides the steps of an ordinary start. A start that waits or recovers still says so.
-const WITHOUT_ROUTINE: &str = "info,cairn_node::budget=warn,cairn_node::buckets=warn,\
-    cairn_storage_node::node=warn,cairn_metadata::planner::level=warn,\
-    cairn_metadata::planner::secret_keys=warn,cairn_metadata::planner::weigh_disks=warn";
-
 /// Returns the filter of a command for which the variable is not set.
 pub(crate) fn default_for(command: &Command) -> &'static str {
     match command {
         Command::Dev(DevCommand::Server(_)) => "warn",
-        Command::Server(_) if std::io::stderr().is_terminal() => WITHOUT_ROUTINE,
         _ => "info",
     }
 }

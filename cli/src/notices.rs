@@ -140,8 +140,9 @@ fn hold_notice(notice: &Notice<'_>) {
             is_tls,
             console,
         } => {
-            let scheme = scheme(is_tls);
-            hold(format_args!("cairn gateway is on {scheme}://{address}"));
+            let url = endpoint::local(address, is_tls);
+            hold(format_args!("cairn gateway is on {url}"));
+            all_addresses(address).iter().for_each(hold);
             web_console(console, is_tls);
         }
         Notice::StorageNodeReady {
@@ -181,15 +182,23 @@ fn scheme(is_tls: bool) -> &'static str {
     if is_tls { "https" } else { "http" }
 }
 
+/// Completes a loopback URL that stands for all addresses, which no URL can name.
+fn all_addresses(address: SocketAddr) -> Option<String> {
+    let port = address.port();
+    address
+        .ip()
+        .is_unspecified()
+        .then(|| format!("  and on port {port} of this machine's other addresses"))
+}
+
 /// Says how to reach the web console, or why there is none.
 fn web_console(state: ConsoleState<'_>, is_tls: bool) {
     match state {
         ConsoleState::Off => {}
         ConsoleState::On(address) => {
-            hold(format_args!(
-                "the console is on {}://{address}",
-                scheme(is_tls)
-            ));
+            let url = endpoint::local(address, is_tls);
+            hold(format_args!("the console is on {url}"));
+            all_addresses(address).iter().for_each(hold);
         }
         ConsoleState::Missing(address, reason) => hold(format_args!(
             "there is no console, because {address} cannot be used ({reason}): choose another address with --console"
@@ -204,8 +213,9 @@ fn server_ready(
     certificate: Option<&Certificate>,
 ) {
     let scheme = scheme(certificate.is_some());
-    let endpoint = format!("{scheme}://{address}");
-    hold(format_args!("cairn is ready on {endpoint}"));
+    let url = endpoint::local(address, certificate.is_some());
+    hold(format_args!("cairn is ready on {url}"));
+    all_addresses(address).iter().for_each(hold);
     let port = address.port();
     for domain in domains {
         hold(format_args!(
@@ -297,9 +307,24 @@ fn exports(
     ));
 }
 
-/// What a store survives, and what makes it less.
+/// The parts of a store and its erasure-coding scheme, in words.
+fn layout(store: &Survival) -> String {
+    let (coding, parts) = (store.coding, store.part.count(store.parts));
+    let protection = match (coding.data(), coding.parity()) {
+        (_, 0) => "without redundancy".to_owned(),
+        (1, parity) => format!("with {} copies of the data", parity + 1),
+        (data, 1) => format!("with 1 parity shard for every {data} data shards"),
+        (data, parity) => format!("with {parity} parity shards for every {data} data shards"),
+    };
+    format!("layout: {parts}, {protection} (erasure coding {coding})")
+}
+
+/// The layout of a store, what it survives, and what makes it less.
 pub(crate) fn survives(store: &Survival) -> Vec<String> {
-    let said = std::iter::once(store.data()).chain(store.metadata());
+    let data = store
+        .data()
+        .replacen(&format!("{}: ", store.coding), "data: ", 1);
+    let said = [layout(store), data].into_iter().chain(store.metadata());
     let warnings = store.warnings().into_iter();
     said.chain(warnings.map(|warning| format!("WARNING: {warning}")))
         .chain(
@@ -340,6 +365,11 @@ mod tests {
         let said = |address: &str| others(address.parse().unwrap(), None);
         assert!(said("127.0.0.1:9311").unwrap().contains("--listen :9311"));
         assert_eq!(said("0.0.0.0:9311"), None);
+        assert!(
+            all_addresses("[::]:9311".parse().unwrap())
+                .unwrap()
+                .contains("port 9311")
+        );
     }
 
     #[test]

@@ -10,7 +10,9 @@ use std::time::Duration;
 use cairn_api::cluster::{Cluster, ClusterOverview};
 use cairn_api::replication::{RuleReport, RuleReports};
 use cairn_api::sites::{PeerReport, Report};
-use cairn_api::status::{Problem, Severity, StoreStatus, sentence};
+use cairn_api::status::{
+    LESS_TOLERANT, Problem, ProblemKind, REMOVED_MEMBER, Severity, StoreStatus, sentence,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -18,9 +20,11 @@ pub(crate) use self::parts::disk_state;
 use self::screen::{Detail, Screen};
 use crate::admin::cluster::{Health, without_majority};
 use crate::args::StatusArgs;
-use crate::client::{Client, read};
+use crate::client::{Client, EXPECTS_HTTPS};
 use crate::{Fatal, console};
 
+/// The title of the problem of a server that runs, but was called with the wrong scheme.
+const HTTPS_EXPECTED: &str = "This port expects HTTPS";
 const WATCH_EVERY: Duration = Duration::from_secs(2);
 
 /// All that could be found out about a store.
@@ -73,8 +77,26 @@ pub(crate) fn show_parts(cluster: &Cluster) {
 impl StatusReport {
     fn fetch(client: &Client) -> Self {
         let mut report = Self::default();
-        match client.ask("/health").and_then(|text| read(&text)) {
+        let read = |text: String| {
+            serde_json::from_str::<Health>(&text).map_err(|_| {
+                Fatal::new(
+                    &client.endpoint.url,
+                    "the response is not that of Cairn's S3 port",
+                )
+            })
+        };
+        match client.ask("/health").and_then(read) {
             Ok(health) => report.health = health,
+            Err(error) if error.has_code(EXPECTS_HTTPS) => {
+                let text = sentence(&error.to_string());
+                let text = text
+                    .split_once(". ")
+                    .map_or(text.as_str(), |(_, remedy)| remedy);
+                report
+                    .problems
+                    .push(Problem::new(Severity::Critical, HTTPS_EXPECTED, text));
+                return report;
+            }
             Err(error) => {
                 let text = format!(
                     "{error}. Start the server, or name a running server with --endpoint. A server that waits for its peers or recovers from a crash does not respond yet; see its log."
@@ -88,7 +110,8 @@ impl StatusReport {
             }
         }
         // Without a quorum, every other request would only run into its timeout.
-        if report.health.members.is_empty() {
+        let is_removed = report.health.reason.as_deref() == Some(REMOVED_MEMBER);
+        if report.health.members.is_empty() && !is_removed {
             report.fetch_details(client);
         }
         report.add_health();
@@ -149,10 +172,17 @@ impl StatusReport {
         let refusal = |why| Problem::new(Severity::Critical, "Writes are refused", why);
         let reason = explain(self.health.reason.as_deref().unwrap_or_default());
         let is_explained = self.overview.is_some()
-            && self
-                .problems
-                .iter()
-                .any(|problem| problem.severity == Severity::Critical)
+            && self.problems.iter().any(|problem| {
+                let explains_tolerance = matches!(
+                    problem.kind,
+                    ProblemKind::MachineInMaintenance
+                        | ProblemKind::MachineReplaced
+                        | ProblemKind::DiskStale
+                        | ProblemKind::Redundancy
+                );
+                problem.severity == Severity::Critical
+                    || (explains_tolerance && self.is_less_tolerant())
+            })
             || self
                 .overview
                 .iter()
@@ -166,6 +196,19 @@ impl StatusReport {
             )),
             Some("ok") => None,
             Some("degraded") if is_explained => None,
+            Some("degraded") if self.is_degraded_by_move() => {
+                let is_noted = self
+                    .problems
+                    .iter()
+                    .any(|problem| problem.kind == ProblemKind::DataMovement);
+                (!is_noted).then(|| {
+                    ProblemKind::DataMovement.problem(
+                        Severity::Notice,
+                        "Data is being moved",
+                        reason,
+                    )
+                })
+            }
             Some("degraded") => Some(Problem::new(
                 Severity::Warning,
                 "The store is degraded",
@@ -188,6 +231,18 @@ impl StatusReport {
             self.problems.insert(0, problem);
         }
         self.problems.sort_by_key(|problem| problem.severity);
+    }
+
+    fn is_less_tolerant(&self) -> bool {
+        self.health.reason.as_deref() == Some(LESS_TOLERANT)
+    }
+
+    /// Whether `/health` misses only shards, which an addition or a drain has delayed.
+    fn is_degraded_by_move(&self) -> bool {
+        let overview = self.overview.as_ref();
+        self.is_less_tolerant()
+            && self.health.warning.is_some()
+            && overview.is_some_and(|overview| overview.cluster.is_only_moving_data())
     }
 
     fn needs_attention(&self) -> bool {

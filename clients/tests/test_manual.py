@@ -70,7 +70,7 @@ def test_the_readme(clone):
     start, own, aws, curl, _, _ = readme()
     text = (ROOT / "README.md").read_text()
     with second_terminal(clone, start) as terminal:
-        assert "tolerates no disk failure" in terminal(own).split(text)[1]
+        assert "One disk failure could lose data" in terminal(own).split(text)[1]
         assert "README.md" in terminal(aws)
         assert terminal(curl).endswith(text)
 

@@ -170,7 +170,9 @@ fn admin_state(
         replicator,
         exchange: Arc::new(exchange(settings, service)),
         receipts,
+        content_survey: cairn_admin::ContentSurvey::default(),
         history: Arc::clone(&metrics.history),
+        certificate_warning: std::sync::Mutex::default(),
         trace_listeners: cairn_admin::TraceListeners::default(),
     }
 }
@@ -274,6 +276,11 @@ impl Gateway {
         board.watch(&self.inner.provider_faults);
         board.watch(&self.inner.import.faults);
         self.inner.service.health.get_or_init(|| board);
+    }
+
+    /// Makes the status show a warning about the TLS certificate, or ends the warning with `None`.
+    pub fn warn_of_certificate(&self, warning: Option<String>) {
+        *cairn_world::lock(&self.inner.admin.certificate_warning) = warning;
     }
 
     /// Gives the gateway its port for other sites. It must come before [`Gateway::keep`].

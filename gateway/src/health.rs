@@ -227,7 +227,10 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
         }
         // The list of the members cannot tell voters from learners, so it counts only if the metadata is silent. Only then
         // somebody has to know who answers, and nobody can be asked who may know it.
-        if let Some(members) = inner.without_majority().filter(|_| judged.is_silent) {
+        if let Some(members) = inner
+            .without_majority()
+            .filter(|_| judged.is_silent && !inner.is_removed())
+        {
             fields.insert("members".to_owned(), members::render(&members));
         }
     }

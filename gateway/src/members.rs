@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use cairn_api::status::REMOVED_MEMBER;
 use cairn_service::cluster::ClusterControl;
 use cairn_world::FaultKind;
 use serde_json::{Value, json};
@@ -41,6 +42,11 @@ pub struct MemberState {
 pub trait MemberWatch: Debug + Send + Sync {
     /// All members that have an address.
     fn members(&self) -> Vec<MemberState>;
+
+    /// Whether the other members refuse this process, whose list of members is then outdated.
+    fn is_removed(&self) -> bool {
+        false
+    }
 }
 
 impl Gateway {
@@ -63,6 +69,11 @@ impl AppState {
         is_majority_lost(&members).then_some(members)
     }
 
+    /// Whether this process was declared lost or removed from its cluster.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.members.get().is_some_and(|watch| watch.is_removed())
+    }
+
     /// Whether this process is a member, and enough voters answer it to elect a leader.
     pub(crate) fn reaches_majority(&self) -> bool {
         self.members.get().is_some() && self.without_majority().is_none()
@@ -77,6 +88,7 @@ impl AppState {
     /// Why the metadata does not answer.
     pub(crate) fn metadata_silence(&self) -> Cow<'static, str> {
         match self.without_majority() {
+            _ if self.is_removed() => REMOVED_MEMBER.into(),
             Some(members) => explain(&members).into(),
             None if self.has_rejoining_voter() => SILENT_WHILE_REJOINING.into(),
             None if self.has_faulty_metadata_disk() => SILENT_WITH_FAULTY_DISK.into(),

@@ -88,7 +88,7 @@ pub(crate) async fn ensure(
                 "the bucket is not created, because it is local at another site"
             );
         } else {
-            tracing::info!(bucket, owner, "created a bucket");
+            tracing::debug!(bucket, owner, "created a bucket");
         }
     }
     Ok(())

@@ -111,7 +111,7 @@ impl ProcessBudget {
         let memory = chosen.unwrap_or_else(|| default_memory(group, machine_memory::installed()));
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let memory_mib = memory / MIB;
-        tracing::info!(memory_mib, open_files = files, "the limits of this process");
+        tracing::debug!(memory_mib, open_files = files, "the limits of this process");
         if let Some(group) = group.filter(|group| *group < memory) {
             tracing::warn!(
                 "the container or service has only {} MiB of memory, so the process can be killed under load: give it {memory_mib} MiB",

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use cairn_api::status::ProblemKind;
 use cairn_compat_suite::Call;
 use cairn_tests::backups::{SavedStore, backup};
 use cairn_tests::binary;
@@ -24,6 +25,7 @@ use cairn_tests::tools::{must_fail, must_run};
 use cairn_world::sim::seeded_bytes;
 use serde_json::json;
 
+use crate::advice::Operator;
 use crate::sites::pair::{Pair, Place};
 
 /// Longer than the pauses of the loops that would call other servers.
@@ -140,7 +142,10 @@ fn everything_is_restored_on_other_disks_and_stays_quiet_until_the_release() {
         .args(["admin", "cluster", "--dir"])
         .arg(&site.directories[2]);
     assert!(must_run(&mut status).contains("not released"));
-    let shown = must_run(backup(&server, "release").arg("--dry-run"));
+    // The advice is only a preview, so the problem stays.
+    let operator = Operator::of(&server);
+    let shown = operator.follows(&operator.sees(ProblemKind::RestoreUnreleased));
+    operator.sees(ProblemKind::RestoreUnreleased);
     assert!(
         shown.contains(&far.url) && shown.contains("hook"),
         "{shown}"

@@ -251,7 +251,7 @@ fn a_backup_from_before_the_cluster_is_restored_and_later_machines_join_again() 
 }
 
 /// Three machines with one directory each.
-fn three_sites() -> Vec<Site> {
+pub(crate) fn three_sites() -> Vec<Site> {
     let mut first = Site::new(1);
     first.advertise();
     first.add_arguments(&["--failure-domain", "node"]);
@@ -267,7 +267,7 @@ fn three_sites() -> Vec<Site> {
 }
 
 /// Starts three machines, and returns their servers once all of them vote.
-fn three_machines(sites: &[Site]) -> Vec<Server<'_>> {
+pub(crate) fn three_machines(sites: &[Site]) -> Vec<Server<'_>> {
     let servers: Vec<_> = sites.iter().map(Site::launch).collect();
     for server in &servers {
         server.wait_for_members(3, 3);

@@ -3,6 +3,7 @@
 mod access_logs;
 mod accounts;
 mod admin;
+mod advice;
 mod apply;
 mod architectures;
 mod audit_log;
@@ -74,6 +75,7 @@ mod root_keys;
 mod rotten_metadata;
 mod shortage;
 mod sites;
+mod space;
 mod start;
 mod tls;
 mod traces;

@@ -35,7 +35,8 @@ fn a_server_names_its_missing_directories() {
     server.stop();
     let printed = site.printed();
     assert!(
-        printed.contains(whole) && printed.contains(&warning),
+        printed.contains("data: survives the loss of any 2 of 4 directories")
+            && printed.contains(&warning),
         "{printed}"
     );
 }

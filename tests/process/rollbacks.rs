@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use cairn_api::status::ProblemKind;
 use cairn_compat_suite::Call;
 use cairn_tests::binary;
 use cairn_tests::content::Piece;
@@ -12,6 +13,8 @@ use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, send_when_available};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
+
+use crate::advice::Operator;
 
 fn content(seed: u64) -> Vec<u8> {
     let length = 200_000;
@@ -181,6 +184,8 @@ fn a_cluster_with_older_metadata_freezes_deletion_until_it_is_restored() {
     let status = wait_for(&server, true);
     assert!(status.contains("until an operator has decided"), "{status}");
     assert!(status.contains("`cairn restore DIR`"), "{status}");
+    let problem = Operator::of(&server).sees(ProblemKind::Redundancy);
+    assert!(problem.text.contains("`cairn restore DIR`"), "{problem:?}");
     must_be_there(&server, 1);
     server.stop();
 
@@ -188,5 +193,6 @@ fn a_cluster_with_older_metadata_freezes_deletion_until_it_is_restored() {
     must_run(&mut cairn("restore", data));
     let server = site.start();
     wait_for(&server, false);
+    Operator::of(&server).sees_the_end_of(ProblemKind::Redundancy);
     must_be_there(&server, 2);
 }

@@ -41,6 +41,27 @@ fn live_and_ready_answer_and_a_restart_keeps_objects() {
 }
 
 #[test]
+fn a_healthy_start_names_its_layout_and_logs_nothing() {
+    let mut site = Site::new(1);
+    site.add_arguments(&["--buckets", "photos"]);
+    for _ in 0..2 {
+        let server = site.start();
+        must_put(&server.client, "photos/a", &vec![7; 100_000]);
+        let printed = site.wait_for_output("to check the store");
+        assert!(
+            printed.contains("layout: 1 directory, without redundancy"),
+            "{printed}"
+        );
+        assert!(
+            !printed.contains("INFO") && !printed.contains("1+0: "),
+            "{printed}"
+        );
+        server.stop();
+        site.clear_output();
+    }
+}
+
+#[test]
 fn a_reload_during_the_start_does_not_end_it() {
     let site = Site::new(1);
     let disk = site.directories.first().expect("the directory exists");

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use cairn_api::status::ProblemKind;
 use cairn_compat_suite::{Call, Client, Signing, runner};
 use cairn_tests::content::Piece;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
@@ -10,6 +11,8 @@ use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Server, Site};
 use cairn_tests::skip;
 use cairn_tests::tools::{Tool, aws, command, must_fail, must_run};
+
+use crate::advice::Operator;
 
 fn self_signed() -> Site {
     let mut site = Site::new(1);
@@ -289,6 +292,10 @@ fn a_certificate_near_its_end_is_reported_and_its_renewal_needs_no_signal() {
     use_files(&mut site, "current", "current");
     let server = site.start();
     site.wait_for_output("the certificate expires soon");
+    let trust = format!("CAIRN_CACERT={}", site.home().join("current").display());
+    let operator = Operator::of(&server).with(&trust);
+    let problem = operator.sees(ProblemKind::Certificate);
+    assert!(problem.text.contains("replace the files"), "{problem:?}");
     let renew = "openssl x509 -in 1.pem -signkey 1.key -days 90 -out new.pem
                  cat new.pem 1.key > new; ln -sf new current
                  date +%s -d \"$(openssl x509 -in new.pem -noout -enddate | cut -d= -f2)\"";
@@ -308,7 +315,38 @@ fn a_certificate_near_its_end_is_reported_and_its_renewal_needs_no_signal() {
             .then_some(())
             .ok_or_else(|| site.printed())
     });
+    operator.sees_the_end_of(ProblemKind::Certificate);
     server.stop();
+}
+
+#[test]
+fn commands_name_a_port_that_expects_https() {
+    let site = self_signed();
+    let server = site.start();
+    let plain = server.endpoint.replace("https://", "http://");
+    for line in [
+        "status",
+        "health",
+        "admin cluster",
+        "admin user list",
+        "admin trace",
+        "backup schedule",
+        "site list",
+    ] {
+        let mut command = Command::new(cairn_tests::binary::cairn());
+        cairn_tests::server::give_credentials(&mut command);
+        let output = command
+            .args(line.split(' '))
+            .env("CAIRN_ENDPOINT", &plain)
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(!output.status.success(), "{line}: {said}");
+        assert!(
+            said.contains("expects HTTPS") && said.contains(&server.endpoint),
+            "{line}: {said}"
+        );
+    }
 }
 
 #[test]

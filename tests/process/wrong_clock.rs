@@ -2,12 +2,15 @@
 
 use std::process::Command;
 
+use cairn_api::status::ProblemKind;
 use cairn_compat_suite::{Call, Signing};
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::skip;
 use cairn_tests::tools::{Tool, must_run};
+
+use crate::advice::Operator;
 
 fn wait_for(server: &Server<'_>, path: &str, words: &[&str]) {
     eventually(path, HANG_LIMIT, || {
@@ -51,4 +54,16 @@ fn the_second_of_two_servers_serves_with_a_wrong_clock_and_is_named() {
         named.count() == 1
     });
     wait_for(&two, "metrics", &["cairn_fault{", r#"kind="clock""#]);
+
+    let operator = Operator::of(&one);
+    assert!(
+        operator
+            .sees(ProblemKind::FaultyPart)
+            .title
+            .starts_with("Wrong clock")
+    );
+    two.stop();
+    second.set_variables(&[]);
+    let _two = second.start();
+    operator.sees_the_end_of(ProblemKind::FaultyPart);
 }

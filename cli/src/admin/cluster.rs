@@ -26,6 +26,9 @@ pub(crate) struct Health {
     /// Why writes fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) write_error: Option<String>,
+    /// Present while data lacks shards, or a voter rebuilds its metadata.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<String>,
     /// The members of the cluster, if the majority of the voters does not answer.
     #[serde(default)]
     pub(crate) members: Vec<Member>,

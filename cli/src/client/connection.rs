@@ -156,6 +156,10 @@ impl StoreConnection {
     /// Explains why a request got no response.
     pub(super) fn unreached(&self, error: &ureq::Error) -> Fatal {
         let why = error.to_string();
+        if why.contains("certificate") && why.to_lowercase().contains("expired") {
+            let hint = "renew the server's certificate, or correct the clock of this machine";
+            return Fatal::new(&self.endpoint.url, format_args!("{why}; {hint}"));
+        }
         if why.contains("certificate") {
             let hint = "trust the certificate with --cacert FILE, or use a name from the certificate in --endpoint";
             return Fatal::new(&self.endpoint.url, format_args!("{why}; {hint}"));

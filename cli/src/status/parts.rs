@@ -130,6 +130,8 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
     let mut in_maintenance = cluster.repair.iter().flat_map(|repair| &repair.maintenance);
     let state = if node.roles.is_empty() {
         "lost"
+    } else if cluster.is_joining(node) {
+        "joining"
     } else if node.is_offline() {
         "offline"
     } else if in_maintenance.any(|window| window.node == node.id) {

@@ -84,12 +84,51 @@ fn only_a_store_whose_health_check_agrees_is_healthy() {
 }
 
 #[test]
+fn the_first_lines_promise_nothing_that_the_health_check_contradicts() {
+    let mut report = report("ok", 3, 0);
+    report.overview.as_mut().unwrap().cluster.tolerance = Some(cairn_api::cluster::Tolerance {
+        summary: "The summary.".to_owned(),
+        details: vec!["A detail.".to_owned()],
+        ..Default::default()
+    });
+    let screen = shown(&report, Detail::OneScreen);
+    assert!(
+        screen.starts_with("Healthy. The summary.\nA detail.\n"),
+        "{screen}"
+    );
+    report.health = from_value(json!({"status": "degraded", "reason": LESS_TOLERANT})).unwrap();
+    assert!(!shown(&report, Detail::OneScreen).contains("The summary."));
+}
+
+#[test]
 fn a_degraded_store_says_when_it_also_refuses_writes() {
     let mut report = report("degraded", 6, 3);
     assert!(!shown(&report, Detail::All).contains("Writes are refused"));
     report.health.write_error = Some("too few disks".to_owned());
     report.add_health();
     assert!(shown(&report, Detail::OneScreen).contains("Writes are refused"));
+}
+
+#[test]
+fn a_shard_that_a_move_has_delayed_raises_no_alarm_unless_a_disk_is_missing() {
+    let needs_attention = |moving_slots: u32, warning: Option<&str>, ready: bool| {
+        let mut report = report("ok", 3, 0);
+        report.health =
+            from_value(json!({"status": "degraded", "reason": LESS_TOLERANT, "warning": warning}))
+                .unwrap();
+        let cluster = &mut report.overview.as_mut().unwrap().cluster;
+        cluster.repair = Some(cairn_api::repair::Repair {
+            moving_slots,
+            ..Default::default()
+        });
+        cluster.disks[0].ready = Some(ready);
+        report.add_health();
+        report.needs_attention()
+    };
+    assert!(!needs_attention(1, Some("lacks shards"), true));
+    assert!(needs_attention(0, Some("lacks shards"), true));
+    assert!(needs_attention(1, None, true));
+    assert!(needs_attention(1, Some("lacks shards"), false));
 }
 
 #[test]

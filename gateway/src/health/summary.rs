@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use cairn_api::status::LESS_TOLERANT;
 use cairn_model::{DiskId, limits};
 use cairn_service::cluster::RepairInfo;
 use cairn_wire::jobs::METADATA_REPAIR;
@@ -20,8 +21,6 @@ const METADATA_UNREADABLE: &str =
 const DATA_LOST: &str = "some data is lost: `cairn admin lost` lists the affected objects";
 const PART_FAULTY: &str = "a part is faulty: `cairn status` names it and the remedy";
 const CUT_OFF: &str = "nothing is replicated to or from other sites: `cairn site list` says why";
-const LESS_TOLERANT: &str =
-    "the store survives fewer failures than usual: `cairn status` says what is missing";
 const COMMITS_STALLED: &str =
     "no majority of the voters can store changes: `cairn status` names their disks";
 const CLOCK_REFUSES: &str =

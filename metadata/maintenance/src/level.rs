@@ -77,7 +77,7 @@ impl Level {
             let reply = metadata.propose(0, 0, command).await?;
             match reply.refusal() {
                 Refusal::None => {
-                    tracing::info!(target: LOG_TARGET, level, "the feature level has risen")
+                    tracing::debug!(target: LOG_TARGET, level, "the feature level has risen")
                 }
                 // The next round checks the new session too.
                 refusal => {

@@ -252,7 +252,7 @@ impl Maintenance {
         if let Some(table) = table? {
             let command = Command::PlaceTable(table);
             let reply = self.metadata.propose(0, 0, command).await?;
-            tracing::info!(target: LOG_TARGET, refusal = ?reply.refusal(), "the first partition table is placed");
+            tracing::debug!(target: LOG_TARGET, refusal = ?reply.refusal(), "the first partition table is placed");
         }
         Ok(())
     }

@@ -67,7 +67,7 @@ impl LeaderTask for WeighDisks {
             let disks = rooms.len();
             let command = Command::WeighDisks(wire::WeighDisks { rooms });
             let reply = self.metadata.propose(0, 0, command).await?;
-            tracing::info!(target: LOG_TARGET, disks, refusal = ?reply.refusal(), "the disks are weighed");
+            tracing::debug!(target: LOG_TARGET, disks, refusal = ?reply.refusal(), "the disks are weighed");
         }
         Ok(Self::POLL)
     }

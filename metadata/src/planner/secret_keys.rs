@@ -119,7 +119,7 @@ impl SecretKeys {
             check: row.check.clone(),
         };
         self.propose(Command::UseMasterKey(command)).await?;
-        tracing::info!("the cluster has a master key");
+        tracing::debug!("the cluster has a master key");
         Ok((held, row))
     }
 

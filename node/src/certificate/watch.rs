@@ -67,6 +67,12 @@ impl Certificate {
                 tracing::warn!(path = %self.certificate.display(), "{text}: {remedy}");
                 repeat_at = clock.monotonic() + DAY;
             }
+            let path = self.certificate.display();
+            gateway.warn_of_certificate(
+                warning
+                    .as_ref()
+                    .map(|text| format!("{text}. This server reads it from {path}: {remedy}")),
+            );
             said = warning;
             clock.sleep(LOOK_EVERY).await;
         }

@@ -112,13 +112,20 @@ pub(crate) fn find(dir: &Path) -> Result<Option<Identity>, Fatal> {
 /// Like [`find`], but a damaged file that nothing can replace is an error.
 pub(super) fn read(dir: &Path) -> Result<Option<Identity>, Fatal> {
     match find(dir)? {
-        None if state(dir)? == FileState::Damaged => Err(Fatal::new(
-            dir.join(FILE).display(),
-            format!(
-                "the file is damaged or unreadable, and neither the shards nor the metadata in this directory say which store it belongs to. Check the disk. If the disk works, copy the file from another data directory of the store. Only if no directory has the metadata, restore a backup with `cairn restore --backup BACKUP {}`",
-                files::pasteable(dir)
-            ),
-        )),
+        None if state(dir)? == FileState::Damaged => {
+            let path = dir.join(FILE);
+            let why = match std::fs::read(&path) {
+                // Nothing else in the directory could be read either, so a copy of the file would not help.
+                Err(error) => {
+                    format!("the disk cannot be read: {error}. See docs/runbooks/failed-disk.md")
+                }
+                Ok(_) => format!(
+                    "the file is damaged, and neither the shards nor the metadata in this directory say which store it belongs to. Check the disk. If the disk works, copy the file from another data directory of the store. Only if no directory has the metadata, restore a backup with `cairn restore --backup BACKUP {}`",
+                    files::pasteable(dir)
+                ),
+            };
+            Err(Fatal::new(path.display(), why))
+        }
         found => Ok(found),
     }
 }

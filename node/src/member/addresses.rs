@@ -17,6 +17,7 @@
 
 use std::collections::BTreeSet;
 use std::future::pending;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -212,6 +213,11 @@ impl Locator {
             } else {
                 0
             };
+            let is_removed = refused_rounds >= FAULT_AFTER_ROUNDS;
+            network
+                .peers
+                .is_removed
+                .store(is_removed, Ordering::Relaxed);
             if refused_rounds > 0 {
                 let is_due = now.saturating_sub(advised_at) >= ADVISE_EVERY;
                 if refused_rounds == FAULT_AFTER_ROUNDS

@@ -1,5 +1,6 @@
 //! Clients of the cluster's services, which pick the member to call.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -65,6 +66,10 @@ impl MemberWatch for Peers {
             rejoins: lock(&self.rejoining).contains(&node.0),
         };
         addresses.map(state).collect()
+    }
+
+    fn is_removed(&self) -> bool {
+        self.is_removed.load(Ordering::Relaxed)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -84,6 +85,8 @@ pub struct Peers {
     store: Arc<dyn MemberStore>,
     /// The voters that rebuild their metadata. Only a process with a replica knows them.
     pub(super) rejoining: Arc<Mutex<BTreeSet<u64>>>,
+    /// Whether the other members refuse this process.
+    pub(super) is_removed: Arc<AtomicBool>,
 }
 
 impl Peers {
@@ -102,6 +105,7 @@ impl Peers {
             clock,
             store,
             rejoining: Arc::default(),
+            is_removed: Arc::default(),
         }
     }
 

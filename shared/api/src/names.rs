@@ -95,6 +95,29 @@ impl Cluster {
     pub fn is_single_server(&self) -> bool {
         self.nodes.iter().all(|node| node.address.is_empty())
     }
+
+    /// Whether a node was admitted and has not reported yet. Nothing depends on such a node.
+    pub fn is_joining(&self, node: &Node) -> bool {
+        let mut disks = self.disks.iter().filter(|disk| disk.node == node.id);
+        let is_new = |disk: &Disk| {
+            disk.directory.is_none() && disk.partitions == 0 && disk.leaving.is_none()
+        };
+        let has_reported = node.silent_ms.is_some() && disks.clone().next().is_none();
+        node.is_offline() && !node.votes && !has_reported && disks.all(is_new)
+    }
+
+    /// Whether data moves after an addition or for a drain, while every disk works and all data can be read. An upload that
+    /// overlaps the start of a move can lack a shard until the repair has added it.
+    pub fn is_only_moving_data(&self) -> bool {
+        let works = |disk: &Disk| disk.ready == Some(true) && disk.rollback.is_none();
+        self.faults.is_empty()
+            && self.disks.iter().all(works)
+            && self.repair.as_ref().is_some_and(|repair| {
+                (repair.moving_slots > 0 || repair.planned_slots > 0 || repair.releasing_slots > 0)
+                    && repair.away.is_empty()
+                    && repair.least_spare.is_none_or(|spare| spare >= 0)
+            })
+    }
 }
 
 impl Node {

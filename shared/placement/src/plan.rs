@@ -13,8 +13,8 @@ use crate::topology::{Candidate, DomainLevel, Place, ShardSpread, Topology};
 pub enum PlacementError {
     /// The operator must add disks in more failure domains or choose a smaller coding.
     #[error(
-        "rows of {need} shards need {need} {level}s that take data, the view has {have} \
-         ({leaving} more are leaving): {} missing", need - have
+        "the erasure-coding scheme needs {need} {level}s, but the store has {have}, not counting {leaving} that are \
+         drained or lost"
     )]
     TooFewDomains {
         /// The level at which the shards are separated.
@@ -28,7 +28,7 @@ pub enum PlacementError {
     },
     /// The same for a pool with several shards in a domain.
     #[error(
-        "rows of {need} shards need {need} disks that take data, at most {per_domain} in one {level}, and \
+        "the erasure-coding scheme needs {need} disks that take data, at most {per_domain} in one {level}, and \
          there are {have} such disks"
     )]
     TooFewDisks {

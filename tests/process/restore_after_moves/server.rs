@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use cairn_api::status::ProblemKind;
 use cairn_compat_suite::Client;
 use cairn_tests::content::Piece;
 use cairn_tests::objects::Objects;
@@ -11,6 +12,7 @@ use cairn_tests::small_disk::SmallDisk;
 use cairn_tests::{s3, skip};
 
 use super::{admin, await_rest, await_thaw, disk_ids, fill, restore};
+use crate::advice::Operator;
 
 const OLD: usize = 3;
 const ALL: usize = 7;
@@ -58,7 +60,9 @@ fn a_server_finds_the_shards_in_later_directories_although_an_old_one_was_remove
     server.stop();
     let server = site.launch();
     await_rest(&server.client, ALL - 1);
-    admin(&server.client, &["disk", "remove", removed]);
+    let operator = Operator::of(&server);
+    operator.follows(&operator.sees(ProblemKind::DiskDrained));
+    operator.sees_the_end_of(ProblemKind::DiskDrained);
     server.stop();
     site.directories.remove(1);
 

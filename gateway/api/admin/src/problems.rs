@@ -6,13 +6,10 @@ use cairn_api::backups::BackupTargetStatus;
 use cairn_api::cluster::{Cluster, ClusterFault, ClusterOverview, Disk, Node};
 use cairn_api::names::PartNames;
 use cairn_api::status::Severity::{Critical, Notice, Warning};
-use cairn_api::status::{Problem, sentence};
+use cairn_api::status::{Problem, ProblemKind, sentence};
 use cairn_placement::Survival;
-use cairn_placement::amounts::{duration, size};
+use cairn_placement::amounts::duration;
 use cairn_placement::survival::MOVES_AWAIT_UPLOADS;
-
-/// A disk is almost full below a tenth of its size. By default, writes stop at a twentieth.
-const ALMOST_FULL_DIVISOR: u64 = 10;
 
 /// Returns the problems, the most severe first.
 pub(crate) fn find(overview: &ClusterOverview, survival: Option<&Survival>) -> Vec<Problem> {
@@ -21,7 +18,7 @@ pub(crate) fn find(overview: &ClusterOverview, survival: Option<&Survival>) -> V
         cluster,
         names: PartNames::of(cluster),
     };
-    let mut found = of_repair(cluster, &parts.names);
+    let mut found = parts.of_repair();
     found.extend(cluster.nodes.iter().filter_map(|node| parts.of_node(node)));
     found.extend(cluster.disks.iter().filter_map(|disk| parts.of_disk(disk)));
     found.extend(
@@ -30,29 +27,27 @@ pub(crate) fn find(overview: &ClusterOverview, survival: Option<&Survival>) -> V
             .iter()
             .filter_map(|fault| parts.of_fault(fault)),
     );
-    found.extend(parts.of_free_space());
+    found.extend(crate::space_problem::of_free_space(overview, &parts.names));
     if let Some(survival) = survival {
-        found.extend(
-            survival
-                .store_warnings()
-                .iter()
-                .map(|text| Problem::from_warning(Warning, text)),
-        );
-        found.extend(
-            survival
-                .layout_warnings()
-                .iter()
-                .map(|text| Problem::from_warning(Notice, text)),
-        );
+        found.extend(parts.of_redundancy(survival));
+        found.extend(of_layout(survival));
     }
     found.extend(of_store(overview));
     match &overview.backups {
         Some(backups) => found.extend(backups.targets.iter().flat_map(of_backup_target)),
         None => found.push(
-            Problem::new(Warning, "The status of the backups cannot be read", "")
+            ProblemKind::BackupsUnknown
+                .problem(Warning, "The status of the backups cannot be read", "")
                 .with_command("cairn backup schedule"),
         ),
     }
+    found.sort_by_key(|problem| problem.severity);
+    found
+}
+
+/// Adds the warning about the TLS certificate, which each gateway knows only for itself.
+pub(crate) fn with_certificate(mut found: Vec<Problem>, warning: Option<&str>) -> Vec<Problem> {
+    found.extend(warning.map(|text| ProblemKind::Certificate.warning(Warning, text)));
     found.sort_by_key(|problem| problem.severity);
     found
 }
@@ -92,17 +87,33 @@ impl NamedCluster<'_> {
     }
 
     fn of_node(&self, node: &Node) -> Option<Problem> {
+        if node.roles.is_empty() {
+            let mut disks = self.cluster.disks.iter();
+            let has_data = disks.any(|disk| disk.node == node.id && disk.partitions > 0);
+            let title = format!("Machine declared lost: {}", self.names.get(&node.id));
+            return has_data
+                .then(|| ProblemKind::DiskLost.problem(Warning, title, self.rebuild(&node.id)));
+        }
         if !self.is_missed(node) {
             return None;
         }
         let (name, rebuild) = (self.names.get(&node.id), self.rebuild(&node.id));
+        if self.cluster.is_joining(node) {
+            let text =
+                "It has no data yet, and has not reported its disks. If this lasts, see its log.";
+            return Some(ProblemKind::MachineJoining.problem(
+                Notice,
+                format!("Machine joining: {name}"),
+                text,
+            ));
+        }
         if self
             .cluster
             .nodes
             .iter()
             .any(|other| other.address == node.address && !other.is_offline())
         {
-            return Some(Problem::new(
+            return Some(ProblemKind::MachineReplaced.problem(
                 Warning,
                 format!("Machine replaced: {name}"),
                 paragraph(&[&rebuild, "Keep its replacement running."]),
@@ -118,7 +129,7 @@ impl NamedCluster<'_> {
                 "Keep all other machines online until it is back. The maintenance ends in {}.",
                 duration(window.seconds_left)
             );
-            return Some(Problem::new(
+            return Some(ProblemKind::MachineInMaintenance.problem(
                 Warning,
                 format!("Machine offline for maintenance: {name}"),
                 text,
@@ -134,9 +145,12 @@ impl NamedCluster<'_> {
             "Only if the machine will never return, declare it lost:",
         ]);
         Some(
-            Problem::new(Critical, format!("Machine offline{since}: {name}"), text).with_command(
-                format!("cairn admin node lost {}", self.names.argument(&node.id)),
-            ),
+            ProblemKind::MachineOffline
+                .problem(Critical, format!("Machine offline{since}: {name}"), text)
+                .with_command(format!(
+                    "cairn admin node lost {}",
+                    self.names.argument(&node.id)
+                )),
         )
     }
 
@@ -145,7 +159,7 @@ impl NamedCluster<'_> {
             .cluster
             .nodes
             .iter()
-            .any(|node| node.id == disk.node && self.is_missed(node))
+            .any(|node| node.id == disk.node && (node.roles.is_empty() || self.is_missed(node)))
         {
             return None;
         }
@@ -153,14 +167,18 @@ impl NamedCluster<'_> {
         let state = match (disk.leaving.as_deref(), disk.ready) {
             (Some("lost"), _) if disk.partitions == 0 => return None,
             (Some("lost"), _) => {
-                return Some(Problem::new(
+                let text = paragraph(&[
+                    &self.rebuild(&disk.id),
+                    &self.metadata_fault(&disk.node, disk.path()),
+                ]);
+                return Some(ProblemKind::DiskLost.problem(
                     Warning,
                     format!("Disk declared lost: {name}"),
-                    self.rebuild(&disk.id),
+                    text,
                 ));
             }
             (Some("emptied"), _) => {
-                let problem = Problem::new(
+                let problem = ProblemKind::DiskDrained.problem(
                     Notice,
                     format!("Disk drained: {name}"),
                     "All of its data is on other disks, so you can remove the disk:",
@@ -169,7 +187,11 @@ impl NamedCluster<'_> {
             }
             (_, Some(true)) if disk.rollback.as_deref() == Some("stale") => {
                 let text = "The disk has gone back in time, for example to a snapshot. It is being checked and repaired. No action is needed.";
-                return Some(Problem::new(Warning, format!("Stale disk: {name}"), text));
+                return Some(ProblemKind::DiskStale.problem(
+                    Warning,
+                    format!("Stale disk: {name}"),
+                    text,
+                ));
             }
             (_, Some(true)) => return None,
             (_, Some(false)) if disk.condition.as_deref() == Some("unresponsive") => "hung or slow",
@@ -185,24 +207,77 @@ impl NamedCluster<'_> {
         let text = paragraph(&[
             &sentence(&cause),
             "Check the disk and its mount.",
+            &self.metadata_fault(&disk.node, disk.path()),
             &self.rebuild(&disk.id),
             "Only if the disk will never return, declare it lost:",
         ]);
         Some(
-            Problem::new(Critical, format!("Disk {state}: {name}"), text)
+            ProblemKind::DiskFailed
+                .problem(Critical, format!("Disk {state}: {name}"), text)
                 .with_command(format!("cairn admin disk lost {argument}")),
         )
     }
 
-    fn of_fault(&self, fault: &ClusterFault) -> Option<Problem> {
-        let is_reported = |disk: &Disk| {
-            disk.ready == Some(false)
-                && disk.leaving.is_none()
-                && disk.node == fault.node
-                && disk.path() == Some(fault.part.as_str())
+    /// The fault of this kind in a directory of a node.
+    fn fault_at(&self, kind: &str, node: &str, path: Option<&str>) -> Option<&ClusterFault> {
+        let mut faults = self.cluster.faults.iter();
+        faults.find(|fault| {
+            fault.kind == kind && fault.node == node && Some(fault.part.as_str()) == path
+        })
+    }
+
+    /// What the failure of a directory means for the metadata. A missing copy needs no remedy besides that of the disk.
+    fn metadata_fault(&self, node: &str, path: Option<&str>) -> String {
+        match self.fault_at("metadata-disk", node, path) {
+            None => String::new(),
+            Some(fault) if lacks_only_copy(fault) => {
+                sentence(fault.problem.split(": ").next().unwrap_or_default())
+            }
+            Some(fault) => paragraph(&[&sentence(&fault.problem), &sentence(&fault.remedy)]),
+        }
+    }
+
+    /// Whether another problem about the same directory includes this fault.
+    fn is_included(&self, fault: &ClusterFault) -> bool {
+        let path = Some(fault.part.as_str());
+        let is_metadata = fault.kind == "metadata-disk";
+        let has_problem = |disk: &Disk| match disk.leaving.as_deref() {
+            _ if disk.ready != Some(false) || disk.node != fault.node || disk.path() != path => {
+                false
+            }
+            Some("emptied") => false,
+            // A lost disk is only a warning, which must not stand for metadata that is out of service.
+            Some("lost") => disk.partitions > 0 && (!is_metadata || lacks_only_copy(fault)),
+            _ => true,
         };
+        let is_under_lost_disk = |disk: &Disk| {
+            disk.node == fault.node
+                && disk.path() == path
+                && disk.leaving.as_deref() == Some("lost")
+                && disk.partitions > 0
+        };
+        let has_shard_fault = is_metadata
+            && self.fault_at("shard-disk", &fault.node, path).is_some()
+            && !self.cluster.disks.iter().any(is_under_lost_disk);
+        has_shard_fault || self.cluster.disks.iter().any(has_problem)
+    }
+
+    /// Whether the problem about free space says all that there is to say about the directory of this fault.
+    fn is_only_filled(&self, fault: &ClusterFault) -> bool {
+        let path = Some(fault.part.as_str());
+        let mut disks = self.cluster.disks.iter();
+        self.fault_at("metadata-disk", &fault.node, path).is_none()
+            && disks.any(|disk| {
+                disk.node == fault.node
+                    && disk.path() == path
+                    && crate::space_problem::is_filled(disk)
+            })
+    }
+
+    fn of_fault(&self, fault: &ClusterFault) -> Option<Problem> {
         let kind = match fault.kind.as_str() {
-            "shard-disk" if self.cluster.disks.iter().any(is_reported) => return None,
+            "shard-disk" | "metadata-disk" if self.is_included(fault) => return None,
+            "shard-disk" if self.is_only_filled(fault) => return None,
             "shard-disk" => "Disk problem",
             "metadata-disk" => "Metadata disk problem",
             "link" => "Broken link",
@@ -220,55 +295,141 @@ impl NamedCluster<'_> {
             .get(&fault.node)
             .map(|name| format!(" (reported by {name})"))
             .unwrap_or_default();
-        let text = paragraph(&[&sentence(&fault.problem), &sentence(&fault.remedy)]);
-        Some(Problem::new(
+        let metadata = if fault.kind == "shard-disk" {
+            self.metadata_fault(&fault.node, Some(&fault.part))
+        } else {
+            String::new()
+        };
+        let text = paragraph(&[
+            &sentence(&fault.problem),
+            &sentence(&fault.remedy),
+            &metadata,
+        ]);
+        Some(ProblemKind::FaultyPart.problem(
             Critical,
             format!("{kind}: {}{reporter}", fault.part),
             text,
         ))
     }
 
-    fn of_free_space(&self) -> Option<Problem> {
-        let in_use = self
-            .cluster
-            .disks
-            .iter()
-            .filter(|disk| disk.ready == Some(true) && disk.leaving.is_none());
-        let low: Vec<_> = in_use
-            .filter_map(|disk| Some((disk.free?, disk.total?, &disk.id)))
-            .filter(|(free, total, _)| *free < total / ALMOST_FULL_DIVISOR)
-            .collect();
-        let &(free, total, id) = low.iter().min()?;
-        let others = if low.len() > 1 {
-            format!(" and {} more", low.len() - 1)
-        } else {
-            String::new()
+    /// Whether a warning of the leader follows from a cause that has a problem of its own, or is part of every move.
+    fn is_consequence(&self, warning: &str) -> bool {
+        let cluster = self.cluster;
+        let is_named = |disk: &Disk| {
+            let has_problem = disk.ready != Some(true) || disk.rollback.as_deref() == Some("stale");
+            has_problem && warning.contains(&disk.id)
         };
-        let (growth, command) = if self.cluster.is_single_server() {
-            (
-                "restart the server with one more directory on another disk",
-                "cairn server DIR... NEW-DIR",
-            )
-        } else {
-            (
-                "add a machine, which joins with a token",
-                "cairn token DIR --roles storage",
-            )
+        let mut offline = cluster.repair.iter().flat_map(|repair| &repair.away);
+        warning == MOVES_AWAIT_UPLOADS
+            || cluster.disks.iter().any(is_named)
+            || (warning.starts_with("Nothing is balanced or released")
+                && cluster.frozen_since.is_some())
+            || (warning.starts_with("No slot can move")
+                && offline.any(|disk| disk.remedy == "too_few_domains"))
+    }
+
+    fn of_repair(&self) -> Vec<Problem> {
+        let Some(repair) = &self.cluster.repair else {
+            return Vec::new();
         };
-        let text = format!(
-            "{} of {} is left for data. Delete other files or old objects (`cairn du --versions` shows their sizes), or {growth}:",
-            size(free),
-            size(total)
+        let problem = |warning: &String| {
+            let text = with_names(warning, &self.names);
+            // A new disk reports its size within seconds, and a disk that does not report is offline.
+            if warning.starts_with("Nothing is balanced until") {
+                ProblemKind::DataMovement.warning(Notice, &text)
+            } else if repair.least_spare.is_some_and(i32::is_negative) {
+                ProblemKind::Repair.warning(Critical, &text)
+            } else {
+                ProblemKind::Repair.warning(Warning, &text)
+            }
+        };
+        let warnings = repair.warnings.iter();
+        warnings
+            .filter(|warning| !self.is_consequence(warning))
+            .map(problem)
+            .collect()
+    }
+
+    /// The missing voters and shards, unless an offline machine or disk explains them.
+    fn of_redundancy(&self, survival: &Survival) -> Vec<Problem> {
+        let (cluster, mut unexplained) = (self.cluster, survival.clone());
+        let mut found = Vec::new();
+        let is_offline = |voter: &String| {
+            let mut missed = cluster.nodes.iter().filter(|node| self.is_missed(node));
+            missed.any(|node| *voter == node.address || voter.contains(&node.id))
+        };
+        if let Some(voters) = &mut unexplained.voters
+            && voters.missing.iter().all(is_offline)
+        {
+            voters.missing.clear();
+        }
+        if survival.repair.chunks > 0 && survival.losses_now().is_some() {
+            if cluster.is_only_moving_data() {
+                let title = format!(
+                    "Data is being moved, and chunks wait for a shard: {}",
+                    survival.repair.chunks
+                );
+                let text = "Cairn adds the shards by itself. Keep all disks online until then.";
+                found.push(ProblemKind::DataMovement.problem(Notice, title, text));
+                unexplained.repair.chunks = 0;
+            } else if survival.incomplete > 0 {
+                unexplained.repair.chunks = 0;
+            }
+        }
+        let warnings = unexplained.store_warnings();
+        found.extend(
+            warnings
+                .iter()
+                .map(|text| ProblemKind::Redundancy.warning(Warning, text)),
         );
-        Some(
-            Problem::new(
-                Warning,
-                format!("Low on free space: {}{others}", self.names.get(id)),
+        found
+    }
+}
+
+fn lacks_only_copy(fault: &ClusterFault) -> bool {
+    fault
+        .problem
+        .starts_with("this directory has no copy of the metadata")
+}
+
+/// Quotes a text, unless a shell takes it as one plain word.
+fn shell_word(text: &str) -> String {
+    if text
+        .chars()
+        .all(|letter| letter.is_alphanumeric() || "/:@._-".contains(letter))
+    {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+fn of_layout(survival: &Survival) -> Vec<Problem> {
+    let warnings = survival.layout_warnings();
+    let mut found: Vec<_> = warnings
+        .iter()
+        .map(|text| ProblemKind::Layout.warning(Notice, text))
+        .collect();
+    if survival.coding.parity() == 0 {
+        let problem = |text: &str| {
+            ProblemKind::NoRedundancy.problem(
+                Notice,
+                "No redundancy: a disk failure will lose data",
                 text,
             )
-            .with_command(command),
-        )
+        };
+        let set = |scheme: &str| {
+            problem("To protect the data, set an erasure-coding scheme with parity. The data then needs more space, which --dry-run shows:")
+                .with_command(format!("cairn admin coding set {scheme}"))
+        };
+        found.push(match survival.parts {
+            0 | 1 => problem("To protect the data, add directories on other disks, or more machines. The status then shows the next step."),
+            2 => set("1+1"),
+            3 => set("2+1"),
+            _ => set("2+2"),
+        });
     }
+    found
 }
 
 fn paragraph(sentences: &[&str]) -> String {
@@ -278,31 +439,6 @@ fn paragraph(sentences: &[&str]) -> String {
         .filter(|text| !text.is_empty())
         .collect::<Vec<_>>()
         .join(" ")
-}
-
-fn of_repair(cluster: &Cluster, names: &PartNames) -> Vec<Problem> {
-    let Some(repair) = &cluster.repair else {
-        return Vec::new();
-    };
-    let severity = if repair.least_spare.is_some_and(i32::is_negative) {
-        Critical
-    } else {
-        Warning
-    };
-    repair
-        .warnings
-        .iter()
-        .map(|text| {
-            Problem::from_warning(
-                if text == MOVES_AWAIT_UPLOADS {
-                    Notice
-                } else {
-                    severity
-                },
-                &with_names(text, names),
-            )
-        })
-        .collect()
 }
 
 /// Replaces the IDs in a warning of the leader.
@@ -318,19 +454,8 @@ fn with_names(text: &str, names: &PartNames) -> String {
 
 fn of_store(overview: &ClusterOverview) -> Vec<Problem> {
     let (cluster, mut found) = (&overview.cluster, Vec::new());
-    if cluster
-        .coding
-        .as_ref()
-        .is_some_and(|scheme| scheme.ends_with("+0"))
-    {
-        let text = "To protect the data, add directories on other disks, and then set an erasure-coding scheme with parity. With three disks, preview the change:";
-        found.push(
-            Problem::new(Notice, "No redundancy: a disk failure will lose data", text)
-                .with_command("cairn admin coding set 2+1 --dry-run"),
-        );
-    }
     if let Some(notice) = &cluster.clock_notice {
-        found.push(Problem::new(
+        found.push(ProblemKind::StoreTime.problem(
             Warning,
             "The time of the store is in doubt",
             sentence(notice),
@@ -338,23 +463,25 @@ fn of_store(overview: &ClusterOverview) -> Vec<Problem> {
     }
     if let Some(why) = &overview.site_warning {
         found.push(
-            Problem::new(
-                Critical,
-                "Nothing is replicated to or from other sites",
-                sentence(why),
-            )
-            .with_command("cairn site list"),
+            ProblemKind::SitesCutOff
+                .problem(
+                    Critical,
+                    "Nothing is replicated to or from other sites",
+                    sentence(why),
+                )
+                .with_command("cairn site list"),
         );
     }
     if cluster.restore_unreleased {
         let text = "It serves clients, but contacts no site, witness or target, and runs no job, lifecycle rule, scheduled deletion or backup. Release it only if the original store is permanently gone. See what would start:";
         found.push(
-            Problem::new(
-                Warning,
-                "This store was restored from a backup and is not released",
-                text,
-            )
-            .with_command("cairn backup release --dry-run"),
+            ProblemKind::RestoreUnreleased
+                .problem(
+                    Warning,
+                    "This store was restored from a backup and is not released",
+                    text,
+                )
+                .with_command("cairn backup release --dry-run"),
         );
     }
     // Metadata that is older than a disk has a warning of its own.
@@ -365,7 +492,7 @@ fn of_store(overview: &ClusterOverview) -> Vec<Problem> {
             .all(|disk| disk.rollback.as_deref() != Some("ahead"))
     {
         let text = "It resumes once all disks have been checked. If a disk is permanently gone, declare it lost.";
-        found.push(Problem::new(
+        found.push(ProblemKind::CollectionPaused.problem(
             Warning,
             "Garbage collection is paused after a restore",
             text,
@@ -377,7 +504,7 @@ fn of_store(overview: &ClusterOverview) -> Vec<Problem> {
         .filter(|audit| audit.discrepancies > 0)
     {
         let text = "Nothing was changed. Please report this as a bug, with the error lines from the log of the metadata leader.";
-        found.push(Problem::new(
+        found.push(ProblemKind::AuditFailed.problem(
             Critical,
             format!(
                 "The metadata audit found {} inconsistent rows",
@@ -394,123 +521,72 @@ fn of_backup_target(status: &BackupTargetStatus) -> Vec<Problem> {
     let mut found = Vec::from_iter(of_backup(status));
     if let Some(failure) = &status.maintenance_failure {
         let title = format!("Pruning or verifying backups failed: {target}");
-        found.push(Problem::new(Warning, title, sentence(&failure.message)));
+        found.push(ProblemKind::BackupUpkeepFailed.problem(
+            Warning,
+            title,
+            sentence(&failure.message),
+        ));
     }
     // Damage in the newest backup is a failure. Older damage can remain until its backups expire.
     if status.damaged_backups > 0 && status.failure.is_none() {
         let title = format!("Damaged backups in {target}: {}", status.damaged_backups);
-        let text = "`cairn backup list` shows them. Their undamaged objects can still be restored. Check the storage of the target.";
-        found.push(Problem::new(Notice, title, text));
+        let text = "Their undamaged objects can still be restored. Check the storage of the target, and list the backups on a server, with its data directory in --dir or CAIRN_DIR:";
+        let problem = ProblemKind::BackupsDamaged.problem(Notice, title, text);
+        found.push(problem.with_command(format!("cairn backup list {}", shell_word(target))));
     }
     let warnings = status.warning.iter();
-    found.extend(warnings.map(|text| Problem::from_warning(Warning, text)));
+    found.extend(warnings.map(|text| ProblemKind::BackupTargetUnsafe.warning(Warning, text)));
     found
 }
 
 fn of_backup(status: &BackupTargetStatus) -> Option<Problem> {
     let target = &status.target;
-    let (state, text) = match (&status.failure, &status.running) {
-        (Some(failure), _) if failure.time.is_none() => {
-            ("target unusable", sentence(&failure.message))
-        }
-        (Some(failure), _) => (
-            "failed",
-            paragraph(&[
-                &sentence(&failure.message),
-                "Correct the cause, and take a backup to this target with `cairn backup create`.",
-            ]),
+    let problem = |kind: ProblemKind, state: &str, text: &[&str]| {
+        kind.problem(
+            Warning,
+            format!("Backup {state}: {target}"),
+            paragraph(text),
+        )
+    };
+    let create = format!("cairn backup create {}", shell_word(target));
+    Some(match (&status.failure, &status.running) {
+        (Some(failure), _) if failure.time.is_none() => problem(
+            ProblemKind::BackupFailed,
+            "target unusable",
+            &[&sentence(&failure.message)],
         ),
+        (Some(failure), _) => {
+            let cause = sentence(&failure.message);
+            problem(
+                ProblemKind::BackupFailed,
+                "failed",
+                &[&cause, "Correct the cause, and take a backup:"],
+            )
+            .with_command(create)
+        }
         (None, _) if !status.overdue => return None,
         (None, Some(running)) => {
+            let state = format!("The job {} is {}.", running.job, running.status);
             let cause = sentence(running.problem.as_deref().unwrap_or_default());
-            (
-                "overdue",
-                paragraph(&[
-                    &format!("The job {} is {}.", running.job, running.status),
-                    &cause,
-                    "`cairn admin job` shows, resumes and cancels jobs.",
-                ]),
-            )
+            let action = if running.status == "paused" {
+                "resume"
+            } else {
+                "show"
+            };
+            problem(ProblemKind::BackupOverdue, "overdue", &[&state, &cause]).with_command(format!(
+                "cairn admin job {action} {}",
+                shell_word(&running.job)
+            ))
         }
-        (None, None) => (
-            "overdue",
-            format!(
-                "There has been no good backup for {}. Take one to this target with `cairn backup create`.",
+        (None, None) => {
+            let text = format!(
+                "There has been no good backup for {}. Take one:",
                 duration(status.age_seconds)
-            ),
-        ),
-    };
-    Some(Problem::new(
-        Warning,
-        format!("Backup {state}: {target}"),
-        text,
-    ))
+            );
+            problem(ProblemKind::BackupOverdue, "overdue", &[&text]).with_command(create)
+        }
+    })
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    /// Ten machines with twenty disks each.
-    fn problems_after(change: impl FnOnce(&mut Value)) -> Vec<Problem> {
-        let node = |n| {
-            json!({"id": format!("n{n}"), "address": format!("m{n}:9100"), "zone": "", "roles": ["storage"],
-    "votes": false, "leads": false, "silent_ms": 5})
-        };
-        let disk = |n| {
-            json!({"id": format!("d{n}"), "node": format!("n{}", n / 20), "zone": "", "partitions": 9, "ready": true,
-    "free": 50, "total": 100, "directory": format!("/mnt/{}/shards", n % 20)})
-        };
-        let mut overview = json!({"cluster": "c", "coding": "4+2", "partitions": 9, "moving": 0, "backups": {"targets": []}});
-        overview["nodes"] = (0..10).map(node).collect();
-        overview["disks"] = (0..200_u32).map(disk).collect();
-        change(&mut overview);
-        find(&serde_json::from_value(overview).unwrap(), None)
-    }
-
-    fn commands(problems: &[Problem]) -> Vec<&str> {
-        problems
-            .iter()
-            .map(|problem| problem.command.as_deref().unwrap_or("-"))
-            .collect()
-    }
-
-    #[test]
-    fn one_cause_makes_one_problem() {
-        assert_eq!(problems_after(|_| ()), []);
-        let found = problems_after(|store| {
-            store["nodes"][1]["silent_ms"] = json!(90_000);
-            (20..40).for_each(|disk| store["disks"][disk]["ready"] = Value::Null);
-            (100..200).for_each(|disk| store["disks"][disk]["free"] = json!(3));
-            store["disks"][43]["ready"] = json!(false);
-            store["faults"] = json!([{"node": "n2", "address": "", "kind": "shard-disk", "part": "/mnt/3", "problem": "", "remedy": "", "warning": ""}]);
-        });
-        assert_eq!(
-            commands(&found),
-            [
-                "cairn admin node lost m1",
-                "cairn admin disk lost m2:/mnt/3",
-                "cairn token DIR --roles storage"
-            ]
-        );
-    }
-
-    #[test]
-    fn an_advised_command_names_exactly_one_disk_in_one_word() {
-        let found = problems_after(|store| {
-            for (disk, directory) in [(0, "/mnt/5"), (1, "/mnt/a b; reboot")] {
-                store["disks"][disk]["ready"] = json!(false);
-                store["disks"][disk]["directory"] = json!(directory);
-            }
-        });
-        assert_eq!(
-            commands(&found),
-            [
-                "cairn admin disk lost m0:/mnt/5@d0",
-                "cairn admin disk lost d1"
-            ]
-        );
-    }
-}
+mod tests;

@@ -84,8 +84,12 @@ fn departure(
     }
     let report = status.nodes.iter().find(|report| report.node == node)?;
     let mut disks = report.disks.iter().filter(|one| !one.disk.is_empty());
-    let found =
-        disks.find(|one| one.directory.strip_suffix("/shards") == Some(fault.part.as_str()))?;
+    let found = disks.find(|one| {
+        one.directory
+            .strip_suffix("/shards")
+            .unwrap_or(&one.directory)
+            == fault.part
+    })?;
     if cluster
         .leaving
         .iter()

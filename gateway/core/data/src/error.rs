@@ -11,10 +11,18 @@ use crate::metadata::{CommitError, QueryError};
 use crate::read_body::Aborted;
 use crate::{ReadError, WriteError};
 
+/// Why a new cluster has no view yet. This is part of every first start, which says what the cluster waits for.
+pub(crate) const AWAITS_DISKS: &str =
+    "the cluster has no partition table, because it waits for disks";
+
 /// Tells a client what a failed query means.
 #[must_use]
 pub fn of_query(error: QueryError) -> S3Error {
-    tracing::warn!(%error, "a query failed");
+    if matches!(&error, QueryError::Unavailable(why) if why == AWAITS_DISKS) {
+        tracing::debug!(%error, "a query failed");
+    } else {
+        tracing::warn!(%error, "a query failed");
+    }
     match error {
         QueryError::Unavailable(_) => S3Error::new(Code::ServiceUnavailable),
         QueryError::Protocol(_) => S3Error::new(Code::InternalError),

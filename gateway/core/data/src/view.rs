@@ -155,7 +155,7 @@ impl View {
         }
         if answer.partitions.is_empty() {
             return Err(QueryError::Unavailable(
-                "the cluster has no partition table, because it waits for disks".to_owned(),
+                error::AWAITS_DISKS.to_owned(),
             ));
         }
         let tables = tables(&answer)?;

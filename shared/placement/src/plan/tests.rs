@@ -460,7 +460,7 @@ fn views_without_enough_domains_are_refused_and_the_lack_is_named() {
     );
     assert_eq!(
         error.to_string(),
-        "rows of 6 shards need 6 nodes that take data, the view has 5 (0 more are leaving): 1 missing"
+        "the erasure-coding scheme needs 6 nodes, but the store has 5, not counting 0 that are drained or lost"
     );
     assert!(first_table(&view, DomainLevel::Disk, 8, 6, 1).is_ok());
     let level = DomainLevel::Zone;

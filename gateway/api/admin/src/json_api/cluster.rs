@@ -6,20 +6,22 @@ use axum::body::Body;
 use axum::extract::State;
 use cairn_api::cluster::{
     Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, MetadataAudit, Node, Process,
-    Survival, UnusableSpace,
+    Survival, Tolerance, UnusableSpace,
 };
 use cairn_api::status::StoreStatus;
+use cairn_identity::OperatorAction;
 use cairn_service::cluster::{
     AuditInfo, BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, FaultInfo, Leaving,
-    NodeInfo, ReportInfo, Survival as SurvivalInfo,
+    NodeInfo, ReportInfo, Survival as SurvivalInfo, ToleranceInfo,
 };
 use cairn_wire::metadata::{DiskCondition, ProcessUsage, Rollback};
 use http::{Request, Response, StatusCode};
 use utoipa::OpenApi;
 
-use super::{admit, repair, reply};
+use super::{admit, admit_caller, repair, reply};
 use crate::api_error::ApiError;
 use crate::problems;
+use crate::space_problem::name_largest_holder;
 use crate::state::AdminState;
 
 #[derive(OpenApi)]
@@ -49,10 +51,17 @@ pub(crate) async fn status(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
+    let (_, origin) = admit_caller(&gateway, request).await?;
     let cluster = gateway.service.cluster().cluster_info().await?;
     let overview = overview(&gateway, &cluster).await;
-    let problems = problems::find(&overview, cluster.survival.as_ref());
+    let mut problems = problems::find(&overview, cluster.survival.as_ref());
+    // The advice names buckets and accounts.
+    let identities = &gateway.service.identities;
+    if identities.may_operate(&origin, OperatorAction::ReadUsage) {
+        name_largest_holder(&gateway, &cluster, &overview.cluster, &mut problems).await;
+    }
+    let certificate = cairn_world::lock(&gateway.certificate_warning).clone();
+    let problems = problems::with_certificate(problems, certificate.as_deref());
     reply(StatusCode::OK, &StoreStatus { problems, overview })
 }
 
@@ -108,6 +117,7 @@ fn render(cluster: &ClusterInfo) -> Cluster {
         nodes: cluster.nodes.iter().map(render_node).collect(),
         disks: cluster.disks.iter().map(render_disk).collect(),
         survival: cluster.survival.as_ref().map(render_survival),
+        tolerance: cluster.tolerance.as_ref().map(render_tolerance),
         repair: cluster.repair.as_ref().map(repair::render),
         capacity: cluster.capacity.as_ref().map(render_capacity),
     }
@@ -150,6 +160,18 @@ fn render_survival(survival: &SurvivalInfo) -> Survival {
         shares_device: !survival.shared.is_empty(),
         advice: survival.codings.advice.clone(),
         warnings: survival.warnings(),
+    }
+}
+
+fn render_tolerance(tolerance: &ToleranceInfo) -> Tolerance {
+    Tolerance {
+        part: tolerance.part.to_owned(),
+        reads: tolerance.reads,
+        uploads: tolerance.uploads,
+        data: tolerance.data,
+        degraded: tolerance.is_degraded,
+        summary: tolerance.summary.clone(),
+        details: tolerance.details.clone(),
     }
 }
 

@@ -1,0 +1,338 @@
+//! The advice of `cairn status` works as printed. Scenarios of other files that cause a problem anyway use [`Operator`] too.
+
+use std::fs;
+use std::process::{Command, Output};
+
+use cairn_api::status::{Problem, ProblemKind, Severity};
+use cairn_tests::backups::backup;
+use cairn_tests::binary;
+use cairn_tests::objects::Objects;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
+use cairn_tests::server::{Server, Site, give_credentials, without_settings};
+use cairn_tests::skip;
+use cairn_tests::tools::{Tool, must_fail, must_run};
+use serde::Deserialize;
+
+use crate::machines::{three_machines, three_sites};
+use crate::sites::pair::{Pair, Place};
+
+/// Names the file that tests each kind. A new kind does not compile until it is listed.
+macro_rules! tested_in {
+    ($($file:literal: $($kind:ident),+;)+) => {
+        #[test]
+        fn every_kind_of_problem_has_a_test() {
+            for kind in [$($(ProblemKind::$kind),+),+] {
+                let source = match kind {
+                    $($(ProblemKind::$kind)|+ => include_str!($file),)+
+                    ProblemKind::Other => continue,
+                };
+                assert!(source.contains(&format!("ProblemKind::{kind:?}")), "{kind:?}");
+            }
+        }
+    };
+}
+
+tested_in! {
+    "advice.rs": MachineOffline, MachineInMaintenance, DiskFailed, DiskLost, Layout, NoRedundancy, StoreTime, SitesCutOff,
+        CollectionPaused, BackupFailed, BackupOverdue, BackupUpkeepFailed, BackupsDamaged, BackupTargetUnsafe;
+    "backup_restore.rs": RestoreUnreleased;
+    "restore_after_moves/server.rs": DiskDrained;
+    "rollbacks.rs": Redundancy;
+    "space.rs": Space;
+    "tls.rs": Certificate;
+    "wrong_clock.rs": FaultyPart;
+    // A real store has these only for a moment, or after a bug.
+    "../../gateway/api/admin/src/problems/tests.rs": MachineReplaced, MachineJoining, DiskStale, Repair, DataMovement,
+        AuditFailed, BackupsUnknown;
+}
+
+#[derive(Deserialize)]
+struct StatusReport {
+    problems: Vec<Problem>,
+}
+
+/// Somebody whose shell is set up for a store, and who pastes the commands of its status.
+pub(crate) struct Operator {
+    /// The variables of the shell, as `NAME=VALUE`.
+    variables: Vec<String>,
+}
+
+impl Operator {
+    pub(crate) fn of(server: &Server<'_>) -> Self {
+        Self {
+            variables: vec![format!("CAIRN_ENDPOINT={}", server.endpoint)],
+        }
+    }
+
+    pub(crate) fn with(mut self, variable: &str) -> Self {
+        self.variables.push(variable.to_owned());
+        self
+    }
+
+    fn shell(&self, line: &str) -> Command {
+        let mut command = Command::new("env");
+        without_settings(&mut command);
+        give_credentials(&mut command);
+        let script = format!(r#"cairn() {{ "$0" "$@"; }}; {line}"#);
+        command
+            .args(&self.variables)
+            .args(["sh", "-c", &script])
+            .arg(binary::cairn());
+        command
+    }
+
+    fn output(&self, line: &str) -> Output {
+        self.shell(line).output().expect("the shell starts")
+    }
+
+    /// Waits until the problems meet a condition, and returns them.
+    fn waits_for(&self, what: &str, is_met: impl Fn(&[Problem]) -> bool) -> Vec<Problem> {
+        eventually(what, HANG_LIMIT, || {
+            let shown = self.output("cairn status --json").stdout;
+            let report: StatusReport =
+                serde_json::from_slice(&shown).map_err(|why| why.to_string())?;
+            if is_met(&report.problems) {
+                Ok(report.problems)
+            } else {
+                Err(format!("{:#?}", report.problems))
+            }
+        })
+    }
+
+    /// Waits for a problem of this kind.
+    pub(crate) fn sees(&self, kind: ProblemKind) -> Problem {
+        let problems = self.waits_for(&format!("{kind:?} is shown"), |problems| {
+            problems.iter().any(|problem| problem.kind == kind)
+        });
+        let found = problems.into_iter().find(|problem| problem.kind == kind);
+        found.expect("it is shown")
+    }
+
+    /// Waits until this kind is the only alarm, apart from what the store refuses because of it.
+    fn sees_only(&self, kind: ProblemKind) -> Problem {
+        self.waits_for(&format!("only {kind:?} is shown"), |problems| {
+            let alarms = problems.iter().filter(|problem| {
+                problem.severity != Severity::Notice && problem.title != "Writes are refused"
+            });
+            alarms.map(|problem| problem.kind).eq([kind])
+        });
+        self.sees(kind)
+    }
+
+    /// Waits until the status lacks this kind, and says of nothing that it cannot be reached or read.
+    pub(crate) fn sees_the_end_of(&self, kind: ProblemKind) {
+        self.waits_for(&format!("{kind:?} ends"), |problems| {
+            problems
+                .iter()
+                .all(|problem| problem.kind != kind && !problem.title.contains("cannot be rea"))
+        });
+    }
+
+    /// Runs the command of a problem, and returns its output.
+    pub(crate) fn follows(&self, problem: &Problem) -> String {
+        must_run(
+            &mut self.shell(
+                problem
+                    .command
+                    .as_deref()
+                    .expect("the problem has a command"),
+            ),
+        )
+    }
+}
+
+#[test]
+fn a_dead_disk_is_one_problem_before_and_after_it_is_declared_lost() {
+    let mut site = Site::new(3);
+    site.add_arguments(&["--coding", "1+1"]);
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &[300_000]);
+    // The directories share a device, which only other hardware can change.
+    assert_eq!(
+        Operator::of(&server).sees(ProblemKind::Layout).command,
+        None
+    );
+    server.stop();
+    site.lose_disk(2);
+
+    let server = site.start();
+    let operator = Operator::of(&server);
+    operator.waits_for("the missing copy of the metadata is named", |problems| {
+        problems
+            .iter()
+            .any(|problem| problem.text.contains("no copy of the metadata"))
+    });
+    operator.follows(&operator.sees_only(ProblemKind::DiskFailed));
+    operator.sees_only(ProblemKind::DiskLost);
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the loss");
+}
+
+#[test]
+fn an_offline_machine_is_one_problem_and_learns_that_it_was_declared_lost() {
+    let sites = three_sites();
+    let mut servers = three_machines(&sites);
+    servers[0].wait_for_writes();
+    Objects::new(&servers[0].client, "kept").write(&servers[0].client, &[300_000]);
+    let (operator, id) = (Operator::of(&servers[0]), sites[2].node_id());
+    must_run(&mut servers[0].admin(&["node", "maintenance", &id]));
+    servers.remove(2).stop();
+    assert_eq!(
+        operator
+            .sees_only(ProblemKind::MachineInMaintenance)
+            .command,
+        None
+    );
+
+    must_run(&mut servers[0].admin(&["node", "maintenance", &id, "--end"]));
+    let command = operator
+        .sees_only(ProblemKind::MachineOffline)
+        .command
+        .unwrap();
+    // The last heartbeat can be a moment younger than the last report, and the command waits for both to age.
+    eventually(&command, HANG_LIMIT, || {
+        let output = operator.output(&command);
+        output
+            .status
+            .success()
+            .then_some(())
+            .ok_or_else(|| format!("{output:?}"))
+    });
+    operator.sees_the_end_of(ProblemKind::MachineOffline);
+    operator.sees(ProblemKind::DiskLost);
+
+    let removed = sites[2].launch();
+    Operator::of(&removed).waits_for("the server knows of its removal", |problems| {
+        matches!(problems, [only] if only.text.contains("declared lost or removed from its cluster"))
+    });
+}
+
+#[test]
+fn a_store_without_redundancy_is_advised_a_scheme_that_fits_its_disks() {
+    let mut site = Site::new(2);
+    let second = site.directories.pop().unwrap();
+    let server = site.start();
+    assert_eq!(
+        Operator::of(&server)
+            .sees(ProblemKind::NoRedundancy)
+            .command,
+        None
+    );
+    server.stop();
+
+    site.directories.push(second);
+    let server = site.start();
+    let operator = Operator::of(&server);
+    operator.waits_for("a command is advised", |problems| {
+        problems.iter().any(|problem| problem.command.is_some())
+    });
+    operator.follows(&operator.sees(ProblemKind::NoRedundancy));
+    operator.sees_the_end_of(ProblemKind::NoRedundancy);
+}
+
+#[test]
+fn garbage_collection_resumes_when_the_advised_disk_is_declared_lost() {
+    let mut site = Site::new(3);
+    site.add_arguments(&["--coding", "1+1"]);
+    site.start().stop();
+    must_run(
+        Command::new(binary::cairn())
+            .arg("restore")
+            .arg(&site.directories[0]),
+    );
+    site.directories.pop();
+
+    let server = site.launch();
+    let operator = Operator::of(&server);
+    operator.sees(ProblemKind::CollectionPaused);
+    operator.follows(&operator.sees(ProblemKind::DiskFailed));
+    operator.sees_the_end_of(ProblemKind::CollectionPaused);
+}
+
+#[test]
+fn the_advice_about_backups_names_their_target() {
+    let site = Site::new(1);
+    let server = site.start();
+    let operator = Operator::of(&server);
+    let (target, away) = (site.home().join("Anna's backups"), site.home().join("away"));
+    let prune = || {
+        let mut command = backup(&server, "prune");
+        command.arg(&target).args(["--keep", "9"]);
+        command
+    };
+    must_run(backup(&server, "create").arg(&target));
+    assert_eq!(operator.sees(ProblemKind::BackupTargetUnsafe).command, None);
+
+    fs::rename(&target, &away).unwrap();
+    fs::write(&target, "").unwrap();
+    must_fail(backup(&server, "create").arg(&target));
+    must_fail(&mut prune());
+    let failed = operator.sees(ProblemKind::BackupFailed);
+    // A prune deletes backups, so the status leaves its options to the operator.
+    assert_eq!(operator.sees(ProblemKind::BackupUpkeepFailed).command, None);
+    fs::remove_file(&target).unwrap();
+    fs::rename(&away, &target).unwrap();
+    operator.follows(&failed);
+    operator.sees_the_end_of(ProblemKind::BackupFailed);
+    must_run(&mut prune());
+    operator.sees_the_end_of(ProblemKind::BackupUpkeepFailed);
+
+    for file in fs::read_dir(target.join("backups")).unwrap().flatten() {
+        if file.file_name().to_string_lossy().starts_with("1-") {
+            fs::write(file.path(), "damaged").unwrap();
+        }
+    }
+    must_fail(&mut prune());
+    let list = operator.sees(ProblemKind::BackupsDamaged).command.unwrap();
+    let operator = operator.with(&format!("CAIRN_DIR={}", site.directories[0].display()));
+    let listed = String::from_utf8(operator.output(&list).stdout).unwrap();
+    assert!(listed.contains("unreadable"), "{listed}");
+}
+
+#[test]
+fn a_long_pause_asks_for_the_clock_and_for_a_backup() {
+    let Some(faketime) = Tool::Faketime.find() else {
+        return skip::missing_tool("faketime");
+    };
+    let library =
+        must_run(Command::new(faketime).args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]));
+    let mut site = Site::new(1);
+    let server = site.start();
+    must_run(backup(&server, "create").arg(site.home().join("target")));
+    server.stop();
+
+    let preload = format!("LD_PRELOAD={}", library.trim());
+    let later = [
+        preload.as_str(),
+        "FAKETIME=+9d",
+        "FAKETIME_DONT_FAKE_MONOTONIC=1",
+    ];
+    site.set_variables(&later);
+    let server = site.launch();
+    let operator = later
+        .into_iter()
+        .fold(Operator::of(&server), Operator::with);
+    let doubt = operator.sees(ProblemKind::StoreTime).text;
+    must_run(&mut operator.shell(doubt.split('`').nth(1).expect(&doubt)));
+    operator.sees_the_end_of(ProblemKind::StoreTime);
+    operator.follows(&operator.sees(ProblemKind::BackupOverdue));
+    operator.sees_the_end_of(ProblemKind::BackupOverdue);
+}
+
+#[test]
+fn a_site_without_its_option_is_told_the_option() {
+    let mut places = Place::two();
+    Pair::start(&places).join();
+    let arguments = std::mem::take(&mut places[0].site.arguments);
+    let server = places[0].site.launch();
+    let operator = Operator::of(&server);
+    let problem = operator.sees(ProblemKind::SitesCutOff);
+    assert!(problem.text.contains("--sites"), "{problem:?}");
+    let listed = operator.output(&problem.command.unwrap()).stdout;
+    assert!(String::from_utf8_lossy(&listed).contains("west"));
+    drop(server);
+
+    places[0].site.arguments = arguments;
+    let server = places[0].site.launch();
+    Operator::of(&server).sees_the_end_of(ProblemKind::SitesCutOff);
+}
