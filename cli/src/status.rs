@@ -228,9 +228,31 @@ impl StatusReport {
         for problem in problem.into_iter().chain(also_refused) {
             self.problems
                 .retain(|other| sentence(&other.title) != problem.text);
+            let problem = self.with_space_advice(problem);
             self.problems.insert(0, problem);
         }
         self.problems.sort_by_key(|problem| problem.severity);
+    }
+
+    /// Makes one entry of a refusal for lack of space and the problem that explains it. The disks report their space a few
+    /// seconds after they begin to refuse writes, so that problem can still be missing.
+    fn with_space_advice(&mut self, refusal: Problem) -> Problem {
+        // Every reason that is a lack of space names this option.
+        if !refusal.text.contains("--keep-free") {
+            return refusal;
+        }
+        let is_space = |problem: &mut Problem| problem.kind == ProblemKind::Space;
+        let (text, command) = match self.problems.extract_if(.., is_space).next() {
+            Some(space) => (format!("{}. {}", space.title, space.text), space.command),
+            None => (refusal.text, None),
+        };
+        ProblemKind::Space
+            .problem(refusal.severity, refusal.title, text)
+            .with_command(command.unwrap_or_else(|| "cairn admin space".to_owned()))
+    }
+
+    fn refuses_writes(&self) -> bool {
+        self.health.status.as_deref() == Some("read-only") || self.health.write_error.is_some()
     }
 
     fn is_less_tolerant(&self) -> bool {

@@ -107,7 +107,14 @@ impl StoreSettings {
         let found = match (self.keys, &self.dir) {
             (KeysFrom::Directory, Some(dir)) => {
                 let why = "it has no root credentials. Name the first data directory of a server with --dir. A new member has them only after it has joined, and its log says what it waits for";
-                let root = Credentials::read(dir)?.ok_or_else(|| Fatal::new(dir.display(), why))?;
+                let unreadable = |error| {
+                    Fatal::new(
+                        error,
+                        "if this disk has failed, name another data directory with --dir",
+                    )
+                };
+                let root = Credentials::read(dir).map_err(unreadable)?;
+                let root = root.ok_or_else(|| Fatal::new(dir.display(), why))?;
                 Some(KeySource::fixed(&root.access_key, &root.secret_key, None))
             }
             (KeysFrom::Directory, None) => None,

@@ -63,7 +63,7 @@ impl Screen {
         match &report.overview {
             Some(overview) => {
                 screen.text("");
-                screen.summary(overview, detail);
+                screen.summary(report, overview, detail);
                 screen.sites(report);
                 parts::add(&mut screen, &overview.cluster, detail);
             }
@@ -113,7 +113,7 @@ impl Screen {
         }
     }
 
-    fn summary(&mut self, overview: &ClusterOverview, detail: Detail) {
+    fn summary(&mut self, report: &StatusReport, overview: &ClusterOverview, detail: Detail) {
         let cluster = &overview.cluster;
         if let (Some(capacity), Some(scheme)) = (&cluster.capacity, &cluster.coding) {
             let [free, all, raw] = [
@@ -123,12 +123,13 @@ impl Screen {
             ]
             .map(size);
             let about = if capacity.estimated { "about " } else { "" };
-            self.field(
-                "Capacity",
-                &format!(
-                    "{free} free of {all} for objects; {about}{raw} raw, erasure coding {scheme}"
-                ),
-            );
+            let space = if report.refuses_writes() {
+                format!("{all} for objects, but none is available for uploads")
+            } else {
+                format!("{free} free of {all} for objects")
+            };
+            let text = format!("{space}; {about}{raw} raw, erasure coding {scheme}");
+            self.field("Capacity", &text);
             if detail != Detail::OneScreen {
                 for unusable in capacity
                     .unusable

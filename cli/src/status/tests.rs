@@ -110,6 +110,30 @@ fn a_degraded_store_says_when_it_also_refuses_writes() {
 }
 
 #[test]
+fn a_full_store_is_one_problem_with_a_command_even_before_the_disks_report() {
+    let explained = ProblemKind::Space
+        .problem(Severity::Warning, "Low on free space: /mnt/a", "The cause.")
+        .with_command("cairn du s3://photos");
+    for (problems, command) in [
+        (vec![], "cairn admin space"),
+        (vec![explained], "cairn du s3://photos"),
+    ] {
+        let mut report = report("read-only", 6, 0);
+        report.health.reason =
+            Some("the disks are full up to their reserve (--keep-free)".to_owned());
+        report.problems = problems;
+        report.add_health();
+        let [only] = report.problems.as_slice() else {
+            panic!("{:?}", report.problems)
+        };
+        assert_eq!(
+            (only.severity, only.command.as_deref()),
+            (Severity::Critical, Some(command))
+        );
+    }
+}
+
+#[test]
 fn a_shard_that_a_move_has_delayed_raises_no_alarm_unless_a_disk_is_missing() {
     let needs_attention = |moving_slots: u32, warning: Option<&str>, ready: bool| {
         let mut report = report("ok", 3, 0);

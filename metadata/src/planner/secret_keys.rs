@@ -7,7 +7,7 @@
 //!  later         ──> members that do not have the key yet get it
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ const IDLE: Duration = Duration::from_secs(5);
 /// How long a new key waits for members that do not answer. An operator may have given a key to one of them, which would
 /// be refused later. Users cannot be added or changed during this time.
 const FOR_MEMBERS: Duration = Duration::from_secs(120);
+/// The failed attempts to give a member the master key after which the log names the member.
+const FAILURES_BEFORE_WARNING: u32 = 5;
 
 /// The task that encrypts secret keys.
 pub(super) struct SecretKeys {
@@ -38,8 +40,8 @@ pub(super) struct SecretKeys {
     /// The members that are known to have the master key. Every step asks them again, because a member that restarts
     /// loses a key that it had in memory only.
     holders: BTreeSet<u64>,
-    /// The members that did not confirm the key, which the log has named.
-    without_key: BTreeSet<u64>,
+    /// How often in a row each member has not confirmed the key.
+    without_key: BTreeMap<u64, u32>,
     /// When the first attempt to choose a key found that a member does not answer.
     waits_since: Option<Duration>,
 }
@@ -81,7 +83,7 @@ impl SecretKeys {
         Self {
             metadata,
             holders: BTreeSet::new(),
-            without_key: BTreeSet::new(),
+            without_key: BTreeMap::new(),
             waits_since: None,
         }
     }
@@ -220,8 +222,10 @@ impl SecretKeys {
                     self.without_key.remove(&member.id);
                 }
                 Err(error) => {
-                    // A member may be away for days, so the log names it once.
-                    if self.without_key.insert(member.id) {
+                    // A member may be away for days, so the log names it once. One that is joining fails the first attempts.
+                    let failures = self.without_key.entry(member.id).or_default();
+                    *failures = failures.saturating_add(1);
+                    if *failures == FAILURES_BEFORE_WARNING {
                         tracing::warn!(%error, "a metadata node does not have the master key");
                     }
                 }

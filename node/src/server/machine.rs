@@ -137,6 +137,9 @@ async fn follow(
     has_answered.notify_one();
     let tell = async {
         clock.sleep(REPORTS_WITHIN).await;
+        if let Some(peers) = &settings.machine.peers {
+            survival::await_forming(metadata, peers.addresses.len(), clock).await;
+        }
         if let Err(error) = survival::tell(metadata, settings.notify).await {
             tracing::warn!(%error, "the cluster did not say what it survives");
         }

@@ -22,6 +22,8 @@ pub(crate) struct MetadataSize {
     bytes: u64,
     /// The bytes of all files outside the segments at that time.
     outside: u64,
+    /// The part of `outside` that is no file, but that the file system keeps for itself or for root.
+    withheld: u64,
 }
 
 impl Volume {
@@ -37,9 +39,15 @@ impl Volume {
         };
         let names = self.settings.metadata_folders.iter();
         let folders = names.map(|name| parent.join(name));
+        let withheld = rustix::fs::statvfs(parent).map_or(0, |stat| {
+            stat.f_bfree
+                .saturating_sub(stat.f_bavail)
+                .saturating_mul(stat.f_frsize)
+        });
         MetadataSize {
             bytes: allocated_bytes(folders.collect()),
             outside,
+            withheld,
         }
     }
 
@@ -58,8 +66,11 @@ impl Volume {
         DiskUsage {
             garbage: room.allocated.saturating_sub(room.live + room.unfilled),
             metadata: room.metadata.bytes,
-            other_files: room.total.saturating_sub(room.free + own) / sharers,
-            reserve: reserve / sharers,
+            other_files: room
+                .total
+                .saturating_sub(room.free + own + room.metadata.withheld)
+                / sharers,
+            reserve: (reserve + room.metadata.withheld) / sharers,
             extra_reserve: reserve.saturating_sub(usual.headroom(room.total)) / sharers,
             free: (available - reserve) / sharers,
         }

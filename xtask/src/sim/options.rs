@@ -79,6 +79,9 @@ impl Options {
         }
     }
 
+    /// The seed of the short run, whose layout has enough voters to promise a failure.
+    pub(crate) const SHORT_LAYOUT: u64 = 3;
+
     /// The promises of the status in the layout of a seed. Ten consecutive seeds have all layouts.
     pub(crate) fn of_layout(seed: u64) -> Self {
         Self {
@@ -114,9 +117,9 @@ impl Options {
             loss: true,
             ..Self::of_one_storm(seed, 1)
         });
-        let layouts = (2..=10).map(Self::of_layout);
+        let layouts = (1..=10).filter(|seed| *seed != Self::SHORT_LAYOUT);
         let all = several.into_iter().chain(losses).chain(single);
-        all.chain(layouts).collect()
+        all.chain(layouts.map(Self::of_layout)).collect()
     }
 
     /// The hunt of the long run.

@@ -32,7 +32,11 @@ pub(super) fn jobs(program: &Path) -> Vec<Job> {
     let short = short.map(|(suffix, length)| job(&Options::of_short_test(), suffix, length));
     let long = Options::of_long_tests().into_iter();
     let long = long.map(|options| job(&options, "", Length::Long));
-    let layout = job(&Options::of_layout(1), "", Length::Short);
+    let layout = job(
+        &Options::of_layout(Options::SHORT_LAYOUT),
+        "",
+        Length::Short,
+    );
     short.into_iter().chain([layout]).chain(long).collect()
 }
 

@@ -41,7 +41,8 @@ const room = (cluster) => {
   const { capacity } = cluster
   if (capacity) {
     const all = `${capacity.estimated ? 'about ' : ''}${bytes(capacity.object_bytes)}`
-    return tile('Free space for objects', bytes(capacity.free_bytes), `of ${all}; raw capacity ${bytes(capacity.disk_bytes)}`)
+    const warning = cluster.tolerance?.uploads === null ? '; uploads may fail now' : ''
+    return tile('Free space for objects', bytes(capacity.free_bytes), `of ${all}; raw capacity ${bytes(capacity.disk_bytes)}${warning}`)
   }
   // A gateway of 0.1.0 behind the same load balancer reports only the disks.
   const [free, total] = space(cluster.disks)

@@ -266,7 +266,8 @@ impl NamedCluster<'_> {
     fn is_only_filled(&self, fault: &ClusterFault) -> bool {
         let path = Some(fault.part.as_str());
         let mut disks = self.cluster.disks.iter();
-        self.fault_at("metadata-disk", &fault.node, path).is_none()
+        let metadata = self.fault_at("metadata-disk", &fault.node, path);
+        metadata.is_none_or(|fault| fault.problem.starts_with("the disk is nearly full"))
             && disks.any(|disk| {
                 disk.node == fault.node
                     && disk.path() == path
@@ -277,7 +278,7 @@ impl NamedCluster<'_> {
     fn of_fault(&self, fault: &ClusterFault) -> Option<Problem> {
         let kind = match fault.kind.as_str() {
             "shard-disk" | "metadata-disk" if self.is_included(fault) => return None,
-            "shard-disk" if self.is_only_filled(fault) => return None,
+            "shard-disk" | "metadata-disk" if self.is_only_filled(fault) => return None,
             "shard-disk" => "Disk problem",
             "metadata-disk" => "Metadata disk problem",
             "link" => "Broken link",

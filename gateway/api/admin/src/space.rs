@@ -228,10 +228,8 @@ impl IncludedDisks<'_> {
         let advice = format!(
             "Delete or move them, but never touch Cairn's own files. Find them on {machine}:"
         );
-        let command = format!(
-            "du -xah -d 1 \"$(stat -c %m {})\"",
-            quoted(&report.directory)
-        );
+        let directory = quoted(report.directory.trim_end_matches("/shards"));
+        let command = format!("du -xah -d 1 {directory} \"$(stat -c %m {directory})\"");
         advised(holder, bytes, advice, command)
     }
 }
@@ -323,7 +321,7 @@ mod tests {
         assert_eq!(sizes(&first), [50, 150, 0, 0, 0, 110, 90, 50, 550, 0]);
         assert_eq!(
             first.holders[8].command.as_deref(),
-            Some(r#"du -xah -d 1 "$(stat -c %m '/mnt/it'\''s 1')""#)
+            Some(r#"du -xah -d 1 '/mnt/it'\''s 1' "$(stat -c %m '/mnt/it'\''s 1')""#)
         );
     }
 

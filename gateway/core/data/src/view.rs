@@ -154,9 +154,7 @@ impl View {
             ));
         }
         if answer.partitions.is_empty() {
-            return Err(QueryError::Unavailable(
-                error::AWAITS_DISKS.to_owned(),
-            ));
+            return Err(QueryError::Unavailable(error::AWAITS_DISKS.to_owned()));
         }
         let tables = tables(&answer)?;
         let loss = loss_rule(&answer)?;
@@ -524,8 +522,11 @@ impl Views {
             let stale = self.cached();
             let refreshed = self.newer_than(stale.as_ref()).await;
             status.end_with(&refreshed);
-            if let Err(error) = refreshed {
-                tracing::warn!(%error, "the cluster view could not be refreshed");
+            match refreshed {
+                Ok(_) => {}
+                // A cluster that is being formed has no view yet, which `/health` reports.
+                Err(QueryError::Unavailable(why)) if why == error::AWAITS_DISKS => {}
+                Err(error) => tracing::warn!(%error, "the cluster view could not be refreshed"),
             }
         }
     }
