@@ -394,7 +394,7 @@ fn lacks_only_copy(fault: &ClusterFault) -> bool {
 }
 
 /// Quotes a text, unless a shell takes it as one plain word.
-fn shell_word(text: &str) -> String {
+pub(crate) fn shell_word(text: &str) -> String {
     if text
         .chars()
         .all(|letter| letter.is_alphanumeric() || "/:@._-".contains(letter))

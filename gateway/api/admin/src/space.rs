@@ -17,6 +17,7 @@ use cairn_wire::metadata::DiskUsage;
 pub use self::contents::ContentSurvey;
 pub(crate) use self::contents::StoreContents;
 use self::contents::{HeldBytes, scale};
+use crate::problems::shell_word;
 
 /// Less than this is not worth any advice.
 const FREEABLE_MIN: u64 = 1 << 20;
@@ -111,16 +112,6 @@ fn advised(
     }
 }
 
-/// Returns the text as one word of a shell.
-fn quoted(text: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/:@._-".contains(letter);
-    if text.chars().all(is_plain) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
-}
-
 /// The holders of object data, which take `stored` bytes together. `{name}` is the bucket or account that has the most.
 fn of_contents(contents: &StoreContents, stored: u64) -> Vec<SpaceHolder> {
     let of = |kind, title, held: &HeldBytes, advice: &str, command: &str| {
@@ -129,7 +120,7 @@ fn of_contents(contents: &StoreContents, stored: u64) -> Vec<SpaceHolder> {
             object_bytes: Some(held.total),
             ..holder(kind, title, disk_bytes)
         };
-        let named = |text: &str| text.replace("{name}", &quoted(&held.largest));
+        let named = |text: &str| text.replace("{name}", &shell_word(&held.largest));
         advised(holder, disk_bytes, named(advice), named(command))
     };
     vec![
@@ -228,7 +219,7 @@ impl IncludedDisks<'_> {
         let advice = format!(
             "Delete or move them, but never touch Cairn's own files. Find them on {machine}:"
         );
-        let directory = quoted(report.directory.trim_end_matches("/shards"));
+        let directory = shell_word(report.directory.trim_end_matches("/shards"));
         let command = format!("du -xah -d 1 {directory} \"$(stat -c %m {directory})\"");
         advised(holder, bytes, advice, command)
     }
