@@ -43,6 +43,8 @@ struct State {
     troubles: Vec<Trouble>,
     /// An object that appears after the next listing.
     next: Option<(String, Object)>,
+    /// The `Date` of the responses.
+    date: Option<Timestamp>,
 }
 
 /// The bucket `photos`.
@@ -59,7 +61,14 @@ impl OldBucket {
             ..State::default()
         }));
         let shared = Arc::clone(&state);
-        let answer = move |head: &str, _: &str| shared.lock().unwrap().answer(head);
+        let answer = move |head: &str, _: &str| {
+            let mut state = shared.lock().unwrap();
+            let mut reply = state.answer(head);
+            if let Some(date) = state.date {
+                write!(reply.headers, "Date: {}\r\n", date.to_http_date()).unwrap();
+            }
+            reply
+        };
         let address = listen(answer).await;
         let bucket = Self {
             url: format!("http://{address}"),
@@ -78,6 +87,10 @@ impl OldBucket {
     pub(crate) fn put(&self, key: &str, parts: &[&str], millis: u64) {
         let object = object(parts, millis);
         self.state().objects.insert(key.to_owned(), vec![object]);
+    }
+
+    pub(crate) fn set_date(&self, millis: u64) {
+        self.state().date = Some(Timestamp::from_millis(millis));
     }
 
     /// Adds versions to a key. One without content is a delete marker.

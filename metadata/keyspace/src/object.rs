@@ -149,6 +149,8 @@ pub struct ListedRow<'a> {
     pub modified_ms: u64,
     /// When another store wrote the version, or 0.
     pub original_ms: u64,
+    /// The time that the other store reports, or 0.
+    pub source_ms: u64,
     /// The time that the object had before it was renamed, or 0.
     pub kept_ms: u64,
     /// The storage class.
@@ -203,6 +205,21 @@ impl<'a> ListedRow<'a> {
         }
     }
 
+    /// Returns the time that the other store reports for an imported version, if the row tells it for certain.
+    ///
+    /// Rows from before feature level 27 have only `original_ms`, which was lowered to the time of the commit, or to the
+    /// creation of the multipart upload.
+    #[must_use]
+    pub fn certain_source_ms(&self) -> Option<u64> {
+        if self.original_ms == 0 {
+            None
+        } else if self.source_ms != 0 {
+            Some(self.source_ms)
+        } else {
+            (self.original_ms < self.modified_ms && !self.multipart).then_some(self.original_ms)
+        }
+    }
+
     fn read(&mut self, row: &'a [u8]) -> Option<()> {
         for field in Fields::of(row) {
             match field? {
@@ -229,6 +246,7 @@ impl<'a> ListedRow<'a> {
                 (9, Value::Bytes(lock)) => self.lock = Some(lock),
                 (30, Value::Bytes(encryption)) => self.encryption = Some(encryption),
                 (40, Value::Number(original_ms)) => self.original_ms = original_ms,
+                (42, Value::Number(source_ms)) => self.source_ms = source_ms,
                 (80, Value::Number(kept_ms)) => self.kept_ms = kept_ms,
                 _ => {}
             }
@@ -344,6 +362,7 @@ mod tests {
                 ..Encryption::default()
             }),
             original_ms: 6,
+            source_ms: 9,
             kept_ms: 4,
             ..Attributes::default()
         };
@@ -370,6 +389,7 @@ mod tests {
             length: 7,
             modified_ms: 8,
             original_ms: 6,
+            source_ms: 9,
             kept_ms: 4,
             storage_class: b"STANDARD_IA",
             etag: b"e",

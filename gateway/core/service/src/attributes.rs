@@ -61,10 +61,15 @@ pub(crate) fn from_headers(mut headers: ObjectHeaders) -> wire::Attributes {
         user_metadata: headers.metadata.into_iter().map(pair).collect(),
         tags: tag_rows(&headers.tags),
         storage_class: headers.storage_class.unwrap_or_default(),
-        original_ms: imported.map_or(0, |one| one.written.millis()),
+        original_ms: imported.map_or(0, |one| original_ms(one.written)),
         awaits_newer: imported.is_some_and(|one| one.awaits_newer),
         ..Default::default()
     }
+}
+
+/// Converts the time of a version in another store. Zero would mean that a client has written the version.
+pub(crate) fn original_ms(written: Timestamp) -> u64 {
+    written.millis().max(1)
 }
 
 /// Returns when a version was written, as clients see it. Another store may have written an imported version long before

@@ -234,8 +234,9 @@ impl Service {
         let mut there = self.old_store.list(self, source, list).await?;
         let invalid = || S3Error::new(Code::InternalError);
         let end = there.end().map(str::to_owned);
-        let keys = here.listed().ok_or_else(invalid)?;
-        let keys = keys.iter().map(|object| object.key);
+        let objects = here.listed().ok_or_else(invalid)?;
+        self.remove_replaced(access, &objects, &mut there).await?;
+        let keys = objects.iter().map(|object| object.key);
         let prefixes = here.common_prefixes.iter();
         let prefixes = prefixes.filter_map(|prefix| std::str::from_utf8(prefix).ok());
         let known: BTreeSet<&str> = keys.chain(prefixes).collect();
@@ -281,7 +282,7 @@ fn merge(
         entries.insert(listed.key, Entry::Object(listed));
     }
     for object in here.listed()? {
-        // An older version is shown until the newest one is here.
+        // An imported version can be outdated. The keys that clients have replaced are no longer in `there`.
         let is_newer = |entry: &Entry<'_>| match entry {
             Entry::Object(other) => other.modified_ms > object.modified_ms,
             Entry::Prefix => false,

@@ -14,7 +14,10 @@ use crate::Service;
 
 impl Service {
     /// Returns the time of the last entry of the metadata. The clock of a gateway may be wrong.
-    pub(crate) async fn metadata_time(&self) -> Result<u64, S3Error> {
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn metadata_time(&self) -> Result<u64, S3Error> {
         // No bucket has a higher ID, so the answer has only the time.
         let query = wire::ListConfigured {
             kind: 0,

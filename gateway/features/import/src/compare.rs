@@ -33,8 +33,10 @@ use cairn_service::access::Entry;
 use cairn_service::{BucketAccess, Service};
 use serde::{Deserialize, Serialize};
 
-use self::matching::{Finding, Matched, Own, match_versions};
-use super::record::ImportRecord;
+use self::matching::{Finding, Matched, match_versions};
+use super::handover::Handovers;
+use super::history::{Held, is_alike};
+use super::record::{ImportRecord, SourceId};
 use super::step::load_of;
 use super::{Import, MINIO_VOLUME, Specification, TRIES, may_pass};
 
@@ -94,11 +96,11 @@ impl<T> Keys<T> {
 struct Key {
     key: String,
     there: Vec<StoredVersion>,
-    here: Vec<Own>,
+    here: Vec<Held>,
 }
 
 /// Takes the keys of which both stores are known.
-fn take_known(there: &mut Keys<StoredVersion>, here: &mut Keys<Own>) -> Vec<Key> {
+fn take_known(there: &mut Keys<StoredVersion>, here: &mut Keys<Held>) -> Vec<Key> {
     let bound = [there.bound(), here.bound()];
     let bound = bound.into_iter().flatten().min().cloned();
     let is_known = |key: &String| bound.as_ref().is_none_or(|bound| key <= bound);
@@ -128,6 +130,7 @@ struct CompareStep {
     access: BucketAccess,
     now: Timestamp,
     has_other_sources: bool,
+    handovers: Handovers,
 }
 
 /// A step of the job.
@@ -145,6 +148,8 @@ struct Comparison<'a> {
     prefix: &'a str,
     now: Timestamp,
     has_other_sources: bool,
+    source_id: SourceId,
+    handovers: &'a Handovers,
 }
 
 /// What the comparison of a key has found.
@@ -265,6 +270,9 @@ impl Comparison<'_> {
             Purpose::Delete => Matched::default(),
         };
         compared.tally.skipped = matched.only_here;
+        if self.purpose == Purpose::Compare && !has_versions {
+            compared.tally.failures.extend(self.conflict(key));
+        }
         match self
             .withdrawn(key, there, has_versions, &mut compared.tally)
             .await
@@ -304,6 +312,20 @@ impl Comparison<'_> {
         compared
     }
 
+    /// Returns the conflict of an object without versions in the source. With versions, each hidden version is a difference.
+    fn conflict(&self, key: &Key) -> Option<Failure> {
+        // A takeover by an earlier release has recorded no handover, but nobody writes to the volume.
+        if self.store.local().is_some() && self.handovers.is_empty() {
+            return None;
+        }
+        let (object, newest) = (key.there.last()?, key.here.last()?);
+        let conflict = self
+            .handovers
+            .conflict(&self.source_id, &[object], &key.here);
+        let conflict = conflict.filter(|_| !is_alike(object, newest))?;
+        Some(self.failure(&key.key, None, conflict))
+    }
+
     /// Returns what is different about a version.
     async fn finding(&self, finding: &Finding<'_>) -> Result<Option<S3Error>, S3Error> {
         match finding {
@@ -337,6 +359,8 @@ impl CompareStep {
             prefix: &self.specification.prefix,
             now: self.now,
             has_other_sources: self.has_other_sources,
+            source_id: self.specification.source_id(),
+            handovers: &self.handovers,
         }
     }
 
@@ -494,6 +518,7 @@ impl Kind for Compare {
         let record = ImportRecord::read(work.service, access.bucket()).await?;
         let step = Arc::new(CompareStep {
             has_other_sources: record.has_other_sources(&specification.source_id()),
+            handovers: record.handovers,
             purpose: self.purpose,
             work: Arc::clone(work.shared),
             specification,
@@ -535,7 +560,7 @@ impl Kind for Compare {
 mod tests {
     use super::*;
 
-    fn keys(names: &[&str], is_end: bool) -> Keys<Own> {
+    fn keys(names: &[&str], is_end: bool) -> Keys<Held> {
         let keys = names.iter().map(|name| ((*name).to_owned(), Vec::new()));
         Keys {
             keys: keys.collect(),

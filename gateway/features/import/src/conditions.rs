@@ -53,12 +53,8 @@ mod tests {
     #[test]
     fn a_write_expects_the_newest_version() {
         let marker = Held {
-            id: cairn_s3::VersionId::Null,
-            modified: cairn_s3::Timestamp::from_millis(1),
-            length: 0,
-            etag: "e".into(),
-            hides_md5: false,
             is_delete_marker: true,
+            ..crate::history::tests::here(1, "e")
         };
         assert_eq!(Newest::of(Some(&marker)), Newest::Nothing);
         let object = Held {

@@ -7,6 +7,7 @@ use cairn_s3::client::StoredVersion;
 use cairn_s3::{Code, S3Error};
 use futures_util::future::join_all;
 
+use super::missing::Missing;
 use super::object::Transfer;
 use super::{Cursor, keys, may_pass};
 
@@ -57,6 +58,10 @@ impl Transfer<'_> {
     async fn foresee(&self, versions: &[StoredVersion]) -> Result<Option<Effect>, S3Error> {
         let is_object = |version: &StoredVersion| !version.is_delete_marker;
         let missing = match self.missing(versions).await {
+            Ok(Some(Missing {
+                conflict: Some(conflict),
+                ..
+            })) => return Err(conflict),
             Ok(Some(missing)) => missing,
             Ok(None) => return Ok(None),
             // The import would create the bucket.

@@ -11,22 +11,88 @@
 //! ```
 //!
 //! An older version can therefore never pass for the object.
+//!
+//! Times only identify versions. Which of two stores wrote later decides nothing, because their clocks differ.
 
 use cairn_s3::client::StoredVersion;
 use cairn_s3::{Timestamp, VersionId};
+use cairn_service::listings::ListedVersion;
 
 use super::plan::md5;
+
+/// A source whose clock is further ahead than this refuses Cairn's signatures.
+const SOURCE_AHEAD_MAX_MS: u64 = 15 * 60 * 1_000;
+
+/// Who has written a version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Provenance {
+    Client,
+    /// An import, of a version with this time in the source.
+    Import(Timestamp),
+    /// An import below feature level 27, which may have stored the present instead of a time in the future.
+    ClampedImport,
+}
 
 /// A version that the bucket of the import has already.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Held {
     pub(super) id: VersionId,
+    /// The time that clients see, or that of a rename.
     pub(super) modified: Timestamp,
+    pub(super) provenance: Provenance,
     pub(super) length: u64,
     pub(super) etag: String,
     /// Whether the ETag tells nothing about the bytes.
     pub(super) hides_md5: bool,
     pub(super) is_delete_marker: bool,
+}
+
+impl Held {
+    pub(super) fn of(listed: &ListedVersion<'_>) -> Self {
+        Self {
+            id: listed.version_id,
+            modified: listed.written,
+            provenance: match listed.source_time {
+                Some(time) => Provenance::Import(time),
+                None if listed.is_imported => Provenance::ClampedImport,
+                None => Provenance::Client,
+            },
+            length: listed.object.size,
+            etag: listed.object.etag.to_owned(),
+            hides_md5: listed.hides_md5,
+            is_delete_marker: listed.is_delete_marker,
+        }
+    }
+
+    pub(super) fn is_imported(&self) -> bool {
+        self.provenance != Provenance::Client
+    }
+
+    /// Returns whether both versions are delete markers, or objects with the same ETag.
+    pub(super) fn has_content_of(&self, there: &StoredVersion) -> bool {
+        self.is_delete_marker == there.is_delete_marker
+            && (self.is_delete_marker || (self.length, &self.etag) == (there.length, &there.etag))
+    }
+
+    /// Returns whether this version has the time of a version in the source, or may have lost that time by clamping.
+    fn has_time_of(&self, there: &StoredVersion) -> bool {
+        // Rows cannot store the time zero.
+        let there_ms = there.modified.millis().max(1);
+        match self.provenance {
+            Provenance::Import(time) => time.millis() == there_ms,
+            Provenance::Client => self.modified.millis() == there_ms,
+            Provenance::ClampedImport => match there_ms.checked_sub(self.modified.millis()) {
+                None => false,
+                Some(0) => true,
+                Some(_) if self.is_delete_marker => true,
+                // No row of a multipart object shows that it was clamped, so a later upload of the same file would match too.
+                Some(lost_ms) => {
+                    self.has_content_of(there)
+                        && (!self.etag.contains('-') || lost_ms <= SOURCE_AHEAD_MAX_MS)
+                }
+            },
+        }
+    }
 }
 
 /// A delete marker in the place of a version that could not be copied.
@@ -44,10 +110,10 @@ pub(super) struct StandIn {
 pub(super) struct History {
     /// How many versions, from the oldest on, need no transfer.
     pub(super) done: usize,
-    /// Whether the key was written or deleted here after its newest version there. Then it is left alone.
-    pub(super) is_ahead: bool,
-    /// What `done` would be otherwise.
-    pub(super) done_unless_ahead: usize,
+    /// Whether the newest version here was imported, and the other store no longer has it.
+    pub(super) is_newest_withdrawn: bool,
+    /// The positions of the versions that are missing and stay so, because the newest version here is a client's.
+    pub(super) hidden: Vec<usize>,
     stand_ins: Vec<StandIn>,
     /// The positions here of the versions of the other store.
     present: Vec<Option<usize>>,
@@ -60,17 +126,15 @@ impl History {
             present: vec![None; there.len()],
             ..Self::default()
         };
-        let mut is_own = false;
         let mut previous = None;
         for (place, version) in here.iter().enumerate() {
-            is_own = !history.add(there, place, version, previous);
+            let is_known = history.add(there, place, version, previous);
+            history.is_newest_withdrawn = !is_known && version.is_imported();
             previous = Some(version);
         }
-        let newest_there = there.last().map(|version| version.modified);
-        let newest_here = here.last().map(|version| version.modified);
-        history.is_ahead = is_own && newest_here > newest_there;
-        history.done_unless_ahead = history.done;
-        if history.is_ahead {
+        if here.last().is_some_and(|newest| !newest.is_imported()) {
+            let has_no_marker = |at: &usize| history.stand_ins.iter().all(|one| one.at != *at);
+            history.hidden = (history.done..there.len()).filter(has_no_marker).collect();
             history.done = there.len();
         }
         history
@@ -112,11 +176,6 @@ impl History {
         self.present.get(at).is_some_and(Option::is_some)
     }
 
-    /// Returns whether both stores have a version in common.
-    pub(super) fn has_common(&self) -> bool {
-        self.common().next().is_some()
-    }
-
     /// Returns the positions of the versions that both stores have: those there and here.
     pub(super) fn common(&self) -> impl Iterator<Item = (usize, usize)> {
         let all = self.present.iter().enumerate();
@@ -147,10 +206,12 @@ impl History {
     }
 }
 
-/// Returns whether a delete marker here stands for a version there. Both stores would have to write at the same
-/// millisecond for this to be a mistake.
+/// Returns whether a delete marker here stands for a version there.
 fn stands_for(here: &Held, there: &StoredVersion) -> bool {
-    here.is_delete_marker && !there.is_delete_marker && here.modified == there.modified
+    here.is_imported()
+        && here.is_delete_marker
+        && !there.is_delete_marker
+        && here.has_time_of(there)
 }
 
 fn is_same(there: &StoredVersion, here: &Held) -> bool {
@@ -162,7 +223,7 @@ fn is_same(there: &StoredVersion, here: &Held) -> bool {
 
 /// Returns whether a version has the time and the length of the one here. The ETags can differ.
 pub(super) fn is_alike(there: &StoredVersion, here: &Held) -> bool {
-    there.modified == here.modified
+    here.has_time_of(there)
         && there.length == here.length
         && there.is_delete_marker == here.is_delete_marker
 }
@@ -178,13 +239,13 @@ fn is_md5(etag: &str) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    const OLD: &str = "0123456789abcdef0123456789abcdef";
-    const NEW: &str = "1123456789abcdef0123456789abcdef";
+    pub(crate) const OLD: &str = "0123456789abcdef0123456789abcdef";
+    pub(crate) const NEW: &str = "1123456789abcdef0123456789abcdef";
 
-    fn there(millis: u64, etag: &str, id: Option<&str>) -> StoredVersion {
+    pub(crate) fn there(millis: u64, etag: &str, id: Option<&str>) -> StoredVersion {
         StoredVersion {
             key: "a".into(),
             version_id: id.map(str::to_owned),
@@ -195,14 +256,29 @@ mod tests {
         }
     }
 
-    fn here(millis: u64, etag: &str) -> Held {
+    pub(crate) fn here(millis: u64, etag: &str) -> Held {
         Held {
             id: VersionId::Null,
+            provenance: Provenance::Import(Timestamp::from_millis(millis)),
             modified: Timestamp::from_millis(millis),
             length: 5,
             etag: etag.into(),
             hides_md5: false,
             is_delete_marker: false,
+        }
+    }
+
+    pub(crate) fn client(millis: u64, etag: &str) -> Held {
+        Held {
+            provenance: Provenance::Client,
+            ..here(millis, etag)
+        }
+    }
+
+    fn clamped(held: Held) -> Held {
+        Held {
+            provenance: Provenance::ClampedImport,
+            ..held
         }
     }
 
@@ -217,7 +293,7 @@ mod tests {
     /// Returns how many versions need no transfer, or `None` if the key is left alone.
     fn transferred(there: &[StoredVersion], here: &[Held]) -> Option<usize> {
         let history = History::new(there, here);
-        (!history.is_ahead).then_some(history.done)
+        history.hidden.is_empty().then_some(history.done)
     }
 
     #[test]
@@ -232,13 +308,51 @@ mod tests {
             (vec![1, 2, 2, 3], Some(4)),
             // The store has removed the oldest version since.
             (vec![0, 1, 2], Some(2)),
-            // The key was written here since.
-            (vec![1, 2, 9], None),
-            (vec![9], None),
+            // The store has removed a version that was newer than all others.
+            (vec![1, 2, 9], Some(2)),
         ] {
             let held: Vec<Held> = held.into_iter().map(|time| here(time, OLD)).collect();
             assert_eq!(transferred(&versions, &held), expected, "{held:?}");
         }
+    }
+
+    #[test]
+    fn a_version_of_a_client_is_left_alone_whatever_its_time() {
+        let versions = [10, 20].map(|time| there(time, OLD, Some("v")));
+        for time in [1, 15, 20, 99] {
+            let deletion = Held {
+                provenance: Provenance::Client,
+                ..marker(time)
+            };
+            let upload = Held {
+                length: 6,
+                ..client(time, NEW)
+            };
+            for newest in [upload, deletion] {
+                let history = History::new(&versions, &[here(10, OLD), newest]);
+                assert_eq!((history.done, history.hidden), (2, vec![1]), "{time}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_clamped_version_is_recognised_by_its_content() {
+        const PARTS: &str = "0123456789abcdef0123456789abcdef-2";
+        const LATE_MS: u64 = 6 + SOURCE_AHEAD_MAX_MS;
+        for (there_ms, there_etag, here_etag, done) in [
+            (LATE_MS, OLD, OLD, 1),
+            (9, NEW, OLD, 0),
+            (4, OLD, OLD, 0),
+            (9, PARTS, PARTS, 1),
+            (LATE_MS, PARTS, PARTS, 0),
+        ] {
+            let listed = [there(there_ms, there_etag, Some("v"))];
+            let found = transferred(&listed, &[clamped(here(5, here_etag))]);
+            assert_eq!(found, Some(done), "{there_ms} {there_etag}");
+        }
+        let versions = [7, 8].map(|time| there(time, OLD, Some("v")));
+        let history = History::new(&versions, &[here(1, OLD), marker(2)].map(clamped));
+        assert_eq!((history.done, history.waiting().len()), (1, 1));
     }
 
     #[test]
@@ -254,9 +368,6 @@ mod tests {
             ..here(5, NEW)
         };
         assert_eq!(transferred(&[there(5, OLD, None)], &[encrypted]), Some(1));
-        // A delete marker hides the imported object.
-        let held = [here(5, OLD), marker(9)];
-        assert_eq!(transferred(&[there(5, OLD, None)], &held), None);
     }
 
     #[test]
@@ -292,7 +403,7 @@ mod tests {
                 vec![],
             ),
             // An application has written here since.
-            (vec![marker(1), here(9, OLD)], 3, vec![0], vec![], vec![]),
+            (vec![marker(1), client(9, OLD)], 3, vec![0], vec![], vec![]),
         ] {
             let history = History::new(&versions, &held);
             let places = |all: Vec<StandIn>| all.iter().map(|one| one.at).collect::<Vec<_>>();
@@ -316,6 +427,6 @@ mod tests {
         let versions = [there(1, OLD, Some("v")), deleted];
         let history = History::new(&versions, &[here(1, OLD), marker(2)]);
         assert_eq!((history.done, history.lost()), (2, vec![]));
-        assert!(history.waiting().is_empty() && !history.is_ahead);
+        assert!(history.waiting().is_empty() && history.hidden.is_empty());
     }
 }

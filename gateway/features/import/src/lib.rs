@@ -21,6 +21,7 @@ mod compare;
 mod conditions;
 mod dry_run;
 mod encryption;
+mod handover;
 mod healing;
 mod history;
 mod iam;
@@ -214,6 +215,12 @@ struct Cursor {
     had_objects: bool,
     #[serde(default)]
     search: ClientObjectSearch,
+    /// When the import began, by the clock of the source. MinIO's volume has no clock.
+    #[serde(default)]
+    source_began_ms: Option<u64>,
+    /// The latest time among the listed versions.
+    #[serde(default)]
+    latest_listed_ms: u64,
 }
 
 impl Cursor {
@@ -228,6 +235,8 @@ impl Cursor {
             applied: Vec::new(),
             had_objects: false,
             search: ClientObjectSearch::default(),
+            source_began_ms: None,
+            latest_listed_ms: 0,
         }
     }
 
@@ -237,6 +246,7 @@ impl Cursor {
             kept_versions: self.kept_versions,
             applied: self.applied.clone(),
             had_objects: self.had_objects,
+            source_began_ms: self.source_began_ms,
             ..Self::new(self.has_versions)
         }
     }
@@ -350,6 +360,7 @@ impl Import {
             if page.is_end {
                 if cursor.checks || !cursor.has_versions {
                     bucket.note_emptied_source(cursor, tally).await?;
+                    step.hand_over_at_end(cursor).await?;
                     return Ok(true);
                 }
                 cursor.after.clear();
@@ -450,11 +461,13 @@ impl Import {
                 if !specification.takeover {
                     bucket.record_old_takeover().await?;
                 }
-                let cursor = if specification.live || specification.takeover {
+                let mut cursor = if specification.live || specification.takeover {
                     bucket.prepare_for_clients().await?
                 } else {
                     bucket.prepare(prefix).await?
                 };
+                cursor.source_began_ms = step.store.first_response_ms();
+                step.hand_over_at_start(&cursor).await?;
                 return Step::onward(&cursor, Tally::default());
             }
         };
@@ -465,6 +478,8 @@ impl Import {
             refuse_if_replaced(work, specification).await?;
             bucket.link_old_store(cursor.has_versions).await?;
         }
+        // A takeover, and a job of an earlier release, have not done this in their first step.
+        step.hand_over_at_start(&cursor).await?;
         self.transfer_and_finish(work, step, bucket, cursor).await
     }
 
@@ -638,6 +653,8 @@ fn add(
     versions: &[StoredVersion],
     moved: Moved,
 ) {
+    let times = versions.iter().map(|version| version.modified.millis());
+    cursor.latest_listed_ms = times.fold(cursor.latest_listed_ms, u64::max);
     tally.objects += moved.objects;
     tally.bytes += moved.bytes;
     tally.skipped += moved.skipped;

@@ -2,6 +2,7 @@
 //! copied.
 
 use cairn_job_runner::Effect;
+use cairn_model::format_version::LEVEL_OF_SOURCE_TIMES;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::Piece;
 use cairn_s3::client::StoredVersion;
@@ -14,9 +15,10 @@ use cairn_service::objects::DeleteObject;
 use cairn_wire::metadata::Versioning;
 
 use super::conditions::{Newest, unchanged};
-use super::history::{self, Held, History, StandIn};
+use super::history::{self, Held, History, Provenance, StandIn};
 use super::object::Transfer;
 use super::plan;
+use super::record::ImportRecord;
 
 /// How often a delete marker is removed that the other store does not have any more.
 const UNDONE_MAX: usize = 100;
@@ -34,6 +36,8 @@ pub(super) struct Missing<'a> {
     pub(super) common: Vec<(&'a StoredVersion, Held)>,
     /// The versions that could not be copied, although newer ones are here now.
     pub(super) lost: Vec<&'a StoredVersion>,
+    /// Why versions that a client's write hides are reported to the operator.
+    pub(super) conflict: Option<S3Error>,
     /// The delete markers for some of `versions`, with their positions in it.
     pub(super) waiting: Vec<StandIn>,
     /// The delete markers for versions that have arrived since.
@@ -104,9 +108,16 @@ impl Transfer<'_> {
         let (mut held, mut history) = self.compare(&access, &key, versions).await?;
         let mut had_object = held.last().is_some_and(|newest| !newest.is_delete_marker);
         for _ in 0..UNDONE_MAX {
-            let is_undone = history.is_ahead && history.has_common() && !last.is_delete_marker;
-            if !is_undone || !self.undo_marker(&access, &key, held.last()).await? {
-                break;
+            // The object is visible again in the other store, which has removed a delete marker.
+            let is_undone = history.is_newest_withdrawn
+                && history.is_present(versions.len() - 1)
+                && !last.is_delete_marker;
+            match held.last() {
+                Some(marker)
+                    if is_undone
+                        && marker.is_delete_marker
+                        && self.remove(&key, marker.id).await? => {}
+                _ => break,
             }
             if self.is_dry_run {
                 held.pop();
@@ -116,15 +127,6 @@ impl Transfer<'_> {
             }
         }
         let mut done = history.done;
-        // The time of an object there can go back, for example by a rename. Only what applications wrote here is ahead.
-        let is_replaced =
-            history.is_ahead && !last.is_delete_marker && !history.is_present(versions.len() - 1);
-        if is_replaced
-            && let Some(newest) = held.last()
-            && self.was_imported(&access, &key, newest).await?
-        {
-            done = history.done_unless_ahead;
-        }
         if let ([listed], Some(newest)) = (versions, held.last())
             && history::differs_in_etag(listed, newest)
             && self.hides_md5(listed).await
@@ -136,6 +138,9 @@ impl Transfer<'_> {
             let earlier = self.had_object_before_job(&access, &key, &held).await?;
             had_object = earlier.unwrap_or(had_object);
         }
+        let hidden = history.hidden.iter().filter_map(|at| versions.get(*at));
+        let hidden: Vec<&StoredVersion> = hidden.collect();
+        let conflict = self.conflict(&access, &hidden, &held).await?;
         let lost = history.lost().into_iter();
         let waiting = history.waiting().into_iter().filter_map(|stand_in| {
             let at = stand_in.at.checked_sub(done)?;
@@ -151,6 +156,7 @@ impl Transfer<'_> {
             newest: Newest::of(held.last()),
             common: common.collect(),
             lost: lost.filter_map(|at| versions.get(at)).collect(),
+            conflict,
             waiting: waiting.collect(),
             outdated: history.outdated(),
             last: last.cloned(),
@@ -161,6 +167,21 @@ impl Transfer<'_> {
             access,
             key,
         }))
+    }
+
+    /// See [`Handovers::conflict`](super::handover::Handovers::conflict). Only jobs report conflicts.
+    async fn conflict(
+        &self,
+        access: &BucketAccess,
+        hidden: &[&StoredVersion],
+        held: &[Held],
+    ) -> Result<Option<S3Error>, S3Error> {
+        let Some(job) = self.job.filter(|_| !hidden.is_empty()) else {
+            return Ok(None);
+        };
+        let record = ImportRecord::read(self.service, access.bucket()).await?;
+        let source = job.step.specification.source_id();
+        Ok(record.handovers.conflict(&source, hidden, held))
     }
 
     /// Returns whether the key showed an object before an earlier try of the job wrote its newest versions. Returns `None`
@@ -178,7 +199,7 @@ impl Transfer<'_> {
         let mut had_object = None;
         for version in held.iter().rev() {
             let committed = self.service.committed(&access, key, version.id).await?;
-            if committed.is_none_or(|time| time <= job.submitted || time == version.modified) {
+            if !version.is_imported() || committed.is_none_or(|time| time <= job.submitted) {
                 return Ok(had_object.and(Some(!version.is_delete_marker)));
             }
             had_object = Some(false);
@@ -195,34 +216,6 @@ impl Transfer<'_> {
         let held = self.held(access, key).await?;
         let history = History::new(versions, &held);
         Ok((held, history))
-    }
-
-    /// Removes an imported delete marker that the other store does not have any more, so that the object is visible here
-    /// too. Returns whether it was one.
-    async fn undo_marker(
-        &self,
-        access: &BucketAccess,
-        key: &ObjectKey,
-        newest: Option<&Held>,
-    ) -> Result<bool, S3Error> {
-        let Some(marker) = newest.filter(|newest| newest.is_delete_marker) else {
-            return Ok(false);
-        };
-        Ok(self.was_imported(access, key, marker).await? && self.remove(key, marker.id).await?)
-    }
-
-    /// Returns whether a version here comes from another store.
-    async fn was_imported(
-        &self,
-        access: &BucketAccess,
-        key: &ObjectKey,
-        version: &Held,
-    ) -> Result<bool, S3Error> {
-        let committed = self
-            .service
-            .committed(&access.for_store(), key, version.id)
-            .await?;
-        Ok(committed.is_some_and(|time| time != version.modified))
     }
 
     /// Removes a delete marker. Returns whether it is gone. A null version is left alone, because an object can have
@@ -277,14 +270,11 @@ impl Transfer<'_> {
         let Missing { access, key, .. } = missing;
         let conditions = unchanged(&writing.newest);
         if access.bucket().versioning() == Versioning::None {
-            let Some(replaced) = &missing.last else {
-                return Ok(());
-            };
-            // What applications have written here stays.
-            if self.was_imported(access, key, replaced).await? {
+            if let Some(replaced) = &missing.last {
                 let conditions = DeleteConditions {
                     etags: conditions,
-                    ..DeleteConditions::default()
+                    modified: Some(replaced.modified),
+                    size: None,
                 };
                 let delete = DeleteObject {
                     key,
@@ -296,13 +286,6 @@ impl Transfer<'_> {
                 writing.newest = Newest::Nothing;
                 writing.has_written = true;
             }
-            return Ok(());
-        }
-        if access.bucket().versioning() == Versioning::Suspended
-            && let Some(replaced) = &missing.last
-            && !self.was_imported(access, key, replaced).await?
-        {
-            // The marker would take the place of an object that an application has written.
             return Ok(());
         }
         if let Some(version) = missing.versions.get(at) {
@@ -355,14 +338,7 @@ impl Transfer<'_> {
             let page = page.await?;
             for version in page.versions.decode()? {
                 if version.object.key == key.as_str() {
-                    held.push(Held {
-                        id: version.version_id,
-                        modified: version.written,
-                        length: version.object.size,
-                        etag: version.object.etag.to_owned(),
-                        hides_md5: version.hides_md5,
-                        is_delete_marker: version.is_delete_marker,
-                    });
+                    held.push(Held::of(&version));
                 }
             }
             // Longer keys with the same beginning follow.
@@ -371,9 +347,28 @@ impl Transfer<'_> {
                 .and_then(|next| next.version_id)
                 .map(|id| id.to_string());
             if after.is_none() {
-                held.reverse();
-                return Ok(held);
+                break;
             }
         }
+        held.reverse();
+        if !self
+            .service
+            .path
+            .views
+            .has_level(LEVEL_OF_SOURCE_TIMES)
+            .await?
+        {
+            // A voter of an older build may have listed the versions, and takes a clamped version for a client's.
+            for version in held.iter_mut().filter(|version| !version.is_imported()) {
+                let row = self
+                    .service
+                    .imported_version(access, key, version.id)
+                    .await?;
+                if row.is_some() {
+                    version.provenance = Provenance::ClampedImport;
+                }
+            }
+        }
+        Ok(held)
     }
 }

@@ -273,7 +273,7 @@ impl Transfer<'_> {
         Err(busy())
     }
 
-    /// Lists the versions that an earlier import could not copy. The old store may tell again why.
+    /// Lists a conflict, and the versions that an earlier import could not copy. The old store may tell again why.
     async fn list_lost(&self, missing: &Missing<'_>, moved: &mut Moved) {
         let known = std::mem::take(&mut moved.left);
         for version in &missing.lost {
@@ -291,6 +291,13 @@ impl Transfer<'_> {
                 error,
             });
         }
+        moved
+            .left
+            .extend(missing.conflict.clone().map(|error| Left {
+                version_id: None,
+                is_newest: false,
+                error,
+            }));
     }
 
     /// Counts the versions that an interrupted step of the same job has transferred. They are not counted yet.

@@ -84,7 +84,7 @@ async fn hide_key(
         return Ok(());
     };
     // With this time, a later import copies the successors, or removes the marker if the other store has none any more.
-    let time = Timestamp::from_millis(partial.original_ms + 1);
+    let time = Timestamp::from_millis(partial.original_ms.max(partial.source_ms) + 1);
     let conditions = unchanged(&Newest::Object(partial.etag.clone()));
     match service
         .import_delete_marker(access, key, &conditions, time)

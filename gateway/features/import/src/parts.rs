@@ -6,7 +6,7 @@ use cairn_data::window::{Admission, Load, Task};
 use cairn_remote::s3::{Numbered, Piece, fault, numbered};
 use cairn_s3::api::CompletedPart;
 use cairn_s3::client::StoredVersion;
-use cairn_s3::digest::{ChecksumType, MultipartChecksum, multipart_etag};
+use cairn_s3::digest::{MultipartChecksum, multipart_etag};
 use cairn_s3::encryption::ShownEncryption;
 use cairn_s3::sigv4::PayloadSigning;
 use cairn_s3::upload::Upload;
@@ -103,17 +103,41 @@ impl Transfer<'_> {
         pieces: &[Numbered],
         is_original: bool,
     ) -> Result<Written, S3Error> {
-        let service = self.service;
         // The checksums of other parts have another digest.
-        let told = self
-            .checksum(described)
-            .await?
-            .filter(|told| is_original || told.kind == ChecksumType::FullObject);
-        let rule = told.map(|told| MultipartChecksum::new(Some(told.algorithm), Some(told.kind)));
-        let (checksum, rule) = match rule {
-            Some(Ok(rule)) => (told, rule),
-            _ => (None, MultipartChecksum::new(None, None)?),
-        };
+        let told = self.checksum(described).await?;
+        let told = told.filter(|told| is_original || told.covers_all_bytes());
+        let mut damage = None;
+        // A checksum of unknown type shows damage only if no type fits.
+        for kind in told.map_or(&[][..], |told| told.kinds) {
+            let Ok(rule) = MultipartChecksum::new(told.map(|told| told.algorithm), Some(*kind))
+            else {
+                continue;
+            };
+            match self
+                .upload_with(next, described, pieces, is_original, (told, rule))
+                .await
+            {
+                Err(error) if error.code() == Code::BadDigest => damage = Some(error),
+                ended => return ended,
+            }
+        }
+        if let Some(damage) = damage {
+            return Err(damage);
+        }
+        let unverified = (None, MultipartChecksum::new(None, None)?);
+        self.upload_with(next, described, pieces, is_original, unverified)
+            .await
+    }
+
+    async fn upload_with(
+        &self,
+        next: Next<'_>,
+        described: &HeaderMap,
+        pieces: &[Numbered],
+        is_original: bool,
+        (checksum, rule): (Option<Told<'_>>, MultipartChecksum),
+    ) -> Result<Written, S3Error> {
+        let service = self.service;
         let create = CreateUpload {
             key: next.key,
             headers: self.headers(described, next).await?,

@@ -87,25 +87,44 @@ pub(super) fn has_md5(headers: &HeaderMap) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Told<'a> {
     pub(super) algorithm: Algorithm,
-    pub(super) kind: ChecksumType,
-    /// The checksum in base64. A composite one ends with the number of parts.
+    /// The types that the checksum can have, beginning with the likely one.
+    pub(super) kinds: &'static [ChecksumType],
+    /// The checksum in base64. A composite one can end with the number of parts.
     pub(super) text: &'a str,
 }
 
-/// Returns the checksum of an object that the store tells.
+impl Told<'_> {
+    /// Returns whether the checksum is known to be that of all bytes, however they are divided into parts.
+    pub(super) fn covers_all_bytes(&self) -> bool {
+        self.kinds == [ChecksumType::FullObject]
+    }
+}
+
+/// Returns the checksum of an object that the store tells. Garage names neither the type nor the number of parts.
 pub(super) fn checksum(headers: &HeaderMap) -> Option<Told<'_>> {
     let (algorithm, text) = Algorithm::ALL.iter().find_map(|algorithm| {
         let text = headers.get(algorithm.header())?.to_str().ok()?;
         Some((*algorithm, text))
     })?;
-    let kind = if text.contains('-') {
-        ChecksumType::Composite
-    } else {
-        ChecksumType::FullObject
+    let named = headers.get("x-amz-checksum-type");
+    let named = named.and_then(|name| ChecksumType::from_name(name.to_str().ok()?));
+    let has_parts = etag(headers).is_some_and(|etag| etag.contains('-'));
+    let kinds: &[ChecksumType] = match (named, algorithm) {
+        _ if text.contains('-') => &[ChecksumType::Composite],
+        (Some(ChecksumType::Composite), _) => &[ChecksumType::Composite],
+        (Some(ChecksumType::FullObject), _) | (None, Algorithm::Crc64Nvme) => {
+            &[ChecksumType::FullObject]
+        }
+        (None, _) if !has_parts => &[ChecksumType::FullObject],
+        (None, Algorithm::Crc32 | Algorithm::Crc32c) => {
+            &[ChecksumType::Composite, ChecksumType::FullObject]
+        }
+        // The hash of a multipart object cannot be computed from those of its parts.
+        (None, _) => &[ChecksumType::Composite],
     };
     Some(Told {
         algorithm,
-        kind,
+        kinds,
         text,
     })
 }
@@ -138,7 +157,7 @@ pub(super) fn verified_request(
     length: u64,
 ) -> Result<Head, S3Error> {
     let mut head = request(headers, length)?.headers().clone();
-    let whole = checksum.filter(|told| told.kind == ChecksumType::FullObject);
+    let whole = checksum.filter(Told::covers_all_bytes);
     if let Some(told) = whole {
         let value = HeaderValue::try_from(told.text);
         let value = value.map_err(|_| S3Error::new(Code::InternalError))?;
@@ -235,8 +254,7 @@ mod tests {
         assert_eq!(value("content-md5"), Some("ASNFZ4mrze8BI0VniavN7w=="));
         assert_eq!((value("x-amz-request-id"), value("date")), (None, None));
         let told = checksum(&answer).unwrap();
-        let expected = (Algorithm::Crc32, ChecksumType::FullObject);
-        assert_eq!((told.algorithm, told.kind), expected);
+        assert!(told.algorithm == Algorithm::Crc32 && told.covers_all_bytes());
         let by_kms = HeaderValue::from_static("aws:kms");
         answer.insert("x-amz-server-side-encryption", by_kms);
         let head = verified_request(&answer, checksum(&answer), OLD, 5).unwrap();

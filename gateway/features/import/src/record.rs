@@ -13,6 +13,7 @@ use cairn_service::access::{BucketPolicyUse, BucketRequest, Entry};
 use cairn_wire::metadata as wire;
 use serde::{Deserialize, Serialize};
 
+use crate::handover::Handovers;
 use crate::settings::{SettingKind, SettingValue};
 
 /// The name of the bucket follows.
@@ -85,6 +86,7 @@ pub(crate) struct ImportRecord {
     pub(crate) settings: BTreeMap<String, String>,
     /// See [`SourceId::digest_with`].
     pub(crate) copied_policy: String,
+    pub(crate) handovers: Handovers,
 }
 
 impl ImportRecord {

@@ -5,13 +5,15 @@ use std::sync::Arc;
 use cairn_data::window::{Admission, Load, Task};
 use cairn_job_runner::{Repetition, SharedWork, Tally};
 use cairn_remote::s3::Store;
-use cairn_s3::BucketName;
 use cairn_s3::client::StoredVersion;
+use cairn_s3::{BucketName, S3Error, Timestamp};
 use cairn_service::access::Entry;
 
 use super::encryption::MissingKeys;
+use super::handover::Handover;
 use super::later::{Changed, Job};
 use super::object::{Moved, Transfer};
+use super::record::ImportRecord;
 use super::{Cursor, Specification, passing_error};
 
 /// What the tasks of one step share.
@@ -50,6 +52,41 @@ impl ImportStep {
             gives_up: false,
             creates_keys: self.specification.missing_keys == MissingKeys::Create,
             is_dry_run: work.dry_run.is_some(),
+        }
+    }
+
+    /// Records that the clients of a live import see the objects of the source from the start. A client's write does not need that
+    /// if the source has versions, because the history of the key is fetched first.
+    pub(super) async fn hand_over_at_start(&self, cursor: &Cursor) -> Result<(), S3Error> {
+        if !self.specification.live || cursor.has_versions {
+            return Ok(());
+        }
+        let source_ms = cursor.source_began_ms.unwrap_or(u64::MAX);
+        self.hand_over(self.work.work().submitted, source_ms).await
+    }
+
+    /// Records that all keys were transferred. What the source has written since the start may have been missed.
+    pub(super) async fn hand_over_at_end(&self, cursor: &Cursor) -> Result<(), S3Error> {
+        let now = Timestamp::from_millis(self.work.work().service.metadata_time().await?);
+        let began_ms = cursor.source_began_ms.unwrap_or(u64::MAX);
+        self.hand_over(now, began_ms.min(cursor.latest_listed_ms))
+            .await
+    }
+
+    async fn hand_over(&self, here: Timestamp, source_ms: u64) -> Result<(), S3Error> {
+        let (service, specification) = (self.work.work().service, &self.specification);
+        let handover = Handover::new(
+            &specification.source_id(),
+            &specification.prefix,
+            here,
+            source_ms,
+        );
+        match service.bucket(&self.to).await? {
+            Some(bucket) => {
+                ImportRecord::update(service, &bucket, |record| record.handovers.add(handover))
+                    .await
+            }
+            None => Ok(()),
         }
     }
 

@@ -14,7 +14,7 @@ use cairn_s3::client::{self, StoredVersion};
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{Code, S3Error, Timestamp};
 use cairn_world::{Clock, lock};
-use http::header::{HOST, RETRY_AFTER, SERVER, USER_AGENT};
+use http::header::{DATE, HOST, RETRY_AFTER, SERVER, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
@@ -86,6 +86,8 @@ pub struct Store {
     sorts_as_s3: OnceLock<bool>,
     /// Whether a response has named MinIO as its server.
     names_minio: AtomicBool,
+    /// The `Date` of its first response.
+    first_date: OnceLock<Timestamp>,
     /// Answers reads in the place of a server.
     local: Option<Arc<dyn LocalStore>>,
 }
@@ -186,6 +188,7 @@ impl Store {
             knows_annotations: OnceCell::new(),
             sorts_as_s3: OnceLock::new(),
             names_minio: AtomicBool::new(false),
+            first_date: OnceLock::new(),
             local: None,
         })
     }
@@ -233,6 +236,13 @@ impl Store {
         {
             self.names_minio.store(true, Ordering::Relaxed);
         }
+        let date = answer
+            .headers()
+            .get(DATE)
+            .and_then(|date| date.to_str().ok());
+        if let Some(date) = date.and_then(Timestamp::from_http_date) {
+            self.first_date.get_or_init(|| date);
+        }
         if let Some(wait) = wait_told(&answer, self.clock.wall()) {
             let until = self.clock.monotonic() + wait;
             let mut busy_until = self.busy_until();
@@ -244,6 +254,12 @@ impl Store {
     /// Returns whether the store is the volume of a MinIO, or has identified itself as MinIO in a response so far.
     pub fn is_minio(&self) -> bool {
         self.local.is_some() || self.names_minio.load(Ordering::Relaxed)
+    }
+
+    /// Returns the time of the first response by the store's own clock, in milliseconds. `Date` has whole seconds, so this is the
+    /// end of that second.
+    pub fn first_response_ms(&self) -> Option<u64> {
+        self.first_date.get().map(|date| date.millis() + 999)
     }
 
     fn busy_until(&self) -> MutexGuard<'_, Duration> {

@@ -11,6 +11,7 @@ use tokio::task::JoinHandle;
 use crate::fakes::{Got, OldBucket, Site};
 use crate::settings::Settings;
 
+mod clocks;
 mod dry_runs;
 mod kept;
 mod lost;

@@ -29,7 +29,7 @@ pub(super) fn delete(
         return malformed("too many keys for one entry");
     }
     let cause = Cause {
-        original_ms: imports::original_ms(context, command.original_ms),
+        original_ms: command.original_ms,
         ..Cause::of_client(command.origin.as_ref())
     };
     let mut reply = Reply::default();
@@ -57,7 +57,8 @@ impl<'a> Cause<'a> {
     /// The attributes of a new delete marker.
     fn of_marker(&self, context: &Context) -> Attributes {
         Attributes {
-            original_ms: self.original_ms,
+            original_ms: imports::original_ms(context, self.original_ms),
+            source_ms: imports::source_ms(context, self.original_ms),
             replica_of: targets::replica_of(context, self.origin),
             by_lifecycle: self.marked == ChangeEvent::LifecycleMarked && targets::exist(context),
             ..Attributes::default()
@@ -90,7 +91,7 @@ pub(super) fn delete_one(
     let required = item.conditions.as_ref();
     let checked = conditions::check(required, current.as_ref())
         .and_then(|()| conditions::check_versioning(context, bucket, required))
-        .and_then(|()| imports::check_not_deleted(txn, context, bucket.id, key, required));
+        .and_then(|()| imports::check_no_client_version(txn, context, bucket.id, key, required));
     if let Err(stop) = checked {
         return refused(stop);
     }

@@ -3,7 +3,7 @@
 //! Clients see the time at which the old store wrote a version. Everything that happens in this cluster goes by the time
 //! of the commit: reads of the past, retentions, lifecycle rules and the change log.
 
-use cairn_model::format_version::{LEVEL_OF_IMPORTS, LEVEL_OF_SAFE_IMPORTS};
+use cairn_model::format_version::{LEVEL_OF_IMPORTS, LEVEL_OF_SAFE_IMPORTS, LEVEL_OF_SOURCE_TIMES};
 use cairn_wire::metadata::{Conditions, Refusal};
 
 use super::{Context, Stop, Transaction, refuse, versions};
@@ -12,7 +12,7 @@ use crate::keyspace::bucket::{BucketSettingRow, ImportPeriod};
 /// A bucket remembers this many live imports. Beyond that, the oldest two periods are joined.
 pub(super) const PERIODS_MAX: usize = 16;
 
-/// Returns the time to store, or 0 if there is none. Clocks differ, but no version was written after its commit. Builds
+/// Returns the time that clients see, or 0 if there is none. Clocks differ, but no version was written after its commit. Builds
 /// without imports store no such time.
 pub(super) fn original_ms(context: &Context, original_ms: u64) -> u64 {
     let cluster = context.cluster.as_ref();
@@ -23,24 +23,40 @@ pub(super) fn original_ms(context: &Context, original_ms: u64) -> u64 {
     }
 }
 
-/// Refuses an imported version if a client has deleted its key since the time in the conditions. `If-None-Match` cannot
-/// tell such a key from a key that was never written.
-pub(super) fn check_not_deleted(
+/// Returns the time by which later imports recognise a version, or 0 if there is none.
+pub(super) fn source_ms(context: &Context, reported_ms: u64) -> u64 {
+    let cluster = context.cluster.as_ref();
+    if cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SOURCE_TIMES)) {
+        reported_ms
+    } else {
+        0
+    }
+}
+
+/// Refuses an imported version that would go on top of a client's version. ETags cannot tell a deleted key from a key that
+/// was never written, or a client's upload from an imported object with the same bytes.
+pub(super) fn check_no_client_version(
     txn: &Transaction<'_>,
     context: &Context,
     bucket: u64,
     key: &[u8],
     conditions: Option<&Conditions>,
 ) -> Result<(), Stop> {
-    let since_ms = conditions.map_or(0, |conditions| conditions.if_not_deleted_since_ms);
-    if since_ms == 0 || !context.cluster()?.has_level(LEVEL_OF_SAFE_IMPORTS) {
+    let Some(conditions) = conditions else {
+        return Ok(());
+    };
+    let since_ms = conditions.if_not_deleted_since_ms;
+    let refuses_later_marker = since_ms != 0 && context.cluster()?.has_level(LEVEL_OF_SAFE_IMPORTS);
+    let refuses_any =
+        conditions.if_no_client_version && context.cluster()?.has_level(LEVEL_OF_SOURCE_TIMES);
+    if !refuses_later_marker && !refuses_any {
         return Ok(());
     }
-    let is_deleted = versions::highest(txn, bucket, key)?.is_some_and(|row| {
+    let is_in_the_way = versions::highest(txn, bucket, key)?.is_some_and(|row| {
         let is_imported = row.attributes.is_some_and(|stored| stored.original_ms != 0);
-        row.delete_marker && !is_imported && row.modified_ms > since_ms
+        !is_imported && (refuses_any || row.delete_marker && row.modified_ms > since_ms)
     });
-    if is_deleted {
+    if is_in_the_way {
         return refuse(Refusal::PreconditionFailed);
     }
     Ok(())

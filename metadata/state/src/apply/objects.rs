@@ -43,7 +43,7 @@ pub(super) fn put(
         required,
         current.as_ref(),
     )?;
-    imports::check_not_deleted(txn, context, command.bucket, &command.key, required)?;
+    imports::check_no_client_version(txn, context, command.bucket, &command.key, required)?;
     let Some(content) = command.content else {
         return malformed("no content");
     };
@@ -144,12 +144,18 @@ pub(super) fn attributes(
     let encryption = attributes.encryption.filter(|_| exists);
     encryption.as_ref().map(check_key).transpose()?;
     let original_ms = imports::original_ms(context, attributes.original_ms);
+    // The attributes of a multipart upload arrive twice, the second time with both fields.
+    let reported_ms = match original_ms {
+        0 => 0,
+        _ => attributes.source_ms.max(attributes.original_ms),
+    };
     Ok(Some(Attributes {
         acl,
         tags,
         lock,
         encryption,
         original_ms,
+        source_ms: imports::source_ms(context, reported_ms),
         awaits_newer: attributes.awaits_newer && original_ms != 0,
         replica_of: None,
         by_lifecycle: false,

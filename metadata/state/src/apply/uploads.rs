@@ -179,7 +179,7 @@ pub(super) fn complete(
     let required = command.conditions.as_ref();
     conditions::check(required, current.as_ref())?;
     conditions::check_versioning(context, &bucket, required)?;
-    imports::check_not_deleted(txn, context, command.bucket, &command.key, required)?;
+    imports::check_no_client_version(txn, context, command.bucket, &command.key, required)?;
     let parts = chosen_parts(txn, &key, &command)?;
     let length = parts.iter().map(|(_, part)| part.length).sum();
     if length > limits::OBJECT_LEN_MAX {

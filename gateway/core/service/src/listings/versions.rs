@@ -54,8 +54,10 @@ pub struct ListedVersion<'a> {
     pub is_latest: bool,
     /// When the key got this version. After a rename this is later than the time that clients see.
     pub written: Timestamp,
-    /// Whether another store wrote it before its commit. This is known from feature level 8 on.
+    /// Whether another store wrote it. Below feature level 27, this can be missing if the other store's clock was ahead.
     pub is_imported: bool,
+    /// The time that the other store reports for an imported version, if it is certain.
+    pub source_time: Option<Timestamp>,
     /// Whether this is a delete marker.
     pub is_delete_marker: bool,
     /// Whether the object is encrypted so that its ETag tells nothing about its bytes.
@@ -103,6 +105,7 @@ impl ListedVersions {
         Ok(ListedVersion {
             written: Timestamp::from_millis(written_ms(row)),
             is_imported: is_imported(row),
+            source_time: (row.source_ms != 0).then(|| Timestamp::from_millis(row.source_ms)),
             object,
             version_id: VersionId::of_row(row.versioned, &row.version),
             is_latest: row.latest,
@@ -120,7 +123,7 @@ impl Service {
     /// key in `list.after`, or after all of its versions.
     ///
     /// # Errors
-    /// `AccessDenied`, `InvalidArgument` for an invalid version id, and `ServiceUnavailable`.
+    /// `AccessDenied`, `InvalidArgument` for an invalid version id, `OperationAborted` during a live import, and `ServiceUnavailable`.
     #[boxed]
     pub async fn list_object_versions(
         &self,
@@ -151,6 +154,14 @@ impl Service {
         };
         let answer = self.path.metadata.versions(query).await;
         let mut answer = answer.map_err(error::of_query)?;
+        if let Some(source) = &access.settings().import_source
+            && !source.has_versions()
+            && access.is_plain_s3()
+        {
+            let after = group.unwrap_or(list.after);
+            self.check_versions_complete(source, ListObjects { after, ..list }, &answer)
+                .await?;
+        }
         if !self.has_acls(access.settings()).await? {
             // The owner of the bucket then owns all of its objects, also those of other writers.
             for row in &mut answer.versions {
@@ -237,8 +248,8 @@ fn written_ms(row: &wire::ListedVersion) -> u64 {
     row.modified_ms.max(row.renamed_ms)
 }
 
-/// Whether a version has its date from another store.
+/// Whether a version comes from another store. Voters of older builds do not say so, and only an earlier time shows it.
 pub fn is_imported(row: &wire::ListedVersion) -> bool {
     let commit = RowVersion::from_bytes(&row.version).and_then(RowVersion::timed);
-    commit.is_some_and(|commit| commit.time_ms > written_ms(row))
+    row.imported || commit.is_some_and(|commit| commit.time_ms > written_ms(row))
 }

@@ -174,15 +174,14 @@ impl Service {
             return Err(S3Error::because(Code::InvalidRequest, message));
         }
         let mut conditions = attributes::conditions(conditions);
-        self.guard_import(access, key, original.millis(), &mut conditions)
-            .await?;
+        self.guard_import(access, key, &mut conditions).await?;
         let command = Command::DeleteObjects(wire::DeleteObjects {
             bucket: access.bucket().id,
             items: vec![wire::DeleteItem {
                 key: to_bytes(key),
                 conditions,
             }],
-            original_ms: original.millis(),
+            original_ms: attributes::original_ms(original),
             ..Default::default()
         });
         let reply = self.enter().await?.propose(command).await;

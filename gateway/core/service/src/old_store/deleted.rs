@@ -1,20 +1,22 @@
-//! Finds the objects that were deleted here although the old store still has them.
+//! Finds the objects that were deleted or replaced here although the old store still has them.
 //!
-//! Such an object has a delete marker. Most objects that only the old store has were never written here, so the versions of
+//! A deleted object has a delete marker. Most objects that only the old store has were never written here, so the versions of
 //! the whole page are read at once, and only objects with a delete marker are looked up.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_objects::settings::ImportSource;
 use cairn_objects::{ObjectKey, S3Error};
+use cairn_wire::listing::Listed;
+use cairn_wire::metadata as wire;
 use futures_util::future::try_join_all;
 
 use super::{OldPage, is_settled};
-use crate::Service;
 use crate::access::{ListParameters, StoreAccess};
 use crate::listings::{ListObjects, VersionPage};
 use crate::objects::{Version, to_bytes};
+use crate::{Service, attributes};
 
 /// The objects that are looked up at the same time.
 const LOOKS_AT_ONCE: usize = 64;
@@ -84,6 +86,27 @@ impl Service {
         Ok(())
     }
 
+    /// Removes the objects that clients have replaced from a page of the old store, where they would pass for newer ones because
+    /// the old store's clock is ahead.
+    pub(super) async fn remove_replaced(
+        &self,
+        access: &StoreAccess,
+        here: &[Listed<&str>],
+        there: &mut OldPage,
+    ) -> Result<(), S3Error> {
+        let times: BTreeMap<&str, u64> =
+            here.iter().map(|one| (one.key, one.modified_ms)).collect();
+        let newer = there.objects.iter().filter(|one| {
+            (times.get(one.key.as_str())).is_some_and(|here_ms| one.modified.millis() > *here_ms)
+        });
+        let newer: Vec<&str> = newer.map(|one| one.key.as_str()).collect();
+        let replaced = self
+            .keys_whose_newest(access, &newer, |row| !attributes::is_imported(row))
+            .await?;
+        there.objects.retain(|one| !replaced.contains(&one.key));
+        Ok(())
+    }
+
     /// Reads the versions on a page with these names.
     async fn read_traces(
         &self,
@@ -126,14 +149,25 @@ impl Service {
     ) -> Result<BTreeSet<String>, S3Error> {
         let keys = keys.iter().filter(|key| traces.may_be_deleted(key));
         let keys: Vec<&str> = keys.copied().collect();
-        let mut deleted = BTreeSet::new();
+        self.keys_whose_newest(access, &keys, |row| row.delete_marker && is_settled(row))
+            .await
+    }
+
+    /// Returns the keys whose newest version here passes a test.
+    async fn keys_whose_newest(
+        &self,
+        access: &StoreAccess,
+        keys: &[&str],
+        passes: fn(&wire::Object) -> bool,
+    ) -> Result<BTreeSet<String>, S3Error> {
+        let mut passing = BTreeSet::new();
         for keys in keys.chunks(LOOKS_AT_ONCE) {
-            let looks = keys.iter().map(|key| self.is_deleted(access, key));
+            let looks = keys.iter().map(|key| self.newest_of_listed(access, key));
             let looks = keys.iter().zip(try_join_all(looks).await?);
-            let found = looks.filter(|(_, is_deleted)| *is_deleted);
-            deleted.extend(found.map(|(key, _)| (*key).to_owned()));
+            let found = looks.filter(|(_, newest)| newest.as_ref().is_some_and(passes));
+            passing.extend(found.map(|(key, _)| (*key).to_owned()));
         }
-        Ok(deleted)
+        Ok(passing)
     }
 
     /// Returns the common prefixes whose objects were all deleted here. Nothing here has one of them now.
@@ -200,12 +234,14 @@ impl Service {
         Ok(true)
     }
 
-    /// Returns whether an object that is not here was deleted here.
-    async fn is_deleted(&self, access: &StoreAccess, key: &str) -> Result<bool, S3Error> {
+    async fn newest_of_listed(
+        &self,
+        access: &StoreAccess,
+        key: &str,
+    ) -> Result<Option<wire::Object>, S3Error> {
         let key = ObjectKey::parse(key.to_owned())?;
-        let newest = self.named_row(access, to_bytes(&key), Version::Newest);
-        let newest = newest.await?;
-        Ok(newest.is_some_and(|row| row.delete_marker && is_settled(&row)))
+        self.named_row(access, to_bytes(&key), Version::Newest)
+            .await
     }
 }
 

@@ -1,14 +1,18 @@
-//! Keeps a live import from undoing a deletion.
+//! Keeps an import from undoing a client's write or deletion, and a client from relying on an incomplete history.
 //!
-//! An import writes with `If-None-Match: *`, which also holds for a delete marker that a client wrote during the transfer. So
-//! its commits have a second condition, which such a marker fails.
+//! An import writes with conditions on the ETag, which also hold for a delete marker or an identical object that a client wrote
+//! during the transfer. So its commits have a second condition, which every version of a client fails.
+
+use std::collections::BTreeSet;
 
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_SAFE_IMPORTS;
+use cairn_model::format_version::LEVEL_OF_SOURCE_TIMES;
+use cairn_objects::settings::ImportSource;
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 
 use super::away;
+use crate::listings::ListObjects;
 use crate::objects::{Version, to_bytes};
 use crate::{BucketAccess, Service, attributes};
 
@@ -16,7 +20,7 @@ impl Service {
     /// Prepares the commit of a version, if an import writes the version.
     ///
     /// # Errors
-    /// `PreconditionFailed` if the key was deleted here after the other store wrote the version.
+    /// `PreconditionFailed` if the newest version of the key is a client's.
     pub(crate) async fn prepare_imported_commit(
         &self,
         access: &BucketAccess,
@@ -27,38 +31,66 @@ impl Service {
         if new.original_ms == 0 {
             return Ok(());
         }
-        self.guard_import(access, key, new.original_ms, conditions)
-            .await
+        self.guard_import(access, key, conditions).await
     }
 
-    /// As [`Service::prepare_imported_commit`], for a version or delete marker of the time `original_ms`.
+    /// As [`Service::prepare_imported_commit`], for a version or delete marker that is known to be imported.
     #[boxed]
     pub(crate) async fn guard_import(
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
-        original_ms: u64,
         conditions: &mut Option<wire::Conditions>,
     ) -> Result<(), S3Error> {
         let conditions = conditions.get_or_insert_default();
         access.guard_versions(conditions);
-        if access.settings().import_source.is_none() {
+        // A recovery from a backup is meant to go on top of what clients have done.
+        if !access.is_import() {
             return Ok(());
         }
-        conditions.if_not_deleted_since_ms = original_ms;
-        let views = &self.path.views;
-        if views.has_level(LEVEL_OF_SAFE_IMPORTS).await? {
+        conditions.if_no_client_version = true;
+        if self.path.views.has_level(LEVEL_OF_SOURCE_TIMES).await? {
             return Ok(());
         }
-        // The metadata ignores the condition during an upgrade. A lookup misses only a deletion at the moment of the commit.
+        // During an upgrade, the metadata can at best refuse a delete marker, and every marker is later than this time. A lookup
+        // misses only a write at the moment of the commit.
+        conditions.if_not_deleted_since_ms = 1;
         let newest = self
             .named_row(access, to_bytes(key), Version::Newest)
             .await?;
-        let is_deleted = newest.is_some_and(|row| {
-            row.delete_marker && !attributes::is_imported(&row) && row.modified_ms > original_ms
-        });
-        if is_deleted {
+        if newest.is_some_and(|row| !attributes::is_imported(&row)) {
             return Err(S3Error::new(Code::PreconditionFailed));
+        }
+        Ok(())
+    }
+
+    /// Refuses a page of versions that lacks objects of a source without versions. Clients ask for such a page only because the
+    /// import has suspended the versioning, and take it for the list of all objects.
+    ///
+    /// # Errors
+    /// `OperationAborted`, and `ServiceUnavailable` if the other store cannot be read.
+    #[boxed]
+    pub(crate) async fn check_versions_complete(
+        &self,
+        source: &ImportSource,
+        list: ListObjects<'_>,
+        here: &wire::VersionsAnswer,
+    ) -> Result<(), S3Error> {
+        let there = self.old_store.list(self, source, list).await?;
+        let keys = here.versions.iter().map(|version| &version.key);
+        let known: BTreeSet<&[u8]> = keys
+            .chain(&here.common_prefixes)
+            .map(|name| &name[..])
+            .collect();
+        let end_here = here.truncated.then_some(&here.next_key[..]);
+        let keys = there.objects.iter().map(|object| &object.key);
+        let lacks_entry = (keys.chain(&there.common_prefixes).map(String::as_bytes))
+            .any(|name| end_here.is_none_or(|end| name <= end) && !known.contains(name));
+        let has_unknown_rest = there.is_truncated
+            && end_here.is_none_or(|end| there.end().map(str::as_bytes) < Some(end));
+        if lacks_entry || has_unknown_rest {
+            let message = "These versions can be listed when the import of the bucket has finished. Until then, list and delete the objects without versions.";
+            return Err(S3Error::because(Code::OperationAborted, message));
         }
         Ok(())
     }

@@ -34,7 +34,7 @@ fn is_same(upload: &Upload, create: &CreateUpload<'_>) -> bool {
         imported: create.headers.imported,
         ..attributes::to_headers(row)
     };
-    row.original_ms == imported.written.millis()
+    row.original_ms.max(row.source_ms) == attributes::original_ms(imported.written)
         && row.awaits_newer == imported.awaits_newer
         && row.lock == attributes::requested_lock(&create.headers)
         && upload.checksum() == create.checksum

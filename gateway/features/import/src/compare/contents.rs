@@ -17,7 +17,7 @@ use futures_util::StreamExt as _;
 use http::HeaderMap;
 
 use super::Comparison;
-use super::matching::Own;
+use crate::history::Held;
 use crate::plan;
 
 /// The storage class of objects without one.
@@ -31,7 +31,7 @@ impl Comparison<'_> {
         &self,
         key: &ObjectKey,
         there: &StoredVersion,
-        here: &Own,
+        here: &Held,
     ) -> Result<Option<S3Error>, S3Error> {
         let answer = self.store.object(self.from, there, &Piece::Whole, false);
         let answer = answer.await?;

@@ -5,12 +5,12 @@ use cairn_s3::{Code, S3Error};
 use cairn_service::access::ListParameters;
 use cairn_service::listings::ListObjects;
 
-use super::matching::Own;
 use super::{Comparison, Keys};
+use crate::history::Held;
 
 impl Comparison<'_> {
     /// Reads the next keys with all of their versions.
-    pub(super) async fn here(&self, after: &str) -> Result<Keys<Own>, S3Error> {
+    pub(super) async fn here(&self, after: &str) -> Result<Keys<Held>, S3Error> {
         let mut found = Keys::unread();
         let (mut after, mut version) = (after.to_owned(), None);
         let mut count = 0;
@@ -29,15 +29,8 @@ impl Comparison<'_> {
             let page = page.await?;
             for listed in page.versions.decode()? {
                 let versions = found.keys.entry(listed.object.key.to_owned());
-                let versions: &mut Vec<Own> = versions.or_default();
-                versions.push(Own {
-                    id: listed.version_id,
-                    modified: listed.written,
-                    is_imported: listed.is_imported,
-                    length: listed.object.size,
-                    etag: listed.object.etag.to_owned(),
-                    is_delete_marker: listed.is_delete_marker,
-                });
+                let versions: &mut Vec<Held> = versions.or_default();
+                versions.push(Held::of(&listed));
                 count += 1;
             }
             let Some(next) = page.next else {

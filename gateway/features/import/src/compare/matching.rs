@@ -1,32 +1,14 @@
 //! Finds the counterparts of versions. Nothing here does I/O.
 
 use cairn_s3::client::StoredVersion;
-use cairn_s3::{Timestamp, VersionId};
 
-/// A version that this store has.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Own {
-    pub(super) id: VersionId,
-    /// When it was written, in the other store if it was imported.
-    pub(super) modified: Timestamp,
-    pub(super) is_imported: bool,
-    pub(super) length: u64,
-    pub(super) etag: String,
-    pub(super) is_delete_marker: bool,
-}
-
-/// Returns whether a version may be the same as one here. The ETags can differ.
-fn is_alike(there: &StoredVersion, here: &Own) -> bool {
-    there.modified == here.modified
-        && there.length == here.length
-        && there.is_delete_marker == here.is_delete_marker
-}
+use crate::history::{Held, Provenance, is_alike};
 
 /// A version of the other store.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Finding<'a> {
     /// It has a counterpart here.
-    Pair(&'a StoredVersion, &'a Own),
+    Pair(&'a StoredVersion, &'a Held),
     /// It is not here.
     Missing(&'a StoredVersion),
     /// It is here, but before or behind other versions than there.
@@ -56,7 +38,7 @@ fn count(number: usize) -> u64 {
 /// Matches the versions of a key. Both lists begin with the oldest version.
 pub(super) fn match_versions<'a>(
     there: &'a [StoredVersion],
-    here: &'a [Own],
+    here: &'a [Held],
     has_versions: bool,
 ) -> Matched<'a> {
     if !has_versions {
@@ -67,7 +49,7 @@ pub(super) fn match_versions<'a>(
     for version in there {
         let places = here.iter().zip(&is_free).enumerate();
         let alike = places.filter(|(_, (held, is_free))| **is_free && is_alike(version, held));
-        let alike: Vec<(usize, &Own)> = alike.map(|(place, (held, _))| (place, held)).collect();
+        let alike: Vec<(usize, &Held)> = alike.map(|(place, (held, _))| (place, held)).collect();
         // Two versions can have the same time and length.
         let same = alike.iter().find(|(_, held)| held.etag == version.etag);
         let Some((place, held)) = same.or_else(|| alike.first()).copied() else {
@@ -84,14 +66,18 @@ pub(super) fn match_versions<'a>(
         });
         last = last.max(Some(place));
     }
-    let newest = there.last().zip(last);
-    let hides = |(newest, place): (&StoredVersion, usize)| {
-        let behind = here.iter().zip(&is_free).skip(place + 1);
-        let mut own = behind.filter(|(_, is_free)| **is_free);
-        own.any(|(held, _)| held.modified < newest.modified)
+    let hides = |newest: &StoredVersion| {
+        here.last().is_some_and(|top| {
+            let is_older = match top.provenance {
+                Provenance::Client => false,
+                Provenance::Import(time) => time < newest.modified,
+                Provenance::ClampedImport => top.modified < newest.modified,
+            };
+            is_older && is_free.last() == Some(&true) && !is_alike(newest, top)
+        })
     };
     // An older version that stands behind the newest one is what clients read.
-    if newest.is_some_and(hides)
+    if there.last().is_some_and(hides)
         && let Some(finding) = findings.last_mut()
         && let Finding::Pair(version, _) = *finding
     {
@@ -106,10 +92,10 @@ pub(super) fn match_versions<'a>(
 /// Returns the versions that may have been imported, and that the other store does not list. The oldest comes first.
 pub(super) fn unlisted<'a>(
     there: &[StoredVersion],
-    here: &'a [Own],
+    here: &'a [Held],
     has_versions: bool,
-) -> Vec<&'a Own> {
-    let mut versions: Vec<&Own> = if has_versions {
+) -> Vec<&'a Held> {
+    let mut versions: Vec<&Held> = if has_versions {
         here.iter().collect()
     } else if there.is_empty() {
         here.last().into_iter().collect()
@@ -122,7 +108,7 @@ pub(super) fn unlisted<'a>(
 }
 
 /// As [`match_versions`], for a bucket that has only the newest versions in the other store.
-fn match_objects<'a>(there: &'a [StoredVersion], here: &'a [Own]) -> Matched<'a> {
+fn match_objects<'a>(there: &'a [StoredVersion], here: &'a [Held]) -> Matched<'a> {
     let newest = here.last();
     let mut matched = Matched {
         findings: Vec::new(),
@@ -133,10 +119,8 @@ fn match_objects<'a>(there: &'a [StoredVersion], here: &'a [Own]) -> Matched<'a>
             Some(held) if is_alike(version, held) => {
                 matched.findings.push(Finding::Pair(version, held));
             }
-            // It was written or deleted here since.
-            Some(held) if !held.is_imported && held.modified > version.modified => {
-                matched.only_here += 1
-            }
+            // The caller reports a conflict.
+            Some(held) if !held.is_imported() => matched.only_here += 1,
             _ => matched.findings.push(Finding::Missing(version)),
         }
     }
@@ -148,7 +132,10 @@ fn match_objects<'a>(there: &'a [StoredVersion], here: &'a [Own]) -> Matched<'a>
 
 #[cfg(test)]
 mod tests {
+    use cairn_s3::Timestamp;
+
     use super::*;
+    use crate::history;
 
     fn there(times: &[u64]) -> Vec<StoredVersion> {
         let version = |time: &u64| StoredVersion {
@@ -162,14 +149,14 @@ mod tests {
         times.iter().map(version).collect()
     }
 
-    fn here(times: &[u64]) -> Vec<Own> {
-        let version = |time: &u64| Own {
-            id: VersionId::Null,
-            is_imported: false,
-            modified: Timestamp::from_millis(*time),
+    /// A client has written the version with the time 9.
+    fn here(times: &[u64]) -> Vec<Held> {
+        let version = |time: &u64| Held {
             length: 1,
-            etag: String::new(),
-            is_delete_marker: false,
+            ..match time {
+                9 => history::tests::client(*time, ""),
+                _ => history::tests::here(*time, ""),
+            }
         };
         times.iter().map(version).collect()
     }
@@ -217,6 +204,7 @@ mod tests {
             (&[5], &[1], "-", 0),
             (&[5], &[], "-", 0),
             (&[5], &[5, 9], "", 1),
+            (&[15], &[9], "", 1),
             (&[], &[9], "", 1),
         ] {
             let expected = (findings.to_owned(), only_here);

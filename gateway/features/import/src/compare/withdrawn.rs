@@ -10,9 +10,10 @@ use cairn_s3::conditions::DeleteConditions;
 use cairn_s3::{Code, ObjectKey, S3Error};
 use cairn_service::objects::DeleteObject;
 
-use super::matching::{Own, unlisted};
+use super::matching::unlisted;
 use super::{Comparison, Key, Purpose};
 use crate::conditions::{Newest, unchanged};
+use crate::history::Held;
 
 const DELETED: &str =
     "The source no longer has this object. Repeat the import with --delete to remove it.";
@@ -100,7 +101,7 @@ impl Comparison<'_> {
     }
 
     /// Returns the shell command that deletes a version.
-    fn removal(&self, key: &str, own: &Own) -> String {
+    fn removal(&self, key: &str, own: &Held) -> String {
         let (bucket, key) = (self.to.as_str(), key.replace('\'', r#"'"'"'"#));
         format!("cairn rm --version-id {} 's3://{bucket}/{key}'", own.id)
     }
@@ -122,7 +123,7 @@ impl Comparison<'_> {
     async fn delete(
         &self,
         key: &str,
-        own: &Own,
+        own: &Held,
         version_id: Option<&str>,
     ) -> Result<Effect, S3Error> {
         if self.is_dry_run {

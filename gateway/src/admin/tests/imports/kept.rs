@@ -142,6 +142,41 @@ async fn an_object_arrives_in_its_parts_although_their_numbers_have_gaps() {
 }
 
 #[tokio::test]
+async fn a_checksum_of_unknown_type_stops_an_object_only_if_no_type_fits() {
+    use cairn_s3::digest::{Algorithm, Checksum};
+
+    let crc = |bytes: &[u8]| {
+        let sum = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32IsoHdlc, bytes);
+        u32::try_from(sum).unwrap().to_be_bytes()
+    };
+    let digest = cairn_digest::Md5::of("part");
+    let composite = crc(&crc(b"part"));
+    for (sum, named_type, failures) in [
+        (composite, None, 0),
+        (crc(b"part"), None, 0),
+        (crc(b"other"), None, 1),
+        (composite, Some("FULL_OBJECT"), 1),
+    ] {
+        let (site, old) = (site(), OldBucket::start(&[], false).await);
+        old.put("a", &["part"], 1_000);
+        old.set_etag("a", &cairn_s3::digest::multipart_etag(&[digest]));
+        let text = Checksum::new(Algorithm::Crc32, &sum).unwrap().to_base64();
+        old.describe("a", "x-amz-checksum-crc32", &text);
+        if let Some(name) = named_type {
+            old.describe("a", "x-amz-checksum-type", name);
+        }
+        let working = work(&site);
+        let [objects, _, failed, _] = import(&site, &old, "one").await;
+        assert_eq!(
+            [objects, failed],
+            [1 - failures, failures],
+            "{text} {named_type:?}"
+        );
+        working.abort();
+    }
+}
+
+#[tokio::test]
 async fn the_checksum_vouches_for_parts_that_another_cairn_has_copied() {
     use cairn_s3::digest::{Algorithm, Checksum};
 

@@ -210,6 +210,7 @@ impl OpenCommit<'_> {
             },
             lock: None,
             original_ms: 0,
+            source_ms: 0,
             awaits_newer: false,
             ..source.attributes.unwrap_or_default()
         };

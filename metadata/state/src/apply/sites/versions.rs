@@ -20,8 +20,8 @@ use crate::apply::stamps::Part;
 use crate::apply::usage::Delta;
 use crate::apply::versions::{Deletion, Found};
 use crate::apply::{
-    Context, Stop, Transaction, changes, malformed, manifests, objects, recodings, refuse, stamps,
-    usage, versions,
+    Context, Stop, Transaction, changes, imports, malformed, manifests, objects, recodings, refuse,
+    stamps, usage, versions,
 };
 use crate::keyspace::object::{InlineKey, ObjectRow};
 use crate::keyspace::site::{SharedBucketKey, TombstoneKey, TombstoneRow};
@@ -291,6 +291,7 @@ pub(super) fn drop_later_attributes(
     if !context.has_safe_restores() {
         attributes.rename_reading = 0;
     }
+    attributes.source_ms = imports::source_ms(context, attributes.source_ms);
     Ok(())
 }
 
