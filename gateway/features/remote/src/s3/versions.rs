@@ -2,6 +2,9 @@
 //!
 //! SeaweedFS collects a page by folders, then sorts it by keys and goes on behind its last key. Everything that it would have
 //! collected later is left out if it sorts before that key. Such a store is therefore listed folder by folder.
+//!
+//! Ceph lists the key of a `key-marker` again unless there is a `version-id-marker` too. The versions of that key are dropped,
+//! and the listing continues with both markers.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +64,7 @@ impl Store {
             {
                 return self.list_versions_by_folder(bucket, prefix, after).await;
             }
-            versions.extend(page.versions);
+            versions.extend(page.versions.into_iter().filter(|one| one.key != after));
             let is_end = !page.is_truncated;
             if let Some(keys) = group(&mut versions, is_end) {
                 return Ok(keys);
@@ -70,7 +73,7 @@ impl Store {
                 let message = format!("A key has more than {IMPORTED_VERSIONS_MAX} versions.");
                 return Err(S3Error::because(Code::InvalidRequest, message));
             }
-            if page.next.key.is_empty() {
+            if page.next.key.is_empty() || page.next == marker {
                 return Err(does_not_get_on());
             }
             marker = page.next;
@@ -147,19 +150,23 @@ impl Store {
         };
         let mut page = self.versions(bucket, prefix, "/", &marker).await?;
         loop {
+            page.versions.retain(|version| version.key != after);
             let mut keys = page.versions.iter().map(|version| &version.key);
             let first = keys.next();
-            let is_one = page.common_prefixes.is_empty() && keys.all(|key| Some(key) == first);
+            let is_one = keys.all(|key| Some(key) == first);
             let has_marker = !page.next.version_id.is_empty();
             if !(page.is_truncated && is_one && has_marker)
-                || page.versions.len() > IMPORTED_VERSIONS_MAX
+                || page.versions.len().max(page.common_prefixes.len()) > IMPORTED_VERSIONS_MAX
             {
                 return Ok(page);
             }
             let next = self.versions(bucket, prefix, "/", &page.next).await?;
-            let mut versions = std::mem::take(&mut page.versions);
-            versions.extend(next.versions);
-            page = Page { versions, ..next };
+            if next.is_truncated && next.next == page.next {
+                return Err(does_not_get_on());
+            }
+            page.versions.extend(next.versions);
+            page.common_prefixes.extend(next.common_prefixes);
+            (page.is_truncated, page.next) = (next.is_truncated, next.next);
         }
     }
 
@@ -204,15 +211,17 @@ fn entries(page: Page, level: &str, last: &str) -> Entries {
         let versions = entries.entry(version.key.clone()).or_default();
         versions.push(version);
     }
-    if page.is_truncated && entries.len() > 1 {
-        // The next page may have more versions of the last key.
-        entries.pop_last();
-    }
+    // The next page may have more versions of the last key.
+    let is_open = page.is_truncated && entries.len() > 1;
+    let postponed = is_open.then(|| entries.pop_last()).flatten();
     // The store has listed the folder `a` before `a-b`. It may not exist.
     let earlier = beginnings(level, last, '.').filter(|name| !name.ends_with('/'));
     let earlier = earlier.map(|name| format!("{name}/"));
     for folder in page.common_prefixes.into_iter().chain(earlier) {
-        entries.insert(folder, Vec::new());
+        // A later folder would move the listing past the postponed key.
+        if postponed.as_ref().is_none_or(|(key, _)| folder < *key) {
+            entries.insert(folder, Vec::new());
+        }
     }
     entries
 }
@@ -235,9 +244,129 @@ fn group(versions: &mut Vec<StoredVersion>, is_end: bool) -> Option<Keys> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use cairn_s3::Timestamp;
+    use cairn_s3::sigv4::SecretKey;
+    use cairn_world::real::RealClock;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
 
     use super::*;
+    use crate::s3::Address;
+
+    /// The keys of a bucket, each with its number of versions.
+    const BUCKET: [(&str, usize); 9] = [
+        ("a", 1),
+        ("b", 1),
+        ("c/x", 1),
+        ("d", 7),
+        ("e", 2),
+        ("f/x", 6),
+        ("f/y", 2),
+        ("g/x", 1),
+        ("h", 5),
+    ];
+
+    #[derive(Clone, Copy, Debug, PartialEq)]
+    enum Paging {
+        Aws,
+        /// A `key-marker` without a `version-id-marker` includes its own key.
+        Ceph,
+    }
+
+    fn listing(head: &str, paging: Paging, page_len: usize) -> String {
+        let head = head.replace("%2F", "/");
+        let parameter = |name: &str| {
+            let mut words = head.split(['?', '&', ' ']);
+            words.find_map(|word| word.strip_prefix(name)).unwrap_or("")
+        };
+        let (prefix, key) = (parameter("prefix="), parameter("key-marker="));
+        // A folder has no ID.
+        let mut all: Vec<(&str, String)> = Vec::new();
+        for (name, count) in BUCKET.iter().filter(|(name, _)| name.starts_with(prefix)) {
+            match name[prefix.len()..].find('/') {
+                Some(at) if parameter("delimiter=") == "/" => {
+                    all.push((&name[..=prefix.len() + at], String::new()));
+                }
+                _ => all.extend((0..*count).map(|id| (*name, id.to_string()))),
+            }
+        }
+        all.dedup();
+        all.retain(|(name, id)| match parameter("version-id-marker=") {
+            "" => *name > key || (*name == key && paging == Paging::Ceph),
+            marker => (*name, id.as_str()) > (key, marker),
+        });
+        let mut body = format!("<IsTruncated>{}</IsTruncated>", all.len() > page_len);
+        all.truncate(page_len);
+        for (name, id) in &all {
+            body += &if id.is_empty() {
+                format!("<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>")
+            } else {
+                format!(
+                    "<Version><Key>{name}</Key><VersionId>{id}</VersionId><Size>1</Size>\
+                     <LastModified>2026-01-01T00:00:00Z</LastModified></Version>"
+                )
+            };
+        }
+        let (name, id) = all.pop().unwrap_or_default();
+        format!(
+            "<R>{body}<NextKeyMarker>{name}</NextKeyMarker><NextVersionIdMarker>{id}</NextVersionIdMarker></R>"
+        )
+    }
+
+    async fn serve(paging: Paging, page_len: usize) -> Store {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            while let Ok((mut socket, _)) = listener.accept().await {
+                let mut head = String::new();
+                while !head.ends_with("\r\n\r\n") {
+                    head.push(socket.read_u8().await.unwrap().into());
+                }
+                let body = listing(&head, paging, page_len);
+                let response = format!(
+                    "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+                    body.len()
+                );
+                socket.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        let address = Address {
+            url: &url,
+            region: "us-east-1",
+            access_key: "key",
+            thumbprints: &[],
+        };
+        let clock = Arc::new(RealClock::new());
+        Store::new(address, SecretKey::new("secret"), true, clock).unwrap()
+    }
+
+    #[tokio::test]
+    async fn each_version_is_listed_once_wherever_a_page_ends() {
+        for page_len in 2..8 {
+            for (paging, sorts_as_s3) in [
+                (Paging::Aws, true),
+                (Paging::Aws, false),
+                (Paging::Ceph, true),
+                (Paging::Ceph, false),
+            ] {
+                let store = serve(paging, page_len).await;
+                store.sorts_as_s3.set(sorts_as_s3).unwrap();
+                let mut found: Vec<(String, usize)> = Vec::new();
+                while found.len() <= BUCKET.len() {
+                    let after = found.last().map_or("", |(key, _)| key.as_str());
+                    let Keys { keys, is_end } = store.list_versions("b", "", after).await.unwrap();
+                    found.extend(keys.iter().map(|all| (all[0].key.clone(), all.len())));
+                    if is_end {
+                        break;
+                    }
+                }
+                let expected = BUCKET.map(|(key, count)| (key.to_owned(), count));
+                assert_eq!(found, expected, "{paging:?} {page_len} {sorts_as_s3}");
+            }
+        }
+    }
 
     fn listed(keys: &[&str]) -> Vec<StoredVersion> {
         let version = |(number, key): (usize, &&str)| StoredVersion {
