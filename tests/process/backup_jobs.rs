@@ -113,6 +113,38 @@ fn a_backup_in_a_directory_is_of_one_moment_and_the_next_one_sends_what_is_new()
 }
 
 #[test]
+fn a_prune_says_that_a_bucket_with_versioning_keeps_the_bytes() {
+    let (site, far_site) = (Site::new(1), Site::new(1));
+    let (server, far) = (site.start(), far_site.start());
+    make_bucket(&far.client, "vault");
+    let target = format!("{}/vault/cairn", far.endpoint);
+    let create = || must_run(with_target_keys(&mut backup(&server, &["create", &target])));
+    let prune = |options: &[&str]| {
+        let mut command = backup(&server, &["prune", &target, "--keep", "1"]);
+        let output = command.args(options).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    create();
+    create();
+    assert!(!prune(&["--dry-run"]).contains("noncurrent versions"));
+    let mut enable = Command::new(binary::cairn());
+    give_credentials(&mut enable);
+    must_run(enable.args([
+        "versioning",
+        "enable",
+        "s3://vault",
+        "--endpoint",
+        &far.endpoint,
+    ]));
+    for options in [&["--dry-run"][..], &[]] {
+        assert!(prune(options).contains("noncurrent versions"));
+    }
+    server.stop();
+    far.stop();
+}
+
+#[test]
 fn a_scheduled_backup_to_another_store_resumes_after_a_kill() {
     let (site, far_site) = (Site::new(1), Site::new(1));
     let (server, far) = (site.start(), far_site.start());

@@ -88,6 +88,9 @@ fn print_pruned(pruned: &Pruned, verb: &str) {
         size(pruned.freed_bytes),
         super::counted(pruned.kept, "backup")
     ));
+    if pruned.kept_as_versions && (pruned.deleted > 0 || pruned.freed_bytes > 0) {
+        console::notice(format_args!("warning: {}", Pruned::VERSIONING_WARNING));
+    }
     if pruned.retained > 0 {
         console::line(status::retained_text(pruned.retained));
     }

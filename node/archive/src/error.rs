@@ -34,7 +34,7 @@ pub enum ErrorKind {
     Unavailable,
     /// The target denies access, or is read-only.
     Refused,
-    /// The target has no free space, or has reached its quota.
+    /// The target has no free space, or is a readable bucket that refuses new files.
     Full,
     /// Another backup or a prune has interfered.
     Changed,

@@ -4,6 +4,8 @@ mod bucket;
 mod directory;
 #[cfg(test)]
 pub(crate) mod memory;
+#[cfg(test)]
+pub(crate) mod provider;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,6 +56,11 @@ pub(crate) trait Files: std::fmt::Debug + Send + Sync {
 
     /// Removes a file durably, if it exists. Fails at once with `Refused` if the target protects the file.
     async fn remove(&self, name: &str) -> Result<(), ArchiveError>;
+
+    /// Whether removed files are known to keep their space, as in a bucket with versioning.
+    async fn keeps_removed_files(&self) -> bool {
+        false
+    }
 
     /// Creates the place of a new target.
     async fn prepare(&self) -> Result<(), ArchiveError> {

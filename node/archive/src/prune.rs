@@ -58,6 +58,8 @@ pub struct Pruned {
     pub refusal: Option<String>,
     /// How much smaller the target has become.
     pub freed_bytes: u64,
+    /// Whether a bucket with versioning keeps the deleted files as noncurrent versions.
+    pub kept_as_versions: bool,
     /// The bytes that were copied into new packs.
     pub repacked_bytes: u64,
     /// The unused bytes in packs that stay, because the target lacks the free space to copy their used chunks.
@@ -150,6 +152,7 @@ async fn run(prune: &mut Prune, retention: &Retention) -> Result<Pruned, Archive
     let damaged = findings.filter(|(_, fault)| *fault == Fault::Damaged);
     Ok(Pruned {
         freed_bytes: prune.result.freed_bytes.saturating_sub(prune.written),
+        kept_as_versions: prune.context.files.keeps_removed_files().await,
         damaged_files: damaged.map(|(file, _)| file).take(NAMED_FILES).collect(),
         ..prune.result.clone()
     })

@@ -87,7 +87,7 @@ impl RowStream {
             reads: Tasks::new(),
             copies,
             kind: None,
-            at_once: tuning::PIECES,
+            at_once: tuning::PIECES * tuning::PARTS,
             fuse: Fuse::default(),
         }
     }

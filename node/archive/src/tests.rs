@@ -9,6 +9,7 @@ mod locking;
 mod lookups;
 mod places;
 mod pruning;
+mod small_objects;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use cairn_world::sim::{SimClock, SimEntropy, seeded_bytes};
 
 use crate::context::Context;
 use crate::files::memory::Memory;
+use crate::files::provider::Access;
 use crate::tuning::Tuning;
 use crate::*;
 
@@ -34,6 +36,7 @@ const SMALL: Tuning = Tuning {
     index_file_len: 900,
     index_runs: 4,
     piece_len: 600,
+    divided_rows: 100,
     pieces_per_list: 3,
     batch: 7,
     window: 11,
@@ -190,6 +193,7 @@ fn connection(target: Target) -> Connection {
 /// A target in memory.
 struct Rig {
     memory: Arc<Memory>,
+    access: Access,
     connection: Connection,
     archive: Archive,
 }
@@ -204,6 +208,7 @@ impl Rig {
         let archive = Archive::create_in(&context, HISTORY).await.unwrap();
         Self {
             memory,
+            access: Access::Direct,
             connection,
             archive,
         }
@@ -213,8 +218,17 @@ impl Rig {
         Self::on(self.memory.copy(), self.connection.clone()).await
     }
 
+    /// A copy that is reached in the given way.
+    async fn copy_through(&self, access: Access) -> Self {
+        let mut copy = self.copy().await;
+        copy.access = access;
+        copy.archive = copy.open().await.unwrap();
+        copy
+    }
+
     async fn open(&self) -> Result<Archive, ArchiveError> {
-        Archive::open_in(&Context::new(&self.connection, self.memory.clone(), SMALL)).await
+        let files = self.access.files(&self.memory);
+        Archive::open_in(&Context::new(&self.connection, files, SMALL)).await
     }
 
     fn names(&self, start: &str) -> Vec<String> {

@@ -11,6 +11,12 @@ pub(crate) const REQUESTS: usize = 16;
 pub(crate) const INDEX_READS: usize = 4;
 /// Pieces of rows that are read or written at the same time.
 pub(crate) const PIECES: usize = 8;
+/// Parts of one piece that are read or written at the same time.
+pub(crate) const PARTS: usize = 4;
+/// The fewest rows and bytes of a part. Each further row ends the part with a probability of one in `PART_END_ODDS`.
+pub(crate) const PART_ROWS_MIN: usize = 6;
+pub(crate) const PART_LEN_MIN: usize = 8 * KIB;
+pub(crate) const PART_END_ODDS: u64 = 4;
 /// The longest read from a pack, unless a single chunk is longer.
 pub(crate) const READ_LEN: u32 = 2 << 20;
 /// The longest unneeded range that a read from a pack includes, to save a request.
@@ -45,6 +51,8 @@ pub(crate) struct Tuning {
     pub(crate) index_runs: usize,
     /// The usual length of a piece of rows. The shortest has about a quarter of it, and the longest four times as much.
     pub(crate) piece_len: usize,
+    /// The small objects whose contents are stored in parts. Every backup reads every piece, so their number needs a limit.
+    pub(crate) divided_rows: u64,
     pub(crate) pieces_per_list: usize,
     /// The chunks in one batch of the writer. A window spans several batches, so that most of its reads are sequential.
     pub(crate) batch: usize,
@@ -68,6 +76,7 @@ impl Tuning {
         index_file_len: 2 * MIB,
         index_runs: 12,
         piece_len: 256 * KIB,
+        divided_rows: 4_000_000,
         pieces_per_list: 2_048,
         batch: 2_048,
         window: 16_384,

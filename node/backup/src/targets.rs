@@ -352,6 +352,7 @@ impl OpenTarget for OpenArchive {
             damaged_files: pruned.damaged_files,
             retained: pruned.retained.len() as u64,
             refusal: pruned.refusal,
+            kept_as_versions: pruned.kept_as_versions,
         })
     }
 }

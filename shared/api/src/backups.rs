@@ -346,9 +346,15 @@ pub struct Pruned {
     /// The first deletion that the target has refused.
     #[serde(default)]
     pub refusal: Option<String>,
+    /// Whether the bucket has versioning, so that `freed_bytes` stay in it until their noncurrent versions expire.
+    #[serde(default)]
+    pub kept_as_versions: bool,
 }
 
 impl Pruned {
+    /// What operators are told about [`Pruned::kept_as_versions`].
+    pub const VERSIONING_WARNING: &str = "the bucket has versioning, so deleted files keep their space until a lifecycle \
+        rule expires their noncurrent versions";
     /// The most backups that the result names, so that it fits into the row of a job.
     pub const NAMED_MAX: usize = 200;
 }

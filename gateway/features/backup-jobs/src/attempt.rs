@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_api::backups::Phase;
+use cairn_api::backups::{Phase, Pruned};
 
 use crate::job::{Specification, Task};
 use crate::retention::PruneOrder;
@@ -39,13 +39,17 @@ impl Attempt {
             }
             return self.survey(open).await.map(drop);
         }
-        let backed_up = self.back_up(open).await;
-        if let Err(BackupError::Full(_)) = &backed_up
+        let mut backed_up = self.back_up(open).await;
+        if let Err(BackupError::Full(why)) = &mut backed_up
             && let Some(schedule) = self.schedule().await?
         {
             // Otherwise what this run has sent would keep the target full, even after the store has shrunk.
             self.note_maintenance(self.prune_by(open, schedule).await)
                 .await?;
+            let pruned = run.state().details.pruned.clone();
+            if pruned.is_some_and(|pruned| pruned.kept_as_versions) {
+                *why = format!("{why}. However, {}", Pruned::VERSIONING_WARNING);
+            }
         }
         backed_up?;
         let mut survey = self.survey(open).await?;

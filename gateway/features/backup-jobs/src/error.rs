@@ -21,7 +21,7 @@ pub enum BackupError {
     /// Files of the target are damaged or missing.
     #[error("{0}")]
     Damaged(String),
-    /// The target has no free space.
+    /// The target has no free space, or refuses uploads although it can be read.
     #[error("{0}")]
     Full(String),
     /// Another attempt may succeed.

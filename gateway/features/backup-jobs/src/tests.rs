@@ -271,6 +271,17 @@ async fn a_full_target_is_pruned_and_a_failed_prune_is_no_failed_backup() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_failure_says_why_a_prune_frees_nothing_in_a_full_bucket() {
+    let store = Store::new();
+    store.target().faults = [Fault::Full].into();
+    store.target().has_versioning = true;
+    store.schedule(3).await;
+    sleep(MINUTE).await;
+    let message = store.status().await.failure.unwrap().message;
+    assert!(message.contains("noncurrent versions"), "{message}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_target_that_vanishes_or_hangs_is_noticed_between_backups() {
     let store = Store::new();
     store.schedule_with(json!({ "every": "1d" })).await;

@@ -14,7 +14,7 @@ use cairn_digest::Md5;
 use cairn_remote::Secret;
 use cairn_remote::body::Incoming;
 use cairn_remote::s3::{Address, Answer, Ask, Call, Payload, Store, answer};
-use cairn_s3::client;
+use cairn_s3::client::{self, writes::element};
 use cairn_s3::sigv4::SecretKey;
 use cairn_world::{Clock, lock};
 use futures_util::StreamExt as _;
@@ -45,6 +45,8 @@ pub(crate) struct Bucket {
     has_answered: AtomicBool,
     patience: Mutex<Duration>,
     has_archived_files: AtomicBool,
+    /// Whether a deletion has only added a delete marker.
+    has_added_delete_marker: AtomicBool,
     /// The mode of new locks, if the bucket has Object Lock and the key may read versions.
     lock_mode: OnceLock<&'static str>,
 }
@@ -114,6 +116,7 @@ impl Bucket {
             has_answered: AtomicBool::new(false),
             patience: Mutex::new(PATIENCE),
             has_archived_files: AtomicBool::new(false),
+            has_added_delete_marker: AtomicBool::new(false),
             lock_mode: OnceLock::new(),
         })
     }
@@ -125,8 +128,7 @@ impl Bucket {
 
     fn refusal(&self, name: &str, answer: &Answer) -> ArchiveError {
         let (why, code) = (describe(answer), client::error_code(&answer.body));
-        // Stores give a quota different statuses, but their codes for it have the same end.
-        if answer.status == StatusCode::INSUFFICIENT_STORAGE || code.ends_with("QuotaExceeded") {
+        if answer.status == StatusCode::INSUFFICIENT_STORAGE {
             return self.error(ErrorKind::Full, name, &why);
         }
         let error = self.error(ErrorKind::Refused, name, &why);
@@ -336,6 +338,9 @@ impl Bucket {
     async fn delete(&self, name: &str, version: Option<&str>) -> Result<(), ArchiveError> {
         let query = version.map(|id| ("versionId", id));
         let answer = self.send(name, query.as_slice(), Request::Delete).await?;
+        if answer.header("x-amz-delete-marker") == Some("true") {
+            self.has_added_delete_marker.store(true, Ordering::Relaxed);
+        }
         if answer.status.is_success() || answer.status == StatusCode::NOT_FOUND {
             return Ok(());
         }
@@ -376,6 +381,23 @@ impl Files for Bucket {
 
     fn has_archived_files(&self) -> bool {
         self.has_archived_files.load(Ordering::Relaxed)
+    }
+
+    async fn keeps_removed_files(&self) -> bool {
+        if self.object_lock().is_some() {
+            return false;
+        }
+        // The key may lack the permission to read the versioning, and a dry run sees no delete marker.
+        if self.has_added_delete_marker.load(Ordering::Relaxed) {
+            return true;
+        }
+        let answer = self
+            .send("", &[("versioning", "")], Request::GetBucket)
+            .await;
+        let status = answer
+            .ok()
+            .and_then(|answer| element(&answer.body, "Status"));
+        matches!(status.as_deref(), Some("Enabled" | "Suspended"))
     }
 
     async fn top(&self) -> Result<Vec<String>, ArchiveError> {
@@ -438,6 +460,11 @@ impl Files for Bucket {
             Ok(Ok(stored)) if stored == bytes => Ok(()),
             Ok(Ok(_)) if refusal.kind() == ErrorKind::Refused => {
                 Err(self.protection(name, "s3:PutObject", &answer))
+            }
+            // Providers have no common error for a full bucket. The read has shown that the address and the key are right.
+            Ok(Err(Fault::Missing)) if refusal.kind() == ErrorKind::Refused => {
+                let error = self.error(ErrorKind::Full, name, &describe(&answer));
+                Err(error.and("The bucket is full, or the key lacks the permission s3:PutObject"))
             }
             _ => Err(refusal),
         }
@@ -556,6 +583,39 @@ mod tests {
                 ErrorKind::Refused
             );
         }
+    }
+
+    #[tokio::test]
+    async fn a_bucket_is_full_if_it_refuses_a_new_file_but_answers_a_read() {
+        let missing = || error(404, "NoSuchKey");
+        for (status, read, kind) in [
+            (403, missing(), ErrorKind::Full),
+            (400, missing(), ErrorKind::Full),
+            (507, missing(), ErrorKind::Full),
+            (403, error(403, "InvalidAccessKeyId"), ErrorKind::Refused),
+            (404, error(404, "NoSuchBucket"), ErrorKind::Refused),
+        ] {
+            let (files, _server) = scripted(vec![error(status, "Anything"), read]).await;
+            let refused = files.write("a", "abc".into()).await.unwrap_err();
+            assert_eq!(refused.kind(), kind, "{refused}");
+        }
+    }
+
+    #[tokio::test]
+    async fn versioning_is_known_from_the_setting_or_from_a_delete_marker() {
+        let marker = "x-amz-delete-marker: true\r\nconnection:";
+        let (files, _server) = scripted(vec![
+            response(200, "<V><Status>Enabled</Status></V>"),
+            response(200, "<V/>"),
+            error(403, "AccessDenied"),
+            response(204, "").replace("connection:", marker),
+        ])
+        .await;
+        for keeps in [true, false, false] {
+            assert_eq!(files.keeps_removed_files().await, keeps);
+        }
+        files.remove("a").await.unwrap();
+        assert!(files.keeps_removed_files().await);
     }
 
     #[tokio::test]

@@ -56,7 +56,7 @@ struct Life {
 }
 
 impl Life {
-    async fn begin(seed: u64) -> Self {
+    async fn begin(seed: u64, access: Access) -> Self {
         let clock = SimClock::new();
         clock.advance(365 * DAY);
         let connection = Connection {
@@ -74,6 +74,7 @@ impl Life {
             oracle: Oracle::default(),
             operations: 0,
         };
+        life.server.access = access;
         life.server.objects.extend(0..OBJECTS);
         assert_eq!(
             life.step(Command::SetSchedule, Trouble::None).await.error,
@@ -343,8 +344,12 @@ impl Life {
     }
 }
 
-/// Runs each life for at least `days`, and until each of the events has had an effect.
 async fn live(days: u64, events: &[Event]) {
+    live_through(Access::Direct, days, events).await;
+}
+
+/// Runs each life for at least `days`, and until each of the events has had an effect.
+async fn live_through(access: Access, days: u64, events: &[Event]) {
     let variable = |name| {
         std::env::var(name)
             .ok()
@@ -353,7 +358,7 @@ async fn live(days: u64, events: &[Event]) {
     let all = 1..=variable("CAIRN_SEEDS").unwrap_or(1);
     for seed in variable("CAIRN_SEED").map_or(all, |seed| seed..=seed) {
         println!("CAIRN_SEED={seed}");
-        let (mut life, mut missing) = (Life::begin(seed).await, events.to_vec());
+        let (mut life, mut missing) = (Life::begin(seed, access).await, events.to_vec());
         while life.day < days || !missing.is_empty() {
             assert!(life.day < days + 100, "never happened: {missing:?}");
             let event = *life
@@ -380,6 +385,17 @@ async fn rot_is_recorded_and_healed() {
 #[tokio::test]
 async fn backups_continue_after_a_full_or_vanished_target() {
     live(10, &[Event::Full, Event::Vanished]).await;
+}
+
+#[tokio::test]
+async fn backups_continue_after_a_bucket_has_reached_its_cap() {
+    live_through(Access::Provider, 3, &[Event::Full]).await;
+}
+
+#[tokio::test]
+#[ignore = "full check: slow"]
+async fn backups_are_locked_and_pruned_in_a_bucket_that_pages_like_ceph() {
+    live_through(Access::Provider, 3, &[Event::Locks]).await;
 }
 
 #[tokio::test]

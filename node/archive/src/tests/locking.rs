@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_world::Clock as _;
 
 use super::*;
-use crate::files::Files as _;
+use crate::files::{Files as _, provider};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -81,6 +81,33 @@ async fn a_locked_backup_survives_prunes_delete_markers_and_forged_files() {
     vault.wait(4);
     assert_eq!(vault.rig.prune(1).await.unwrap().removed, [id]);
     assert_eq!(vault.rig.bytes("packs"), 0);
+}
+
+#[tokio::test]
+async fn a_file_whose_versions_fill_pages_hides_no_other_file() {
+    let (vault, store) = (Vault::new().await, Store::of(1..9));
+    let old = vault.back_up(&Store::of(20..22)).await;
+    let id = vault.back_up(&store).await;
+    for count in [provider::PAGE_LEN - 1, 2 * provider::PAGE_LEN + 1] {
+        let rig = vault.rig.copy_through(Access::Provider).await;
+        let flooded = ["backups/", "packs/", "rows/"].map(|folder| rig.names(folder).remove(0));
+        for name in &flooded {
+            for _ in 0..count {
+                rig.memory.state().cover(name, Some("garbage".into()));
+            }
+            rig.memory.state().cover(name, None);
+        }
+        assert_eq!(conditions(&rig).await, [Condition::Good; 2]);
+        store.assert_is_in(&rig.archive, id).await;
+        // A prune deletes the versions after which its listings continue.
+        rig.memory.state().locks.clear();
+        let pruned = rig.prune(1).await.unwrap();
+        assert_eq!(
+            (pruned.removed, pruned.kept_as_versions),
+            (vec![old], false)
+        );
+        store.assert_is_in(&rig.archive, id).await;
+    }
 }
 
 #[tokio::test]

@@ -219,14 +219,31 @@ async fn a_prune_stops_a_running_backup_and_frees_what_it_has_sent() {
 
 #[tokio::test]
 async fn a_prune_frees_space_on_a_full_disk() {
-    let (rig, backups) = three_backups().await;
-    drop(rig.archive.begin(PLAN).await.unwrap());
-    let before = rig.bytes("");
+    let (original, backups) = three_backups().await;
+    drop(original.archive.begin(PLAN).await.unwrap());
+    let before = original.bytes("");
+    original.memory.state().capacity = Some(0);
+    for access in [Access::Direct, Access::Provider] {
+        let rig = original.copy_through(access).await;
+        assert_eq!(kind(rig.archive.begin(PLAN).await), Some(ErrorKind::Full));
+        let pruned = rig.prune(1).await.unwrap();
+        assert!(pruned.unreclaimed_bytes > 0 && pruned.freed_bytes > 3_000);
+        assert_eq!(pruned.freed_bytes, before - rig.bytes(""));
+        assert_eq!(assert_listed_are_whole(&rig, &backups).await, 1);
+    }
+}
+
+#[tokio::test]
+async fn the_last_good_backup_stays_in_a_bucket_that_refuses_the_record_of_damage() {
+    let (original, backups) = three_backups().await;
+    let rig = original.copy_through(Access::Provider).await;
+    rig.rot("packs/", "/3-");
     rig.memory.state().capacity = Some(0);
-    let pruned = rig.prune(1).await.unwrap();
-    assert!(pruned.unreclaimed_bytes > 0 && pruned.freed_bytes > 3_000);
-    assert_eq!(pruned.freed_bytes, before - rig.bytes(""));
-    assert_eq!(assert_listed_are_whole(&rig, &backups).await, 1);
+    let (id, store) = &backups[1];
+    for _ in 0..2 {
+        assert_eq!(rig.prune(1).await.unwrap().kept, [*id, backups[2].0]);
+        store.assert_is_in(&rig.archive, *id).await;
+    }
 }
 
 #[tokio::test]
@@ -239,10 +256,14 @@ async fn a_prune_copies_as_much_as_fits_and_leaves_no_copies_behind() {
     original.prune(1).await.unwrap();
     let before = original.bytes("");
     let (mut has_waited, mut has_used_rounds) = (false, false);
-    for free in (0..20_000).step_by(1_000) {
-        let rig = original.copy().await;
+    let direct = (0..20_000)
+        .step_by(1_000)
+        .map(|free| (free, Access::Direct));
+    for (free, access) in direct.chain([(3_000, Access::Provider), (16_000, Access::Provider)]) {
+        let rig = original.copy_through(access).await;
         rig.memory.state().capacity = Some(before + free);
         let pruned = rig.prune(1).await.unwrap();
+        let rig = rig.copy().await;
         assert_eq!(pruned.freed_bytes, before - rig.bytes(""), "{free}");
         assert_eq!(assert_listed_are_whole(&rig, &backups).await, 1);
         assert!(rig.verify().await.is_intact(), "{free}");

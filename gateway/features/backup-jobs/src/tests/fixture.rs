@@ -49,6 +49,7 @@ pub(super) struct Contents {
     /// The `keep` of each pruning.
     pub(super) kept: Vec<u64>,
     pub(super) last_plan: Option<PrunePlan>,
+    pub(super) has_versioning: bool,
     pub(super) prune_error: Option<BackupError>,
     pub(super) damaged: Vec<BackupName>,
     /// Damage that the next verification finds.
@@ -206,10 +207,11 @@ impl OpenTarget for FakeTarget {
         let mut contents = lock(&self.0);
         contents.kept.push(plan.rule.keep);
         contents.last_plan = Some(plan);
-        contents
-            .prune_error
-            .clone()
-            .map_or(Ok(Pruned::default()), Err)
+        let pruned = Pruned {
+            kept_as_versions: contents.has_versioning,
+            ..Pruned::default()
+        };
+        contents.prune_error.clone().map_or(Ok(pruned), Err)
     }
 }
 

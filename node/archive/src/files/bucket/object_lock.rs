@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 use cairn_boxed::boxed;
 use cairn_s3::Timestamp;
 use cairn_s3::client::writes::element;
-use cairn_s3::client::{Marker, StoredVersion};
+use cairn_s3::client::{self, Marker, StoredVersion};
 use http::StatusCode;
 
 use super::{Bucket, Request};
@@ -69,16 +69,29 @@ impl Bucket {
         Ok(())
     }
 
+    /// Returns a page of the versions whose names begin with `start`.
+    async fn version_page(&self, start: &str, from: &Marker) -> Result<client::Page, ArchiveError> {
+        let options = [
+            ("versions", ""),
+            ("key-marker", from.key.as_str()),
+            ("version-id-marker", from.version_id.as_str()),
+        ];
+        Ok(self.page(start, &options).await?.0)
+    }
+
+    /// Accepts the markers of the next page, unless they would repeat a page.
+    fn advance(&self, from: &Marker, next: Marker, name: &str) -> Result<Marker, ArchiveError> {
+        if next.key.is_empty() || next == *from {
+            return Err(self.stuck_listing(name));
+        }
+        Ok(next)
+    }
+
     /// The versions and delete markers of a file, the newest first.
     async fn history(&self, name: &str) -> Result<Vec<StoredVersion>, ArchiveError> {
         let (key, mut history, mut from) = (self.target.key(name), Vec::new(), Marker::default());
         loop {
-            let options = [
-                ("versions", ""),
-                ("key-marker", from.key.as_str()),
-                ("version-id-marker", from.version_id.as_str()),
-            ];
-            let (page, _) = self.page(name, &options).await?;
+            let page = self.version_page(name, &from).await?;
             let has_ended =
                 !page.is_truncated || page.versions.iter().any(|other| other.key != key);
             history.extend(
@@ -90,10 +103,7 @@ impl Bucket {
             if has_ended {
                 return Ok(history);
             }
-            if page.next == from {
-                return Err(self.stuck_listing(name));
-            }
-            from = page.next;
+            from = self.advance(&from, page.next, name)?;
         }
     }
 
@@ -110,29 +120,35 @@ impl Bucket {
         })
     }
 
-    /// Pages continue after a key, because a prune deletes the version that a version marker would name.
+    /// A call begins after a key, because a prune deletes the version that a version marker would name. Ceph lists that key
+    /// again, so the listing continues with both markers until it has reached another key.
     pub(super) async fn list_versioned(
         &self,
         folder: &str,
         after: &str,
     ) -> Result<Page, ArchiveError> {
-        let options = [("versions", ""), ("key-marker", after)];
-        let (page, _) = self.page(&format!("{folder}/"), &options).await?;
-        let mut versions = page.versions;
-        versions.retain(|version| version.key != after);
+        let mut from = Marker {
+            key: after.to_owned(),
+            version_id: String::new(),
+        };
+        let (mut versions, is_truncated) = loop {
+            let mut page = self.version_page(&format!("{folder}/"), &from).await?;
+            page.versions.retain(|version| version.key != after);
+            if !page.is_truncated || !page.versions.is_empty() {
+                break (page.versions, page.is_truncated);
+            }
+            from = self.advance(&from, page.next, folder)?;
+        };
         // Some stores list the delete markers of a page apart from its versions.
         versions.sort_by(|a, b| a.key.cmp(&b.key));
-        let next = match versions.last().map(|last| last.key.clone()) {
-            _ if !page.is_truncated => None,
-            Some(key) => {
-                // The page may end among the versions of this file.
-                versions.retain(|version| version.key != key);
-                versions.extend(self.history(self.name_of(&key).unwrap_or(&key)).await?);
-                Some(key)
-            }
-            None if page.next.key.as_str() > after => Some(page.next.key),
-            None => return Err(self.stuck_listing(folder)),
-        };
+        let mut next = None;
+        if is_truncated && let Some(last) = versions.pop() {
+            // The page may end among the versions of this file.
+            versions.retain(|version| version.key != last.key);
+            let name = self.name_of(&last.key).unwrap_or(&last.key);
+            versions.extend(self.history(name).await?);
+            next = Some(last.key);
+        }
         let histories = versions.chunk_by(|a, b| a.key == b.key);
         let files = histories
             .filter_map(|history| self.file_of(history))
@@ -311,6 +327,18 @@ mod tests {
         for (head, id) in server.await.unwrap()[7..].iter().zip([2, 9, 0]) {
             assert!(head.starts_with(&format!("DELETE /b/p/index/b?versionId={id} ")));
         }
+    }
+
+    #[tokio::test]
+    async fn a_listing_that_repeats_its_page_fails() {
+        let stuck =
+            "<R><IsTruncated>true</IsTruncated><NextKeyMarker>p/index/a</NextKeyMarker></R>";
+        let mut responses = vec![page(&[], false), response(200, ENABLED), page(&[], false)];
+        responses.extend(vec![response(200, stuck); 2]);
+        let (files, _server) = scripted(responses).await;
+        files.top().await.unwrap();
+        let error = files.list("index", None).await.unwrap_err();
+        assert_eq!(error.kind(), crate::ErrorKind::Refused);
     }
 
     #[tokio::test]

@@ -28,6 +28,7 @@ pub(super) struct Server {
     /// The seeds of its objects.
     pub(super) objects: BTreeSet<u64>,
     pub(super) generation: u32,
+    pub(super) access: Access,
     /// The backups of this state's past. Only the oracle reads this.
     pub(super) lineage: BTreeSet<BackupId>,
     documents: Vec<(String, Value)>,
@@ -63,7 +64,7 @@ impl Server {
         for (name, document) in &self.documents {
             service.documents.overwrite(name, document).await.unwrap();
         }
-        let mount = Mount::new(&rig.memory, trouble);
+        let mount = Mount::new(&rig.memory, self.access, trouble);
         let process = Process {
             context: Context::new(&rig.connection, mount.clone(), TUNING),
             objects: self.objects.clone(),
