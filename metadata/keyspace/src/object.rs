@@ -151,6 +151,8 @@ pub struct ListedRow<'a> {
     pub original_ms: u64,
     /// The time that the other store reports, or 0.
     pub source_ms: u64,
+    /// Whether `original_ms` comes from a backup instead of another store.
+    pub recovered: bool,
     /// The time that the object had before it was renamed, or 0.
     pub kept_ms: u64,
     /// The storage class.
@@ -211,7 +213,7 @@ impl<'a> ListedRow<'a> {
     /// creation of the multipart upload.
     #[must_use]
     pub fn certain_source_ms(&self) -> Option<u64> {
-        if self.original_ms == 0 {
+        if self.original_ms == 0 || self.recovered {
             None
         } else if self.source_ms != 0 {
             Some(self.source_ms)
@@ -247,6 +249,7 @@ impl<'a> ListedRow<'a> {
                 (30, Value::Bytes(encryption)) => self.encryption = Some(encryption),
                 (40, Value::Number(original_ms)) => self.original_ms = original_ms,
                 (42, Value::Number(source_ms)) => self.source_ms = source_ms,
+                (43, Value::Number(recovered)) => self.recovered = recovered != 0,
                 (80, Value::Number(kept_ms)) => self.kept_ms = kept_ms,
                 _ => {}
             }
@@ -363,6 +366,7 @@ mod tests {
             }),
             original_ms: 6,
             source_ms: 9,
+            recovered: true,
             kept_ms: 4,
             ..Attributes::default()
         };
@@ -390,6 +394,7 @@ mod tests {
             modified_ms: 8,
             original_ms: 6,
             source_ms: 9,
+            recovered: true,
             kept_ms: 4,
             storage_class: b"STANDARD_IA",
             etag: b"e",

@@ -48,6 +48,8 @@ pub struct Imported {
     pub awaits_newer: bool,
     /// Whether the default retention does not apply, because it comes from the same store and is meant for new objects.
     pub skips_default_retention: bool,
+    /// Whether it comes from a backup of Cairn. Imports then treat it as a client's version.
+    pub is_recovered: bool,
 }
 
 impl ObjectHeaders {

@@ -62,6 +62,7 @@ pub(crate) fn from_headers(mut headers: ObjectHeaders) -> wire::Attributes {
         tags: tag_rows(&headers.tags),
         storage_class: headers.storage_class.unwrap_or_default(),
         original_ms: imported.map_or(0, |one| original_ms(one.written)),
+        recovered: imported.is_some_and(|one| one.is_recovered),
         awaits_newer: imported.is_some_and(|one| one.awaits_newer),
         ..Default::default()
     }
@@ -87,7 +88,7 @@ pub fn modified(object: &wire::Object) -> Timestamp {
 /// Returns whether the version was imported from another store.
 pub(crate) fn is_imported(object: &wire::Object) -> bool {
     let attributes = object.attributes.as_ref();
-    attributes.is_some_and(|row| row.original_ms != 0)
+    attributes.is_some_and(|row| row.original_ms != 0 && !row.recovered)
 }
 
 /// Returns whether the version was imported, and newer ones of the same object were not yet.

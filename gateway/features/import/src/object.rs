@@ -589,6 +589,7 @@ impl Transfer<'_> {
             written: plan::written(next.version, answer),
             awaits_newer: next.awaits_newer,
             skips_default_retention: next.access.bucket().object_lock,
+            is_recovered: false,
         });
         let now = self.now();
         // A retention that has ended protects nothing, and no new object can have it.

@@ -30,6 +30,7 @@ pub(super) fn delete(
     }
     let cause = Cause {
         original_ms: command.original_ms,
+        recovered: command.recovered,
         ..Cause::of_client(command.origin.as_ref())
     };
     let mut reply = Reply::default();
@@ -51,18 +52,22 @@ pub(super) struct Cause<'a> {
     pub(super) marked: ChangeEvent,
     /// When another store wrote the delete marker, or 0 if it is not imported.
     pub(super) original_ms: u64,
+    /// As [`Attributes::recovered`].
+    pub(super) recovered: bool,
 }
 
 impl<'a> Cause<'a> {
     /// The attributes of a new delete marker.
     fn of_marker(&self, context: &Context) -> Attributes {
-        Attributes {
-            original_ms: imports::original_ms(context, self.original_ms),
-            source_ms: imports::source_ms(context, self.original_ms),
+        let mut attributes = Attributes {
+            original_ms: self.original_ms,
+            recovered: self.recovered,
             replica_of: targets::replica_of(context, self.origin),
             by_lifecycle: self.marked == ChangeEvent::LifecycleMarked && targets::exist(context),
             ..Attributes::default()
-        }
+        };
+        imports::record_source(context, &mut attributes);
+        attributes
     }
 
     pub(super) fn of_client(origin: Option<&'a Origin>) -> Self {
@@ -72,6 +77,7 @@ impl<'a> Cause<'a> {
             deleted: ChangeEvent::ObjectDeleted,
             marked: ChangeEvent::MarkerCreated,
             original_ms: 0,
+            recovered: false,
         }
     }
 }

@@ -4,7 +4,7 @@
 //! of the commit: reads of the past, retentions, lifecycle rules and the change log.
 
 use cairn_model::format_version::{LEVEL_OF_IMPORTS, LEVEL_OF_SAFE_IMPORTS, LEVEL_OF_SOURCE_TIMES};
-use cairn_wire::metadata::{Conditions, Refusal};
+use cairn_wire::metadata::{Attributes, Conditions, Refusal};
 
 use super::{Context, Stop, Transaction, refuse, versions};
 use crate::keyspace::bucket::{BucketSettingRow, ImportPeriod};
@@ -14,7 +14,7 @@ pub(super) const PERIODS_MAX: usize = 16;
 
 /// Returns the time that clients see, or 0 if there is none. Clocks differ, but no version was written after its commit. Builds
 /// without imports store no such time.
-pub(super) fn original_ms(context: &Context, original_ms: u64) -> u64 {
+fn original_ms(context: &Context, original_ms: u64) -> u64 {
     let cluster = context.cluster.as_ref();
     if cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_IMPORTS)) {
         original_ms.min(context.now_ms)
@@ -23,13 +23,27 @@ pub(super) fn original_ms(context: &Context, original_ms: u64) -> u64 {
     }
 }
 
-/// Returns the time by which later imports recognise a version, or 0 if there is none.
-pub(super) fn source_ms(context: &Context, reported_ms: u64) -> u64 {
+/// Sets the fields that tell where a version comes from, as far as all voters know them. Before the call, `original_ms` is
+/// the reported time. The attributes of a multipart upload arrive a second time, with that time in `source_ms`.
+pub(super) fn record_source(context: &Context, attributes: &mut Attributes) {
+    let reported_ms = attributes.source_ms.max(attributes.original_ms);
+    attributes.original_ms = original_ms(context, attributes.original_ms);
+    attributes.source_ms = reported_ms;
+    if attributes.original_ms == 0 {
+        (
+            attributes.awaits_newer,
+            attributes.source_ms,
+            attributes.recovered,
+        ) = (false, 0, false);
+    }
+    drop_later_fields(context, attributes);
+}
+
+/// Drops the fields that voters of older builds do not know.
+pub(super) fn drop_later_fields(context: &Context, attributes: &mut Attributes) {
     let cluster = context.cluster.as_ref();
-    if cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SOURCE_TIMES)) {
-        reported_ms
-    } else {
-        0
+    if !cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SOURCE_TIMES)) {
+        (attributes.source_ms, attributes.recovered) = (0, false);
     }
 }
 
@@ -53,7 +67,9 @@ pub(super) fn check_no_client_version(
         return Ok(());
     }
     let is_in_the_way = versions::highest(txn, bucket, key)?.is_some_and(|row| {
-        let is_imported = row.attributes.is_some_and(|stored| stored.original_ms != 0);
+        let is_imported = row
+            .attributes
+            .is_some_and(|stored| stored.original_ms != 0 && !stored.recovered);
         !is_imported && (refuses_any || row.delete_marker && row.modified_ms > since_ms)
     });
     if is_in_the_way {

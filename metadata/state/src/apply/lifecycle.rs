@@ -103,6 +103,7 @@ fn carry_out(
         deleted: ChangeEvent::LifecycleDeleted,
         marked: ChangeEvent::LifecycleMarked,
         original_ms: 0,
+        recovered: false,
     };
     if !item.storage_class.is_empty() {
         return change_class(txn, context, bucket, item, found, origin);

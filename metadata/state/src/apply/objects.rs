@@ -143,26 +143,19 @@ pub(super) fn attributes(
     let exists = encryption_keys::exist(context);
     let encryption = attributes.encryption.filter(|_| exists);
     encryption.as_ref().map(check_key).transpose()?;
-    let original_ms = imports::original_ms(context, attributes.original_ms);
-    // The attributes of a multipart upload arrive twice, the second time with both fields.
-    let reported_ms = match original_ms {
-        0 => 0,
-        _ => attributes.source_ms.max(attributes.original_ms),
-    };
-    Ok(Some(Attributes {
+    let mut attributes = Attributes {
         acl,
         tags,
         lock,
         encryption,
-        original_ms,
-        source_ms: imports::source_ms(context, reported_ms),
-        awaits_newer: attributes.awaits_newer && original_ms != 0,
         replica_of: None,
         by_lifecycle: false,
         kept_ms: 0,
         rename_reading: 0,
         ..attributes
-    }))
+    };
+    imports::record_source(context, &mut attributes);
+    Ok(Some(attributes))
 }
 
 fn check_key(encryption: &Encryption) -> Result<(), Stop> {

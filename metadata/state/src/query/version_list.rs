@@ -197,7 +197,8 @@ pub(super) fn listed(key: Bytes, version: &Next) -> Result<ListedVersion, RowErr
         multipart: row.multipart,
         renamed_ms: if row.kept_ms == 0 { 0 } else { row.modified_ms },
         chunks: None,
-        imported: row.original_ms != 0,
+        imported: row.original_ms != 0 && !row.recovered,
+        recovered: row.recovered,
         source_ms: row.certain_source_ms().unwrap_or(0),
     })
 }

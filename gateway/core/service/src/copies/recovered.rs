@@ -137,6 +137,7 @@ impl Service {
                 written: source.written,
                 awaits_newer,
                 skips_default_retention: access.bucket().object_lock,
+                is_recovered: true,
             }),
             // A locked version cannot be annotated.
             lock: match source.object.annotations {

@@ -251,5 +251,5 @@ fn written_ms(row: &wire::ListedVersion) -> u64 {
 /// Whether a version comes from another store. Voters of older builds do not say so, and only an earlier time shows it.
 pub fn is_imported(row: &wire::ListedVersion) -> bool {
     let commit = RowVersion::from_bytes(&row.version).and_then(RowVersion::timed);
-    row.imported || commit.is_some_and(|commit| commit.time_ms > written_ms(row))
+    row.imported || !row.recovered && commit.is_some_and(|commit| commit.time_ms > written_ms(row))
 }

@@ -182,6 +182,7 @@ impl Service {
                 conditions,
             }],
             original_ms: attributes::original_ms(original),
+            recovered: !access.is_import(),
             ..Default::default()
         });
         let reply = self.enter().await?.propose(command).await;

@@ -82,6 +82,7 @@ async fn an_import_keeps_the_null_version_if_versioning_is_suspended_before_its_
         written,
         awaits_newer: false,
         skips_default_retention: false,
+        is_recovered: false,
     });
     let put = fixture.service.put_made(&alice, put, "text".into()).await;
     let marked = fixture

@@ -78,7 +78,10 @@ impl Service {
         let Some(row) = row.await? else {
             return Ok(None);
         };
-        let attributes = row.attributes.as_ref().filter(|one| one.original_ms != 0);
+        let attributes = row
+            .attributes
+            .as_ref()
+            .filter(|_| attributes::is_imported(&row));
         Ok(attributes.map(|attributes| ImportedVersion {
             committed: Timestamp::from_millis(row.modified_ms),
             tags: attributes::tags(attributes),

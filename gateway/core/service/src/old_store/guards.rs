@@ -12,7 +12,7 @@ use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 
 use super::away;
-use crate::listings::ListObjects;
+use crate::listings::{ListObjects, is_imported};
 use crate::objects::{Version, to_bytes};
 use crate::{BucketAccess, Service, attributes};
 
@@ -77,7 +77,11 @@ impl Service {
         here: &wire::VersionsAnswer,
     ) -> Result<(), S3Error> {
         let there = self.old_store.list(self, source, list).await?;
-        let keys = here.versions.iter().map(|version| &version.key);
+        // An imported delete marker stands for an object that could not be copied.
+        let versions = here.versions.iter();
+        let keys = versions
+            .filter(|one| !(one.delete_marker && is_imported(one)))
+            .map(|one| &one.key);
         let known: BTreeSet<&[u8]> = keys
             .chain(&here.common_prefixes)
             .map(|name| &name[..])

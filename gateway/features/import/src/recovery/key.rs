@@ -96,7 +96,9 @@ where
 impl RecoveryStep {
     fn has_written(&self, version: &ListedVersion) -> bool {
         let commit = RowVersion::from_bytes(&version.version).and_then(RowVersion::timed);
-        is_imported(version) && commit.is_some_and(|commit| commit.time_ms > self.began_ms)
+        // Below feature level 27, a recovered version looks like an imported version.
+        (version.recovered || is_imported(version))
+            && commit.is_some_and(|commit| commit.time_ms > self.began_ms)
     }
 
     /// Recovers a key. Failures of the key itself are in the result.

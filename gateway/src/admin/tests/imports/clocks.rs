@@ -57,8 +57,12 @@ async fn a_live_import_keeps_and_lists_what_clients_have_written() {
         let (site, keys) = (site(), ["both", "deleted", "held", "replaced"]);
         let (old, written_ms) = source(&site, &keys, has_versions, offset_ms).await;
         // The job does not get beyond the first step.
-        old.refuse("max-keys=1000 ", 503, usize::MAX);
-        old.refuse("encoding-type=url&versions", 503, usize::MAX);
+        let listing = if has_versions {
+            "encoding-type=url&versions"
+        } else {
+            "max-keys=1000 "
+        };
+        old.refuse(listing, 503, usize::MAX);
         submit(&site, &old, true).await;
         let working = work(&site);
         until(&site, async || contents(&site, &["held"]).await == ["old"]).await;
@@ -111,6 +115,20 @@ async fn a_repeated_import_reports_only_the_keys_that_both_stores_have_changed()
         assert_eq!(found, ["client", "client", "client", "old", "new"]);
         working.abort();
     }
+}
+
+#[tokio::test]
+async fn many_imports_do_not_overfill_the_record_of_a_bucket() {
+    let (site, old) = (site(), OldBucket::start(&[], false).await);
+    let working = work(&site);
+    for number in 1..50 {
+        old.put("a", &["a"], number * 1_000);
+        assert_eq!(
+            import(&site, &old, &format!("job{number}")).await,
+            [1, 0, 0, 1]
+        );
+    }
+    working.abort();
 }
 
 #[tokio::test]

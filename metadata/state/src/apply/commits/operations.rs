@@ -211,6 +211,7 @@ impl OpenCommit<'_> {
             lock: None,
             original_ms: 0,
             source_ms: 0,
+            recovered: false,
             awaits_newer: false,
             ..source.attributes.unwrap_or_default()
         };

@@ -291,7 +291,7 @@ pub(super) fn drop_later_attributes(
     if !context.has_safe_restores() {
         attributes.rename_reading = 0;
     }
-    attributes.source_ms = imports::source_ms(context, attributes.source_ms);
+    imports::drop_later_fields(context, attributes);
     Ok(())
 }
 

@@ -1,6 +1,8 @@
 //! Versions that were imported from another store.
 
-use cairn_model::format_version::{LEVEL_OF_SAFE_IMPORTS, LEVEL_OF_VERSIONING_CONDITIONS};
+use cairn_model::format_version::{
+    LEVEL_OF_SAFE_IMPORTS, LEVEL_OF_SOURCE_TIMES, LEVEL_OF_VERSIONING_CONDITIONS,
+};
 use cairn_wire::metadata::{
     Attributes, BucketSetting, Conditions, DeleteBucketSetting, ListObjects, PutBucketSetting,
     Versioning,
@@ -80,6 +82,55 @@ fn no_version_comes_from_the_future() {
     let mut state = State::with_bucket().raised();
     state.done(imported("a", u64::MAX));
     assert_eq!(listed(&state, false), [state.now_ms]);
+}
+
+#[test]
+fn a_version_from_the_future_keeps_the_time_of_its_source() {
+    for (level, source_ms) in [
+        (LEVEL_OF_SOURCE_TIMES, u64::MAX),
+        (LEVEL_OF_SOURCE_TIMES - 1, 0),
+    ] {
+        let mut state = State::with_versioning_at(level, Versioning::Enabled);
+        state.done(imported("a", u64::MAX));
+        let version = state.versions().remove(0);
+        assert_eq!((version.imported, version.source_ms), (true, source_ms));
+    }
+}
+
+#[test]
+fn a_write_can_require_that_no_client_has_written_the_newest_version() {
+    const LEVEL: u32 = LEVEL_OF_SOURCE_TIMES;
+    let (Command::PutObject(mut object), Command::DeleteObjects(mut marker)) =
+        (imported("a", ORIGINAL_MS), delete("a"))
+    else {
+        unreachable!()
+    };
+    object.attributes.get_or_insert_default().recovered = true;
+    (marker.original_ms, marker.recovered) = (ORIGINAL_MS, true);
+    for (level, newest, expected) in [
+        (LEVEL, put_inline("a", b"old"), Refusal::PreconditionFailed),
+        (LEVEL, delete("a"), Refusal::PreconditionFailed),
+        (
+            LEVEL,
+            Command::PutObject(object),
+            Refusal::PreconditionFailed,
+        ),
+        (
+            LEVEL,
+            Command::DeleteObjects(marker),
+            Refusal::PreconditionFailed,
+        ),
+        (LEVEL, imported("a", ORIGINAL_MS), Refusal::None),
+        (LEVEL - 1, delete("a"), Refusal::None),
+    ] {
+        let Command::PutObject(mut put) = imported("a", u64::MAX) else {
+            unreachable!()
+        };
+        put.conditions.get_or_insert_default().if_no_client_version = true;
+        let mut state = State::with_versioning_at(level, Versioning::Enabled);
+        state.done(newest);
+        assert_eq!(state.run(Command::PutObject(put)).refusal(), expected);
+    }
 }
 
 #[test]

@@ -324,7 +324,6 @@ pub(super) fn copied(object: &wire::Object) -> wire::Attributes {
     wire::Attributes {
         lock: None,
         original_ms: 0,
-        source_ms: 0,
         kept_ms: 0,
         rename_reading: 0,
         ..object.attributes.clone().unwrap_or_default()
