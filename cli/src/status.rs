@@ -234,8 +234,8 @@ impl StatusReport {
         self.problems.sort_by_key(|problem| problem.severity);
     }
 
-    /// Makes one entry of a refusal for lack of space and the problem that explains it. The disks report their space a few
-    /// seconds after they begin to refuse writes, so that problem can still be missing.
+    /// Makes one entry of a refusal for lack of space and the problem that explains it. The disks report their space a
+    /// moment after they begin to refuse writes, so that problem can still be missing.
     fn with_space_advice(&mut self, refusal: Problem) -> Problem {
         // Every reason that is a lack of space names this option.
         if !refusal.text.contains("--keep-free") {

@@ -122,6 +122,8 @@ pub struct StorageNode {
     added: Notify,
     /// Notified when a disk is added, fails, is isolated or recovers.
     state_changed: Arc<Notify>,
+    /// Signals that a disk has refused an upload for lack of space.
+    upload_refused: Notify,
     /// By the positions of the directories.
     left_out: Mutex<BTreeMap<usize, LeftOut>>,
     notes: Mutex<DirectoryNotes>,
@@ -196,6 +198,7 @@ impl StorageNode {
             disks: RwLock::default(),
             added: Notify::new(),
             state_changed: Arc::default(),
+            upload_refused: Notify::new(),
             left_out: Mutex::default(),
             notes: Mutex::default(),
             partitions: Partitions::default(),
@@ -559,7 +562,11 @@ impl ShardService for StorageNode {
         let permit = permit.filter(|_| !buggify("node-takes-no-upload"));
         let busy = || ShardError::Unavailable("too many uploads are open".to_owned());
         let permit = permit.ok_or_else(busy)?;
-        let reservation = disk.reserve(units).await.map_err(|error| match error {
+        let reservation = disk.reserve(units).await;
+        if matches!(reservation, Err(ShardError::Full)) {
+            self.upload_refused.notify_one();
+        }
+        let reservation = reservation.map_err(|error| match error {
             ShardError::Full if self.filled_with(&disk).is_some() => ShardError::Filled,
             error => error,
         })?;

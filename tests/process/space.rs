@@ -2,7 +2,8 @@
 
 use std::process::Command;
 
-use cairn_api::status::{Problem, ProblemKind};
+use cairn_api::space::SpaceReport;
+use cairn_api::status::{Problem, ProblemKind, StoreStatus};
 use cairn_compat_suite::Call;
 use cairn_compat_suite::checksums::sha256_hex;
 use cairn_tests::content::Piece;
@@ -223,6 +224,29 @@ impl<'a> Store<'a> {
         }
     }
 
+    /// Waits until the capacity, the disk table and `cairn admin space` show the same free space, and returns it.
+    fn await_free_bytes(&self, is_expected: impl Fn(u64) -> bool) -> u64 {
+        eventually("the figures agree", HANG_LIMIT, || {
+            let shown =
+                s3::send_when_available(&self.server.client, &Call::new("GET", "v1/status"));
+            let status: StoreStatus = serde_json::from_slice(&shown.body).expect("a status");
+            let cluster = status.overview.cluster;
+            let space = self.run("cairn admin space --json");
+            let space: SpaceReport = serde_json::from_str(&space).expect("a report");
+            let free = space.holders.iter().find(|holder| holder.kind == "free");
+            match [
+                cluster.capacity.map(|capacity| capacity.free_bytes),
+                cluster.disks.first().and_then(|disk| disk.free),
+                free.map(|holder| holder.disk_bytes),
+            ] {
+                [Some(one), two, three] if [two, three] == [Some(one); 2] && is_expected(one) => {
+                    Ok(one)
+                }
+                figures => Err(format!("{figures:?}")),
+            }
+        })
+    }
+
     fn await_space(&self) {
         eventually("the store has space", HANG_LIMIT, || {
             match (self.advice(), self.server.health("writes")) {
@@ -316,6 +340,40 @@ fn the_advice_finds_the_files_of_another_program() {
         );
         std::fs::remove_file(file).unwrap();
         store.await_space();
+    });
+}
+
+#[test]
+fn the_free_space_can_be_uploaded_when_another_program_has_taken_the_reserve() {
+    on_disk(600, |disk, mut site| {
+        site.add_arguments(&["--keep-free", "50"]);
+        let mut store = Store::start(&site);
+        store.make_bucket(Holder::Current);
+        // This opens a segment, whose rest is all that stays for clients.
+        assert!(store.add(Holder::Current));
+        let mut fill = Command::new("fallocate");
+        must_run(
+            fill.args(["-l", "280M"])
+                .arg(disk.path().join("other-program")),
+        );
+        let free = store.await_free_bytes(|free| free < 100 << 20);
+        assert!(free > 10 << 20, "{free}");
+        let advice = store.advice().unwrap().text;
+        assert!(!advice.starts_with("0 B"), "{advice}");
+
+        let put = |seed, length: u64| {
+            let length = usize::try_from(length).unwrap();
+            let call = s3::put(&format!("current/{seed}"), Piece { seed, length }.bytes());
+            s3::send_when_available(&store.server.client, &call).status
+        };
+        assert_eq!(put(100, free / 10 * 9), 200);
+        let left = store.await_free_bytes(|left| left <= free / 9);
+        assert_eq!(put(101, left * 2), 507);
+        assert!(
+            !site.printed().contains("a disk failed"),
+            "{}",
+            site.printed()
+        );
     });
 }
 

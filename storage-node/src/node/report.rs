@@ -17,6 +17,8 @@ use crate::volume::MeasuredRoom;
 
 /// The longest time between two reports about the disks.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
+/// The shortest time before a report that a refused upload causes. A full disk can refuse thousands in a second.
+const REFUSAL_REPORT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The state of a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -160,11 +162,16 @@ impl StorageNode {
     }
 
     /// Waits until the disks have to be reported again. A change of state is reported at once, so that the status does not
-    /// count a disk as protection while it lists the fault of that disk. Only one task may wait.
+    /// count a disk as protection while it lists the fault of that disk. A refused upload is reported too, so that the status
+    /// does not show space that is gone. Only one task may wait.
     pub async fn until_report_is_due(&self, clock: &dyn Clock) {
+        let earliest = clock.monotonic() + REFUSAL_REPORT_PAUSE;
         tokio::select! {
             biased;
             () = self.state_changed.notified() => {}
+            () = self.upload_refused.notified() => {
+                clock.sleep(earliest.saturating_sub(clock.monotonic())).await;
+            }
             () = clock.sleep(REPORT_EVERY) => {}
         }
     }

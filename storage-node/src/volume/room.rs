@@ -27,11 +27,13 @@ pub(crate) struct MeasuredRoom {
     pub(crate) live: u64,
     /// The ends of the segments that are being filled.
     pub(crate) unfilled: u64,
+    /// The part of these ends that clients may write to. They keep it when other files take the headroom.
+    pub(crate) unfilled_for_clients: u64,
     pub(crate) metadata: MetadataSize,
 }
 
 impl MeasuredRoom {
-    fn space(self) -> Space {
+    pub(super) fn space(self) -> Space {
         Space {
             total: self.total,
             free: self.free,
@@ -102,6 +104,7 @@ impl Volume {
             allocated: ledger.allocated(),
             live: ledger.live(),
             unfilled: ledger.unfilled(),
+            unfilled_for_clients: ledger.client_room(self.lacking_units(space)),
             metadata,
         };
         drop(ledger);
@@ -112,6 +115,14 @@ impl Volume {
         lock(&self.measured_room).metadata = metadata;
     }
 
+    /// Measures the room if the last measurement is outdated. That costs less than a measurement of many segments.
+    pub(crate) fn correct_measurement(&self) {
+        let measured = self.measured_for_clients();
+        if self.room().is_ok_and(|(free, _)| free != measured) {
+            self.measure_space();
+        }
+    }
+
     /// The last measurement.
     pub(crate) fn measured_room(&self) -> MeasuredRoom {
         *lock(&self.measured_room)
@@ -119,7 +130,8 @@ impl Volume {
 
     /// The bytes that clients could write at the last measurement.
     pub(crate) fn measured_for_clients(&self) -> u64 {
-        self.for_clients(self.measured_room().space())
+        let room = self.measured_room();
+        self.for_new_segments(room.space()) + room.unfilled_for_clients
     }
 
     /// The bytes that clients can write: to new segments, and to those that are being filled.

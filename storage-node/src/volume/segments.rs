@@ -29,7 +29,7 @@ impl Volume {
             if let Some(place) = self.ledger().reserve(purpose) {
                 return Ok(place);
             }
-            let _lock = lock(&self.creation);
+            let creation = lock(&self.creation);
             if let Some(place) = self.ledger().reserve(purpose) {
                 return Ok(place);
             }
@@ -37,6 +37,10 @@ impl Volume {
                 (Err(ShardError::Full), Purpose::Client(units)) => {
                     let lacking = self.lacking_units(self.space()?);
                     let place = self.ledger().reserve_anywhere(units, lacking);
+                    drop(creation);
+                    if place.is_none() {
+                        self.correct_measurement();
+                    }
                     return place.ok_or(ShardError::Full);
                 }
                 (grown, _) => grown?,

@@ -57,8 +57,8 @@ impl Volume {
         let sum = |part: fn(&MeasuredRoom) -> u64| device.iter().map(part).sum::<u64>();
         let sharers = device.len().max(1) as u64;
         let own = sum(|room| room.allocated + room.metadata.bytes);
-        let available = room.free + sum(|room| room.unfilled);
-        let reserve = available.min(self.settings.headroom(room.total));
+        let free = self.for_new_segments(room.space()) + sum(|room| room.unfilled_for_clients);
+        let reserve = (room.free + sum(|room| room.unfilled)).saturating_sub(free);
         let usual = Settings {
             keep_free: KEEP_FREE_PERCENT,
             ..self.settings.clone()
@@ -72,7 +72,7 @@ impl Volume {
                 / sharers,
             reserve: (reserve + room.metadata.withheld) / sharers,
             extra_reserve: reserve.saturating_sub(usual.headroom(room.total)) / sharers,
-            free: (available - reserve) / sharers,
+            free: free / sharers,
         }
     }
 }

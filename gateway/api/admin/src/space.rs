@@ -12,7 +12,7 @@ mod contents;
 use cairn_api::space::{SpaceHolder, SpaceReport};
 use cairn_placement::amounts::size;
 use cairn_service::cluster::{ClusterInfo, DiskInfo, ReportInfo};
-use cairn_wire::metadata::DiskUsage;
+use cairn_wire::metadata::{DiskCondition, DiskUsage};
 
 pub use self::contents::ContentSurvey;
 pub(crate) use self::contents::StoreContents;
@@ -62,7 +62,11 @@ pub(crate) fn report(
     holders.extend(disks.holders(cluster, contents, used - stored));
     let in_chunks = total.saturating_sub(contents.inline.total);
     let shared_bytes = chunks.map(|_| in_chunks.saturating_sub(chunk_bytes));
+    let is_filled = |(_, report): &&(_, &ReportInfo)| report.condition == DiskCondition::Filled;
+    let filled = disks.0.iter().filter(is_filled).count();
     let notes = [
+        (filled > 0, format!("Disks whose reserve is partly or completely taken by other files: {filled}.")),
+        (chunks.is_some_and(|state| state.refuses_objects), "A disk with the metadata is full, so uploads cannot use the free space.".to_owned()),
         (contents.is_sampled, "The division into current objects, older versions and snapshots is estimated from a sample, which grows with further calls.".to_owned()),
         (contents.is_counting || record_bytes.is_none(), "An upgrade has not finished, so the object data and the data awaiting deletion may be too low.".to_owned()),
         (unmeasured > 0, format!("Disks that are offline or run an older release are not fully included: {unmeasured}.")),
@@ -253,7 +257,7 @@ mod tests {
                 usage,
                 directory: format!("/mnt/it's {id}"),
                 detail: String::new(),
-                condition: wire::DiskCondition::Normal,
+                condition: DiskCondition::Normal,
                 shared_device: None,
             }),
         };

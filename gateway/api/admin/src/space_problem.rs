@@ -25,17 +25,13 @@ fn low_disks(cluster: &Cluster) -> Vec<(u64, u64, &Disk)> {
         .filter(|disk| disk.ready == Some(true) && disk.leaving.is_none());
     in_use
         .filter_map(|disk| {
-            // A preallocated segment still counts as free when other files have taken the reserve.
+            let (free, total) = (disk.free?, disk.total?);
+            // Clients can still fill the open segments when other files have taken the reserve.
             let lacks_reserve =
                 disk.shared_device.is_none() && disk.usable.is_some() && disk.usable <= disk.used;
-            let free = if lacks_reserve || is_filled(disk) {
-                0
-            } else {
-                disk.free?
-            };
-            Some((free, disk.total?, disk))
+            let is_low = lacks_reserve || is_filled(disk) || free < total / ALMOST_FULL_DIVISOR;
+            is_low.then_some((free, total, disk))
         })
-        .filter(|(free, total, _)| *free < total / ALMOST_FULL_DIVISOR)
         .collect()
 }
 
@@ -59,7 +55,7 @@ pub(crate) fn of_free_space(overview: &ClusterOverview, names: &PartNames) -> Op
     };
     let title = format!("Low on free space: {}{others}", names.get(&disk.id));
     let text = format!(
-        "{} of {} is left above the reserve (--keep-free). To add space, {growth}. `cairn admin space` shows what holds the space.",
+        "{} of {} is left for uploads, which cannot use the reserve (--keep-free). To add space, {growth}. `cairn admin space` shows what holds the space.",
         size(free),
         size(total)
     );

@@ -29,9 +29,11 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
     for disk in cluster.table(pool).iter().flat_map(|row| &row.current) {
         *slots.entry(disk).or_default() += 1;
     }
-    let mut sharers: BTreeMap<(u64, &str), u64> = BTreeMap::new();
-    for device in info.disks.iter().filter_map(DiskInfo::shared_device) {
-        *sharers.entry(device).or_default() += 1;
+    let mut sharers: BTreeMap<(u64, &str), Vec<&ReportInfo>> = BTreeMap::new();
+    for disk in &info.disks {
+        if let Some(device) = disk.shared_device() {
+            sharers.entry(device).or_default().extend(&disk.report);
+        }
     }
     let space = |disk: &DiskInfo| {
         let mut space = DiskSpace {
@@ -52,7 +54,7 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
         };
         if let Some(report) = disk.report.as_ref().filter(|report| report.total > 0) {
             let sharers = disk.shared_device().and_then(|device| sharers.get(&device));
-            measure(&mut space, report, sharers.copied().unwrap_or(1));
+            measure(&mut space, report, sharers.map_or(&[report], Vec::as_slice));
         } else {
             // No process has opened the disk, but the cluster may remember its size.
             let room = cluster.rooms.iter().find(|room| room.disk == disk.id);
@@ -136,13 +138,24 @@ fn around_filled(
     disks.into_values().map(counted).collect()
 }
 
-/// Fills in the room of a disk whose file system has `sharers` directories of its node.
-fn measure(space: &mut DiskSpace, report: &ReportInfo, sharers: u64) {
+/// Fills in the room of a disk. `device` has the reports of all directories of its node on its file system.
+fn measure(space: &mut DiskSpace, report: &ReportInfo, device: &[&ReportInfo]) {
+    let sharers = device.len().max(1) as u64;
     space.total = report.total / sharers;
     if let Some(usable) = report.usable {
-        // Other files can take the reserve, but what is stored still fits.
-        space.usable = usable.max(report.used.min(space.total));
-        space.free = usable.saturating_sub(report.used).min(report.free);
+        // A node reports 1 for a disk without room.
+        let usable = if usable > 1 { usable } else { 0 };
+        let estimate = usable.saturating_sub(report.used);
+        space.free = report
+            .usage
+            .map_or(estimate, |usage| usage.free)
+            .min(report.free);
+        // Other files can take the reserve, but what is stored still fits, and so does the rest of the open segments.
+        let used = device.iter().map(|report| report.used).sum::<u64>() / sharers;
+        let held = report
+            .used
+            .max(used + report.usage.map_or(0, |usage| usage.free));
+        space.usable = usable.max(held.min(space.total));
     } else {
         space.usable = space.total;
         space.free = report.free / sharers;
@@ -183,6 +196,23 @@ mod tests {
         assert_eq!((found.room.objects, found.room.free), (1_600, 1_000));
         assert_eq!(found.room.unusable[0].bytes, 800);
         assert!(!found.is_estimate);
+    }
+
+    #[test]
+    fn without_its_reserve_a_disk_has_the_room_that_its_node_gives_to_clients() {
+        for (free, objects) in [(100, 200), (0, 0)] {
+            let found = capacity(&wire::DiskStatus {
+                total: 1_000,
+                usable: 1,
+                free,
+                usage: Some(wire::DiskUsage {
+                    free,
+                    ..Default::default()
+                }),
+                ..Default::default()
+            });
+            assert_eq!((found.room.objects, found.room.free), (objects, objects));
+        }
     }
 
     #[test]

@@ -375,9 +375,13 @@ impl Lane {
 
     /// Leaves the disk out after a call that began at `begun` has failed.
     fn fail(&mut self, path: &DataPath, error: &ShardError, begun: Duration) {
-        tracing::warn!(disk = %self.disk, %error, "a disk failed and was left out of an upload");
-        path.nodes.failed_with(self.disk, error, begun);
         self.is_full = Failure::of(error).is_full();
+        if self.is_full {
+            tracing::debug!(disk = %self.disk, "a full disk was left out of an upload");
+        } else {
+            tracing::warn!(disk = %self.disk, %error, "a disk failed and was left out of an upload");
+        }
+        path.nodes.failed_with(self.disk, error, begun);
         self.upload = None;
     }
 }

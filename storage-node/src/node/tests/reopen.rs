@@ -171,6 +171,29 @@ fn a_failure_and_a_recovery_are_reported_at_once() {
 }
 
 #[test]
+fn a_refused_upload_is_reported_soon_with_the_room_that_is_left() {
+    let clock = SimClock::new();
+    let (rig, _) = filled(&clock);
+    let added = rig.node.until_report_is_due(&clock).now_or_never();
+    assert!(added.is_some());
+    assert!(rig.node.report()[0].free > 50 << 20);
+    let mut due = pin!(rig.node.until_report_is_due(&clock));
+    assert!(due.as_mut().now_or_never().is_none());
+    let other = rig.sim.open("other", OpenMode::CreateNew, Access::Buffered);
+    let free = rig.sim.space().unwrap().free;
+    other.unwrap().allocate(0, free).unwrap();
+    assert!((4..9).any(|counter| rig.put(Name::new(counter, 900_000)).is_err()));
+
+    assert!(due.as_mut().now_or_never().is_none(), "reports have a rate");
+    clock.advance(Duration::from_millis(100));
+    assert!(due.now_or_never().is_some());
+    // Unlike `report`, this does not measure again.
+    let report = rig.node.last_report().remove(0);
+    assert!((1..2 * SEGMENT).contains(&report.free), "{report:?}");
+    assert_eq!(report.usage.free, report.free);
+}
+
+#[test]
 fn a_disk_that_fails_writes_is_reported_as_readable_until_reads_fail_too() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
