@@ -280,7 +280,8 @@ fn after_a_restore_the_other_machines_stop_until_they_rejoin() {
     let sites = three_sites();
     let mut servers = three_machines(&sites);
     let objects = filled(&servers[0]);
-    must_run(&mut servers[0].admin(&["node", "ok-to-stop", "--wait"]));
+    let check = must_run(&mut servers[0].admin(&["node", "ok-to-stop", "--wait", "--json"]));
+    assert!(check.contains(r#""untested_nodes":[]"#), "{check}");
     servers.remove(0).stop();
     let refusal = must_fail(&mut servers[0].admin(&["node", "ok-to-stop"]));
     assert!(

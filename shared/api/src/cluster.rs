@@ -293,6 +293,9 @@ pub struct StopCheck {
     pub verdict: StopVerdict,
     /// Why the node may not be stopped.
     pub reasons: Vec<String>,
+    /// The addresses of the other nodes whose disks were not tested, because these nodes or the metadata leader run 0.4.0 or
+    /// older. A server of those releases omits the field.
+    pub untested_nodes: Option<Vec<String>>,
 }
 
 /// Whether a node may be stopped.

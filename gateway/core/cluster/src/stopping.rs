@@ -31,4 +31,39 @@ impl ClusterControl<'_> {
             Err(error) => Err(error::of_query(error)),
         }
     }
+
+    /// Returns the addresses of the nodes besides `node` whose disks [`ClusterControl::check_stop`] counts without a test.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn untested_nodes(&self, node: u64) -> Result<Vec<String>, S3Error> {
+        let (cluster, status) = (self.read_cluster().await?, self.read_status().await?);
+        Ok(untested(&cluster, &status, node))
+    }
+}
+
+fn untested(cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer, node: u64) -> Vec<String> {
+    // One release has added both the test and the usage. An older leader tests no disk, and passes on no usage.
+    let is_untested = |disk: &wire::DiskStatus| disk.ready && disk.usage.is_none();
+    let reports = status.nodes.iter().filter(|report| report.node != node);
+    let old = reports.filter(|report| report.disks.iter().any(is_untested));
+    let rows = old.filter_map(|report| cluster.nodes.iter().find(|row| row.node == report.node));
+    rows.map(|row| row.address.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::survival::tests::store;
+
+    #[test]
+    fn the_disks_of_other_nodes_with_an_older_release_are_untested() {
+        let (cluster, mut status) = store("node", &["a", "b", "c", "d"]);
+        for report in status.nodes.iter_mut().filter(|report| report.node > 2) {
+            report.disks[0].usage = Some(wire::DiskUsage::default());
+        }
+        assert_eq!(untested(&cluster, &status, 1), ["b"]);
+        assert_eq!(untested(&cluster, &status, 4), ["a", "b"]);
+    }
 }

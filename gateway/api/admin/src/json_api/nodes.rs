@@ -84,6 +84,7 @@ pub(crate) async fn check_stop(
         node: format!("{node:016x}"),
         verdict,
         reasons: answer.reasons,
+        untested_nodes: Some(gateway.service.cluster().untested_nodes(node).await?),
     };
     reply(StatusCode::OK, &check)
 }
