@@ -18,6 +18,7 @@ mod kms_keys;
 mod leases;
 mod limits;
 mod lost;
+mod omissions;
 mod part_ids;
 mod providers;
 pub(crate) mod receipt;
@@ -61,6 +62,7 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Job(command) => jobs::run(&client, command),
         AdminCommand::Import(args) => import::run(&client, &args),
         AdminCommand::ImportIam(args) => import_iam::run(&client, &args),
+        AdminCommand::Omission(command) => omissions::run(&client, command),
         AdminCommand::Target(command) => targets::run(&client, &command),
         AdminCommand::Replication(args) => replication::run(&client, args.command),
         AdminCommand::Receipts(command) => receipts::run(&client, command),

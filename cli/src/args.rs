@@ -82,7 +82,7 @@ pub(crate) use cp::{CpArgs, LsArgs, OutputArgs, Place, SyncArgs, TransferArgs};
 pub(crate) use export::ExportArgs;
 pub(crate) use find::{DuArgs, FindArgs, SearchArgs};
 pub(crate) use format::{FormatArgs, SizeArgs};
-pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
+pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys, OmissionCommand};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
 use machine::{FastDirArgs, MachineArgs};
 pub(crate) use mv::MvArgs;

@@ -28,7 +28,7 @@ const OF_ADMIN: Groups = &[
         "Cluster",
         "cluster space disk node repair lost coding storage-class clock backup",
     ),
-    ("Migration", "import import-iam"),
+    ("Migration", "import import-iam omission"),
     ("Other", "help"),
 ];
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::Bytes;
+use cairn_api::imports::FoundOmissions;
 use cairn_boxed::boxed;
 use cairn_identity::{Origin, User};
 use cairn_policy::{Context, Key, Plain};
@@ -12,7 +13,6 @@ use cairn_remote::s3::{Answer, LocalStore};
 use cairn_requests::Client;
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{BucketName, Code, S3Error, Timestamp};
-use cairn_world::CheckedFaults;
 use http::Request;
 use http::header::{CONTENT_LENGTH, HOST, USER_AGENT};
 
@@ -50,11 +50,15 @@ impl Gateway {
         self.inner.import.connect_volume(volume);
     }
 
-    /// Shows faults in the health of this process. It must come after [`Gateway::watch_health`].
-    pub fn watch_faults(&self, faults: &Arc<CheckedFaults>) {
-        if let Some(board) = self.inner.service.health.get() {
-            board.watch(faults);
-        }
+    /// Replaces the omissions of a part of the takeover.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn record_omissions(&self, found: FoundOmissions) -> Result<(), S3Error> {
+        cairn_import::record_omissions(&self.inner.service, found)
+            .await
+            .map(drop)
     }
 
     /// Runs the part of [`Gateway::keep`] that writes need, without any job.

@@ -9,7 +9,7 @@
 //!
 //! No client has been answered before the record says "serving", so a start after a crash repeats all steps. Afterwards no step is
 //! repeated, because it would bring back what clients have deleted. Only the keys and LDAP policies that the record names as
-//! skipped are tried again.
+//! skipped are tried again. Whatever is left behind goes on the list of omissions, which the health check reports.
 
 mod cors;
 mod iam;
@@ -20,17 +20,17 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_gateway::Gateway;
+use cairn_api::imports::{FoundOmissions, Omission, OmissionKind};
+use cairn_gateway::{Gateway, MINIO_VOLUME};
 use cairn_minio::{SYSTEM_FOLDER, Survey, Unreadable, Volume, VolumeSource};
 use cairn_model::limits::{JOBS_MAX, MIB};
-use cairn_world::{CheckedFaults, Fault, FaultKind};
 use rustix::fs::Access;
 
 pub use self::cors::CORS_VARIABLE;
 pub(crate) use self::record::FILES as RECORD_FILES;
 use self::record::{Record, Stage};
 use crate::credentials::Credentials;
-use crate::import_iam::SkippedRecord;
+use crate::import_iam::{SkippedRecord, iam_scope, retried_scope};
 use crate::settings::{ServeSettings, ServerSettings};
 use crate::{Fatal, ROOT, data_dirs, dir_probe, files, new_store};
 
@@ -50,8 +50,6 @@ pub struct Takeover {
     volume: Arc<Volume>,
     store: PathBuf,
     record: Record,
-    /// Says that LDAP records were skipped.
-    faults: Arc<CheckedFaults>,
     /// Keeps a second server from writing the record.
     _lock: File,
 }
@@ -202,7 +200,6 @@ pub fn open(settings: &mut ServerSettings) -> Result<(), Fatal> {
         volume: Arc::new(volume),
         store,
         record,
-        faults: Arc::default(),
         _lock: lock,
     }));
     Ok(())
@@ -307,7 +304,6 @@ pub(crate) async fn prepare(settings: &ServeSettings, gateway: &Gateway) -> Resu
     };
     let source = VolumeSource::new(Arc::clone(&takeover.volume), takeover.record.keys.clone());
     gateway.connect_volume(Arc::new(source));
-    gateway.watch_faults(&takeover.faults);
     let work = async {
         match takeover.record.stage {
             Stage::Preparing => takeover.fill(gateway).await,
@@ -319,6 +315,22 @@ pub(crate) async fn prepare(settings: &ServeSettings, gateway: &Gateway) -> Resu
     done = work => done,
     () = gateway.keep_sessions() => Err(Fatal::new("--from-minio", "the gateway has stopped")),
     }
+}
+
+async fn record_omissions(
+    gateway: &Gateway,
+    scope: String,
+    omissions: Vec<Omission>,
+) -> Result<(), Fatal> {
+    let found = FoundOmissions {
+        source: MINIO_VOLUME.to_owned(),
+        scope,
+        omissions,
+    };
+    gateway
+        .record_omissions(found)
+        .await
+        .map_err(|error| Fatal::new("the list of omissions", error))
 }
 
 impl Takeover {
@@ -335,23 +347,14 @@ impl Takeover {
             )
         };
         let root = Credentials::read(&self.store)?.ok_or_else(missing)?;
+        let scope = if only.is_some() {
+            retried_scope(ROOT)
+        } else {
+            iam_scope(ROOT)
+        };
         let outcome = iam::import(Arc::clone(&self.volume), gateway.clone(), root, only).await?;
-        if let Some(why) = &outcome.ldap_problem {
-            self.report_skipped(why);
-        }
+        record_omissions(gateway, scope, outcome.omissions).await?;
         Ok(outcome.skipped)
-    }
-
-    fn report_skipped(&self, why: &str) {
-        self.faults.set(vec![Fault {
-            kind: FaultKind::Import,
-            part: "MinIO's users".to_owned(),
-            problem: format!(
-                "some access keys or LDAP policies were not imported: {}",
-                why.trim_end_matches('.')
-            ),
-            remedy: "Keep MinIO's files, correct the cause, and restart the server. MinIO's LDAP variables need CAIRN_MINIO_IDENTITY=on".to_owned(),
-        }]);
     }
 
     async fn retry_skipped(&self, gateway: &Gateway) -> Result<(), Fatal> {
@@ -368,15 +371,33 @@ impl Takeover {
                 ..self.record.clone()
             }
             .write(&self.store)?,
-            Err(error) => self.report_skipped(&error.to_string()),
+            Err(error) => {
+                let remedy = "Correct the cause, and restart the server.";
+                let entry = Omission::new(
+                    OmissionKind::AccessKey,
+                    "the skipped keys and LDAP policies",
+                    &error.to_string(),
+                    remedy,
+                );
+                // A store that has clients must start, even if it cannot write.
+                if let Err(error) =
+                    record_omissions(gateway, format!("{}all", retried_scope(ROOT)), vec![entry])
+                        .await
+                {
+                    tracing::warn!(%error, "some of MinIO's keys or LDAP policies were not imported");
+                }
+            }
         }
         Ok(())
     }
 
     async fn fill(&self, gateway: &Gateway) -> Result<(), Fatal> {
         let skipped = self.import_iam(gateway, None).await?;
+        let mut omissions = Vec::new();
+        let origins = cors::origins(&self.volume, &mut omissions);
+        record_omissions(gateway, "cors".to_owned(), omissions).await?;
         gateway
-            .set_cors_origins(&cors::origins(&self.volume))
+            .set_cors_origins(&origins)
             .await
             .map_err(|error| Fatal::new("the CORS origins", error))?;
         let buckets = self.volume.buckets()?;

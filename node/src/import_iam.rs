@@ -18,12 +18,13 @@ mod event;
 mod export;
 mod ldap;
 mod names;
+mod omissions;
 mod permissions;
 mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_api::imports::{IamRecord, IamRecordKind};
+use cairn_api::imports::{IamRecord, IamRecordKind, Omission, OmissionKind};
 use cairn_gateway::DISABLED_TAG;
 use cairn_objects::Timestamp;
 use cairn_policy::minio::{self as policies, Converted, of_user};
@@ -37,6 +38,9 @@ pub use self::event::Event;
 pub use self::export::{Export, SkippedRecord};
 use self::export::{Parent, ServiceAccount, User};
 use self::names::{NAME_LEN_MAX, Names, USER_LEN_MAX};
+use self::omissions::Subject;
+pub use self::omissions::iam_scope;
+pub(crate) use self::omissions::retried_scope;
 use self::permissions::lacks_restriction;
 pub use self::target::{IamTarget, MC_AGENT, mc_refusal, seal};
 use crate::Fatal;
@@ -67,7 +71,7 @@ impl AllNames {
     }
 }
 
-/// Creates records in an account, and counts what could not be created.
+/// Creates records in an account, and lists what could not be created.
 struct Import<'a> {
     account: &'a dyn IamTarget,
     export: &'a Export,
@@ -89,14 +93,10 @@ struct Import<'a> {
 /// What an import could not do.
 #[derive(Debug, Default)]
 pub struct IamOutcome {
-    /// The number of records that were not taken over.
-    pub failures: usize,
-    /// The number of records that the source has withdrawn or changed.
-    pub differences: usize,
+    /// The records that were not taken over completely, or that the source has withdrawn or changed.
+    pub omissions: Vec<Omission>,
     /// The records that may arrive with other settings of the server.
     pub skipped: BTreeSet<SkippedRecord>,
-    /// Why LDAP records were skipped, unless the directory merely lacks their entries.
-    pub ldap_problem: Option<String>,
 }
 
 impl<'a> Import<'a> {
@@ -125,15 +125,15 @@ impl<'a> Import<'a> {
     }
 
     /// Shows what became of a record. Returns whether it exists now.
-    fn note(&mut self, kind: &str, name: &str, outcome: Result<Value, Fatal>) -> bool {
+    fn note(&mut self, subject: Subject, name: &str, outcome: Result<Value, Fatal>) -> bool {
+        let kind = subject.label();
         match outcome {
             Ok(_) => self.account.report(Event::Added { kind, name }),
             Err(error) if error.has_code(EXISTS) => {
                 self.account.report(Event::Kept { kind, name });
             }
             Err(error) => {
-                self.left(kind, name, &error.to_string());
-                self.outcome.failures += 1;
+                self.fail(subject, name, &error.to_string());
                 return false;
             }
         }
@@ -141,15 +141,9 @@ impl<'a> Import<'a> {
     }
 
     /// Reports a record that was not taken over.
-    fn left(&self, kind: &str, name: &str, reason: &str) {
+    fn left(&self, subject: Subject, name: &str, reason: &str) {
+        let kind = subject.label();
         self.account.report(Event::Left { kind, name, reason });
-    }
-
-    /// Shows what is missing in a policy.
-    fn show_left(&self, policy: &str, left: &[String]) {
-        for part in left {
-            self.account.report(Event::LeftOut { policy, part });
-        }
     }
 
     /// Refuses a new key for a user with a policy that has another document in Cairn.
@@ -185,7 +179,7 @@ impl<'a> Import<'a> {
         let created = self
             .account
             .call("CreateUser", &json!({ "UserName": name }));
-        if !self.note("user", &renamed(access_key, &name), created) {
+        if !self.note(Subject::User, &renamed(access_key, &name), created) {
             return Ok(());
         }
         // The key comes last, so that an interrupted import leaves no user who works with half of the policies.
@@ -199,7 +193,8 @@ impl<'a> Import<'a> {
             let created = self
                 .check(access_key)
                 .and_then(|()| self.account.call("CreateAccessKey", &key));
-            if !self.note("access key", access_key, created) {
+            if !self.note(Subject::AccessKey, access_key, created) {
+                self.advise_new_key(&name);
                 return Ok(());
             }
         }
@@ -207,7 +202,14 @@ impl<'a> Import<'a> {
             self.disable_user(&name, access_key)?;
         } else if let Some(reason) = self.reason_to_disable(access_key) {
             self.disable_user(&name, access_key)?;
-            self.left("user", access_key, &reason);
+            self.left(Subject::User, access_key, &reason);
+            // MinIO denies the member of a disabled group everything too.
+            if self.export.disabled_group_of(access_key).is_none() {
+                let remedy = format!(
+                    "Restrict the user, run `mc admin user enable ALIAS {name}`, and accept this entry."
+                );
+                self.omit(OmissionKind::User, access_key, &reason, &remedy);
+            }
         }
         Ok(())
     }
@@ -258,7 +260,7 @@ impl<'a> Import<'a> {
     /// # Errors
     /// Why the key cannot be taken over.
     fn limits(
-        &self,
+        &mut self,
         access_key: &str,
         account: &ServiceAccount,
     ) -> Result<Map<String, Value>, Fatal> {
@@ -298,6 +300,7 @@ impl<'a> Import<'a> {
         self.add_record(IamRecordKind::User, &name, "");
         let end = match End::read(&account.expiration, self.now) {
             End::Over(why) => return self.end(&name, access_key, &why),
+            End::Unreadable(why) => return self.refuse_end(&name, access_key, &why),
             End::At(end) => Some(end.to_iso8601()),
             End::Never => None,
         };
@@ -312,7 +315,7 @@ impl<'a> Import<'a> {
             self.account.call("CreateServiceAccount", &new.into())
         });
         let shown = renamed(access_key, &name);
-        let kind = "access key";
+        let kind = Subject::AccessKey.label();
         if created
             .as_ref()
             .is_ok_and(|answer| answer.get("Existed").is_some())
@@ -324,14 +327,11 @@ impl<'a> Import<'a> {
                 &account.secret_key,
             )?;
         } else if let Err(error) = created {
-            self.left(kind, &shown, &error.to_string());
+            self.fail(Subject::AccessKey, &shown, &error.to_string());
             if self.export.parent(account) == Parent::Unknown {
                 // The server may have been started with another name for the root user.
-                self.outcome
-                    .skipped
-                    .insert(SkippedRecord::Key(access_key.to_owned()));
+                self.retry_later(SkippedRecord::Key(access_key.to_owned()));
             }
-            self.outcome.failures += 1;
             if !self.has_key(&name, access_key)? {
                 return Ok(());
             }
@@ -359,9 +359,15 @@ impl<'a> Import<'a> {
         Ok(())
     }
 
+    /// Leaves out an access key that may still work in the source, but whose end is unknown.
+    fn refuse_end(&mut self, name: &str, access_key: &str, why: &str) -> Result<(), Fatal> {
+        self.omit(OmissionKind::AccessKey, access_key, why, omissions::NEW_KEY);
+        self.end(name, access_key, why)
+    }
+
     /// Leaves out an access key that does not work any more. One that an earlier import has created is disabled.
     fn end(&self, name: &str, access_key: &str, why: &str) -> Result<(), Fatal> {
-        self.left("access key", access_key, why);
+        self.left(Subject::AccessKey, access_key, why);
         if self.has_key(name, access_key)? {
             self.disable(name, access_key)?;
             self.account.report(Event::Disabled { access_key });

@@ -1,5 +1,6 @@
 //! `cairn server --from-minio` on volumes that the real MinIO has written.
 
+mod omissions;
 mod unfinished;
 
 use std::collections::BTreeMap;
@@ -238,6 +239,8 @@ fn clients_see_the_same_store_in_spite_of_crashes_and_minio_can_return() {
         wait_for_job(&site, bucket, "done");
     }
     assert_eq!(observe(&server.client), expected);
+    let accepted = must_run(&mut admin(&site, "omission accept --all"));
+    assert!(accepted.contains("group\tformer"), "{accepted}");
     must_run(&mut admin(
         &site,
         "import --from minio-volume --all --compare",

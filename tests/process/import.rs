@@ -1,6 +1,7 @@
 //! An import from another store is exact although the server is killed, and a repeated one transfers nothing.
 
 mod folder_store;
+mod omissions;
 
 use std::collections::BTreeSet;
 use std::process::Command;

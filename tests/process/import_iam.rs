@@ -47,6 +47,14 @@ const FILES: [(&str, &str); 6] = [
     ),
 ];
 
+/// Runs an import that leaves out parts of policies, and accepts that. Returns what the command says.
+fn accepted(server: &Server<'_>, import: &mut std::process::Command) -> String {
+    let said = must_fail(import);
+    assert!(said.contains("open\tpolicy\t"), "{said}");
+    must_run(&mut server.admin(&["omission", "accept", "--all"]));
+    said
+}
+
 #[test]
 fn users_of_minio_keep_their_keys_and_permissions() {
     let site = Site::new(1);
@@ -60,7 +68,7 @@ fn users_of_minio_keep_their_keys_and_permissions() {
     }
     let path = folder.to_str().expect("a path in UTF-8");
     let import = || server.admin(&["import-iam", "--account", "root", path]);
-    let first = must_run(&mut import());
+    let first = accepted(&server, &mut import());
     assert!(first.contains("added user anna"), "{first}");
     let again = must_run(&mut import());
     assert!(again.contains("kept user anna"), "{again}");
@@ -104,10 +112,7 @@ fn users_of_minio_keep_their_keys_and_permissions() {
     let orphan = r#"{"ldapskey":{"parent":"uid=x","secretKey":"ldapskey-secret","claims":{"ldapUser":"uid=x"}}}"#;
     std::fs::write(folder.join("svcaccts.json"), orphan).expect("a file");
     let refused = must_fail(&mut import());
-    assert!(
-        refused.contains("records that were not taken over: 1"),
-        "{refused}"
-    );
+    assert!(refused.contains("open\taccess-key\tldapskey"), "{refused}");
     server.stop();
 }
 
@@ -265,7 +270,10 @@ fn policies_keep_what_cairn_can_keep() {
             ),
         ],
     );
-    let said = must_run(&mut server.admin(&["import-iam", "--account", "root", &path]));
+    let said = accepted(
+        &server,
+        &mut server.admin(&["import-iam", "--account", "root", &path]),
+    );
     for expected in [
         "added policy read photos as read-photos",
         "added policy not deleted as claim-",
@@ -343,7 +351,7 @@ fn withdrawn_access_is_reported_with_the_commands_that_remove_it() {
     let folder = site.home().join("iam-assets");
     let path = export(&folder, &FILES);
     let import = || server.admin(&["import-iam", "--account", "root", &path]);
-    must_run(&mut import());
+    accepted(&server, &mut import());
     must_run(&mut server.admin(&["user", "add", "own", "--account", "root"]));
     export(
         &folder,
@@ -386,7 +394,7 @@ fn a_key_with_another_owner_and_an_oversized_deny_are_not_passed_over() {
     let folder = site.home().join("iam-assets");
     let path = export(&folder, &FILES);
     let import = || server.admin(&["import-iam", "--account", "root", &path]);
-    must_run(&mut import());
+    accepted(&server, &mut import());
     let resources = Vec::from_iter((0..600).map(|number| format!("arn:aws:s3:::b{number}/*")));
     let large = json!({ "large": { "Statement": [{ "Effect": "Deny", "Action": "s3:*", "Resource": resources }] } });
     export(

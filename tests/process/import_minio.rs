@@ -167,7 +167,7 @@ fn a_move_from_minio_loses_nothing() {
         "locked\t1 versions are the same\t0 differ",
         "secrets\t1 versions are the same\t0 differ",
         "only in Cairn\t1 buckets: own",
-        "photos\t?notification\t",
+        "open\trule\tphotos?notification rule 1\t",
     ] {
         assert!(page.contains(expected), "{expected}\n{page}");
     }

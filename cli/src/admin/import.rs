@@ -1,13 +1,13 @@
 //! `cairn admin import`.
 
 use cairn_api::caller::Caller;
-use cairn_api::imports::{OtherBuckets, OtherStore};
+use cairn_api::imports::{Omission, OtherBuckets, OtherStore};
 use cairn_api::jobs::{Job, JobList, NewJob};
 use cairn_gateway::MINIO_VOLUME;
 use cairn_node::text;
 use serde_json::{Value, json};
 
-use super::{Client, import_all, jobs, printable};
+use super::{Client, import_all, jobs, omissions, printable};
 use crate::args::{ImportArgs, MissingKeys, Waiting};
 use crate::{Fatal, console};
 
@@ -52,18 +52,19 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         .ok()
         .map(|caller: Caller| caller.arn);
     earlier.retain(|job| job.ended.is_none() && !is_stranded(job, caller.as_deref()));
-    let listed: Result<OtherBuckets, Fatal> = client.submit("POST", "/v1/import/buckets", &source);
+    let path = format!("/v1/import/buckets?all={}", args.scope.all);
+    let listed: Result<OtherBuckets, Fatal> = client.submit("POST", &path, &source);
     let listed = if args.scope.all {
         listed?
     } else {
         // The key for single buckets need not be allowed to list all buckets.
         OtherBuckets {
             buckets: args.buckets.clone(),
-            withdrawn: Vec::new(),
             advice: listed.unwrap_or_default().advice,
+            ..OtherBuckets::default()
         }
     };
-    if listed.buckets.is_empty() {
+    if listed.buckets.is_empty() && !listed.omissions.iter().any(Omission::is_open) {
         return Err(Fatal::new(&args.from, "it shows no buckets to this key"));
     }
     let importer = Importer {
@@ -77,6 +78,9 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         importer.delete_withdrawn()?;
     }
     if args.dry_run {
+        omissions::lines(&importer.listed.omissions)
+            .into_iter()
+            .for_each(console::notice);
         return importer.dry_run();
     }
     let outcome = copy(&importer);
@@ -101,7 +105,7 @@ fn copy(importer: &Importer<'_>) -> Result<(), Fatal> {
     // All buckets are followed to their end, even if one of them is incomplete.
     let ends: Vec<_> = names
         .iter()
-        .map(|name| jobs::follow(client, name))
+        .map(|name| omissions::follow(client, name))
         .collect();
     ends.into_iter().collect()
 }
@@ -113,6 +117,20 @@ fn is_stranded(job: &Job, caller: Option<&str>) -> bool {
     is_live(job)
         && matches!(job.status.as_str(), "paused" | "resting")
         && (job.problem.is_some() || is_foreign)
+}
+
+/// A job never shows its secret key, so the command cannot tell whether the key has changed.
+fn warn_of_old_keys(job: &Job) {
+    let name = &job.name;
+    let remedy = if is_live(job) {
+        // Cancelling the job would hide the uncopied objects from clients.
+        format!("run `cairn admin job resume {name}`, wait until the job has failed")
+    } else {
+        format!("run `cairn admin job cancel {name}`")
+    };
+    jobs::warn(Some(&format!(
+        "The existing job {name} keeps the source keys with which it was submitted. To use other keys, {remedy}, and repeat this command."
+    )));
 }
 
 fn is_live(job: &Job) -> bool {
@@ -220,6 +238,9 @@ impl Importer<'_> {
             job.kind == kind && is_of_use && ["from", "bucket", "to", "prefix"].iter().all(agrees)
         };
         if let Some(job) = self.earlier.iter().find(is_same) {
+            if matches!(job.status.as_str(), "pausing" | "paused") || job.problem.is_some() {
+                warn_of_old_keys(job);
+            }
             return Ok(job.clone());
         }
         self.client

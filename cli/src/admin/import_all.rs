@@ -13,11 +13,13 @@ mod page;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cairn_api::imports::{FoundOmissions, Omission, OmissionKind};
 use cairn_api::jobs::Job;
 
 use self::failures::Differences;
 use self::page::{Outcome, Page};
 use super::import::Importer;
+use super::omissions;
 use super::usage::{self, encoded};
 use crate::{Fatal, console};
 
@@ -62,6 +64,70 @@ impl Move<'_> {
             !known.contains(name.as_str()) && !self.importer.listed.withdrawn.contains(name)
         });
         Ok(names)
+    }
+
+    /// Returns the omissions that concern whole buckets, and that no job records.
+    fn of_store(&self, outcomes: &[Outcome]) -> Vec<Omission> {
+        let Importer { listed, args, .. } = self.importer;
+        let mut found = listed.omissions.clone();
+        found.extend(listed.withdrawn.iter().map(|bucket| {
+            let remedy = format!("Unless you need its objects, remove it: `cairn rb --force --all-versions s3://{bucket}`");
+            Omission {
+                bucket: Some(bucket.clone()),
+                ..Omission::new(OmissionKind::Difference, bucket, "The source has deleted this bucket.", &remedy)
+            }
+        }));
+        let kind = if args.scope.compare {
+            OmissionKind::Difference
+        } else {
+            OmissionKind::Bucket
+        };
+        for Outcome { from, problems, .. } in outcomes {
+            let remedy = "Correct the cause, and repeat the command.";
+            found.extend(
+                problems
+                    .iter()
+                    .map(|problem| Omission::new(kind, from, problem, remedy)),
+            );
+        }
+        found
+    }
+
+    /// Returns all omissions within the scope of the command.
+    fn omissions(&self, outcomes: &[Outcome]) -> Result<Vec<Omission>, Fatal> {
+        let Importer { client, args, .. } = self.importer;
+        let source = args.from.trim_end_matches('/');
+        let (scope, mut entries) = (format!("store {source} "), self.of_store(outcomes));
+        if args.scope.all {
+            let found = FoundOmissions {
+                source: source.to_owned(),
+                scope: scope.clone(),
+                omissions: entries,
+            };
+            entries = omissions::record(client, found)?;
+        }
+        let is_wanted = |entry: &Omission| {
+            args.scope.all
+                || outcomes.iter().any(|one| match &entry.job {
+                    // Other prefixes of the bucket are not compared.
+                    Some(job) if !args.prefix.is_empty() => *job == one.comparison,
+                    _ => entry.bucket.as_ref() == Some(&one.to),
+                })
+        };
+        let stored = omissions::fetch(client)?.into_iter();
+        entries
+            .extend(stored.filter(|entry| {
+                entry.source == source && entry.scope != scope && is_wanted(entry)
+            }));
+        for Outcome {
+            comparison,
+            different,
+            ..
+        } in outcomes
+        {
+            entries.extend(omissions::unlisted(comparison, *different, &entries));
+        }
+        Ok(entries)
     }
 
     /// Submits the next job of a bucket, unless an earlier run of this command has.
@@ -225,10 +291,12 @@ pub(super) fn run(importer: &Importer<'_>) -> Result<(), Fatal> {
     } else {
         Vec::new()
     };
+    let outcomes: Vec<Outcome> = buckets.into_iter().map(|bucket| bucket.outcome).collect();
     let page = Page {
         from: &args.from,
         has_copied: !args.scope.compare,
-        outcomes: buckets.into_iter().map(|bucket| bucket.outcome).collect(),
+        omissions: moving.omissions(&outcomes)?,
+        outcomes,
         only_here,
         withdrawn: &importer.listed.withdrawn,
     };
@@ -241,11 +309,5 @@ pub(super) fn run(importer: &Importer<'_>) -> Result<(), Fatal> {
         };
         console::notice(format_args!("{counts}{scope}"));
     }
-    match page.faults() {
-        0 => Ok(()),
-        faults => Err(Fatal::new(
-            &args.from,
-            format_args!("what differs or could not be copied: {faults}"),
-        )),
-    }
+    omissions::conclude(&args.from, &page.omissions)
 }

@@ -1,13 +1,13 @@
 //! `cairn admin import-iam`: creates what `mc admin cluster iam export` has written.
 
-use cairn_api::imports::{IamDifferences, ImportedIam};
+use cairn_api::imports::{FoundOmissions, IamDifferences, ImportedIam};
 use cairn_node::ROOT;
 use cairn_node::import_iam::{self, Event, Export, IamTarget, MC_AGENT};
 use serde_json::Value;
 
-use super::Client;
 use super::accounts::Account;
 use super::usage::encoded;
+use super::{Client, omissions};
 use crate::args::ImportIamArgs;
 use crate::{Fatal, console};
 
@@ -65,12 +65,14 @@ pub(super) fn run(client: &Client, args: &ImportIamArgs) -> Result<(), Fatal> {
     let export = Export::read(&args.dir)?;
     let id = &args.account.account;
     let outcome = import_iam::run(&Account { client, id }, &export)?;
-    let why = match (outcome.failures, outcome.differences) {
-        (0, 0) => return Ok(()),
-        (failures, 0) => format!("records that were not taken over: {failures}"),
-        (failures, differences) => format!(
-            "records that differ: {differences}; records that were not taken over: {failures}"
-        ),
+    let found = FoundOmissions {
+        source: "iam-export".to_owned(),
+        scope: import_iam::iam_scope(id),
+        omissions: outcome.omissions,
     };
-    Err(Fatal::new(args.dir.display(), why))
+    let entries = omissions::record(client, found)?;
+    omissions::lines(&entries)
+        .into_iter()
+        .for_each(console::notice);
+    omissions::conclude(args.dir.display(), &entries)
 }

@@ -9,7 +9,7 @@ use super::accounts::{
     AccountArgs, GroupCommand, KeyCommand, KmsKeysCommand, PolicyCommand, RoleCommand,
 };
 use super::codings::CodingCommand;
-use super::import::{ImportArgs, ImportIamArgs};
+use super::import::{ImportArgs, ImportIamArgs, OmissionCommand};
 use super::jobs::JobCommand;
 use super::providers::ProviderCommand;
 use super::receipts::{ReceiptsCommand, WitnessCommand};
@@ -76,6 +76,9 @@ pub(crate) enum AdminCommand {
     Import(Box<ImportArgs>),
     /// Import the users, groups, policies and access keys of a MinIO deployment into an account
     ImportIam(ImportIamArgs),
+    /// List or accept what imports and takeovers have left behind
+    #[command(subcommand)]
+    Omission(OmissionCommand),
     /// Manage replication targets, the remote S3 stores that buckets replicate to
     #[command(subcommand)]
     Target(TargetCommand),

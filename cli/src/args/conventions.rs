@@ -89,6 +89,7 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
         CALL,
     ),
     ("admin", "import", JOB),
+    ("admin omission", "list accept", CALL),
     ("admin", "apply", CALL),
     ("admin user", "add list show usage quota remove", CALL),
     (

@@ -1,8 +1,8 @@
-//! Arguments of `cairn admin import` and `cairn admin import-iam`.
+//! Arguments of `cairn admin import`, `import-iam` and `omission`.
 
 use std::path::PathBuf;
 
-use clap::{Parser, ValueEnum};
+use clap::{Parser, Subcommand, ValueEnum};
 
 use super::import_all::ScopeArgs;
 use super::parse;
@@ -82,6 +82,21 @@ pub(crate) struct ImportIamArgs {
     pub(crate) account: AccountArgs,
     /// The `iam-assets` directory from the unpacked archive of `mc admin cluster iam export`
     pub(crate) dir: PathBuf,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum OmissionCommand {
+    /// List the buckets, objects, settings and IAM records that were left behind, each with its reason and remedy
+    List,
+    /// Accept omissions, so that they no longer fail imports and health checks
+    Accept {
+        /// IDs, as shown by `cairn admin omission list`
+        #[arg(value_name = "ID", required_unless_present = "all")]
+        ids: Vec<String>,
+        /// Accept all open omissions
+        #[arg(long, conflicts_with = "ids")]
+        all: bool,
+    },
 }
 
 #[cfg(test)]

@@ -132,7 +132,7 @@ impl IamTarget for RootAccount {
     }
 }
 
-/// Imports all records, or only those that were `skipped` before. Logs the records that cannot be translated.
+/// Imports all records, or only those that were `skipped` before. Returns the records that cannot be translated.
 pub(super) async fn import(
     volume: Arc<Volume>,
     gateway: Gateway,
@@ -159,7 +159,7 @@ pub(super) async fn import(
             return Err(Fatal::new(WHAT, why));
         }
         tracing::info!(
-            failures = outcome.failures,
+            omissions = outcome.omissions.len(),
             "imported MinIO's users, groups and policies"
         );
         Ok(outcome)

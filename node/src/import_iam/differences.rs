@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use cairn_api::imports::{IamRecord, IamRecordKind, ImportedIam};
+use cairn_api::imports::{IamRecord, IamRecordKind, ImportedIam, OmissionKind};
 use cairn_digest::Sha256;
 use cairn_policy::minio::{canned, sorted};
 use serde_json::{Value, json};
@@ -13,6 +13,8 @@ use crate::{Fatal, files};
 
 /// The tag of a policy or personal key, with the digest of the imported document. It tells a change in the source from an edit in Cairn.
 const DOCUMENT_TAG: &str = "import:document";
+/// The list of omissions would cut a command that contains a long policy.
+const LISTED_COMMAND_LEN_MAX: usize = 400;
 
 pub(super) fn document_tag(document: &Value) -> Value {
     json!({ "Key": DOCUMENT_TAG, "Value": hex::encode(Sha256::of(sorted(document.clone()).to_string())) })
@@ -51,7 +53,17 @@ impl Import<'_> {
     }
 
     fn differs(&mut self, kind: &str, name: &str, reason: &str, command: &str) {
-        self.outcome.differences += 1;
+        let remedy = if command.len() <= LISTED_COMMAND_LEN_MAX {
+            format!("Run `{command}`, and repeat the import.")
+        } else {
+            "Repeat `cairn admin import-iam`, and run the command that it prints.".to_owned()
+        };
+        self.omit(
+            OmissionKind::Difference,
+            &format!("{kind} {name}"),
+            reason,
+            &remedy,
+        );
         self.account.report(Event::Differs {
             kind,
             name,
@@ -60,7 +72,7 @@ impl Import<'_> {
         });
     }
 
-    fn admin_command(&self, words: &str) -> String {
+    pub(super) fn admin_command(&self, words: &str) -> String {
         format!(
             "cairn admin {words} --account {}",
             quoted(self.account.id())

@@ -14,6 +14,8 @@ pub(super) enum End {
     At(Timestamp),
     /// It does not work any more, for this reason.
     Over(String),
+    /// The export has no valid time, for this reason.
+    Unreadable(String),
 }
 
 impl End {
@@ -23,7 +25,7 @@ impl End {
             Value::Null => return Self::Never,
             Value::String(text) if text.trim().is_empty() => return Self::Never,
             Value::String(text) => text.trim(),
-            other => return Self::Over(format!("its end cannot be read: {other}")),
+            other => return Self::Unreadable(format!("its end cannot be read: {other}")),
         };
         let is_never = |never: &&str| text.strip_prefix(*never).is_some_and(is_zero);
         if NEVER.iter().any(is_never) {
@@ -32,7 +34,7 @@ impl End {
         match Timestamp::from_rfc3339(text) {
             Some(end) if end > now => Self::At(end),
             Some(_) => Self::Over(format!("it ended at {text}")),
-            None => Self::Over(format!("its end cannot be read: {text}")),
+            None => Self::Unreadable(format!("its end cannot be read: {text}")),
         }
     }
 }
@@ -79,11 +81,12 @@ mod tests {
             "2026-06-01T12:00:00Z",
             "2026-06-01T13:30:00+02:00",
             "1970-01-01T00:00:01Z",
-            "1969-12-31T23:59:59Z",
-            "soon",
         ] {
             assert!(matches!(read(over), End::Over(_)), "{over}");
         }
-        assert!(matches!(End::read(&json!(5), now), End::Over(_)));
+        for text in ["soon", "1969-12-31T23:59:59Z"] {
+            assert!(matches!(read(text), End::Unreadable(_)), "{text}");
+        }
+        assert!(matches!(End::read(&json!(5), now), End::Unreadable(_)));
     }
 }

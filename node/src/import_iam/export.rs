@@ -279,6 +279,22 @@ impl Export {
         found.map(|(name, _)| name.as_str())
     }
 
+    pub(super) fn is_of_volume(&self) -> bool {
+        self.root.is_some()
+    }
+
+    /// Returns whether any user or group has a policy.
+    pub(super) fn attaches(&self, policy: &str) -> bool {
+        let all = [
+            &self.user_policies,
+            &self.group_policies,
+            &self.ldap_users,
+            &self.ldap_groups,
+        ];
+        let mut mappings = all.into_iter().flat_map(BTreeMap::values);
+        mappings.any(|mapping| names(&mapping.policy).any(|name| name == policy))
+    }
+
     /// Returns the policies of a user and of its groups.
     pub(super) fn policies_of(&self, user: &str) -> BTreeSet<&str> {
         let own = self.user_policies.get(user);

@@ -3,17 +3,17 @@
 //! The server looks each entry up in its directory, because an export lacks the groups of a user. So the calls are those of
 //! `mc idp ldap`.
 
-use cairn_api::imports::IamRecordKind;
+use cairn_api::imports::{IamRecordKind, OmissionKind};
 use cairn_gateway::PERSONAL_KEY_DAYS_MAX;
 use cairn_policy::minio as policies;
 use cairn_remote::ldap::Dn;
 use serde_json::{Value, json};
 
-use super::Import;
 use super::differences::{KeyHolder, document_tag};
 use super::ends::End;
 use super::event::Event;
 use super::export::{ServiceAccount, SkippedRecord, names as listed};
+use super::{Import, Subject};
 use crate::Fatal;
 
 const DAY_MS: u64 = 86_400_000;
@@ -35,27 +35,26 @@ enum Arrival {
 impl Import<'_> {
     /// Reports a record, and remembers it for another try unless it exists now.
     fn note_ldap(&mut self, record: SkippedRecord, outcome: Result<Value, Fatal>) -> Arrival {
-        let why = outcome.as_ref().err().map(Fatal::to_string);
+        let is_added = outcome.is_ok();
         let lacks_entry = outcome
             .as_ref()
             .is_err_and(|error| NO_ENTRY.iter().any(|code| error.has_code(code)));
         let exists = match &record {
-            SkippedRecord::Key(access_key) => self.note("access key", access_key, outcome),
+            SkippedRecord::Key(access_key) => self.note(Subject::AccessKey, access_key, outcome),
             SkippedRecord::LdapPolicy(dn, policy) => {
-                self.note("policy of", &format!("{dn}: {policy}"), outcome)
+                self.note(Subject::Attachment, &format!("{dn}: {policy}"), outcome)
             }
         };
-        let Some(why) = why else {
+        if is_added {
             return Arrival::Added;
-        };
+        }
         if exists {
             return Arrival::Existed;
         }
-        self.outcome.skipped.insert(record);
+        self.retry_later(record);
         if lacks_entry {
             return Arrival::NoEntry;
         }
-        self.outcome.ldap_problem.get_or_insert(why);
         Arrival::Failed
     }
 
@@ -123,6 +122,7 @@ impl Import<'_> {
         let end = match End::read(&account.expiration, self.now) {
             End::Over(why) => return self.end(access_key, access_key, &why),
             _ if !account.is_active() => return self.end(access_key, access_key, "it is disabled"),
+            End::Unreadable(why) => return self.refuse_end(access_key, access_key, &why),
             End::At(end) if end.millis() < limit_ms => Some(end.to_iso8601()),
             End::At(_) | End::Never => None,
         };
@@ -153,10 +153,19 @@ impl Import<'_> {
                 access_key,
                 time: &time,
             }),
-            None => self.account.report(Event::Limited {
-                access_key,
-                days: PERSONAL_KEY_DAYS_MAX,
-            }),
+            None => {
+                let event = Event::Limited {
+                    access_key,
+                    days: PERSONAL_KEY_DAYS_MAX,
+                };
+                // The key works for now, so only a takeover, whose output nobody reads, needs an entry.
+                if self.export.is_of_volume() {
+                    let remedy =
+                        "Tell the owner to replace the key in time, and accept this entry.";
+                    self.omit(OmissionKind::AccessKey, access_key, &event.line(), remedy);
+                }
+                self.account.report(event);
+            }
         }
         Ok(())
     }
@@ -201,7 +210,7 @@ impl Import<'_> {
     }
 
     fn own_policy(
-        &self,
+        &mut self,
         access_key: &str,
         account: &ServiceAccount,
     ) -> Result<Option<Value>, Fatal> {

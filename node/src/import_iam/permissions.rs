@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::differences::document_tag;
 use super::export::{Mapping, names as listed};
-use super::{EXISTS, Import, NOTHING, renamed};
+use super::{EXISTS, Import, NOTHING, Subject, renamed};
 use crate::Fatal;
 
 /// A user or a group, by its name in Cairn.
@@ -43,7 +43,7 @@ impl<'a> Import<'a> {
             let new_name = self.names.policies.of(name);
             if let Some(fault) = &converted.fault {
                 self.add_record(IamRecordKind::Policy, &new_name, "");
-                self.note("policy", name, Err(Fatal::new("a statement", fault)));
+                self.note(Subject::Policy, name, Err(Fatal::new("a statement", fault)));
                 self.deny_claims(name);
             } else if let Some(document) = &converted.policy {
                 let exists = self.create_policy(name, &new_name, document);
@@ -58,12 +58,13 @@ impl<'a> Import<'a> {
                 self.show_left(name, &converted.left);
             } else {
                 self.left(
-                    "policy",
+                    Subject::Policy,
                     name,
                     converted
                         .refused_statement()
                         .unwrap_or("it is not about buckets"),
                 );
+                self.omit_parts(name, &converted.left);
             }
         }
     }
@@ -78,7 +79,7 @@ impl<'a> Import<'a> {
             &json!({ "PolicyName": substitute, "PolicyDocument": NOTHING }),
         );
         self.note(
-            "policy",
+            Subject::Policy,
             &format!("{substitute}, which locks out OpenID users of {policy}"),
             created,
         );
@@ -90,10 +91,10 @@ impl<'a> Import<'a> {
         let new = json!({ "PolicyName": new_name, "PolicyDocument": document.to_string(), "Tags": [document_tag(document)] });
         let created = self.account.call("CreatePolicy", &new);
         let is_new = created.is_ok();
-        let exists = self.note("policy", &renamed(name, new_name), created);
+        let exists = self.note(Subject::Policy, &renamed(name, new_name), created);
         if exists && !is_new {
             let compared = self.compare_policy(new_name, document);
-            if !compared.unwrap_or_else(|error| self.note("policy", name, Err(error))) {
+            if !compared.unwrap_or_else(|error| self.note(Subject::Policy, name, Err(error))) {
                 self.outdated.insert(name);
             }
         }
@@ -158,7 +159,7 @@ impl<'a> Import<'a> {
                         .call(operation, &json!({ parameter: name, "PolicyArn": arn }))
                 }),
             };
-            if !self.note("policy of", &format!("{name}: {policy}"), attached)
+            if !self.note(Subject::Attachment, &format!("{name}: {policy}"), attached)
                 && self.denies(policy)
             {
                 lacking.get_or_insert(policy);
@@ -185,7 +186,7 @@ impl<'a> Import<'a> {
                 Err(Fatal::new("MinIO", "the group is disabled"))
             };
             let policies = self.with_new_names(export.group_policies.get(name));
-            if self.note("group", &renamed(name, &new_name), created)
+            if self.note(Subject::Group, &renamed(name, &new_name), created)
                 && let Some(policy) = self.attach(PolicyHolder::Group(&new_name), policies)
             {
                 self.unrestricted.extend(
@@ -244,7 +245,7 @@ impl<'a> Import<'a> {
                     &json!({ "GroupName": new_group, "UserName": new_user }),
                 )
             });
-            if !self.note("member of", &format!("{group}: {new_user}"), joined)
+            if !self.note(Subject::Membership, &format!("{group}: {new_user}"), joined)
                 && let Some(policy) = denial
             {
                 self.unrestricted.insert(user, policy);

@@ -38,6 +38,9 @@ pub struct OtherBuckets {
     /// Says how to get a behaviour of the store that is not among the settings of its buckets.
     #[serde(default)]
     pub advice: Option<String>,
+    /// With `all=true`: the buckets of other accounts, and what the key may not inspect.
+    #[serde(default)]
+    pub omissions: Vec<Omission>,
 }
 
 /// The kinds of IAM records that an import writes, in an order in which they can be removed.
@@ -102,4 +105,137 @@ pub struct IamDifferences {
     pub withdrawn: Vec<IamRecord>,
     /// All others.
     pub only_here: Vec<IamRecord>,
+}
+
+/// What a move has left behind.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum OmissionKind {
+    /// A whole bucket.
+    #[default]
+    Bucket,
+    /// Objects that could not be copied.
+    Objects,
+    /// Versions that were not copied because a client has written or deleted their keys in Cairn.
+    Conflicts,
+    /// A whole setting.
+    Setting,
+    /// A rule or tag of a setting, or a part of a rule.
+    Rule,
+    /// A user.
+    User,
+    /// A group or a membership.
+    Group,
+    /// A policy, a part of a policy, or an attachment.
+    Policy,
+    /// An access key.
+    AccessKey,
+    /// Something that a comparison has found to differ between the stores.
+    Difference,
+    /// The entries that do not fit into the list.
+    More,
+}
+
+/// Whether an omission needs the operator.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum OmissionState {
+    /// The move is incomplete.
+    #[default]
+    Open,
+    /// The source did not show whether anything is missing.
+    Unknown,
+    /// The operator has accepted the omission.
+    Accepted,
+}
+
+/// What ends an omission as soon as it exists in Cairn.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum OmissionRepair {
+    /// A setting of the entry's bucket, by its query parameter.
+    Setting(String),
+    /// An IAM record of the account `root`.
+    Iam(IamRecord),
+}
+
+/// An entry in the list of what moves have left behind.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct Omission {
+    /// Set by the server. An entry with another reason has another ID, and so has to be accepted again.
+    pub id: String,
+    /// The state.
+    pub state: OmissionState,
+    /// The kind.
+    pub kind: OmissionKind,
+    /// The URL of the other store, `minio-volume` or `iam-export`.
+    pub source: String,
+    /// The bucket in Cairn. The entry ends when this bucket is deleted.
+    pub bucket: Option<String>,
+    /// What is missing.
+    pub name: String,
+    /// Why it is missing.
+    pub reason: String,
+    /// What the operator can do.
+    pub remedy: String,
+    /// The job that has last found the omission.
+    pub job: Option<String>,
+    /// How many failures of that job the entry stands for.
+    pub count: u64,
+    /// The part of the move that the entry belongs to. A repetition of that part replaces its entries.
+    pub scope: String,
+    /// What ends the entry without a repetition.
+    pub repair: Option<OmissionRepair>,
+}
+
+impl Omission {
+    /// Creates an open entry.
+    #[must_use]
+    pub fn new(kind: OmissionKind, name: &str, reason: &str, remedy: &str) -> Self {
+        Self {
+            kind,
+            name: name.to_owned(),
+            reason: reason.to_owned(),
+            remedy: remedy.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether the entry makes a move incomplete.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.state == OmissionState::Open
+    }
+}
+
+/// Entries of the list of what moves have left behind.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct OmissionList {
+    /// The entries, beginning with those that are open.
+    pub omissions: Vec<Omission>,
+}
+
+/// What a part of a move has left behind.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FoundOmissions {
+    /// The source of all entries.
+    pub source: String,
+    /// The entries replace those whose scopes begin with this text. It is also the scope of entries that name none.
+    pub scope: String,
+    /// The entries.
+    pub omissions: Vec<Omission>,
+}
+
+/// Accepts omissions.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AcceptedOmissions {
+    /// The IDs of the entries.
+    pub ids: Vec<String>,
 }

@@ -36,3 +36,16 @@ pub mod status;
 pub mod trace;
 pub mod typed;
 pub mod usage;
+
+/// Quotes a text, unless a shell takes it as one plain word.
+#[must_use]
+pub fn shell_word(text: &str) -> String {
+    if text
+        .chars()
+        .all(|letter| letter.is_alphanumeric() || "/:@._-".contains(letter))
+    {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}

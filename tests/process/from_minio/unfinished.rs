@@ -305,6 +305,7 @@ fn an_emptied_volume_is_ignored_and_an_unfinished_import_shows_in_the_health() {
     };
     wait_for_health(r#""status":"degraded""#);
     must_run(&mut admin(&site, "job cancel minio-plain"));
+    must_run(&mut admin(&site, "omission accept --all"));
     wait_for_health(r#""status":"ok""#);
 }
 

@@ -75,19 +75,17 @@ impl Differences {
         Ok(found)
     }
 
-    /// Adds the reasons that an import has given for objects and settings that it has left out.
+    /// Adds the reasons that an import has given for objects that it has left out.
     pub(super) fn explained(mut self, refused: &Self) -> Self {
-        let known = refused.objects.iter().chain(&refused.settings);
-        let known: Vec<&Difference> = known.collect();
-        for difference in self.objects.iter_mut().chain(&mut self.settings) {
-            let reason = known.iter().find(|reason| reason.key == difference.key);
+        for difference in &mut self.objects {
+            let reason = refused
+                .objects
+                .iter()
+                .find(|reason| reason.key == difference.key);
             if let Some(reason) = reason.filter(|reason| reason.message != difference.message) {
                 difference.message = format!("{} {}", difference.message, reason.message);
             }
         }
-        let is_new = |one: &&Difference| !self.settings.iter().any(|known| known.key == one.key);
-        let others: Vec<Difference> = refused.settings.iter().filter(is_new).cloned().collect();
-        self.settings.extend(others);
         self
     }
 }
@@ -114,10 +112,10 @@ mod tests {
     #[test]
     fn a_difference_has_the_reason_of_the_import() {
         let read = Differences::read(REPORT.as_bytes()).unwrap();
-        let refused = "\nphotos,%3Fcors,,X,\"No.\"\nphotos,%3Fwebsite,,X,\"Never.\"\n";
-        let refused = Differences::read(refused.as_bytes()).unwrap();
-        let settings = read.explained(&refused).settings;
-        let messages: Vec<&str> = settings.iter().map(|one| one.message.as_str()).collect();
-        assert_eq!(messages, ["It is not here. No.", "Never."]);
+        let refused = Differences::read(&b"\nphotos,a%0Ab,,X,\"No.\"\n"[..]).unwrap();
+        assert_eq!(
+            read.explained(&refused).objects[1].message,
+            "It is not here. No."
+        );
     }
 }

@@ -1,23 +1,18 @@
 //! The page that an import of all buckets ends with.
 
+use cairn_api::imports::Omission;
 use serde::Serialize;
 
 use super::failures::{Difference, Differences};
+use crate::admin::omissions;
 
 /// The number of differences that are shown, and of those that each bucket shows.
 const SHOWN: (usize, usize) = (30, 5);
 /// The number of buckets without differences that are shown.
 const EQUAL_SHOWN: usize = 20;
-/// What no store tells others, or what it tells is of no use here.
-const BY_HAND: [&str; 5] = [
-    "users, groups, policies and access keys: mc admin cluster iam export, then cairn admin import-iam",
-    "targets of notifications: --notify of the servers",
-    "identity providers (OpenID, LDAP), tiers of lifecycle rules",
-    "replication rules: cairn admin target add, then aws s3api put-bucket-replication",
-    "applications: stop writing to the other store, repeat this command with --delete, then use the new URL (DNS)",
-];
+const AFTER_IMPORT: &str = "stop writing to the other store, repeat this command with --delete, then point the applications at Cairn";
 /// What remains after `cairn server --from-minio`, which has imported the users.
-const AFTER_TAKEOVER: &str = "when all jobs minio-BUCKET are done, nothing is missing and `cairn admin cluster` has no warning: remove .minio.sys and the folders of the buckets from the volume, but keep .cairn";
+const AFTER_TAKEOVER: &str = "when all jobs minio-BUCKET are done, no omission is open and `cairn admin cluster` has no warning: remove .minio.sys and the folders of the buckets from the volume, but keep .cairn";
 const UNKNOWN_ORIGIN: &str = "these settings apply, and were either made in Cairn, or imported by release 0.3.0 and removed in the source since";
 
 /// What became of a bucket.
@@ -48,10 +43,8 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    fn faults(&self) -> usize {
-        let of_objects = usize::try_from(self.different).unwrap_or(usize::MAX);
-        let settings = self.differences.settings.len();
-        of_objects.max(settings).saturating_add(self.problems.len())
+    fn faults(&self) -> u64 {
+        self.different.saturating_add(self.problems.len() as u64)
     }
 
     fn line(&self) -> String {
@@ -81,15 +74,10 @@ pub(super) struct Page<'a> {
     pub(super) only_here: Vec<String>,
     /// The imported buckets that the other store has deleted.
     pub(super) withdrawn: &'a [String],
+    pub(super) omissions: Vec<Omission>,
 }
 
 impl Page<'_> {
-    /// Returns how much differs or could not be copied.
-    pub(super) fn faults(&self) -> usize {
-        let faults = self.outcomes.iter().map(Outcome::faults);
-        faults.fold(self.withdrawn.len(), usize::saturating_add)
-    }
-
     /// Says what the imports have done to objects that were here before.
     pub(super) fn displaced(&self) -> Option<String> {
         let counts = self
@@ -145,7 +133,7 @@ impl Page<'_> {
         }
         lines.extend(self.buckets());
         lines.extend(self.differences());
-        lines.extend(self.by_hand());
+        lines.extend(self.left_behind());
         lines
     }
 
@@ -165,15 +153,8 @@ impl Page<'_> {
 
     fn differences(&self) -> Vec<String> {
         let (mut lines, (mut left, most)) = (Vec::new(), SHOWN);
-        lines.extend(
-            self.withdrawn
-                .iter()
-                .map(|bucket| format!("{bucket}\tThe source has deleted this bucket. Unless you need its objects, remove it: `cairn rb --force --all-versions s3://{bucket}`")),
-        );
         for outcome in &self.outcomes {
             let bucket = &outcome.from;
-            let problems = outcome.problems.iter();
-            lines.extend(problems.map(|problem| format!("{bucket}\t{problem}")));
             let objects = &outcome.differences.objects;
             let shown = objects.len().min(most).min(left);
             left -= shown;
@@ -195,18 +176,17 @@ impl Page<'_> {
         lines
     }
 
-    /// What only a person can do.
-    fn by_hand(&self) -> Vec<String> {
-        let mut lines = vec![String::new(), "TO DO BY HAND".to_owned()];
-        for outcome in &self.outcomes {
-            let settings = outcome.differences.settings.iter();
-            lines.extend(settings.map(|one| line(&outcome.from, one)));
+    fn left_behind(&self) -> Vec<String> {
+        let mut lines = omissions::lines(&self.omissions);
+        if !lines.is_empty() {
+            lines.splice(0..0, [String::new(), "LEFT BEHIND".to_owned()]);
         }
-        if self.from == cairn_gateway::MINIO_VOLUME {
-            lines.push(AFTER_TAKEOVER.to_owned());
+        let next = if self.from == cairn_gateway::MINIO_VOLUME {
+            AFTER_TAKEOVER
         } else {
-            lines.extend(BY_HAND.map(str::to_owned));
-        }
+            AFTER_IMPORT
+        };
+        lines.extend([String::new(), format!("next\t{next}")]);
         lines
     }
 }
@@ -240,6 +220,8 @@ fn first(names: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use cairn_api::imports::OmissionKind;
+
     use super::*;
 
     fn difference(key: &str) -> Difference {
@@ -257,6 +239,7 @@ mod tests {
             outcomes,
             only_here: vec!["new".to_owned()],
             withdrawn: &[],
+            omissions: Vec::new(),
         }
     }
 
@@ -282,16 +265,21 @@ mod tests {
             problems: vec!["InvalidBucketName: no".to_owned()],
             ..Outcome::default()
         };
-        let page = page(vec![photos, upper]);
-        assert_eq!(page.faults(), 13);
+        let mut page = page(vec![photos, upper]);
+        page.omissions.push(Omission::new(
+            OmissionKind::Bucket,
+            "Up\nper",
+            "No",
+            "Rename it.",
+        ));
         let text = page.lines().join("\n");
         for expected in [
             "compared\t1 of 2 buckets",
             "the same\t90 versions",
             "only in Cairn\t1 buckets: new",
             "photos\t4\tIt is not here.\nphotos\tand 6 more: cairn admin job show compare-1 --failures",
-            "Upper\tInvalidBucketName: no",
-            "TO DO BY HAND\nphotos\t?notification\tIt is not here.",
+            "Upper\t0 versions are the same\t1 differ",
+            "LEFT BEHIND\n-\topen\tbucket\tUp\\nper\tNo. Rename it.",
         ] {
             assert!(text.contains(expected), "{expected}\n{text}");
         }
@@ -306,7 +294,6 @@ mod tests {
             ..Outcome::default()
         };
         let page = page((0..1_000).map(equal).collect());
-        assert_eq!(page.faults(), 0);
         assert!(page.lines().len() < 50, "{}", page.lines().len());
         assert!(!page.lines().contains(&"DIFFERENCES".to_owned()));
     }

@@ -5,6 +5,7 @@
 use cairn_api::backups::BackupTargetStatus;
 use cairn_api::cluster::{Cluster, ClusterFault, ClusterOverview, Disk, Node};
 use cairn_api::names::PartNames;
+pub(crate) use cairn_api::shell_word;
 use cairn_api::status::Severity::{Critical, Notice, Warning};
 use cairn_api::status::{Problem, ProblemKind, sentence};
 use cairn_placement::Survival;
@@ -37,7 +38,7 @@ pub(crate) fn find(overview: &ClusterOverview, survival: Option<&Survival>) -> V
         Some(backups) => found.extend(backups.targets.iter().flat_map(of_backup_target)),
         None => found.push(
             ProblemKind::BackupsUnknown
-                .problem(Warning, "The status of the backups cannot be read", "")
+                .problem(Warning, "The status of the backups cannot be read", "If this lasts, the log of the server that answered has the cause. Show the error:")
                 .with_command("cairn backup schedule"),
         ),
     }
@@ -287,7 +288,7 @@ impl NamedCluster<'_> {
             "resource" => "Exhausted resource",
             "ldap" => "LDAP directory unusable",
             "openid" => "Identity provider unusable",
-            "import" => "Import blocked",
+            "import" => "Import incomplete",
             _ => "Faulty part",
         };
         let reporter = self
@@ -391,18 +392,6 @@ fn lacks_only_copy(fault: &ClusterFault) -> bool {
     fault
         .problem
         .starts_with("this directory has no copy of the metadata")
-}
-
-/// Quotes a text, unless a shell takes it as one plain word.
-pub(crate) fn shell_word(text: &str) -> String {
-    if text
-        .chars()
-        .all(|letter| letter.is_alphanumeric() || "/:@._-".contains(letter))
-    {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
 }
 
 fn of_layout(survival: &Survival) -> Vec<Problem> {

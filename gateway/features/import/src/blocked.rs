@@ -1,14 +1,16 @@
-//! Reports a live import that cannot finish as a fault, because clients depend on its source until the end.
+//! Reports a live import that cannot finish as a fault, because clients depend on its source until the end. What a takeover
+//! has left behind is a fault too, because no command has reported it.
 
 use std::time::Duration;
 
+use cairn_api::imports::{Omission, OmissionKind};
 use cairn_boxed::boxed;
 use cairn_job_runner::{JobOutline, JobStatus};
 use cairn_s3::{BucketName, S3Error};
 use cairn_service::Service;
 use cairn_world::{Fault, FaultKind};
 
-use crate::{Import, Specification};
+use crate::{Import, MINIO_VOLUME, Specification, list_omissions};
 
 const CHECK_EVERY: Duration = Duration::from_secs(10);
 /// A source that is offline blocks all of its buckets, and each check of a paused import can wait for a timeout.
@@ -27,7 +29,7 @@ impl Import {
         }
     }
 
-    /// Describes the first live imports that are blocked.
+    /// Describes the first live imports that are blocked, and the omissions of a takeover.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
@@ -52,6 +54,21 @@ impl Import {
                     remedy: format!("Keep the source. Correct the cause, and run `cairn admin job resume {}`. Cancelling the job abandons the uncopied objects", job.name),
                 });
             }
+        }
+        // Differences include the changes that clients have made since the takeover.
+        let is_missing = |entry: &Omission| {
+            entry.is_open()
+                && entry.source == MINIO_VOLUME
+                && entry.kind != OmissionKind::Difference
+        };
+        let count = list_omissions(service, &is_missing).await?.len();
+        if count > 0 {
+            faults.push(Fault {
+                kind: FaultKind::Import,
+                part: "MinIO's volume".to_owned(),
+                problem: format!("the takeover has left objects, settings or IAM records behind (open omissions: {count})"),
+                remedy: "Keep MinIO's files. Run `cairn admin omission list`, and repair or accept each entry".to_owned(),
+            });
         }
         Ok(faults)
     }

@@ -7,6 +7,7 @@
 mod apply;
 mod other_objects;
 
+use cairn_api::imports::{Omission, OmissionKind};
 use cairn_identity::Origin;
 use cairn_job_runner::{Failure, Tally};
 use cairn_jobs::Notifications;
@@ -18,6 +19,7 @@ use cairn_service::buckets::CreateBucket;
 use cairn_wire::metadata::Versioning;
 
 pub(crate) use self::other_objects::{ClientObjectSearch, ClientObjects};
+use crate::omissions::{BucketOmissions, Pass, SettingGap};
 use crate::record::{ImportRecord, SourceId};
 use crate::settings::{FOR_CLIENTS, SettingKind, SourceBucket};
 use crate::{Cursor, Import, Specification, may_pass, uploads};
@@ -39,6 +41,7 @@ pub(super) struct Bucket<'a> {
     pub(super) source: SourceBucket<'a>,
     pub(super) source_id: &'a SourceId,
     pub(super) to: &'a BucketName,
+    pub(super) omissions: BucketOmissions<'a>,
     /// Whether this gateway serves websites.
     pub(super) serves_websites: bool,
     /// The targets of notifications that this gateway has.
@@ -143,21 +146,14 @@ impl Bucket<'_> {
         if cursor.had_objects && !self.source.has_objects(cursor.has_versions).await? {
             let message = "The source bucket has become empty during the import. Restore it and resume the job, or cancel the job to abandon the uncopied objects.";
             cursor.has_failures = true;
-            tally.failures.push(self.failure(
-                "objects",
-                S3Error::because(Code::InvalidBucketState, message),
-            ));
+            tally.failures.push(Failure {
+                bucket: self.to.as_str().to_owned(),
+                key: "?objects".to_owned(),
+                version_id: None,
+                error: S3Error::because(Code::InvalidBucketState, message),
+            });
         }
         Ok(())
-    }
-
-    fn failure(&self, parameter: &str, error: S3Error) -> Failure {
-        Failure {
-            bucket: self.to.as_str().to_owned(),
-            key: format!("?{parameter}"),
-            version_id: None,
-            error,
-        }
     }
 
     async fn create(&self) -> Result<(), S3Error> {
@@ -231,16 +227,16 @@ impl Bucket<'_> {
         Ok(permit)
     }
 
-    /// Applies the remaining settings. Returns those that Cairn cannot take, with the reasons.
-    async fn settings(&self, cursor: &Cursor) -> Result<Vec<Failure>, S3Error> {
-        let mut failures = Vec::new();
-        let mut note = |parameter: &str, taken: Result<(), S3Error>| match taken {
-            Err(error) if may_pass(&error) => Err(error),
-            Err(error) => {
-                failures.push(self.failure(parameter, error));
-                Ok(())
+    /// Applies the remaining settings, and returns what Cairn cannot take.
+    async fn settings(&self, cursor: &Cursor) -> Result<Vec<SettingGap>, S3Error> {
+        let mut gaps = Vec::new();
+        let mut note = |kind, parameter, taken: Result<Vec<SettingGap>, S3Error>| {
+            match taken {
+                Ok(more) => gaps.extend(more),
+                Err(error) if may_pass(&error) => return Err(error),
+                Err(error) => gaps.push(SettingGap::new(kind, parameter, error)),
             }
-            Ok(()) => Ok(()),
+            Ok(())
         };
         self.record_old_takeover().await?;
         for kind in SettingKind::all() {
@@ -249,32 +245,35 @@ impl Bucket<'_> {
                 .iter()
                 .any(|applied| applied == kind.parameter())
             {
-                note(kind.parameter(), self.apply(kind).await)?;
+                note(
+                    OmissionKind::Setting,
+                    kind.parameter(),
+                    self.apply(kind).await,
+                )?;
             }
         }
         if let Some(local) = self.source.store.local() {
-            note("objects", local.check_complete(self.source.name).await)?;
+            let checked = local.check_complete(self.source.name).await;
+            note(
+                OmissionKind::Objects,
+                "objects",
+                checked.map(|()| Vec::new()),
+            )?;
         }
-        note("versioning", self.excluded_prefixes().await)?;
         if !cursor.kept_versions {
-            note("versioning", self.suspend().await)?;
+            note(
+                OmissionKind::Setting,
+                "versioning",
+                self.suspend().await.map(|()| Vec::new()),
+            )?;
         }
-        Ok(failures)
-    }
-
-    /// Lists the prefixes for which MinIO keeps no versions. Cairn keeps them for the whole bucket.
-    async fn excluded_prefixes(&self) -> Result<(), S3Error> {
-        if self
-            .source
-            .contains("versioning", "<ExcludedPrefixes>")
-            .await?
-        {
-            let message = "The old bucket keeps no versions of some prefixes. Here it does. A lifecycle rule can \
-                               delete old versions.";
-            Err(S3Error::because(Code::NotImplemented, message))
-        } else {
-            Ok(())
-        }
+        let access = self.access().await?;
+        note(
+            OmissionKind::Setting,
+            "versioning",
+            self.source.other_gaps(&access).await,
+        )?;
+        Ok(gaps)
     }
 
     /// Suspends the versioning if it is suspended in the other store, or if a live import of release 0.3.0 has enabled it.
@@ -293,11 +292,12 @@ impl Bucket<'_> {
         }
     }
 
-    /// Ends the import after all objects were transferred. Returns the settings that Cairn cannot take.
+    /// Ends the import after all objects were transferred, and lists what is missing. Returns the failures about settings.
     pub(super) async fn finish(
         &self,
         prefix: &str,
         cursor: &Cursor,
+        objects: Vec<Omission>,
     ) -> Result<Vec<Failure>, S3Error> {
         let service = self.service;
         let request = self
@@ -306,11 +306,12 @@ impl Bucket<'_> {
             .await?;
         uploads::abort(service, &request, prefix).await?;
         // With a prefix, only some objects are wanted.
-        let failures = if prefix.is_empty() {
+        let gaps = if prefix.is_empty() {
             self.settings(cursor).await?
         } else {
             Vec::new()
         };
+        let failures = self.omissions.record(Pass::Imported, objects, gaps).await?;
         if self.is_live {
             service
                 .delete_setting(&self.access().await?, Kind::ImportSource)

@@ -25,6 +25,7 @@ use cairn_job_runner::{
     Effect, Failure, Kind, ObjectChange, Prepared, Repetition, SharedWork, Step, Submission, Tally,
     Work,
 };
+use cairn_jobs::Notifications;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::client::StoredVersion;
@@ -36,6 +37,7 @@ use serde::{Deserialize, Serialize};
 use self::matching::{Finding, Matched, match_versions};
 use super::handover::Handovers;
 use super::history::{Held, is_alike};
+use super::omissions::{BucketOmissions, FailedObjects, Pass};
 use super::record::{ImportRecord, SourceId};
 use super::step::load_of;
 use super::{Import, MINIO_VOLUME, Specification, TRIES, may_pass};
@@ -61,6 +63,8 @@ struct Cursor {
     after: String,
     /// Whether the other bucket has versions.
     has_versions: bool,
+    #[serde(default)]
+    failed: FailedObjects,
 }
 
 /// Some keys of one store, in order, with their versions from the oldest to the newest.
@@ -364,6 +368,25 @@ impl CompareStep {
         }
     }
 
+    /// Compares the settings, and lists all differences. `failed` counts those of objects.
+    async fn finish(
+        &self,
+        targets: &Notifications,
+        cursor: &Cursor,
+        failed: u64,
+    ) -> Result<Tally, S3Error> {
+        let (work, mut tally) = (self.work.work(), Tally::default());
+        let omissions = BucketOmissions {
+            service: work.service,
+            specification: &self.specification,
+            job: work.name,
+        };
+        let gaps = self.comparison().settings(targets, &mut tally).await?;
+        let objects = omissions.of_objects(Pass::Compared, &cursor.failed, failed);
+        tally.failures = omissions.record(Pass::Compared, objects, gaps).await?;
+        Ok(tally)
+    }
+
     /// Compares the leading keys in the window of the job.
     async fn compare(self: &Arc<Self>, keys: &[Key], has_versions: bool) -> Vec<Compared> {
         let task = |key: &Key| {
@@ -534,13 +557,20 @@ impl Kind for Compare {
             None => Cursor {
                 after: String::new(),
                 has_versions: comparison.source().has_versions().await?,
+                failed: FailedObjects::default(),
             },
         };
         let (mut tally, begun) = (Tally::default(), cursor.after.clone());
-        let ended = match step.keys(&mut cursor, &mut tally).await {
+        let compared = step.keys(&mut cursor, &mut tally).await;
+        cursor.failed.add(&tally.failures);
+        let ended = match compared {
             Ok(false) => return Step::onward(&cursor, tally),
             Ok(true) if self.purpose == Purpose::Delete => return Ok(Step::done(tally)),
-            Ok(true) => comparison.settings().await,
+            Ok(true) => {
+                let failed = work.failed + tally.failures.len() as u64;
+                step.finish(&self.import.notifications, &cursor, failed)
+                    .await
+            }
             Err(error) => Err(error),
         };
         match ended {

@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::record::digest;
 
 /// Returns all records with their digests. A digest covers a unique ID, so a later user with the same name is not imported.
-fn records(all: &Directory) -> BTreeMap<IamRecord, String> {
+pub(crate) fn records(all: &Directory) -> BTreeMap<IamRecord, String> {
     let mut records = BTreeMap::new();
     let mut add = |kind, name: &str, holder: &str, id: &str| {
         let digest = digest(json!([kind, name, holder, id]).to_string());

@@ -1,18 +1,52 @@
 //! Lists the buckets of another store, so that all of them can be imported.
 
-use cairn_api::imports::{OtherBuckets, OtherStore};
+use std::collections::BTreeSet;
+
+use cairn_api::imports::{
+    Omission, OmissionKind, OmissionState, OtherBuckets, OtherStore, usual_region,
+};
+use cairn_api::shell_word;
+use cairn_api::usage::{Usage, UsagePage};
 use cairn_boxed::boxed;
 use cairn_remote::s3::{Address, Ask, Store};
 use cairn_s3::sigv4::SecretKey;
-use cairn_s3::{Code, S3Error};
+use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::Service;
 use http::header::ACCESS_CONTROL_ALLOW_ORIGIN;
 
-use super::record::ImportRecord;
+use super::record::{ImportRecord, SourceId};
 use super::{Import, MINIO_VOLUME, may_pass, thumbprint};
 
 const ALL_ORIGINS: &str = "This MinIO allows browser requests from every origin. To allow them in Cairn too, run `cairn admin cors set '*'`";
 const SOME_ORIGINS: &str = "This MinIO allows browser requests from the origins in its setting cors_allow_origin. To allow them in Cairn too, run `cairn admin cors set ORIGIN...`";
+
+/// The pages that are read from the list of all buckets of another Cairn.
+const PAGES_MAX: usize = 1_000;
+
+/// Which buckets of another store are to be moved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MovedBuckets {
+    /// Those that the operator names.
+    Named,
+    /// All buckets, including those of other accounts.
+    All,
+}
+
+/// Returns the command that imports a bucket.
+pub(crate) fn command(from: &str, region: &str, thumbprints: &[String], bucket: &str) -> String {
+    let mut words = vec!["cairn admin import".to_owned()];
+    let mut add =
+        |option: &str, value: &str| words.push(format!("--{option} {}", shell_word(value)));
+    add("from", from);
+    if region != usual_region() {
+        add("region", region);
+    }
+    for thumbprint in thumbprints {
+        add("thumbprint", thumbprint);
+    }
+    add("bucket", bucket);
+    words.join(" ")
+}
 
 impl Import {
     /// Returns the names of the buckets that a store shows to the key, in their order.
@@ -24,6 +58,7 @@ impl Import {
         &self,
         service: &Service,
         other: &OtherStore,
+        moved: MovedBuckets,
     ) -> Result<OtherBuckets, S3Error> {
         if other.from == MINIO_VOLUME {
             return Ok(OtherBuckets {
@@ -60,9 +95,14 @@ impl Import {
                 .to_owned(),
             );
         }
-        let buckets = names(&String::from_utf8_lossy(&store.body(response).await?));
+        let mut buckets = names(&String::from_utf8_lossy(&store.body(response).await?));
+        let imported = ImportRecord::buckets_from(service, &other.from).await?;
+        let omissions = match moved {
+            MovedBuckets::All => unlisted(&store, other, &imported, &mut buckets).await?,
+            MovedBuckets::Named => Vec::new(),
+        };
         let mut withdrawn = Vec::new();
-        for (here, sources) in ImportRecord::buckets_from(service, &other.from).await? {
+        for (here, sources) in imported {
             let mut is_withdrawn = true;
             for source in sources {
                 // The listing also lacks the buckets that this key may not see.
@@ -77,8 +117,83 @@ impl Import {
             buckets,
             withdrawn,
             advice,
+            omissions,
         })
     }
+}
+
+/// Returns what a store has, or may have, besides the listed `buckets`. A bucket of another account is not copied unasked,
+/// because it would change its owner. Once the operator has imported such a bucket, it is added to `buckets`.
+async fn unlisted(
+    store: &Store,
+    other: &OtherStore,
+    imported: &[(BucketName, BTreeSet<SourceId>)],
+    buckets: &mut Vec<String>,
+) -> Result<Vec<Omission>, S3Error> {
+    let unknown = |kind, reason, remedy| Omission {
+        state: OmissionState::Unknown,
+        ..Omission::new(kind, "*", reason, remedy)
+    };
+    let mut omissions = vec![unknown(
+        OmissionKind::User,
+        "S3 does not show users, policies, access keys, identity providers and the other settings of a store.",
+        "Create them in Cairn. For MinIO, run `mc admin cluster iam export` and `cairn admin import-iam`.",
+    )];
+    let Some(all) = buckets_of_cairn(store).await? else {
+        omissions.push(unknown(
+            OmissionKind::Bucket,
+            "The source may have buckets that it does not list for this key, such as those of other accounts.",
+            "Compare with the source's own list of all buckets, and repeat the command with a key of each account.",
+        ));
+        return Ok(omissions);
+    };
+    let listed: BTreeSet<String> = buckets.iter().cloned().collect();
+    for Usage { name, account, .. } in all.into_iter().filter(|one| !listed.contains(&one.name)) {
+        let source = SourceId::new(&other.from, &name);
+        match imported
+            .iter()
+            .find(|(_, sources)| sources.contains(&source))
+        {
+            Some((here, _)) if here.as_str() == name => buckets.push(name),
+            // The operator has chosen another name.
+            Some(_) => {}
+            None => {
+                let import = command(&other.from, &other.region, &other.thumbprints, &name);
+                let reason = format!("The bucket belongs to the account {account}.");
+                let remedy = format!(
+                    "Create the bucket with a key of its new owner, unless it should belong to root, and run `{import}`."
+                );
+                omissions.push(Omission::new(OmissionKind::Bucket, &name, &reason, &remedy));
+            }
+        }
+    }
+    Ok(omissions)
+}
+
+/// Returns the buckets of all accounts, if the store is a Cairn that shows them to the key.
+async fn buckets_of_cairn(store: &Store) -> Result<Option<Vec<Usage>>, S3Error> {
+    let (mut all, mut after) = (Vec::new(), String::new());
+    for _ in 0..PAGES_MAX {
+        let ask = Ask {
+            bucket: "v1",
+            key: Some("buckets"),
+            query: &[("after", after.as_str())],
+            ..Ask::default()
+        };
+        let document = match store.document(ask).await {
+            Err(error) if may_pass(&error) => return Err(error),
+            document => document.unwrap_or_default(),
+        };
+        let Ok(UsagePage { usages, next }) = serde_json::from_slice(&document) else {
+            break;
+        };
+        all.extend(usages);
+        let Some(next) = next else {
+            return Ok(Some(all));
+        };
+        after = next;
+    }
+    Ok(None)
 }
 
 async fn is_deleted(store: &Store, bucket: &str) -> Result<bool, S3Error> {

@@ -30,6 +30,7 @@ mod later;
 mod live;
 mod missing;
 mod object;
+mod omissions;
 mod partial;
 mod parts;
 mod pass_on;
@@ -66,9 +67,12 @@ use self::bucket::{Bucket, ClientObjectSearch, ClientObjects};
 pub use self::compare::Compare;
 use self::encryption::MissingKeys;
 pub use self::iam::record_imported_iam;
+pub use self::import_all::MovedBuckets;
 use self::later::Changed;
 use self::live::Known;
 use self::object::{Moved, Transfer};
+use self::omissions::{BucketOmissions, FailedObjects, Pass};
+pub use self::omissions::{accept_omissions, list_omissions, record_omissions};
 pub use self::pass_on::PassedOn;
 use self::record::SourceId;
 pub use self::recovery::Recovery;
@@ -215,6 +219,8 @@ struct Cursor {
     had_objects: bool,
     #[serde(default)]
     search: ClientObjectSearch,
+    #[serde(default)]
+    failed: FailedObjects,
     /// When the import began, by the clock of the source. MinIO's volume has no clock.
     #[serde(default)]
     source_began_ms: Option<u64>,
@@ -235,6 +241,7 @@ impl Cursor {
             applied: Vec::new(),
             had_objects: false,
             search: ClientObjectSearch::default(),
+            failed: FailedObjects::default(),
             source_began_ms: None,
             latest_listed_ms: 0,
         }
@@ -442,6 +449,11 @@ impl Import {
             },
             source_id: &specification.source_id(),
             to: &step.to,
+            omissions: BucketOmissions {
+                service: work.service,
+                specification,
+                job: work.name,
+            },
             serves_websites: self.settings.serves_websites,
             notifications: &self.notifications,
             is_live: specification.live,
@@ -492,9 +504,19 @@ impl Import {
     ) -> Result<Step, S3Error> {
         let (specification, prefix) = (&step.specification, &step.specification.prefix);
         let (mut tally, begun) = (Tally::default(), cursor.place());
-        let ended = match self.objects(step, bucket, &mut cursor, &mut tally).await {
+        let transferred = self.objects(step, bucket, &mut cursor, &mut tally).await;
+        cursor.failed.add(&tally.failures);
+        let failed = work.failed + tally.failures.len() as u64;
+        let objects =
+            |pass, cursor: &Cursor| bucket.omissions.of_objects(pass, &cursor.failed, failed);
+        let ended = match transferred {
             Ok(false) => return Step::onward(&cursor, tally),
             Ok(true) if specification.live && cursor.has_failures => {
+                let objects = objects(Pass::Resting, &cursor);
+                bucket
+                    .omissions
+                    .record(Pass::Resting, objects, Vec::new())
+                    .await?;
                 // Applications still read these objects from the other store, so the import must not end.
                 let cursor = cursor.again();
                 let again = self.clock.wall().saturating_add(AGAIN_AFTER_MS);
@@ -507,12 +529,16 @@ impl Import {
                         client_objects,
                         ..bucket
                     }
-                    .finish(prefix, &cursor)
+                    .finish(prefix, &cursor, objects(Pass::Imported, &cursor))
                     .await
                 }
                 Err(error) => Err(error),
             },
-            Ok(true) => bucket.finish(prefix, &cursor).await,
+            Ok(true) => {
+                bucket
+                    .finish(prefix, &cursor, objects(Pass::Imported, &cursor))
+                    .await
+            }
             Err(error) => Err(error),
         };
         match ended {

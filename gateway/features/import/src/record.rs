@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_digest::Sha256;
 use cairn_identity::Origin;
+use cairn_model::limits::READER_LEN_MAX;
 use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::Service;
 use cairn_service::access::{BucketPolicyUse, BucketRequest, Entry};
@@ -84,6 +85,8 @@ pub(crate) struct ImportRecord {
     pub(crate) filling_job: Option<String>,
     /// The digests of the imported settings, by their query parameters.
     pub(crate) settings: BTreeMap<String, String>,
+    /// The imported settings that lack some rules. A later import may complete them.
+    pub(crate) partial: BTreeSet<String>,
     /// See [`SourceId::digest_with`].
     pub(crate) copied_policy: String,
     pub(crate) handovers: Handovers,
@@ -120,6 +123,9 @@ impl ImportRecord {
             .await?;
         let mut record = stored.document.clone().belonging_to(bucket);
         change(&mut record);
+        while serde_json::to_vec(&record).is_ok_and(|json| json.len() > READER_LEN_MAX)
+            && record.handovers.shorten().is_some()
+        {}
         if record == stored.document || service.documents.replace(&mut stored, record).await? {
             return Ok(());
         }

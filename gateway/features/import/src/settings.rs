@@ -1,8 +1,11 @@
 //! Reads the settings of a source bucket in the form that Cairn stores. The import and the comparison both use this form.
 
+mod rules;
+
 use bytes::Bytes;
+use cairn_api::imports::{OmissionKind, OmissionState};
 use cairn_data::error;
-use cairn_model::limits::LIFECYCLE_RULES_MAX;
+use cairn_jobs::Notifications;
 use cairn_objects::lock::DefaultRetention;
 use cairn_remote::s3::{Ask, Listing, Store};
 use cairn_s3::api::{bucket_setting, object_lock};
@@ -17,6 +20,7 @@ use http::{HeaderMap, StatusCode};
 use serde_json::Value;
 
 use self::SettingKind::{Document, Retention};
+use crate::omissions::SettingGap;
 use crate::record::digest;
 use crate::{may_pass, plan};
 
@@ -24,6 +28,29 @@ use crate::{may_pass, plan};
 const LOCK_PARTS: [(&str, &str); 2] = [
     ("retention", "x-amz-object-lock-mode"),
     ("legal-hold", "x-amz-object-lock-legal-hold"),
+];
+
+/// The settings that name accounts or targets of the source, and that no import copies. Each has an element, how often that
+/// element occurs in a bucket without the setting, and the commands that create the setting.
+const NOT_COPIED: [(Kind, &str, usize, &str); 3] = [
+    (
+        Kind::Replication,
+        "<Rule>",
+        0,
+        "`cairn admin target add` and `aws s3api put-bucket-replication`",
+    ),
+    (
+        Kind::Inventories,
+        "<InventoryConfiguration>",
+        0,
+        "`aws s3api put-bucket-inventory-configuration`",
+    ),
+    (
+        Kind::BucketAcl,
+        "<Grant>",
+        1,
+        "`aws s3api put-bucket-acl`, or accept this entry after granting the access in a policy",
+    ),
 ];
 
 /// A setting that imports copy.
@@ -48,7 +75,6 @@ pub(crate) const FOR_CLIENTS: [SettingKind; 7] = [
 ];
 
 impl SettingKind {
-    /// Access control lists, inventories and replication rules are missing, because they name accounts and targets of the source.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         FOR_CLIENTS.into_iter().chain([
             Retention,
@@ -150,8 +176,8 @@ impl SettingValue {
 #[derive(Debug, Default)]
 pub(crate) struct Translated {
     pub(crate) value: Option<SettingValue>,
-    /// Names the lifecycle rules that the value lacks.
-    pub(crate) omitted: Option<S3Error>,
+    /// The rules that the value lacks.
+    pub(crate) gaps: Vec<SettingGap>,
 }
 
 /// The bucket in the other store.
@@ -287,6 +313,7 @@ impl SourceBucket<'_> {
     pub(crate) async fn setting(
         &self,
         service: &Service,
+        targets: &Notifications,
         kind: SettingKind,
         to: &BucketName,
     ) -> Result<Translated, S3Error> {
@@ -306,22 +333,106 @@ impl SourceBucket<'_> {
                 let document = self.document(kind.parameter()).await?;
                 match kind {
                     _ if !is_setting(kind, &document) => None,
-                    Kind::Lifecycle => {
-                        let view = service.path.views.get().await.map_err(error::of_query)?;
-                        return lifecycle(&String::from_utf8_lossy(&document), &view.own_classes);
-                    }
                     Kind::BucketPolicy => SettingValue::unless_empty(parse(
                         kind,
                         &renamed(&document, self.name, to.as_str()),
                     )?),
-                    _ => SettingValue::unless_empty(parse(kind, &document)?),
+                    _ => {
+                        let view = service.path.views.get().await.map_err(error::of_query)?;
+                        return rules::translate(
+                            kind,
+                            &String::from_utf8_lossy(&document),
+                            &|document| {
+                                usable(
+                                    parse(kind, document.as_bytes())?,
+                                    &view.own_classes,
+                                    targets,
+                                )
+                            },
+                        );
+                    }
                 }
             }
         };
         Ok(Translated {
             value,
-            omitted: None,
+            gaps: Vec::new(),
         })
+    }
+
+    /// Returns what the source has besides the settings that imports copy, unless the bucket in Cairn has a substitute.
+    pub(crate) async fn other_gaps(
+        &self,
+        access: &BucketAccess,
+    ) -> Result<Vec<SettingGap>, S3Error> {
+        let gap = |kind, parameter, reason: &'static str, remedy: String| SettingGap {
+            remedy: Some(remedy),
+            ..SettingGap::new(
+                kind,
+                parameter,
+                S3Error::because(Code::NotImplemented, reason),
+            )
+        };
+        let (mut gaps, here) = (Vec::new(), access.settings());
+        for (kind, element, usual, commands) in NOT_COPIED {
+            if here.get(kind).is_some() {
+                continue;
+            }
+            match self.document(kind.parameter()).await {
+                Ok(document)
+                    if String::from_utf8_lossy(&document).matches(element).count() > usual =>
+                {
+                    let reason = "The setting is not copied, because it names accounts or targets of the source.";
+                    gaps.push(gap(
+                        OmissionKind::Setting,
+                        kind.parameter(),
+                        reason,
+                        format!("Create the setting with {commands}."),
+                    ));
+                }
+                Ok(_) => {}
+                Err(error) if may_pass(&error) => return Err(error),
+                Err(error) => gaps.push(SettingGap {
+                    state: OmissionState::Unknown,
+                    ..SettingGap::new(OmissionKind::Setting, kind.parameter(), error)
+                }),
+            }
+        }
+        if self.contains("versioning", "<ExcludedPrefixes>").await? {
+            let reason = "The source keeps no versions of some prefixes, but Cairn keeps them for the whole bucket.";
+            let remedy = "Delete the old versions with a lifecycle rule, and accept this entry.";
+            gaps.push(gap(
+                OmissionKind::Rule,
+                "versioning",
+                reason,
+                remedy.to_owned(),
+            ));
+        }
+        if here.get(Kind::Website).is_some()
+            && here.get(Kind::BucketPolicy).is_none()
+            && self.lacks_policies().await?
+        {
+            let reason = "The source has no bucket policies, and shows websites to everybody. In Cairn, this website answers 403.";
+            let remedy = format!(
+                "Run `cairn anonymous set read s3://{}`.",
+                access.bucket().name
+            );
+            gaps.push(gap(OmissionKind::Setting, "policy", reason, remedy));
+        }
+        Ok(gaps)
+    }
+
+    /// Returns whether the store does not implement bucket policies, like Garage.
+    async fn lacks_policies(&self) -> Result<bool, S3Error> {
+        let policy = Ask {
+            bucket: self.name,
+            query: &[("policy", "")],
+            ..Ask::default()
+        };
+        match self.store.document(policy).await {
+            Err(error) if may_pass(&error) => Err(error),
+            answer => Ok(answer.is_err_and(|error| error.code() == Code::NotImplemented)),
+        }
     }
 }
 
@@ -329,57 +440,27 @@ fn parse(kind: Kind, document: &[u8]) -> Result<Setting, S3Error> {
     bucket_setting::parse(kind, &plan::request(&HeaderMap::new(), 0)?, document)
 }
 
-/// Translates the lifecycle rules that Cairn accepts. Rules are independent, so a missing rule makes no other rule delete more.
-fn lifecycle(document: &str, own_classes: &[String]) -> Result<Translated, S3Error> {
-    let accept = |document: &str| -> Result<_, S3Error> {
-        let setting = parse(Kind::Lifecycle, document.as_bytes())?;
-        if let Setting::Lifecycle(rules) = &setting {
-            rules.check_classes(own_classes)?;
-        }
-        Ok(SettingValue::unless_empty(setting))
-    };
-    match accept(document) {
-        Ok(value) => {
-            return Ok(Translated {
-                value,
-                omitted: None,
-            });
-        }
-        Err(error) if !(1..=LIFECYCLE_RULES_MAX).contains(&contents(document, "Rule").len()) => {
-            return Err(error);
-        }
-        Err(_) => {}
+/// Refuses storage classes and targets of notifications that Cairn lacks, and gives the targets their ARNs in Cairn.
+fn usable(
+    mut setting: Setting,
+    own_classes: &[String],
+    targets: &Notifications,
+) -> Result<Option<SettingValue>, S3Error> {
+    if let Setting::Lifecycle(rules) = &setting {
+        rules.check_classes(own_classes)?;
     }
-    let (mut accepted, mut value, mut refusals) = (String::new(), None, Vec::new());
-    for rule in contents(document, "Rule") {
-        let rules = format!("{accepted}<Rule>{rule}</Rule>");
-        match accept(&format!(
-            "<LifecycleConfiguration>{rules}</LifecycleConfiguration>"
-        )) {
-            Ok(more) => (accepted, value) = (rules, more),
-            Err(error) => refusals.push((contents(rule, "ID").concat(), error)),
+    if let Setting::Notification(rules) = &mut setting {
+        if rules
+            .rules()
+            .any(|rule| targets.find(rule.target()).is_none())
+        {
+            let message =
+                "This gateway has no target with this name and type. Start it with --notify.";
+            return Err(S3Error::because(Code::NotImplemented, message));
         }
+        *rules = std::mem::take(rules).with_targets(|arn| targets.find(arn));
     }
-    let ids: Vec<&str> = refusals.iter().map(|(id, _)| id.as_str()).collect();
-    let omitted = refusals.first().map(|(_, error)| {
-        let message = format!(
-            "These lifecycle rules were left out: {:.500}. {}",
-            ids.join(", "),
-            error.message()
-        );
-        S3Error::because(error.code(), message)
-    });
-    Ok(Translated { value, omitted })
-}
-
-/// Returns the contents of all elements with a name.
-fn contents<'d>(document: &'d str, element: &str) -> Vec<&'d str> {
-    let (start, end) = (format!("<{element}>"), format!("</{element}>"));
-    document
-        .split(&start)
-        .skip(1)
-        .filter_map(|rest| Some(rest.split_once(&end)?.0))
-        .collect()
+    Ok(SettingValue::unless_empty(setting))
 }
 
 /// Returns whether the versioning of a bucket in another store is enabled or suspended.
@@ -402,7 +483,8 @@ pub(super) fn is_setting(kind: Kind, document: &[u8]) -> bool {
     }
     let mut contents = text.split('<').filter_map(|tag| tag.split_once('>'));
     let has_content = contents.any(|(_, content)| !content.trim().is_empty());
-    has_content && text.contains(&format!("<{}", kind.root()))
+    (has_content || text.contains("<EventBridgeConfiguration"))
+        && text.contains(&format!("<{}", kind.root()))
 }
 
 /// Returns a policy in which the resources belong to the bucket `to` instead of `from`.

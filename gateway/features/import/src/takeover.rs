@@ -14,10 +14,11 @@ use cairn_remote::s3::{LocalStore, Store};
 use cairn_s3::{BucketName, Code, S3Error};
 use serde_json::json;
 
-use super::Import;
 use super::bucket::{Bucket, ClientObjects};
+use super::omissions::BucketOmissions;
 use super::record::SourceId;
 use super::settings::SourceBucket;
+use super::{Import, Specification};
 
 /// Names the volume in the place of a URL.
 pub const MINIO_VOLUME: &str = "minio-volume";
@@ -65,6 +66,10 @@ impl Import {
         let store = self.volume_store()?;
         // An empty bucket needs no delete markers, and so can stay unversioned.
         let is_live = !store.list_versions(from, "", "").await?.keys.is_empty();
+        let specification = json!({
+            "from": MINIO_VOLUME, "bucket": from, "to": from, "live": is_live, "takeover": true,
+            "access_key": "", "secret_key": "",
+        });
         let bucket = Bucket {
             service: jobs.service(),
             origin,
@@ -75,25 +80,21 @@ impl Import {
             },
             source_id: &SourceId::new(MINIO_VOLUME, from),
             to: name,
+            omissions: BucketOmissions {
+                service: jobs.service(),
+                specification: &Specification::stored(&specification)?,
+                job: &job,
+            },
             serves_websites: self.settings.serves_websites,
             notifications: &self.notifications,
             is_live,
             client_objects: ClientObjects::Unknown,
         };
         bucket.prepare_for_clients().await?;
-        if bucket.source.contains("replication", "<Rule>").await? {
-            tracing::warn!(
-                bucket = from,
-                "the replication rules of MinIO were not imported"
-            );
-        }
         let new = NewJob {
             kind: "import".to_owned(),
             name: Some(job),
-            specification: json!({
-                "from": MINIO_VOLUME, "bucket": from, "live": is_live, "takeover": true,
-                "access_key": "", "secret_key": "",
-            }),
+            specification,
             share: None,
             report: None,
         };

@@ -15,6 +15,7 @@ mod clocks;
 mod dry_runs;
 mod kept;
 mod lost;
+mod omissions;
 mod settings;
 mod stuck;
 mod versions;

@@ -202,6 +202,9 @@ routes! {
     post "/v1/jobs/{name}/{change}" [PoliciesOr(ManageJobs)] jobs::steer;
     post "/v1/import/buckets" [Operator(ControlImports)] imports::buckets;
     post "/v1/import/iam/{account}" [Operator(ControlAccounts)] imports::record_iam;
+    get "/v1/import/omissions" [Operator(ControlImports)] imports::omissions;
+    post "/v1/import/omissions" [Operator(ControlImports)] imports::record_omissions;
+    post "/v1/import/omissions/accept" [Operator(ControlImports)] imports::accept_omissions;
     // The gateway adds the handlers of the change feed, which also serves S3 and takes over sockets.
     get "/v1/changes" [PoliciesOr(ReadChanges)];
     get "/v1/stream" [PoliciesOr(ReadChanges)];

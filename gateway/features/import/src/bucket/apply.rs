@@ -3,6 +3,7 @@
 //! A setting that the bucket has stays as it is. Each value of the source is copied only once, so a setting that a client has
 //! removed stays removed too.
 
+use cairn_api::imports::OmissionKind;
 use cairn_policy::{Place, Policy};
 use cairn_s3::settings::{Kind, Notification, NotificationRule, Setting};
 use cairn_s3::{Code, S3Error};
@@ -10,22 +11,29 @@ use cairn_service::access::BucketPermit;
 use cairn_service::usage::{Holder, UsageError};
 
 use super::Bucket;
+use crate::omissions::{Pass, SettingGap};
 use crate::record::ImportRecord;
 use crate::settings::SettingKind::{Document, Quota, Retention};
-use crate::settings::{SettingKind, SettingValue};
+use crate::settings::{SettingKind, SettingValue, Translated};
 use crate::{encryption, may_pass};
 
 impl Bucket<'_> {
+    pub(super) async fn source_setting(&self, kind: SettingKind) -> Result<Translated, S3Error> {
+        self.source
+            .setting(self.service, self.notifications, kind, self.to)
+            .await
+    }
+
     /// Copies a setting before the first request, and adds its name to `applied`. Only a missing restriction is an error. Any
-    /// other setting is tried again at the end, and listed if it fails again.
+    /// other setting is listed, and tried again at the end.
     pub(super) async fn apply_first(
         &self,
         kind: SettingKind,
         applied: &mut Vec<String>,
     ) -> Result<(), S3Error> {
         let setting = kind.parameter();
-        match self.apply(kind).await {
-            Ok(()) => applied.push(setting.to_owned()),
+        let gaps = match self.apply(kind).await {
+            Ok(gaps) => gaps,
             Err(error) if may_pass(&error) => return Err(error),
             Err(error) if self.may_restrict(kind).await => {
                 let message = format!(
@@ -34,9 +42,14 @@ impl Bucket<'_> {
                 );
                 return Err(S3Error::because(Code::InvalidBucketState, message));
             }
-            Err(error) => {
-                tracing::warn!(bucket = self.source.name, setting, %error, "a bucket setting was not imported completely")
-            }
+            Err(error) => vec![SettingGap::new(OmissionKind::Setting, setting, error)],
+        };
+        if gaps.is_empty() {
+            applied.push(setting.to_owned());
+        } else {
+            self.omissions
+                .record(Pass::Prepared, Vec::new(), gaps)
+                .await?;
         }
         Ok(())
     }
@@ -56,48 +69,58 @@ impl Bucket<'_> {
         }
     }
 
-    pub(super) async fn apply(&self, kind: SettingKind) -> Result<(), S3Error> {
+    /// Copies a setting, and returns the rules that were left out.
+    pub(super) async fn apply(&self, kind: SettingKind) -> Result<Vec<SettingGap>, S3Error> {
         let (service, access) = (self.service, self.access().await?);
-        let here = kind.here(service, &access).await?;
-        let there = match self.source.setting(service, kind, self.to).await {
-            Err(error) if here.is_some() && !may_pass(&error) => return Ok(()),
+        let mut here = kind.here(service, &access).await?;
+        let there = match self.source_setting(kind).await {
+            Err(error) if here.is_some() && !may_pass(&error) => return Ok(Vec::new()),
             there => there?,
         };
-        match (&here, &there.value) {
+        let record = ImportRecord::read(service, access.bucket()).await?;
+        // An unchanged copy that lacks rules is replaced, because Cairn may accept more of the rules now.
+        if record.partial.contains(kind.parameter()) && there.value.is_some() {
+            here.take_if(|own| record.has_copied(kind, own));
+        }
+        let is_copied = match (&here, &there.value) {
             (_, Some(value)) if let Some(Setting::Notification(rules)) = value.document() => {
-                self.notify(&access, rules.clone()).await?
+                self.notify(&access, rules).await?
             }
             (None, Some(value)) => {
-                let record = ImportRecord::read(service, access.bucket()).await?;
                 if !record.has_copied(kind, value) {
                     self.check_other_objects(value, &record).await?;
                     self.put(&access, value).await?;
-                    self.record(&access, kind, Some(value)).await?;
                 }
+                true
             }
-            // An interrupted step or an earlier release has copied the setting.
-            (Some(own), Some(value)) if own.digest() == value.digest() => {
-                self.record(&access, kind, Some(value)).await?
-            }
-            (Some(_), _) => return Ok(()),
-            (None, None) => self.record(&access, kind, None).await?,
+            // An interrupted step or an earlier release may have copied the setting.
+            (Some(own), Some(value)) => own.digest() == value.digest(),
+            (Some(_), None) => false,
+            (None, None) => true,
+        };
+        if is_copied {
+            self.record(&access, kind, &there).await?;
         }
-        there.omitted.map_or(Ok(()), Err)
+        Ok(there.gaps)
     }
 
     async fn record(
         &self,
         access: &BucketPermit,
         kind: SettingKind,
-        value: Option<&SettingValue>,
+        copied: &Translated,
     ) -> Result<(), S3Error> {
+        let parameter = kind.parameter();
         ImportRecord::update(self.service, access.bucket(), |record| {
-            match value {
-                Some(value) => record
-                    .settings
-                    .insert(kind.parameter().to_owned(), value.digest()),
-                None => record.settings.remove(kind.parameter()),
+            match &copied.value {
+                Some(value) => record.settings.insert(parameter.to_owned(), value.digest()),
+                None => record.settings.remove(parameter),
             };
+            if copied.gaps.is_empty() {
+                record.partial.remove(parameter);
+            } else {
+                record.partial.insert(parameter.to_owned());
+            }
         })
         .await
     }
@@ -122,10 +145,8 @@ impl Bucket<'_> {
             Kind::Lifecycle,
         ];
         for kind in documents.map(Document).into_iter().chain([Retention]) {
-            match self.source.setting(self.service, kind, self.to).await {
-                Ok(there) if there.omitted.is_none() => {
-                    self.record(&access, kind, there.value.as_ref()).await?
-                }
+            match self.source_setting(kind).await {
+                Ok(there) if there.gaps.is_empty() => self.record(&access, kind, &there).await?,
                 Err(error) if may_pass(&error) => return Err(error),
                 Ok(_) | Err(_) => {}
             }
@@ -164,8 +185,7 @@ impl Bucket<'_> {
                 .is_ok_and(|policy| policy.is_public());
             if is_public && access.settings().public_access_block.is_none() {
                 // If the source's block is unknown, the source may not be public in spite of its policy.
-                self.source
-                    .setting(self.service, Document(Kind::PublicAccessBlock), self.to)
+                self.source_setting(Document(Kind::PublicAccessBlock))
                     .await?;
             }
             // The record comes first, because the policy may deny the import everything.
@@ -178,9 +198,8 @@ impl Bucket<'_> {
         self.service.put_setting(access, setting).await
     }
 
-    /// Takes over the rules for notifications whose targets this gateway has under the same name and with the same type.
-    /// The others stay in the list of failures until it has their targets.
-    async fn notify(&self, access: &BucketPermit, there: Notification) -> Result<(), S3Error> {
+    /// Stores the rules for notifications if they add to those of earlier imports. Returns whether it has stored them.
+    async fn notify(&self, access: &BucketPermit, there: &Notification) -> Result<bool, S3Error> {
         let here = access.settings().notification.clone().unwrap_or_default();
         let is_imported = |rule: &NotificationRule| there.rules().any(|one| one.id() == rule.id());
         if !here.rules().all(is_imported) {
@@ -189,34 +208,19 @@ impl Bucket<'_> {
                     "The bucket has other rules, so the rules of the source were not imported.";
                 return Err(S3Error::because(Code::InvalidBucketState, message));
             }
-            return Ok(());
+            return Ok(false);
         }
-        let (service, targets) = (self.service, self.notifications);
-        let all = there.rules().count();
-        let rules = there.with_targets(|arn| targets.find(arn));
-        let found = rules.rules().count();
-        if found > here.rules().count() {
+        let has_more = there.rules().count() > here.rules().count();
+        if has_more {
             // Test messages are not waited for. An event counts from the moment in which its target is known.
-            let (bucket, request) = (self.to.as_str(), self.job);
-            let checked = targets.check(service, &rules, bucket, request, true);
-            checked.await?;
-            let setting = Setting::Notification(rules);
-            service.put_setting(access, &setting).await?;
-            self.record(
-                access,
-                Document(Kind::Notification),
-                SettingValue::unless_empty(setting).as_ref(),
-            )
-            .await?;
+            let (service, bucket) = (self.service, self.to.as_str());
+            self.notifications
+                .check(service, there, bucket, self.job, true)
+                .await?;
+            service
+                .put_setting(access, &Setting::Notification(there.clone()))
+                .await?;
         }
-        if found == all {
-            return Ok(());
-        }
-        let message = format!(
-            "{} of {all} rules have targets that this gateway does not have. Start it with --notify, with the same names and \
-             types, and import again.",
-            all - found
-        );
-        Err(S3Error::because(Code::NotImplemented, message))
+        Ok(has_more)
     }
 }

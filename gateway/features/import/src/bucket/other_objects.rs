@@ -89,7 +89,7 @@ impl Bucket<'_> {
     }
 
     async fn require_same(&self, kind: SettingKind, here: &SettingValue) -> Result<(), S3Error> {
-        let there = self.source.setting(self.service, kind, self.to).await?;
+        let there = self.source_setting(kind).await?;
         if there
             .value
             .is_some_and(|value| value.digest() == here.digest())

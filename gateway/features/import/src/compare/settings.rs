@@ -1,12 +1,15 @@
 //! Compares the settings of a bucket, and names those that only a person can set up again.
 
+use cairn_api::imports::OmissionKind;
 use cairn_job_runner::{Effect, Tally};
+use cairn_jobs::Notifications;
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
 use cairn_wire::metadata::Versioning;
 
 use super::Comparison;
 use crate::may_pass;
+use crate::omissions::SettingGap;
 use crate::record::ImportRecord;
 use crate::settings::{SettingKind, SettingValue, SourceBucket};
 
@@ -25,62 +28,69 @@ impl Comparison<'_> {
         }
     }
 
-    /// Returns the settings that differ as failures, and those that only Cairn has as kept.
-    pub(super) async fn settings(&self) -> Result<Tally, S3Error> {
-        let mut tally = Tally::default();
+    /// Returns the settings that differ, and adds those that only Cairn has to `tally` as kept.
+    pub(super) async fn settings(
+        &self,
+        targets: &Notifications,
+        tally: &mut Tally,
+    ) -> Result<Vec<SettingGap>, S3Error> {
         // With a prefix, only some objects are wanted.
         if !self.prefix.is_empty() {
-            return Ok(tally);
+            return Ok(Vec::new());
         }
         let record = ImportRecord::read(self.service, self.access.bucket()).await?;
-        let mut outcomes = Vec::new();
+        let mut gaps = self.source().other_gaps(&self.access).await?;
         for kind in SettingKind::all() {
-            outcomes.push((kind.parameter(), self.setting(kind, &record).await));
+            let agreement = match self
+                .source()
+                .setting(self.service, targets, kind, self.to)
+                .await
+            {
+                Ok(there) => {
+                    gaps.extend(there.gaps);
+                    self.setting(kind, there.value, &record).await
+                }
+                Err(error) => Err(error),
+            };
+            match agreement {
+                Ok(Agreement::Same) => {}
+                Ok(Agreement::OnlyHere) => {
+                    let kept = Effect::Kept("The setting exists only in Cairn.");
+                    tally
+                        .changes
+                        .push(self.change(&format!("?{}", kind.parameter()), kept));
+                }
+                Err(error) if may_pass(&error) => return Err(error),
+                Err(error) => gaps.push(SettingGap::new(
+                    OmissionKind::Difference,
+                    kind.parameter(),
+                    error,
+                )),
+            }
         }
-        let difference = versioning(
+        if let Some(error) = versioning(
             self.source().versioning().await?,
             self.access.bucket().versioning(),
-        );
-        outcomes.extend(difference.map(|error| ("versioning", Err(error))));
-        outcomes.push(("replication", self.replication().await));
+        ) {
+            gaps.push(SettingGap::new(
+                OmissionKind::Difference,
+                "versioning",
+                error,
+            ));
+        }
         if let Some(local) = self.store.local()
             && let Err(error) = local.check_complete(self.from).await
         {
-            tally.failures.push(self.failure("?objects", None, error));
+            gaps.push(SettingGap::new(OmissionKind::Objects, "objects", error));
         }
-        for (parameter, outcome) in outcomes {
-            let key = format!("?{parameter}");
-            match outcome {
-                Ok(Agreement::Same) => {}
-                Ok(Agreement::OnlyHere) => tally
-                    .changes
-                    .push(self.change(&key, Effect::Kept("The setting exists only in Cairn."))),
-                Err(error) if may_pass(&error) => return Err(error),
-                Err(error) => tally.failures.push(self.failure(&key, None, error)),
-            }
-        }
-        Ok(tally)
-    }
-
-    /// Replication rules are compared only by whether they exist.
-    async fn replication(&self) -> Result<Agreement, S3Error> {
-        let replicates = match self.source().contains("replication", "<Rule>").await {
-            // The rules restrict nothing, and no import needs the permission to read them.
-            Err(error) if error.code() == Code::AccessDenied => false,
-            replicates => replicates?,
-        };
-        if replicates && self.access.settings().replication.is_none() {
-            let by_hand = "The other store copies this bucket to another one. Add the target with `cairn admin target add`, \
-                and give the bucket replication rules.";
-            return Err(S3Error::because(Code::NotImplemented, by_hand));
-        }
-        Ok(Agreement::Same)
+        Ok(gaps)
     }
 
     /// Compares a setting. The error describes the difference.
     async fn setting(
         &self,
         kind: SettingKind,
+        there: Option<SettingValue>,
         record: &ImportRecord,
     ) -> Result<Agreement, S3Error> {
         let differs = |message: String| Err(S3Error::because(Code::InvalidObjectState, message));
@@ -88,40 +98,40 @@ impl Comparison<'_> {
         if is_retention && !self.access.bucket().object_lock && self.source().has_lock().await? {
             return differs("The bucket has no Object Lock here.".to_owned());
         }
-        let there = self.source().setting(self.service, kind, self.to).await?;
         let removal = removal(kind, self.to.as_str());
-        let agreement = match (kind.here(self.service, &self.access).await?, there.value) {
-            (None, None) => Agreement::Same,
-            (Some(here), Some(there)) if is_same(&here, &there) => Agreement::Same,
-            (Some(here), None) if record.has_copied(kind, &here) => {
-                return differs(format!(
-                    "The source has removed this setting, which still applies in Cairn. Remove it: `{removal}`"
-                ));
-            }
-            (Some(here), Some(_)) if record.has_copied(kind, &here) => {
-                return differs(format!(
-                    "The source has changed this setting. Remove the old setting, and import again: `{removal}`"
-                ));
-            }
-            (Some(_), None) => Agreement::OnlyHere,
-            (_, Some(_)) if is_retention => {
-                return differs("The default retention is not the same here.".to_owned());
-            }
-            (Some(_), Some(_)) => return differs("It is not the same here.".to_owned()),
-            (None, Some(_)) => {
-                return Err(S3Error::because(
-                    Code::NoSuchConfiguration,
-                    "It is not here.",
-                ));
-            }
-        };
-        there.omitted.map_or(Ok(agreement), Err)
+        Ok(
+            match (kind.here(self.service, &self.access).await?, there) {
+                (None, None) => Agreement::Same,
+                (Some(here), Some(there)) if is_same(&here, &there) => Agreement::Same,
+                (Some(here), None) if record.has_copied(kind, &here) => {
+                    return differs(format!(
+                        "The source has removed this setting, which still applies in Cairn. Remove it: `{removal}`"
+                    ));
+                }
+                (Some(here), Some(_)) if record.has_copied(kind, &here) => {
+                    return differs(format!(
+                        "The source has changed this setting. Remove the old setting, and import again: `{removal}`"
+                    ));
+                }
+                (Some(_), None) => Agreement::OnlyHere,
+                (_, Some(_)) if is_retention => {
+                    return differs("The default retention is not the same here.".to_owned());
+                }
+                (Some(_), Some(_)) => return differs("It is not the same here.".to_owned()),
+                (None, Some(_)) => {
+                    return Err(S3Error::because(
+                        Code::NoSuchConfiguration,
+                        "It is not here.",
+                    ));
+                }
+            },
+        )
     }
 }
 
 fn is_same(here: &SettingValue, there: &SettingValue) -> bool {
     match (here.document(), there.document()) {
-        // The targets have other names here.
+        // Rules that an operator has written for the same events can have other IDs and targets.
         (Some(Setting::Notification(here)), Some(Setting::Notification(there))) => {
             here.rules().count() == there.rules().count()
         }

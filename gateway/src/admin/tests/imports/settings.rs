@@ -155,7 +155,7 @@ async fn one_unknown_lifecycle_rule_drops_no_other_rule() {
     let working = work(&site);
     let (failures, report) = report_of(&site, &old, "import", "job").await;
     assert!(
-        failures == 1 && report.contains("left out: odd."),
+        failures == 1 && report.contains("left out (odd "),
         "{report}"
     );
     assert_eq!(
