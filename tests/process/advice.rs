@@ -4,15 +4,21 @@ use std::fs;
 use std::process::{Command, Output};
 
 use cairn_api::status::{Problem, ProblemKind, Severity};
+use cairn_state::keyspace::KeyKind as _;
+use cairn_state::keyspace::bucket::{BucketNameKey, BucketNameRow};
+use cairn_state::keyspace::change::{ReaderKey, ReaderRow};
+use cairn_store::{Batch, OrderedStore as _};
 use cairn_tests::backups::backup;
 use cairn_tests::binary;
+use cairn_tests::cluster::{Member, with_credentials};
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::server::{Server, Site, give_credentials, without_settings};
+use cairn_tests::server::{Server, Site, free_port, give_credentials, without_settings};
 use cairn_tests::skip;
 use cairn_tests::tools::{Tool, must_fail, must_run};
 use serde::Deserialize;
 
+use crate::lost_files::open_rows;
 use crate::machines::{three_machines, three_sites};
 use crate::sites::pair::{Pair, Place};
 
@@ -34,16 +40,16 @@ macro_rules! tested_in {
 
 tested_in! {
     "advice.rs": MachineOffline, MachineInMaintenance, DiskFailed, DiskLost, Layout, NoRedundancy, StoreTime, SitesCutOff,
-        CollectionPaused, BackupFailed, BackupOverdue, BackupUpkeepFailed, BackupsDamaged, BackupTargetUnsafe;
+        CollectionPaused, BackupFailed, BackupOverdue, BackupUpkeepFailed, BackupsDamaged, BackupTargetUnsafe, MachineJoining,
+        DataMovement, AuditFailed, BackupsUnknown;
     "backup_restore.rs": RestoreUnreleased;
+    "lost_shards.rs": Repair;
+    "peers.rs": MachineReplaced;
     "restore_after_moves/server.rs": DiskDrained;
-    "rollbacks.rs": Redundancy;
+    "rollbacks.rs": Redundancy, DiskStale;
     "space.rs": Space;
     "tls.rs": Certificate;
     "wrong_clock.rs": FaultyPart;
-    // A real store has these only for a moment, or after a bug.
-    "../../gateway/api/admin/src/problems/tests.rs": MachineReplaced, MachineJoining, DiskStale, Repair, DataMovement,
-        AuditFailed, BackupsUnknown;
 }
 
 #[derive(Deserialize)]
@@ -101,10 +107,16 @@ impl Operator {
 
     /// Waits for a problem of this kind.
     pub(crate) fn sees(&self, kind: ProblemKind) -> Problem {
+        self.sees_with(kind, "")
+    }
+
+    /// Waits for a problem of this kind whose text has these words.
+    pub(crate) fn sees_with(&self, kind: ProblemKind, words: &str) -> Problem {
+        let is_meant = |problem: &Problem| problem.kind == kind && problem.text.contains(words);
         let problems = self.waits_for(&format!("{kind:?} is shown"), |problems| {
-            problems.iter().any(|problem| problem.kind == kind)
+            problems.iter().any(is_meant)
         });
-        let found = problems.into_iter().find(|problem| problem.kind == kind);
+        let found = problems.into_iter().find(is_meant);
         found.expect("it is shown")
     }
 
@@ -126,6 +138,11 @@ impl Operator {
                 .iter()
                 .all(|problem| problem.kind != kind && !problem.title.contains("cannot be rea"))
         });
+    }
+
+    /// The first command in the text of a problem.
+    pub(crate) fn command_in(&self, problem: &Problem) -> Command {
+        self.shell(problem.text.split('`').nth(1).expect(&problem.text))
     }
 
     /// Runs the command of a problem, and returns its output.
@@ -199,7 +216,7 @@ fn an_offline_machine_is_one_problem_and_learns_that_it_was_declared_lost() {
             .ok_or_else(|| format!("{output:?}"))
     });
     operator.sees_the_end_of(ProblemKind::MachineOffline);
-    operator.sees(ProblemKind::DiskLost);
+    operator.sees_with(ProblemKind::DiskLost, "`cairn admin coding set 1+1`");
 
     let removed = sites[2].launch();
     Operator::of(&removed).waits_for("the server knows of its removal", |problems| {
@@ -312,8 +329,7 @@ fn a_long_pause_asks_for_the_clock_and_for_a_backup() {
     let operator = later
         .into_iter()
         .fold(Operator::of(&server), Operator::with);
-    let doubt = operator.sees(ProblemKind::StoreTime).text;
-    must_run(&mut operator.shell(doubt.split('`').nth(1).expect(&doubt)));
+    must_run(&mut operator.command_in(&operator.sees(ProblemKind::StoreTime)));
     operator.sees_the_end_of(ProblemKind::StoreTime);
     operator.follows(&operator.sees(ProblemKind::BackupOverdue));
     operator.sees_the_end_of(ProblemKind::BackupOverdue);
@@ -335,4 +351,132 @@ fn a_site_without_its_option_is_told_the_option() {
     places[0].site.arguments = arguments;
     let server = places[0].site.launch();
     Operator::of(&server).sees_the_end_of(ProblemKind::SitesCutOff);
+}
+
+#[test]
+#[ignore = "long: waits for the re-encoding; an_offline_machine_is_one_problem_and_learns_that_it_was_declared_lost checks the command"]
+fn a_lost_disk_without_a_replacement_ends_with_the_advised_scheme() {
+    let mut site = Site::new(3);
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &[300_000]);
+    server.stop();
+    site.directories.pop();
+
+    let server = site.launch();
+    let operator = Operator::of(&server);
+    operator.follows(&operator.sees(ProblemKind::DiskFailed));
+    let lost = operator.sees_with(ProblemKind::DiskLost, "narrower scheme");
+    must_run(&mut operator.command_in(&lost));
+    operator.sees_the_end_of(ProblemKind::DiskLost);
+    objects.must_be_there(&server.client, HANG_LIMIT, "with the narrower scheme");
+}
+
+#[test]
+#[ignore = "long: waits for a repair; problems::tests has the rule"]
+fn chunks_that_lack_a_shard_during_a_move_get_it_by_themselves() {
+    let mut site = Site::new(4);
+    let later = site.directories.split_off(3);
+    site.add_arguments(&["--coding", "1+2"]);
+    site.start().stop();
+    let away = site.directories.split_off(2);
+    let server = site.start();
+    must_run(&mut server.admin(&["repair", "--rate", "100kB"]));
+    Objects::new(&server.client, "kept").write(&server.client, &[1_000_000; 6]);
+    server.stop();
+
+    site.directories.extend(away.into_iter().chain(later));
+    let server = site.start();
+    let operator = Operator::of(&server);
+    let problem = operator.sees_with(ProblemKind::DataMovement, "adds the shards by itself");
+    assert_eq!(
+        (problem.severity, problem.command),
+        (Severity::Notice, None)
+    );
+    must_run(&mut server.admin(&["repair", "--rate", "unlimited"]));
+    operator.sees_the_end_of(ProblemKind::DataMovement);
+}
+
+#[test]
+#[ignore = "long: forms a cluster; problems::tests has the rule"]
+fn a_machine_is_joining_until_it_reports_its_disks() {
+    let mut site = Site::new(1);
+    site.advertise();
+    let server = site.start();
+    must_run(&mut server.admin(&["job", "pause", "data-movement"]));
+    let path = |name: &str| site.home().join(name).display().to_string();
+    let (token, listen) = (path("token"), format!("127.0.0.1:{}", free_port()));
+    let mut issue = Command::new(binary::cairn());
+    issue.arg("token").arg(&site.directories[0]);
+    must_run(issue.args(["--roles", "storage", "-o", &token]));
+    let program = binary::cairn().display().to_string();
+    let words = [
+        &program,
+        "storage-node",
+        &path("node"),
+        "--listen",
+        &listen,
+        "--token-file",
+        &token,
+    ];
+    let words = words.map(str::to_owned).to_vec();
+    let mut node = Member::not_running("node", words, with_credentials(), path("node.log").into());
+    node.start();
+    server.wait_for_members(1, 2);
+    node.stop();
+    // The leader forgets the reports.
+    server.stop();
+
+    let server = site.launch();
+    let operator = Operator::of(&server);
+    assert_eq!(operator.sees(ProblemKind::MachineJoining).command, None);
+    node.start();
+    operator.sees_the_end_of(ProblemKind::MachineJoining);
+}
+
+/// Changes the metadata of a stopped server, as a bug would.
+fn change_rows(site: &Site, change: impl FnOnce(&mut Batch)) {
+    let store = open_rows(site.directories.first().expect("a directory"));
+    let mut batch = Batch::default();
+    change(&mut batch);
+    let written = store.commit(&batch).and_then(|()| store.persist());
+    written.expect("the store is writable");
+}
+
+#[test]
+fn wrong_rows_are_shown_and_the_advice_leads_to_their_names() {
+    let site = Site::new(1);
+    site.start().stop();
+    let name = BucketNameKey("nowhere".to_owned()).encode();
+    let target = ReaderKey("backups/targets/damaged".to_owned()).encode();
+    change_rows(&site, |rows| {
+        rows.put(
+            name.clone(),
+            BucketNameKey::encode_row(&BucketNameRow { id: 77 }),
+        );
+        rows.put(target.clone(), ReaderKey::encode_row(&ReaderRow::default()));
+    });
+    // After a restore, the audit does not wait for an hour.
+    let mut restore = Command::new(binary::cairn());
+    must_run(restore.arg("restore").arg(&site.directories[0]));
+
+    let server = site.launch();
+    let operator = Operator::of(&server);
+    assert_eq!(operator.sees(ProblemKind::AuditFailed).command, None);
+    site.wait_for_output("the metadata audit found a discrepancy");
+    let unknown = operator.sees(ProblemKind::BackupsUnknown);
+    let said = must_fail(&mut operator.shell(&unknown.command.unwrap()));
+    assert!(said.contains("InternalError"), "{said}");
+    assert!(unknown.text.contains("log"), "{}", unknown.text);
+    site.wait_for_output("backups/targets/damaged");
+    server.stop();
+
+    change_rows(&site, |rows| {
+        [name, target].into_iter().for_each(|key| rows.delete(key))
+    });
+    let server = site.start();
+    site.wait_for_output("the metadata audit found no discrepancy");
+    let operator = Operator::of(&server);
+    operator.sees_the_end_of(ProblemKind::AuditFailed);
+    operator.sees_the_end_of(ProblemKind::BackupsUnknown);
 }

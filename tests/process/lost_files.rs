@@ -213,12 +213,17 @@ fn the_only_identity_of_a_member_is_rebuilt_unless_its_keys_are_lost() {
     assert!(foreseen_refusal(&site, "start").contains("`cairn export "));
 }
 
-fn set_feature_level(dir: &Path, level: u32) {
+/// Opens the metadata of a stopped server.
+pub(crate) fn open_rows(dir: &Path) -> LsmStore {
     let settings = LsmSettings {
         apart: Some(InlineKey::PREFIX),
         ..LsmSettings::default()
     };
-    let store = LsmStore::open(dir.join("metadata/gen-1"), settings).expect("the store opens");
+    LsmStore::open(dir.join("metadata/gen-1"), settings).expect("the store opens")
+}
+
+fn set_feature_level(dir: &Path, level: u32) {
+    let store = open_rows(dir);
     let row = cairn_state::query::cluster_row(store.view().as_ref());
     let mut row = row.ok().flatten().expect("the cluster exists");
     row.level = level;

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use cairn_api::status::ProblemKind;
 use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::damage;
@@ -12,6 +13,8 @@ use cairn_tests::random::Random;
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
 use cairn_tests::tools::{must_fail, must_run};
+
+use crate::advice::Operator;
 
 /// Sizes of objects stored as copies, in one stripe, in many stripes and in two chunks.
 const LENGTHS: [usize; 5] = [5_000, 65_536, 300_001, 3 << 20, 17 << 20];
@@ -80,11 +83,31 @@ fn more_loss_than_parity_is_an_error_and_never_wrong_bytes() {
         let shown = must_run(&mut server.admin(&[status]));
         assert!(shown.contains("`cairn admin lost`"), "{shown}");
     }
-    let listed = must_fail(&mut server.admin(&["lost"]));
+    let operator = Operator::of(&server);
+    let problem = operator.sees_with(ProblemKind::Repair, "`cairn admin lost`");
+    let listed = must_fail(&mut operator.command_in(&problem));
     for index in 0..LENGTHS.len() {
         let line = format!("shards\t{index}\tcurrent\tnull\n");
         assert!(listed.contains(&line), "{listed}");
     }
+}
+
+#[test]
+#[ignore = "long: waits for garbage collection; more_loss_than_parity_is_an_error_and_never_wrong_bytes runs the advised command"]
+fn the_alarm_about_lost_data_ends_when_the_listed_objects_are_deleted() {
+    let site = written(1);
+    harm(&site.directories[0], Damage::FlippedBits);
+    let server = site.start();
+    for index in 0..LENGTHS.len() {
+        s3::observe(&server.client, &format!("shards/{index}")).unwrap_err();
+    }
+    let operator = Operator::of(&server);
+    operator.sees_with(ProblemKind::Repair, "delete them");
+    for index in 0..LENGTHS.len() {
+        let delete = Call::new("DELETE", &format!("shards/{index}"));
+        assert_eq!(s3::send_when_available(&server.client, &delete).status, 204);
+    }
+    operator.sees_the_end_of(ProblemKind::Repair);
 }
 
 #[test]

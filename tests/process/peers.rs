@@ -1,8 +1,11 @@
 //! Servers with the same `--peers` and the same secret form one cluster, and never a second one.
 
+use cairn_api::status::ProblemKind;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site, free_port};
+
+use crate::advice::Operator;
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const WAITING: &str = "waiting for the peers";
@@ -53,6 +56,13 @@ fn filled(server: &Server<'_>) -> Objects {
     objects
 }
 
+fn must_be_quiet(site: &Site) {
+    let printed = site.printed();
+    for noise in ["a node was not admitted", "cairn token"] {
+        assert!(!printed.contains(noise), "{printed}");
+    }
+}
+
 #[test]
 fn the_first_write_outlives_the_founder_which_comes_back_empty() {
     let [first, second, third] = machines(&addresses());
@@ -62,6 +72,9 @@ fn the_first_write_outlives_the_founder_which_comes_back_empty() {
     assert!(is_empty(&first) && is_empty(&third));
     let two = second.launch();
     let objects = filled(&one);
+    [&first, &second, &third]
+        .into_iter()
+        .for_each(must_be_quiet);
     one.kill_nine();
     first.lose_disk(0);
     objects.must_be_there(&two.client, HANG_LIMIT, "without the founder");
@@ -89,10 +102,14 @@ fn the_former_node_of_an_emptied_machine_is_rebuilt_and_removed() {
     two.kill_nine();
     let former = second.node_id();
     second.lose_disk(0);
-    let two = second.start();
+    let mut two = second.launch();
+    let operator = Operator::of(&one);
+    assert_eq!(operator.sees(ProblemKind::MachineReplaced).command, None);
+    two.wait_ready();
     two.wait_for_status("the former node is gone", |status| {
         !status.contains(&former) && !status.contains("WARNING")
     });
+    operator.sees_the_end_of(ProblemKind::MachineReplaced);
     objects.must_be_there(&two.client, HANG_LIMIT, "after the removal");
 }
 
@@ -243,5 +260,6 @@ fn every_order_of_start_forms_one_cluster() {
         for server in &servers {
             objects.must_be_there(&server.client, HANG_LIMIT, &format!("{order:?}"));
         }
+        sites.iter().for_each(must_be_quiet);
     }
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use cairn_api::status::ProblemKind;
+use cairn_api::status::{ProblemKind, StoreStatus};
 use cairn_compat_suite::Call;
 use cairn_tests::binary;
 use cairn_tests::content::Piece;
@@ -60,6 +60,21 @@ fn cairn(command: &str, path: &Path) -> Command {
     cairn
 }
 
+/// Asks a starting server until it shows a stale disk, or has checked that disk.
+fn shows_a_stale_disk(site: &Site, server: &Server<'_>) -> bool {
+    eventually("the disk is stale or checked", HANG_LIMIT, || {
+        let is_checked = site.printed().contains("disks in doubt were checked");
+        let shown = server.client.send(&Call::new("GET", "v1/status"));
+        let shown = shown.map_err(|why| why.to_string())?;
+        let status: StoreStatus = serde_json::from_slice(&shown.body).map_err(|_| shown.text())?;
+        let mut problems = status.problems.iter();
+        let is_stale = problems.any(|problem| problem.kind == ProblemKind::DiskStale);
+        (is_stale || is_checked)
+            .then_some(is_stale)
+            .ok_or_else(|| shown.text())
+    })
+}
+
 #[test]
 fn a_directory_that_went_back_is_named_and_repaired() {
     let site = store(2);
@@ -69,15 +84,25 @@ fn a_directory_that_went_back_is_named_and_repaired() {
     let server = site.start();
     put(&server, 2);
     server.stop();
-    swap(second, &saved);
 
-    let server = site.start();
+    // So few shards are checked within a second. Each swap goes back in time again, in case the status was too slow.
+    let server = eventually("the status names the stale disk", HANG_LIMIT, || {
+        swap(second, &saved);
+        site.clear_output();
+        let server = site.launch();
+        if shows_a_stale_disk(&site, &server) {
+            return Ok(server);
+        }
+        server.stop();
+        Err(site.printed())
+    });
     let named = format!("gone back in time: {}.", second.display());
     site.wait_for_output(&named);
     site.wait_for_output("Now it survives no loss");
     server.wait_for_status("the disk is repaired", |status| {
         !status.contains("stale") && !status.contains("Now it survives")
     });
+    Operator::of(&server).sees_the_end_of(ProblemKind::DiskStale);
     server.stop();
     fs::remove_dir_all(first).unwrap();
     fs::create_dir(first).unwrap();

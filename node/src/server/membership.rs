@@ -351,9 +351,11 @@ async fn register(
                 .await?;
         }
     }
-    tracing::info!(
-        "this server is the first node of a cluster now: `cairn token DIR` admits another machine"
-    );
+    if server.settings.machine.peers.is_none() {
+        tracing::info!(
+            "this server is the first node of a cluster now: `cairn token DIR` admits another machine"
+        );
+    }
     node_dir.advance(State::Member)
 }
 

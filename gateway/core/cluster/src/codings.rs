@@ -182,24 +182,9 @@ impl ClusterControl<'_> {
 /// Refuses another kind for a disk that a class cannot do without.
 fn check_kind(cluster: &wire::ClusterAnswer, disk: DiskId, kind: DiskKind) -> Result<(), S3Error> {
     let before = cluster.kind_of(&disk.0);
-    let candidate = |member: &wire::Disk| {
-        let stays = cluster
-            .leaving
-            .iter()
-            .all(|leaving| leaving.disk != member.disk);
-        Some(Candidate {
-            disk: DiskId(member.disk.as_ref().try_into().ok()?),
-            node: NodeId(member.node),
-            zone: member.zone.clone(),
-            weight: (stays && cluster.kind_of(&member.disk) == before).into(),
-        })
-    };
-    let others: Vec<Candidate> = cluster
-        .disks
-        .iter()
-        .filter_map(candidate)
-        .filter(|other| other.disk != disk)
-        .collect();
+    let others = candidates(cluster, |other| {
+        *other != disk.0.as_slice() && cluster.kind_of(other) == before
+    });
     let objection = |pool: &wire::Pool| {
         let rule = pool
             .rule
@@ -219,6 +204,40 @@ fn check_kind(cluster: &wire::ClusterAnswer, disk: DiskId, kind: DiskKind) -> Re
         .iter()
         .find_map(objection)
         .map_or(Ok(()), |why| Err(invalid(why)))
+}
+
+/// All disks. Only those that stay and are chosen take data.
+fn candidates(cluster: &wire::ClusterAnswer, is_chosen: impl Fn(&Bytes) -> bool) -> Vec<Candidate> {
+    let candidate = |member: &wire::Disk| {
+        let leaves = cluster.leaving.iter().any(|one| one.disk == member.disk);
+        Some(Candidate {
+            disk: DiskId(member.disk.as_ref().try_into().ok()?),
+            node: NodeId(member.node),
+            zone: member.zone.clone(),
+            weight: (!leaves && is_chosen(&member.disk)).into(),
+        })
+    };
+    cluster.disks.iter().filter_map(candidate).collect()
+}
+
+/// The command that gives a storage class with too few disks a coding that fits them, if such a coding has parity.
+pub(super) fn narrowing_command(cluster: &wire::ClusterAnswer) -> Option<String> {
+    cluster.pool_set().all().iter().find_map(|pool| {
+        let rule = pool.rule.as_ref()?;
+        let view = candidates(cluster, |disk| {
+            cluster.admits(rule, disk) && !cluster.absent.contains(disk)
+        });
+        let mut spread = spread_of(rule)?;
+        let user = pool.uses.iter().find(|one| !one.is_given_up)?;
+        spread.check(&view, user.coding?.read()?.shards()).err()?;
+        spread.per_domain = 1;
+        let fits = |domains: &usize| spread.check(&view, *domains).is_ok();
+        let coding = advice::usual_coding((2..=view.len()).take_while(fits).last()?)?;
+        Some(match user.storage_class.as_str() {
+            STANDARD => format!("cairn admin coding set {coding}"),
+            class => format!("cairn admin coding set {coding} --class {class}"),
+        })
+    })
 }
 
 fn spread_of(rule: &wire::PoolRule) -> Option<ShardSpread> {
@@ -280,16 +299,7 @@ pub fn awaited(cluster: &wire::ClusterAnswer) -> Option<String> {
     let pools = cluster.pool_set();
     let standard = pools.of_class(STANDARD)?;
     let level = spread_of(pools.rule(standard.pool)?)?.level;
-    let candidate = |member: &wire::Disk| {
-        let leaves = cluster.leaving.iter().any(|one| one.disk == member.disk);
-        Some(Candidate {
-            disk: DiskId(member.disk.as_ref().try_into().ok()?),
-            node: NodeId(member.node),
-            zone: member.zone.clone(),
-            weight: (!leaves && !cluster.absent.contains(&member.disk)).into(),
-        })
-    };
-    let view: Vec<Candidate> = cluster.disks.iter().filter_map(candidate).collect();
+    let view = candidates(cluster, |disk| !cluster.absent.contains(disk));
     let missing = founding::first_spread(&view, level, standard.coding).err();
     Some(missing.unwrap_or_else(|| "partitions are being placed on the disks".to_owned()))
 }

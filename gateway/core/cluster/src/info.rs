@@ -222,7 +222,7 @@ impl ClusterInfo {
             audit: status.mark.as_ref().map(AuditInfo::new),
             survival,
             tolerance: None,
-            repair: repair.map(|repair| RepairInfo::new(repair, &nodes, &disks)),
+            repair: repair.map(|repair| RepairInfo::new(repair, cluster, &nodes, &disks)),
             capacity: None,
             server_build: nodes
                 .is_empty()

@@ -51,6 +51,8 @@ pub struct AwayInfo {
     pub node: Option<u64>,
     /// Its directory and the address of its node, as far as they are known.
     pub place: Option<String>,
+    /// The command for a scheme that fits the disks that stay, if the present scheme does not.
+    pub narrowing_command: Option<String>,
 }
 
 /// A node whose disks are not emptied because they are silent.
@@ -94,7 +96,13 @@ impl ClusterControl<'_> {
 }
 
 impl RepairInfo {
-    pub(super) fn new(state: wire::RepairAnswer, nodes: &[NodeInfo], disks: &[DiskInfo]) -> Self {
+    pub(super) fn new(
+        state: wire::RepairAnswer,
+        cluster: &wire::ClusterAnswer,
+        nodes: &[NodeInfo],
+        disks: &[DiskInfo],
+    ) -> Self {
+        let narrowing_command = super::codings::narrowing_command(cluster);
         let places = DiskPlaces::new(nodes);
         let address = |id: u64| {
             let node = nodes.iter().find(|node| node.id == id)?;
@@ -106,6 +114,7 @@ impl RepairInfo {
                 state: away.clone(),
                 node: disk.map(|disk| disk.node),
                 place: disk.and_then(|disk| places.of(disk).or_else(|| address(disk.node))),
+                narrowing_command: narrowing_command.clone(),
             }
         });
         let maintenance = state.maintenance.iter().map(|one| MaintenanceInfo {
@@ -316,12 +325,16 @@ impl AwayInfo {
             Remedy::SeveralDomains => not_rebuilt(
                 "disks of several failure domains are offline. Bring them back, or declare lost those that are gone",
             ),
-            Remedy::TooFewDomains if disk.lost => not_rebuilt(
-                "too few other disks or machines are left for the erasure-coding scheme. Add a replacement, or set a narrower scheme",
-            ),
-            Remedy::TooFewDomains => not_rebuilt(
-                "too few other disks or machines are left for the erasure-coding scheme. Bring it back, add a replacement, or set a narrower scheme",
-            ),
+            Remedy::TooFewDomains => not_rebuilt(&format!(
+                "too few other disks or machines are left for the erasure-coding scheme. {}",
+                match &self.narrowing_command {
+                    // A scheme cannot be changed while a disk is offline.
+                    _ if !disk.lost => "Bring it back, or add a replacement".to_owned(),
+                    Some(command) =>
+                        format!("Add a replacement, or set a narrower scheme with `{command}`"),
+                    None => "Add a replacement".to_owned(),
+                }
+            )),
             Remedy::NoRoom => not_rebuilt(&format!(
                 "the other disks lack {}. Add disks, or delete data",
                 size(disk.lacking)
@@ -341,7 +354,7 @@ mod tests {
     use super::*;
 
     fn info(state: wire::RepairAnswer) -> RepairInfo {
-        RepairInfo::new(state, &[], &[])
+        RepairInfo::new(state, &wire::ClusterAnswer::default(), &[], &[])
     }
 
     fn working() -> wire::RepairAnswer {
@@ -447,6 +460,7 @@ mod tests {
                 state,
                 node: None,
                 place: None,
+                narrowing_command: None,
             };
             assert_eq!(away.remedy(), name);
             away.explanation()

@@ -391,7 +391,12 @@ async fn answer(
     };
     let body = answered.unwrap_or_else(|refused| {
         let from = sockets::canonical(connection.remote_address());
-        tracing::warn!(%from, reason = refused.reason, "a node was not admitted");
+        if refused.later {
+            // Every follower answers this way. The joining process asks again, and reports a delay that lasts.
+            tracing::debug!(%from, reason = refused.reason, "a node has to ask again");
+        } else {
+            tracing::warn!(%from, reason = refused.reason, "a node was not admitted");
+        }
         Body::NotAdmitted(refused)
     });
     say(send, body).await?;
