@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-use cairn_compat_suite::clients::peer::{KEYS, Peer};
+use cairn_compat_suite::clients::peer::Peer;
 
 /// `SERVER` is one of [`peer::ALL`](cairn_compat_suite::clients::peer::ALL).
 const USAGE: &str = "usage: cairn-compat-suite with-peer SERVER --tools DIR -- COMMAND ARGUMENTS...; \
@@ -56,8 +56,8 @@ impl<'a> Order<'a> {
         let status = Command::new(self.program)
             .args(self.arguments)
             .env("CAIRN_ENDPOINT", &peer.endpoint)
-            .env("CAIRN_ROOT_ACCESS_KEY", KEYS.0)
-            .env("CAIRN_ROOT_SECRET_KEY", KEYS.1)
+            .env("CAIRN_ROOT_ACCESS_KEY", peer.keys.0)
+            .env("CAIRN_ROOT_SECRET_KEY", peer.keys.1)
             .env("CAIRN_SERVER_PID", peer.pid().to_string())
             .status()
             .map_err(|why| format!("{}: {why}", self.program))?;

@@ -1,53 +1,62 @@
 //! Two MinIOs are filled alike, and one moves to Cairn. Both stores must then give the same responses.
 
+mod sources;
+
 use std::path::Path;
+use std::process::Command;
 
 use cairn_tests::server::{Site, free_port};
 use cairn_tests::tools::{self, Tool, must_run};
 use cairn_tests::{binary, skip};
 
-/// Runs the comparison. `begun_by` is a release that begins the move.
-fn compare(way: &str, begun_by: Option<&Path>) {
-    let [Some(python), Some(minio), Some(mc)] =
-        [Tool::Python, Tool::Minio, Tool::Mc].map(Tool::find)
-    else {
-        return skip::missing_tool("minio");
+/// Prepares a script of the folder `minio_twins`, and gives it the path of each of the `programs` as an option. Returns
+/// `None` if the test is skipped.
+fn script(name: &str, site: &Site, programs: &[(&str, Tool)]) -> Option<Command> {
+    let find = |name: &str, tool: Tool| {
+        tool.find().or_else(|| {
+            skip::missing_tool(name);
+            None
+        })
     };
-    let site = Site::new(0);
+    find("faketime", Tool::Faketime)?;
     let ports = [(); 6].map(|()| free_port().to_string()).join(",");
     let seed = std::env::var("CAIRN_SEED").unwrap_or_else(|_| "1".to_owned());
-    let mut command = tools::command(&python, site.home());
-    command.args([
-        "-B",
-        concat!(env!("CARGO_MANIFEST_DIR"), "/process/minio_twins/main.py"),
-    ]);
-    command.args(["--way", way, "--seed", &seed, "--ports", &ports]);
-    command
-        .arg("--cairn")
-        .arg(binary::cairn())
-        .arg("--dir")
-        .arg(site.home());
-    command.arg("--minio").arg(minio).arg("--mc").arg(mc);
-    if let Some(release) = begun_by {
-        command.arg("--begun-by").arg(release);
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/process/minio_twins");
+    let mut command = tools::command(&find("boto3", Tool::Python)?, site.home());
+    command.arg("-B").arg(Path::new(folder).join(name));
+    command.args(["--seed", &seed, "--ports", &ports]);
+    command.arg("--cairn").arg(binary::cairn());
+    command.arg("--dir").arg(site.home());
+    for &(name, tool) in [("minio", Tool::Minio), ("mc", Tool::Mc)]
+        .iter()
+        .chain(programs)
+    {
+        command.arg(format!("--{name}")).arg(find(name, tool)?);
     }
-    must_run(&mut command);
+    Some(command)
+}
+
+fn compare(options: &[&str]) {
+    let site = Site::new(0);
+    if let Some(mut command) = script("main.py", &site, &[]) {
+        must_run(command.args(options));
+    }
 }
 
 #[test]
 fn a_live_import_keeps_the_behaviour() {
-    compare("live", None);
+    compare(&["--way=live", "--clock=ahead"]);
 }
 
 #[test]
 #[ignore = "long: from_minio::clients_see_the_same_store covers the takeover"]
 fn a_takeover_keeps_the_behaviour() {
-    compare("takeover", None);
+    compare(&["--way=takeover", "--clock=ahead"]);
 }
 
 #[test]
 fn two_passes_keep_the_behaviour() {
-    compare("two-passes", None);
+    compare(&["--way=two-passes", "--clock=behind"]);
 }
 
 #[test]
@@ -56,7 +65,8 @@ fn the_moves_that_the_last_release_has_begun_are_finished() {
     let Some(release) = binary::released() else {
         return;
     };
-    for way in ["takeover", "live"] {
-        compare(way, Some(&release));
+    let begun_by = format!("--begun-by={}", release.display());
+    for way in ["--way=takeover", "--way=live"] {
+        compare(&[way, &begun_by]);
     }
 }

@@ -21,6 +21,10 @@ pub enum Tool {
     S3fs,
     /// rclone of Debian.
     Rclone,
+    /// rclone of conda-forge, which lists versions to purge a bucket with suspended versioning.
+    RcloneNewest,
+    /// jq of conda-forge.
+    Jq,
     /// restic of Debian.
     Restic,
     /// strace.
@@ -47,6 +51,8 @@ impl Tool {
             Self::S3cmd => PathBuf::from("/usr/bin/s3cmd"),
             Self::S3fs => PathBuf::from("/usr/bin/s3fs"),
             Self::Rclone => PathBuf::from("/usr/bin/rclone"),
+            Self::RcloneNewest => clients().join("rclone/bin/rclone"),
+            Self::Jq => clients().join("rclone/bin/jq"),
             Self::Restic => PathBuf::from("/usr/bin/restic"),
             Self::Strace => PathBuf::from("/usr/bin/strace"),
             Self::Faketime => PathBuf::from("/usr/bin/faketime"),

@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cairn_harness::ServerProcess;
-use cairn_harness::scratch::ScratchFolder;
+use cairn_harness::scratch::{ScratchFolder, output_of};
 
 mod garage;
 mod seaweedfs;
 
 /// Names of the servers that run the same cases as Cairn.
 pub const NAMES: [&str; 2] = ["moto", "garage"];
-/// Names of all supported servers. SeaweedFS is compared in speed only.
-pub const ALL: [&str; 3] = ["moto", "garage", "seaweedfs"];
+/// Names of all supported servers. The last two are compared in speed, or are sources of imports.
+pub const ALL: [&str; 4] = ["moto", "garage", "garage-release", "seaweedfs"];
 
 /// Access key and secret key of the server. They need not be secret, because the server listens on the loopback
 /// interface only and is stopped after the run.
@@ -25,6 +25,8 @@ pub struct Peer {
     process: ServerProcess,
     /// `http://127.0.0.1:port`.
     pub endpoint: String,
+    /// Access key and secret key: [`KEYS`], unless the server refuses their form.
+    pub keys: (&'static str, &'static str),
     /// The data folder. It is deleted after the process has ended.
     _folder: ScratchFolder,
     /// Further files to delete.
@@ -40,6 +42,9 @@ struct Launch {
     folder: ScratchFolder,
     /// Files that the server leaves outside of its folder.
     sockets: Vec<PathBuf>,
+    keys: (&'static str, &'static str),
+    /// Commands that prepare the running server. Each is repeated until it succeeds.
+    set_up: Vec<Command>,
 }
 
 impl Launch {
@@ -49,12 +54,14 @@ impl Launch {
             port,
             folder,
             sockets: Vec::new(),
+            keys: KEYS,
+            set_up: Vec::new(),
         }
     }
 }
 
 impl Peer {
-    /// Starts one of [`ALL`] from `tools/<name>` on a free loopback port. It accepts [`KEYS`].
+    /// Starts one of [`ALL`] from `tools/<name>` on a free loopback port.
     ///
     /// # Errors
     /// The name is unknown, the server is not installed, or it does not answer within five minutes.
@@ -62,6 +69,7 @@ impl Peer {
         Self::started(match name {
             "moto" => moto(tools)?,
             "garage" => garage::launch(tools)?,
+            "garage-release" => garage::launch_release(tools)?,
             "seaweedfs" => seaweedfs::launch(tools)?,
             _ => {
                 return Err(format!(
@@ -83,16 +91,22 @@ impl Peer {
             port,
             folder,
             sockets,
+            keys,
+            set_up,
         } = launch;
         let process = ServerProcess::start(&mut command, &folder.path().join("server.log"))?;
         let mut peer = Self {
             process,
             endpoint: format!("http://127.0.0.1:{port}"),
+            keys,
             _folder: folder,
             sockets,
         };
         let connect = || TcpStream::connect(("127.0.0.1", port)).map_err(|why| why.to_string());
         peer.process.wait_for(connect)?;
+        for mut step in set_up {
+            peer.process.wait_for(|| output_of(&mut step))?;
+        }
         Ok(peer)
     }
 }

@@ -69,18 +69,22 @@ EXTRA_MARKER = "Deleting a missing key"
 AS_ANONYMOUS = "Bucket policies"
 
 
-class Judge:
-    def __init__(self, cairn, twin, is_live):
-        self.cairn, self.twin, self.is_live = cairn, twin, is_live
-        self.phase, self.is_moving = "at the start", True
-        self.requests = self.faults = 0
-        self.accepted = Counter()
+class Faults:
+    def __init__(self):
+        self.phase, self.faults = "at the start", 0
 
     def expect(self, condition, fault):
         if not condition:
             self.faults += 1
             print(f"FAULT {self.phase}: {fault}", flush=True)
         return condition
+
+
+class Judge(Faults):
+    def __init__(self, cairn, twin, is_live):
+        super().__init__()
+        self.cairn, self.twin, self.is_live = cairn, twin, is_live
+        self.is_moving, self.requests, self.accepted = True, 0, Counter()
 
     def accepts(self, request, field, minio, cairn):
         difference = Difference(request, field, minio, cairn, self.is_live, self.is_moving)

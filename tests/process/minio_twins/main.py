@@ -1,19 +1,16 @@
 """Fills two MinIOs alike, moves one of them to Cairn, and checks that Cairn answers as the other MinIO does."""
 
-import argparse
 import os
 import re
 import shlex
-import signal
 import sys
-from pathlib import Path
 from random import Random
 from urllib.parse import unquote
 
 import workload
 from judge import Judge
 from s3 import ROOT, Request
-from servers import Cairn, Minio, Relay, wait_until
+from servers import Cairn, Minio, Relay, common_parser, wait_until
 from workload import BUCKETS, HELD, STABLE
 
 
@@ -26,6 +23,7 @@ class Move:
         self.twin = Minio(options.minio, options.mc, options.dir / "twin", twin_port)
         folder = self.source.folder if options.way == "takeover" else options.dir / "store"
         self.cairn = Cairn(options.begun_by or options.cairn, folder, cairn_port)
+        self.cairn.shift_clock(options.clock, options.seed)
         self.judge = Judge(self.cairn, self.twin, is_live=options.way != "two-passes")
         self.has_foreign_rule = self.judge.is_live and not options.begun_by
 
@@ -159,19 +157,13 @@ def flip_last_bytes(files):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    for program in ("--cairn", "--minio", "--mc"):
-        parser.add_argument(program, required=True, type=os.path.abspath, help="path of the program")
-    parser.add_argument("--dir", required=True, type=lambda path: Path(path).absolute(), help="an empty folder")
-    parser.add_argument("--ports", required=True, help="at least four free loopback ports, separated by commas")
-    parser.add_argument("--seed", required=True, type=int)
+    parser = common_parser(__doc__, [])
     parser.add_argument("--way", required=True, choices=WAYS)
     parser.add_argument("--begun-by", type=os.path.abspath, help="an older Cairn that begins the move")
     options = parser.parse_args()
     if options.begun_by and options.way == "two-passes":
         parser.error("--begun-by needs a takeover or a live import")
 
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     move = Move(options)
     try:
         move.run()

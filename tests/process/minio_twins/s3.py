@@ -5,6 +5,7 @@ import json
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from http.client import HTTPConnection
+from urllib.parse import unquote_plus
 from xml.etree import ElementTree
 
 import boto3
@@ -35,8 +36,10 @@ class Request:
 
 
 class Store:
-    def __init__(self, port):
+    def __init__(self, port, root_keys=(ROOT, SECRET)):
         self.port = port
+        self.root_keys = root_keys
+        self.checksum_validation = "when_supported"
         self.address = f"127.0.0.1:{port}"
         self.url = f"http://{self.address}"
         self.clients = {}
@@ -50,8 +53,10 @@ class Store:
                 retries={"total_max_attempts": 1},
                 read_timeout=TIMEOUT,
                 proxies={},
+                response_checksum_validation=self.checksum_validation,
             )
-            keys = {"aws_access_key_id": who, "aws_secret_access_key": SECRET}
+            access_key, secret_key = self.root_keys if who == ROOT else (who, SECRET)
+            keys = {"aws_access_key_id": access_key, "aws_secret_access_key": secret_key}
             client = self.clients[who] = boto3.client("s3", endpoint_url=self.url, config=config, **keys)
             client.meta.events.register("before-call.s3", self.add_headers)
             client.meta.events.register("after-call.s3.ListObjectVersions", keep_order)
@@ -61,16 +66,16 @@ class Store:
         params["headers"].update(self.headers)
         params["headers"].pop("Expect", None)
 
-    def answers(self):
+    def answers(self, who=ROOT):
         try:
-            return bool(self.client().list_buckets())
+            return bool(self.client(who).list_buckets())
         except (BotoCoreError, ClientError):
             return False
 
     def versions(self, bucket, key):
         """Returns the ID and the ETag of each version of a key, the newest first."""
         listing = self.client().list_object_versions(Bucket=bucket, Prefix=key)
-        return [(version, etag or "marker") for version, etag in listing["InOrder"]]
+        return [(version, etag or "marker") for _, version, etag in listing["InOrder"]]
 
     def listing(self, request, parameters):
         """Joins all pages, because S3 lets a store end a page early."""
@@ -112,7 +117,11 @@ class Store:
 def keep_order(http_response, parsed, **_):
     """boto3 separates delete markers from versions, which loses their order."""
     entries = ElementTree.fromstring(http_response.content).findall("*[{*}VersionId]")
-    parsed["InOrder"] = [(entry.findtext("{*}VersionId"), entry.findtext("{*}ETag")) for entry in entries]
+    decode = unquote_plus if parsed.get("EncodingType") == "url" else str
+    parsed["InOrder"] = [
+        (decode(entry.findtext("{*}Key")), entry.findtext("{*}VersionId"), entry.findtext("{*}ETag"))
+        for entry in entries
+    ]
 
 
 def admits(headers):

@@ -1,15 +1,22 @@
-"""The processes of the test, and a relay that keeps a live import unfinished."""
+"""The processes of the test, their clocks, and a relay that keeps a live import unfinished."""
 
+import argparse
+import http.server
 import json
 import os
 import re
+import signal
 import socket
 import socketserver
 import subprocess
+import sys
 import threading
 import time
 import zipfile
 from contextlib import suppress
+from pathlib import Path
+from random import Random
+from urllib.parse import unquote
 
 from s3 import ROOT, SECRET, TIMEOUT, Store
 
@@ -19,10 +26,27 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if not re.match
     "MINIO_UPDATE": "off",
     "MINIO_BROWSER": "off",
     "MINIO_CALLHOME_ENABLE": "off",
+    "MC_UPDATE": "off",
+    "AWS_EC2_METADATA_DISABLED": "true",
     "CAIRN_MINIO_VARIABLES": "on",
     "CAIRN_SOURCE_ACCESS_KEY": ROOT,
     "CAIRN_SOURCE_SECRET_KEY": SECRET,
 }
+
+CLOCKS = {"ahead": 1, "behind": -1}
+
+
+def common_parser(description, programs):
+    """Returns a parser with the options of all scenarios, and makes SIGTERM run the code that stops the servers."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    parser = argparse.ArgumentParser(description=description)
+    for program in ("cairn", "minio", "mc", *programs):
+        parser.add_argument(f"--{program}", required=True, type=os.path.abspath, help="path of the program")
+    parser.add_argument("--dir", required=True, type=lambda path: Path(path).absolute(), help="an empty folder")
+    parser.add_argument("--ports", required=True, help="six free loopback ports, separated by commas")
+    parser.add_argument("--seed", required=True, type=int)
+    parser.add_argument("--clock", choices=CLOCKS, help="how the source's clock differs from Cairn's")
+    return parser
 
 
 def wait_until(what, condition):
@@ -48,17 +72,23 @@ class Server(Store):
         self.folder = folder
         self.log = folder.parent / f"{type(self).__name__.lower()}-{folder.name}.log"
         self.process = None
+        self.variables = {}
 
     def launch(self, *options):
         command = [self.program, "server", self.folder, *options]
+        env = ENVIRONMENT | self.variables
         with self.log.open("a") as log:
-            self.process = subprocess.Popen(command, env=ENVIRONMENT, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         wait_until(f"{self.program} answers", self.is_ready)
 
     def is_ready(self):
         if self.process.poll() is not None:
             raise RuntimeError(f"{self.program} has stopped: {self.log.read_text()}")
         return self.answers()
+
+    def stop(self):
+        self.process.terminate()
+        self.process.wait(TIMEOUT)
 
     def kill(self):
         if self.process:
@@ -80,10 +110,6 @@ class Minio(Server):
     def start(self):
         self.launch("--address", self.address)
 
-    def stop(self):
-        self.process.terminate()
-        self.process.wait(TIMEOUT)
-
     def mc(self, command):
         """Runs `mc` in the test's folder, with the alias `store` for this server."""
         work = self.folder.parent
@@ -99,30 +125,68 @@ class Minio(Server):
 
 
 class Cairn(Server):
-    def start(self):
+    def shift_clock(self, source_clock, seed):
+        """Puts the source up to ten minutes ahead or behind. Cairn's clock is shifted, because Go ignores libfaketime."""
+        if not source_clock:
+            return
+        # A smaller difference could pass before the test writes again.
+        seconds = Random(f"clock {seed}").randint(120, 600)
+        print(f"the source's clock is {seconds} s {source_clock}", flush=True)
+        # The command would stay between the test and the server, and pass no signal on.
+        library = run(["faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD"], {}).stdout.strip()
+        shift = f"{-CLOCKS[source_clock] * seconds:+}s"
+        self.variables |= {"LD_PRELOAD": library, "FAKETIME": shift, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+
+    def start(self, *options):
         source = "--from-minio" if (self.folder / ".minio.sys").exists() else "--import-private-addresses"
-        self.launch("--listen", self.address, "--console", "off", "--keep-free", "0", source)
+        self.launch("--listen", self.address, "--console", "off", "--keep-free", "0", source, *options)
 
     def admin(self, *arguments, check=True):
-        return run([self.program, "admin", *arguments], {"CAIRN_DIR": str(self.folder)}, check)
+        return run([self.program, "admin", *arguments], self.variables | {"CAIRN_DIR": str(self.folder)}, check)
 
     def imports(self):
         jobs = json.loads(self.admin("job", "list", "--json").stdout)["jobs"]
         return [job for job in jobs if job["kind"] == "import"]
 
 
+class Webhook(http.server.ThreadingHTTPServer):
+    """Records the `BUCKET/KEY` of each event that Cairn sends."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            if b'"aws:s3"' in body:
+                self.server.announced.add(json.loads(body)["Key"])
+            self.send_response(200)
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+
+        do_HEAD = do_POST
+
+        def log_message(self, *_):
+            pass
+
+    def __init__(self, port):
+        super().__init__(("127.0.0.1", port), self.Handler)
+        self.url = f"http://127.0.0.1:{port}/"
+        self.announced = set()
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+
 class Relay(socketserver.ThreadingTCPServer):
-    """Forwards connections to a store, but holds the downloads of one key in each bucket until `released` is set."""
+    """Forwards connections to a store, and records the downloads. Those of keys that match `held` wait for `released`."""
 
     allow_reuse_address = True
     daemon_threads = True
     request_queue_size = 256
+    DOWNLOAD = re.compile(rb"GET /([^/ ?]+)/([^ ?]+)(\?((versionId|partNumber|x-id)=[^& ]*&?)*)? ")
 
-    def __init__(self, port, store, key):
+    def __init__(self, port, store, held):
         super().__init__(("127.0.0.1", port), None)
         self.url = f"http://127.0.0.1:{port}"
         self.target = ("127.0.0.1", store.port)
-        self.download = re.compile(rf"GET /[^/ ]+/{key}[ ?]".encode())
+        self.held = re.compile(held)
+        self.downloads = set()
         self.released = threading.Event()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -135,7 +199,10 @@ class Relay(socketserver.ThreadingTCPServer):
         with suppress(OSError):
             receiver.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := sender.recv(65536):
-                if self.download.match(data):
-                    self.released.wait()
+                if download := self.DOWNLOAD.match(data):
+                    bucket, key = map(unquote, download.group(1, 2))
+                    self.downloads.add((bucket, key))
+                    if self.held.fullmatch(key):
+                        self.released.wait()
                 receiver.sendall(data)
             receiver.shutdown(socket.SHUT_WR)

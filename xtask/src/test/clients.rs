@@ -27,9 +27,9 @@ const ENVIRONMENTS: [(&str, &str); 3] = [
 const MORE_ENVIRONMENTS: [(&str, &str); 2] = [("obstore", "obstore.txt"), ("s5cmd", "s5cmd.txt")];
 /// The same for the server with which the long run compares Cairn.
 const MOTO: (&str, &str) = ("moto", "moto.txt");
-/// A server of conda-forge for `bench-peers`.
+/// A server of conda-forge for `bench-peers` and [`Need::Sources`].
 const SEAWEEDFS: &[&str] = &["seaweedfs=4.18"];
-/// `bench-peers` measures this optimised build. The Garage of the long run is newer, but compiled to save time.
+/// The optimised build for `bench-peers` and [`Need::Sources`]. That of [`Need::Garage`] is newer, but has to be compiled.
 const GARAGE_RELEASE: &[&str] = &["garage=2.2.0"];
 /// The tests move a real MinIO with its users to Cairn. `bench-peers` measures it.
 const MINIO: &[&str] = &[
@@ -40,6 +40,8 @@ const MINIO: &[&str] = &[
 const TERRAFORM: &[&str] = &["terraform=1.15.5", "terraform-provider-aws=6.46.0"];
 /// The programs of `tests/nat-and-nginx.sh`.
 const NAT: &[&str] = &["nginx=1.31.1", "rclone=1.73.3", "restic=0.18.1", "jq=1.8.2"];
+/// The programs with which the long run purges folders during a move, and carries writes back to MinIO.
+const RCLONE: &[&str] = &["rclone=1.73.3", "jq=1.8.2"];
 /// Renders and installs the chart.
 const HELM: &[&str] = &["kubernetes-helm=4.2.0"];
 /// The orchestrators of [`Need::Platforms`].
@@ -172,6 +174,7 @@ pub(super) fn problems(bench: &Bench<'_>) -> Vec<String> {
             scope.spawn(|| from_conda(bench, "minio", MINIO)),
             scope.spawn(|| from_conda(bench, "helm", HELM)),
             scope.spawn(|| terraform(bench)),
+            scope.spawn(|| sources(bench)),
             scope.spawn(|| from_conda(bench, "grpcurl", GRPCURL)),
             scope.spawn(|| install_cargo_deny(bench)),
         ];
@@ -202,6 +205,15 @@ fn terraform(bench: &Bench<'_>) -> Result<(), String> {
         return Ok(());
     }
     from_conda(bench, "terraform", TERRAFORM)
+}
+
+fn sources(bench: &Bench<'_>) -> Result<(), String> {
+    if !bench.needs(Need::Sources) {
+        return Ok(());
+    }
+    from_conda(bench, "rclone", RCLONE)?;
+    install_server(bench, "garage-release")?;
+    install_server(bench, "seaweedfs")
 }
 
 pub(super) fn install_cargo_deny(bench: &Bench<'_>) -> Result<(), String> {
@@ -292,7 +304,7 @@ fn python_environment(bench: &Bench<'_>, (name, list): (&str, &str)) -> Result<(
     filled(&environment, &wanted)
 }
 
-/// Installs a server for `bench-peers` in `target/clients/NAME`.
+/// Installs a server of conda-forge in `target/clients/NAME`.
 pub(super) fn install_server(bench: &Bench<'_>, name: &str) -> Result<(), String> {
     match name {
         "seaweedfs" => from_conda(bench, name, SEAWEEDFS),

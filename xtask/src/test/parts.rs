@@ -18,6 +18,8 @@ pub(super) enum Need {
     Terraform,
     Moto,
     Garage,
+    /// Garage and SeaweedFS of conda-forge, as sources of imports, and its rclone.
+    Sources,
     /// Docker, Kubernetes and a container with systemd.
     Platforms,
     /// HAProxy, and the tools for ext4.
@@ -34,6 +36,7 @@ impl Need {
         Self::Terraform,
         Self::Moto,
         Self::Garage,
+        Self::Sources,
         Self::Chaos,
     ];
 }
@@ -190,6 +193,10 @@ pub(super) const PARTS: &[Part] = &[
     Part {
         needs: &[Need::AllClients, Need::Garage],
         ..part("garage", &["suite/compat::garage"])
+    },
+    Part {
+        needs: &[Need::Sources],
+        ..part("moves", &["cairn-tests/process::minio_twins::sources::"])
     },
     Part {
         repeated: &["suite/libraries::"],

@@ -1,5 +1,4 @@
-//! Runs Garage as a cluster of one node with one copy of all data. The server creates its layout and the
-//! access key at its start, so it is ready as soon as it answers.
+//! Runs Garage as a cluster of one node with one copy of all data.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +9,10 @@ use super::{KEYS, Launch, free_ports};
 
 /// Secret of the communication between nodes. There is only one node.
 const RPC_SECRET: &str = "ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1c";
+/// Garage 2.2 accepts only keys of the form that it generates.
+const RELEASE_KEYS: (&str, &str) = ("GKca1ca1ca1ca1ca1ca1ca1ca1", RPC_SECRET);
 
+/// The server creates its layout and the access key at its start, so it is ready as soon as it answers.
 pub(super) fn launch(tools: &Path) -> Result<Launch, String> {
     let [api, rpc] = free_ports()?;
     let folder = ScratchFolder::new()?;
@@ -23,6 +25,32 @@ pub(super) fn launch(tools: &Path) -> Result<Launch, String> {
     // Creates a layout with this node only, and a key that may create buckets.
     command.args(["server", "--single-node", "--default-access-key"]);
     Ok(Launch::new(command, api, folder))
+}
+
+/// Garage 2.2 of conda-forge needs commands for its layout and its key.
+pub(super) fn launch_release(tools: &Path) -> Result<Launch, String> {
+    let [api, rpc] = free_ports()?;
+    let folder = ScratchFolder::new()?;
+    let settings = folder.write("garage.toml", &settings(folder.path(), api, rpc))?;
+    let garage = |line: &str| {
+        let mut command = folder.isolate(Command::new(tools.join("garage-release/bin/garage")));
+        command.arg("-c").arg(&settings).args(line.split(' '));
+        command
+    };
+    let (access_key, secret_key) = RELEASE_KEYS;
+    let set_up = vec![
+        // The empty prefix of an ID selects the only node.
+        garage("layout assign --zone=only --capacity=1T "),
+        garage("layout apply --version 1"),
+        garage(&format!("key import --yes {access_key} {secret_key}")),
+        garage(&format!("key allow --create-bucket {access_key}")),
+    ];
+    let server = garage("server");
+    Ok(Launch {
+        keys: RELEASE_KEYS,
+        set_up,
+        ..Launch::new(server, api, folder)
+    })
 }
 
 fn settings(folder: &Path, api: u16, rpc: u16) -> String {
