@@ -56,22 +56,23 @@ async fn accepting_some_objects_accepts_no_other_objects() {
 
 #[tokio::test]
 async fn a_website_of_a_store_without_policies_is_listed_until_the_bucket_has_a_policy() {
-    let (site, old) = (site(), OldBucket::start(&[], false).await);
+    let settings = Settings {
+        import_private_addresses: true,
+        website_domains: vec!["web.test".to_owned()],
+        ..Settings::default()
+    };
+    let (site, old) = (
+        Site::with_settings(1, 0, settings),
+        OldBucket::start(&[], false).await,
+    );
     let website = "<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix></IndexDocument></WebsiteConfiguration>";
     old.set("website", website);
     old.refuse("?policy", 501, usize::MAX);
     old.refuse("?replication", 403, usize::MAX);
     let working = work(&site);
-    // This gateway serves no websites.
     assert_eq!(report_of(&site, &old, "import", "job").await.0, 1);
-    assert_eq!(report_of(&site, &old, "compare", "first").await.0, 1);
     let unknown = "Unknown Setting photos?replication";
-    assert_eq!(
-        states(&site).await,
-        ["Open Setting photos?website", unknown]
-    );
-    call(&site, Method::PUT, "/photos?website", website).await;
-    assert_eq!(report_of(&site, &old, "compare", "second").await.0, 1);
+    assert_eq!(report_of(&site, &old, "compare", "compared").await.0, 1);
     assert_eq!(states(&site).await, ["Open Setting photos?policy", unknown]);
     let policy = r#"{"Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*"}]}"#;
     call(&site, Method::PUT, "/photos?policy", policy).await;
