@@ -20,7 +20,7 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_api::imports::{FoundOmissions, Omission, OmissionKind};
+use cairn_api::imports::{FoundOmissions, Omission, OmissionKind, OmissionState};
 use cairn_gateway::{Gateway, MINIO_VOLUME};
 use cairn_minio::{SYSTEM_FOLDER, Survey, Unreadable, Volume, VolumeSource};
 use cairn_model::limits::{JOBS_MAX, MIB};
@@ -181,6 +181,9 @@ pub fn open(settings: &mut ServerSettings) -> Result<(), Fatal> {
                 last_use: volume.last_use().to_owned(),
                 digest: survey.digest,
                 keys: survey.keys,
+                has_listed_omissions: earlier
+                    .as_ref()
+                    .is_some_and(|earlier| earlier.has_listed_omissions),
                 skipped: earlier.map(|earlier| earlier.skipped).unwrap_or_default(),
             };
             record.write(&store)?;
@@ -307,7 +310,12 @@ pub(crate) async fn prepare(settings: &ServeSettings, gateway: &Gateway) -> Resu
     let work = async {
         match takeover.record.stage {
             Stage::Preparing => takeover.fill(gateway).await,
-            Stage::Serving => takeover.retry_skipped(gateway).await,
+            Stage::Serving => {
+                if !takeover.record.has_listed_omissions {
+                    list_unknown_omissions(gateway).await;
+                }
+                takeover.retry_skipped(gateway).await
+            }
         }
     };
     tokio::select! {
@@ -331,6 +339,21 @@ async fn record_omissions(
         .record_omissions(found)
         .await
         .map_err(|error| Fatal::new("the list of omissions", error))
+}
+
+async fn list_unknown_omissions(gateway: &Gateway) {
+    let reason =
+        "An earlier release has taken over the volume, and has only logged what it left out.";
+    let remedy = "Before you remove MinIO's files, run `cairn admin import --from minio-volume --all --compare`, and check that the access keys of all applications work in Cairn.";
+    let entry = Omission {
+        state: OmissionState::Unknown,
+        ..Omission::new(OmissionKind::User, "*", reason, remedy)
+    };
+    // A store that has clients must start, even if it cannot write.
+    if let Err(error) = record_omissions(gateway, "earlier takeover".to_owned(), vec![entry]).await
+    {
+        tracing::warn!(%error, "{reason}");
+    }
 }
 
 impl Takeover {
@@ -409,6 +432,7 @@ impl Takeover {
         let record = Record {
             stage: Stage::Serving,
             skipped,
+            has_listed_omissions: true,
             ..self.record.clone()
         };
         record.write(&self.store)?;

@@ -317,10 +317,15 @@ fn damage_is_named_and_never_served_and_deletions_hold_during_the_import() {
     let server = start(&site);
     let client = &server.client;
     eventually("the transfer has begun", HANG_LIMIT, || {
-        let listed = ["uploads", "versions"].map(|kind| {
-            must(client, &get("plain").query(kind, ""))
-                .text()
-                .contains(">deleted<")
+        let uploads = get("plain").query("uploads", "");
+        // This listing fails until the object has been copied.
+        let versions = get("plain")
+            .query("versions", "")
+            .query("prefix", "deleted");
+        let listed = [uploads, versions].map(|call| {
+            client
+                .send(&call)
+                .is_ok_and(|response| response.text().contains("<Key>deleted<"))
         });
         if listed.contains(&true) {
             Ok(())

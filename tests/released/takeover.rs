@@ -25,6 +25,8 @@ fn a_stored_takeover_finishes() {
     let server = site.start();
     let root = &as_released(&server);
     clock::accept(root);
+    let omissions = send(root, &Call::new("GET", "v1/import/omissions"), 200).text();
+    assert!(omissions.contains("An earlier release"), "{omissions}");
     send(root, &Call::new("POST", &format!("{JOB}/resume")), 200);
     SitePair::wait_for(root, JOB, "/status", &json!("done"));
     server.stop();

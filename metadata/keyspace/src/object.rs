@@ -411,13 +411,17 @@ mod tests {
         assert_eq!(ListedRow::of(&value), Ok(listed));
         assert_eq!((row.shown_ms(), listed.shown_ms()), (6, 6));
         assert_eq!(written_ms(&value), Ok(8));
+        let cut = value.get(..value.len() - 1).unwrap();
+        assert!(ListedRow::of(cut).is_err());
+    }
+
+    #[test]
+    fn a_listing_sees_a_delete_marker_and_refuses_other_formats() {
         let marker = ObjectKey::encode_row(&ObjectRow {
             delete_marker: true,
             ..ObjectRow::default()
         });
         assert!(ListedRow::of(&marker).unwrap().delete_marker);
-        let cut = value.get(..value.len() - 1).unwrap();
-        assert!(ListedRow::of(cut).is_err());
         assert!(written_ms(b"").is_err() && ListedRow::of(b"").is_err());
         assert!(ListedRow::of(b"\x02").is_err());
     }

@@ -34,6 +34,9 @@ pub(super) struct Record {
     /// The IAM records that the next start tries again.
     #[serde(default)]
     pub(super) skipped: BTreeSet<SkippedRecord>,
+    /// Whether the first start has listed its omissions. Earlier releases only logged them.
+    #[serde(default)]
+    pub(super) has_listed_omissions: bool,
 }
 
 impl Record {

@@ -161,6 +161,8 @@ pub trait Kind: Debug + Send + Sync {
 /// What [`Kind::clean_up`] gets to know.
 #[derive(Debug)]
 pub struct CancelledJob<'a> {
+    /// The name of the job.
+    pub name: &'a str,
     /// For whom the clean-up acts.
     pub origin: &'a Origin,
     /// What the job was to do.

@@ -660,6 +660,7 @@ pub(super) async fn clean_up(
         let mut cleaned = Ok(());
         for user in users.into_iter().flatten() {
             let job = CancelledJob {
+                name,
                 origin: user,
                 specification: &order.specification,
                 cursor: &cursor,

@@ -48,8 +48,10 @@ pub struct Imported {
     pub awaits_newer: bool,
     /// Whether the default retention does not apply, because it comes from the same store and is meant for new objects.
     pub skips_default_retention: bool,
-    /// Whether it comes from a backup of Cairn. Imports then treat it as a client's version.
+    /// Whether it is a client's version from a backup of Cairn, which imports must not replace.
     pub is_recovered: bool,
+    /// The time that an earlier import has recorded for a version from a backup, or 0.
+    pub source_ms: u64,
 }
 
 impl ObjectHeaders {

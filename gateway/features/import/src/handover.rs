@@ -11,9 +11,6 @@ use serde::{Deserialize, Serialize};
 use crate::history::Held;
 use crate::record::SourceId;
 
-/// With more handovers, the second oldest is forgotten. That can turn an ordinary write into a conflict, but hides none.
-const HANDOVERS_MAX: usize = 16;
-
 /// The moment from which clients of Cairn could see what a source had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Handover {
@@ -61,9 +58,11 @@ impl Handovers {
         if !is_covered {
             self.0.push(new);
         }
-        if self.0.len() > HANDOVERS_MAX {
-            self.0.remove(1);
-        }
+    }
+
+    /// Forgets the second oldest handover, if there is one. That can turn an ordinary write into a conflict, but hides none.
+    pub(crate) fn shorten(&mut self) -> Option<Handover> {
+        (self.0.len() > 1).then(|| self.0.remove(1))
     }
 
     /// Returns the conflict of a key whose newest versions in Cairn are a client's. `hidden` are the versions of the source that
@@ -76,8 +75,10 @@ impl Handovers {
     ) -> Option<S3Error> {
         let writes = here.iter().rev().take_while(|held| !held.is_imported());
         let first_write = writes.last()?;
+        // Two deletions agree. Two objects with the same bytes can still have different metadata.
         if let ([only], Some(newest)) = (hidden, here.last())
-            && newest.has_content_of(only)
+            && only.is_delete_marker
+            && newest.is_delete_marker
         {
             return None;
         }
@@ -119,7 +120,7 @@ mod tests {
             ("seen in a prefix", "s", "a", LATER_MS, 1, OLD, false),
             ("written before", "s", "", HANDED_OVER_MS, 1, OLD, true),
             ("changed there", "s", "", u64::MAX, SEEN_MS + 1, OLD, true),
-            ("the same bytes", "s", "", 1, SEEN_MS + 1, NEW, false),
+            ("the same bytes", "s", "", 1, SEEN_MS + 1, NEW, true),
             ("another prefix", "s", "b", LATER_MS, 1, OLD, true),
             ("another source", "t", "", LATER_MS, 1, OLD, true),
         ] {
@@ -132,12 +133,12 @@ mod tests {
     }
 
     #[test]
-    fn later_imports_neither_end_a_conflict_nor_fill_the_record() {
+    fn later_imports_end_no_conflict() {
         let mut handovers = Handovers::default();
         for step in 0..100 {
             handovers.add(handover("s", "", HANDED_OVER_MS + step, SEEN_MS + step));
         }
-        assert_eq!(handovers.0.len(), HANDOVERS_MAX);
+        assert!(handovers.shorten().is_some());
         let here = [client(LATER_MS, NEW), client(u64::MAX, NEW)];
         for (there_ms, is_conflict) in [(SEEN_MS, false), (SEEN_MS + 1, true)] {
             let conflict = handovers.conflict(&source("s"), &[&there(there_ms, OLD, None)], &here);

@@ -68,12 +68,6 @@ impl Held {
         self.provenance != Provenance::Client
     }
 
-    /// Returns whether both versions are delete markers, or objects with the same ETag.
-    pub(super) fn has_content_of(&self, there: &StoredVersion) -> bool {
-        self.is_delete_marker == there.is_delete_marker
-            && (self.is_delete_marker || (self.length, &self.etag) == (there.length, &there.etag))
-    }
-
     /// Returns whether this version has the time of a version in the source, or may have lost that time by clamping.
     fn has_time_of(&self, there: &StoredVersion) -> bool {
         // Rows cannot store the time zero.
@@ -87,7 +81,7 @@ impl Held {
                 Some(_) if self.is_delete_marker => true,
                 // No row of a multipart object shows that it was clamped, so a later upload of the same file would match too.
                 Some(lost_ms) => {
-                    self.has_content_of(there)
+                    self.etag == there.etag
                         && (!self.etag.contains('-') || lost_ms <= SOURCE_AHEAD_MAX_MS)
                 }
             },

@@ -840,6 +840,12 @@ impl Kind for Import {
         if !job.remains.is_continued(&specification.prefix) {
             cleaned =
                 cleaned.and(partial::hide(service, job, &request, &specification.prefix).await);
+            let omissions = BucketOmissions {
+                service,
+                specification: &specification,
+                job: job.name,
+            };
+            cleaned = cleaned.and(omissions.record_cancellation().await);
         }
         if specification.live {
             cleaned = cleaned.and(bucket::unlink_cancelled(service, &request).await);

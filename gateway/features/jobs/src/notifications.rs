@@ -161,6 +161,11 @@ impl Notifications {
         Ok(self.channels.iter().filter(is_used).collect())
     }
 
+    /// Waits until working targets have read the changes so far. A new rule applies to all changes that are still unread.
+    pub async fn let_targets_catch_up(service: &Service) {
+        service.clock.sleep(4 * crate::tuning::NOTIFY_EVERY).await;
+    }
+
     /// Checks that this gateway has the targets of a configuration, and sends a test message to each
     /// unless `is_skipped`. From then on, no event is missed.
     ///

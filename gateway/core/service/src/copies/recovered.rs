@@ -137,7 +137,8 @@ impl Service {
                 written: source.written,
                 awaits_newer,
                 skips_default_retention: access.bucket().object_lock,
-                is_recovered: true,
+                is_recovered: !attributes::is_imported(&source.object),
+                source_ms: source.row.source_ms,
             }),
             // A locked version cannot be annotated.
             lock: match source.object.annotations {

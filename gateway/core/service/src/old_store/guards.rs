@@ -3,7 +3,7 @@
 //! An import writes with conditions on the ETag, which also hold for a delete marker or an identical object that a client wrote
 //! during the transfer. So its commits have a second condition, which every version of a client fails.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_SOURCE_TIMES;
@@ -11,10 +11,17 @@ use cairn_objects::settings::ImportSource;
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 
-use super::away;
+use super::{OldObject, away};
 use crate::listings::{ListObjects, is_imported};
 use crate::objects::{Version, to_bytes};
 use crate::{BucketAccess, Service, attributes};
+
+/// Returns whether the newest version of a key is a client's, or the copy of the source's object. An earlier import can have left
+/// an outdated copy, and an imported delete marker stands for an object that could not be copied.
+fn accounts_for(newest: &wire::ListedVersion, object: &OldObject) -> bool {
+    let is_copy = newest.etag == object.etag || newest.source_ms == object.modified.millis();
+    !is_imported(newest) || (is_copy && !newest.delete_marker)
+}
 
 impl Service {
     /// Prepares the commit of a version, if an import writes the version.
@@ -77,22 +84,21 @@ impl Service {
         here: &wire::VersionsAnswer,
     ) -> Result<(), S3Error> {
         let there = self.old_store.list(self, source, list).await?;
-        // An imported delete marker stands for an object that could not be copied.
-        let versions = here.versions.iter();
-        let keys = versions
-            .filter(|one| !(one.delete_marker && is_imported(one)))
-            .map(|one| &one.key);
-        let known: BTreeSet<&[u8]> = keys
-            .chain(&here.common_prefixes)
-            .map(|name| &name[..])
-            .collect();
+        // The newest version of a key comes first.
+        let versions = here.versions.iter().rev();
+        let newest: BTreeMap<&[u8], _> = versions.map(|one| (&one.key[..], one)).collect();
         let end_here = here.truncated.then_some(&here.next_key[..]);
-        let keys = there.objects.iter().map(|object| &object.key);
-        let lacks_entry = (keys.chain(&there.common_prefixes).map(String::as_bytes))
-            .any(|name| end_here.is_none_or(|end| name <= end) && !known.contains(name));
+        let is_on_page = |name: &str| end_here.is_none_or(|end| name.as_bytes() <= end);
+        let lacks_object = there.objects.iter().any(|object| {
+            let found = newest.get(object.key.as_bytes());
+            is_on_page(&object.key) && !found.is_some_and(|version| accounts_for(version, object))
+        });
+        let prefixes: BTreeSet<&[u8]> = here.common_prefixes.iter().map(|name| &name[..]).collect();
+        let lacks_prefix = (there.common_prefixes.iter())
+            .any(|prefix| is_on_page(prefix) && !prefixes.contains(prefix.as_bytes()));
         let has_unknown_rest = there.is_truncated
             && end_here.is_none_or(|end| there.end().map(str::as_bytes) < Some(end));
-        if lacks_entry || has_unknown_rest {
+        if lacks_object || lacks_prefix || has_unknown_rest {
             let message = "These versions can be listed when the import of the bucket has finished. Until then, list and delete the objects without versions.";
             return Err(S3Error::because(Code::OperationAborted, message));
         }

@@ -4,6 +4,7 @@
 //! removed stays removed too.
 
 use cairn_api::imports::OmissionKind;
+use cairn_jobs::Notifications;
 use cairn_policy::{Place, Policy};
 use cairn_s3::settings::{Kind, Notification, NotificationRule, Setting};
 use cairn_s3::{Code, S3Error};
@@ -217,6 +218,8 @@ impl Bucket<'_> {
             self.notifications
                 .check(service, there, bucket, self.job, true)
                 .await?;
+            // The last imported objects would otherwise be announced as new.
+            Notifications::let_targets_catch_up(service).await;
             service
                 .put_setting(access, &Setting::Notification(there.clone()))
                 .await?;

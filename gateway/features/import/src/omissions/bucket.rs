@@ -58,7 +58,9 @@ impl FailedObjects {
                 &mut self.other_keys
             };
             let version = failure.version_id.as_deref().unwrap_or_default();
-            let digest = format!("{:.16}", digest([version, &failure.key].join("\n")));
+            // The message names the time of a missing version, so a later write to the same key is not accepted in advance.
+            let details = [version, &failure.key, failure.error.message()].join("\n");
+            let digest = format!("{:.16}", digest(details));
             *sum = sum.wrapping_add(u64::from_str_radix(&digest, 16).unwrap_or_default());
         }
     }
@@ -71,6 +73,7 @@ pub(crate) enum Pass {
     Prepared,
     /// A live import has tried all objects, and will try some again.
     Resting,
+    Cancelled,
     Imported,
     Compared,
 }
@@ -89,6 +92,15 @@ impl BucketOmissions<'_> {
         let Specification { to, prefix, .. } = self.specification;
         let source = self.specification.source_id().digest_with("");
         cut(&format!("bucket/{to}/{source}/{prefix}"), NAME_LEN_MAX)
+    }
+
+    fn name(&self) -> String {
+        let Specification { to, prefix, .. } = self.specification;
+        if prefix.is_empty() {
+            to.clone()
+        } else {
+            format!("{to}/{prefix}")
+        }
     }
 
     fn command(&self) -> String {
@@ -133,12 +145,7 @@ impl BucketOmissions<'_> {
         failed: &FailedObjects,
         count: u64,
     ) -> Vec<Omission> {
-        let Specification { to, prefix, .. } = self.specification;
-        let name = if prefix.is_empty() {
-            to.clone()
-        } else {
-            format!("{to}/{prefix}")
-        };
+        let name = self.name();
         let listing = format!(
             "`cairn admin job show {} --failures` lists the keys.",
             self.job
@@ -155,7 +162,7 @@ impl BucketOmissions<'_> {
         };
         let (kind, reason) = match pass {
             Pass::Compared => (OmissionKind::Difference, "Objects or versions that differ"),
-            Pass::Prepared | Pass::Resting | Pass::Imported => (
+            Pass::Prepared | Pass::Resting | Pass::Cancelled | Pass::Imported => (
                 OmissionKind::Objects,
                 "Objects or versions that could not be copied",
             ),
@@ -165,7 +172,9 @@ impl BucketOmissions<'_> {
                 "Correct the cause, and run `cairn admin job resume {}`.",
                 self.job
             ),
-            Pass::Prepared | Pass::Imported | Pass::Compared => self.repetition(kind),
+            Pass::Prepared | Pass::Cancelled | Pass::Imported | Pass::Compared => {
+                self.repetition(kind)
+            }
         };
         let mut entries = vec![
             entry(
@@ -185,6 +194,22 @@ impl BucketOmissions<'_> {
         ];
         entries.retain(|entry| entry.count > 0);
         entries
+    }
+
+    /// Lists the objects that a cancelled job has not copied, whose number is unknown.
+    pub(crate) async fn record_cancellation(&self) -> Result<(), S3Error> {
+        let reason = format!(
+            "The job {} was cancelled, so objects and settings can be missing or outdated.",
+            self.job
+        );
+        let remedy = format!(
+            "Run `{}`, with --live if clients use the bucket.",
+            self.command()
+        );
+        let entry = Omission::new(OmissionKind::Objects, &self.name(), &reason, &remedy);
+        self.record(Pass::Cancelled, vec![entry], Vec::new())
+            .await
+            .map(drop)
     }
 
     fn of_setting(&self, gap: &SettingGap) -> Omission {
@@ -257,6 +282,7 @@ impl BucketOmissions<'_> {
             }
             _ if !old.scope.starts_with(&scope) => false,
             (Pass::Prepared, _) => false,
+            (Pass::Cancelled, kind) => kind == OmissionKind::Objects && old.scope == scope,
             (Pass::Resting, kind) => {
                 matches!(kind, OmissionKind::Objects | OmissionKind::Conflicts)
             }

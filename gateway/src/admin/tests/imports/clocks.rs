@@ -100,7 +100,10 @@ async fn a_repeated_import_reports_only_the_keys_that_both_stores_have_changed()
         call(&site, Method::PUT, "/photos/before", "client").await;
         call(&site, Method::PUT, "/photos/same", "old").await;
         let working = work(&site);
-        assert_eq!(conflicts(&site, &old, "import", "one").await, ["before"]);
+        assert_eq!(
+            conflicts(&site, &old, "import", "one").await,
+            ["before", "same"]
+        );
         for key in ["both", "here"] {
             call(&site, Method::PUT, &format!("/photos/{key}"), "client").await;
         }
@@ -109,7 +112,7 @@ async fn a_repeated_import_reports_only_the_keys_that_both_stores_have_changed()
         }
         for (kind, name) in [("import", "two"), ("import", "three"), ("compare", "four")] {
             let found = conflicts(&site, &old, kind, name).await;
-            assert_eq!(found, ["before", "both"], "{offset_ms} {name}");
+            assert_eq!(found, ["before", "both", "same"], "{offset_ms} {name}");
         }
         let found = contents(&site, &keys).await;
         assert_eq!(found, ["client", "client", "client", "old", "new"]);
@@ -160,6 +163,45 @@ async fn a_version_is_recognised_whatever_its_time() {
         assert_eq!(failures, 0, "{first_level} {report}");
         working.abort();
     }
+}
+
+/// Returns the entries on the list of omissions.
+async fn omissions(site: &Site) -> Vec<Value> {
+    let list = call(site, Method::GET, "/v1/import/omissions", "").await;
+    let list: Value = serde_json::from_str(&list).unwrap();
+    list["omissions"].as_array().unwrap().clone()
+}
+
+#[tokio::test]
+async fn an_accepted_conflict_opens_again_when_the_source_writes_the_key() {
+    let (site, old) = (site(), OldBucket::start(&["a"], false).await);
+    call(&site, Method::PUT, "/photos", "").await;
+    call(&site, Method::PUT, "/photos/a", "client").await;
+    let working = work(&site);
+    import(&site, &old, "one").await;
+    let ids = json!({ "ids": [omissions(&site).await[0]["id"]] }).to_string();
+    call(&site, Method::POST, "/v1/import/omissions/accept", &ids).await;
+    import(&site, &old, "two").await;
+    assert_eq!(omissions(&site).await[0]["state"], "accepted");
+    old.put("a", &["new"], 2_000);
+    import(&site, &old, "three").await;
+    assert_eq!(omissions(&site).await[0]["state"], "open");
+    working.abort();
+}
+
+#[tokio::test]
+async fn a_cancelled_import_is_listed_until_another_import_has_finished() {
+    let (site, old) = (site(), OldBucket::start(&["a", "b"], false).await);
+    old.refuse("GET /photos/b", 503, usize::MAX);
+    submit(&site, &old, false).await;
+    let working = work(&site);
+    until(&site, async || contents(&site, &["a"]).await == ["a"]).await;
+    call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+    until(&site, async || omissions(&site).await.len() == 1).await;
+    old.recover();
+    import(&site, &old, "again").await;
+    assert!(omissions(&site).await.is_empty());
+    working.abort();
 }
 
 #[tokio::test]
