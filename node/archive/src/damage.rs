@@ -139,6 +139,11 @@ impl KnownDamage {
         &self.record.damaged
     }
 
+    /// The damaged backups that the record in the target lacks.
+    pub(crate) fn unrecorded(&self) -> Vec<BackupId> {
+        Vec::from_iter(&self.record.damaged - &self.stored.damaged)
+    }
+
     /// Takes over the suspects that reads have met.
     pub(crate) fn collect(&mut self) {
         let found = self.context.take_suspects();

@@ -66,6 +66,8 @@ pub struct Pruned {
     pub unreclaimed_bytes: u64,
     /// The paths or URLs of some damaged files that the prune has met.
     pub damaged_files: Vec<String>,
+    /// The damaged backups that the prune could not record in the target. A dry run records none.
+    pub unrecorded: Vec<BackupId>,
 }
 
 struct Prune {
@@ -154,6 +156,7 @@ async fn run(prune: &mut Prune, retention: &Retention) -> Result<Pruned, Archive
         freed_bytes: prune.result.freed_bytes.saturating_sub(prune.written),
         kept_as_versions: prune.context.files.keeps_removed_files().await,
         damaged_files: damaged.map(|(file, _)| file).take(NAMED_FILES).collect(),
+        unrecorded: prune.damage.unrecorded(),
         ..prune.result.clone()
     })
 }

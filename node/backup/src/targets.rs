@@ -1,7 +1,7 @@
 //! Opens the targets that requests and jobs name.
 
 use std::os::unix::fs::MetadataExt as _;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,12 +12,13 @@ use cairn_archive::{
 };
 use cairn_backup_jobs::{
     Archiver, BackupContents, BackupError, BackupName, MadeBackup, OpenTarget, Opening, PrunePlan,
-    Run, TargetAccess,
+    Run, TargetAccess, quoted,
 };
 use cairn_boxed::boxed;
 use cairn_model::ChunkId;
 use cairn_objects::{SecretKey, Timestamp};
 use cairn_service::Service;
+use cairn_world::lock;
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -26,10 +27,6 @@ use crate::{BackupReader, copy, own_storage};
 /// What to check if the server cannot use a directory.
 const DIRECTORY_ADVICE: &str = "The directory is a path on the server, and the server's user must be able to write there. \
     Under systemd it must be in ReadWritePaths, and in a container it must be a volume: see docs/deployment/backup.md";
-
-/// What to do about a full target.
-const FULL_ADVICE: &str = "Add space to the target, or delete data from the store and run `cairn backup prune`, which also \
-    frees what failed backups have left. A schedule prunes and retries automatically";
 
 /// For how long a read for a lost chunk is repeated during an outage. A job may ask for many chunks.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
@@ -49,6 +46,7 @@ struct OpenArchive {
     archive: Archive,
     store_devices: Vec<u64>,
     finder: ChunkFinder,
+    unrecorded: Mutex<Vec<BackupId>>,
 }
 
 pub(crate) fn name_of(id: BackupId) -> BackupName {
@@ -89,7 +87,12 @@ pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
     let is_directory = matches!(target, Target::Directory(_));
     match error.kind() {
         ErrorKind::NoTarget | ErrorKind::NotEmpty => BackupError::Absent(text),
-        ErrorKind::Full => BackupError::Full(format!("{text}. {FULL_ADVICE}")),
+        ErrorKind::Full => BackupError::Full(format!(
+            "{text}. Add space to the target, or delete data from the store and run `cairn backup prune {} --keep 7` with \
+             the number of backups to keep. That also frees what failed backups have left. A schedule prunes and retries \
+             automatically",
+            quoted(&target.to_string())
+        )),
         ErrorKind::Refused if is_directory => {
             BackupError::Refused(format!("{text}. {DIRECTORY_ADVICE}"))
         }
@@ -231,6 +234,7 @@ impl Archiver for StoreArchiver {
         let archive = opened.map_err(|error| error_of(target, &error))?;
         Ok(Box::new(OpenArchive {
             finder: archive.finder(),
+            unrecorded: Mutex::default(),
             service: Arc::clone(service),
             archive,
             store_devices: self.store_devices.clone(),
@@ -261,6 +265,14 @@ impl OpenTarget for OpenArchive {
             .await
             .map_err(self.failed())?;
         Ok(ids.into_iter().map(name_of).collect())
+    }
+
+    fn unrecorded_damage(&self) -> Vec<BackupName> {
+        lock(&self.unrecorded)
+            .iter()
+            .copied()
+            .map(name_of)
+            .collect()
     }
 
     async fn describe(&self, backup: &BackupName) -> Result<MadeBackup, BackupError> {
@@ -306,6 +318,7 @@ impl OpenTarget for OpenArchive {
             .await;
         let verified = verified.map_err(self.failed())?;
         verified.unrecorded.map_or(Ok(verified.bytes), |error| {
+            lock(&self.unrecorded).extend(verified.damaged);
             let why = format!("the verification has found damage, but cannot record it: {error}");
             Err(BackupError::Damaged(why))
         })
@@ -342,6 +355,9 @@ impl OpenTarget for OpenArchive {
         };
         let pruned = self.archive.prune(&retention, mode).await;
         let pruned = pruned.map_err(self.failed())?;
+        if mode == PruneMode::Delete {
+            lock(&self.unrecorded).extend(pruned.unrecorded);
+        }
         let named = pruned.removed.iter().take(Pruned::NAMED_MAX);
         Ok(Pruned {
             kept: pruned.kept.len() as u64,

@@ -61,6 +61,9 @@ pub trait OpenTarget: Send + Sync {
     /// Returns the backups for which the target has a record of damage.
     async fn damaged(&self) -> Result<Vec<BackupName>, BackupError>;
 
+    /// Returns the damaged backups that verifications and prunes through this value have found, but could not record.
+    fn unrecorded_damage(&self) -> Vec<BackupName>;
+
     /// Reads the manifest of a backup. Fails with `Damaged` if that is unreadable.
     async fn describe(&self, backup: &BackupName) -> Result<MadeBackup, BackupError>;
 

@@ -46,12 +46,17 @@ impl Attempt {
             // Otherwise what this run has sent would keep the target full, even after the store has shrunk.
             self.note_maintenance(self.prune_by(open, schedule).await)
                 .await?;
+            // The prune may have found damage. The job reports the full target even if the survey fails.
+            self.survey(open).await.ok();
             let pruned = run.state().details.pruned.clone();
             if pruned.is_some_and(|pruned| pruned.kept_as_versions) {
                 *why = format!("{why}. However, {}", Pruned::VERSIONING_WARNING);
             }
         }
         backed_up?;
+        if !known.unrecorded.is_empty() {
+            self.verify_all(open).await?;
+        }
         let mut survey = self.survey(open).await?;
         if let Some(schedule) = self.schedule().await? {
             self.note_maintenance(self.maintain(open, schedule).await)
@@ -140,6 +145,21 @@ impl Attempt {
         Ok(made)
     }
 
+    /// Settles unrecorded damage once the target accepts files again. The new backup may have reused the damaged data.
+    async fn verify_all(&self, open: &dyn OpenTarget) -> Result<(), BackupError> {
+        self.run.state().details.phase = Phase::Verifying;
+        match open.verify(100, 0).await {
+            Ok(_) => self
+                .run
+                .record(&|target| target.unrecorded.clear())
+                .await
+                .map(drop),
+            // The survey takes over the result.
+            Err(BackupError::Damaged(_)) if !open.unrecorded_damage().is_empty() => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Verifies first, so that no intact backup gives way to a damaged one.
     async fn maintain(&self, open: &dyn OpenTarget, schedule: Schedule) -> Result<(), BackupError> {
         let run = &self.run;
@@ -182,6 +202,13 @@ impl Attempt {
         let plan = self.adopt(open).await?.plan(order);
         self.run.state().details.phase = Phase::Pruning;
         let pruned = open.prune(plan).await?;
+        let target_name = &self.run.target;
+        if let Some(file) = pruned.damaged_files.first() {
+            tracing::warn!(target_name, file, "a prune has found a damaged file");
+        }
+        if pruned.kept_as_versions && pruned.freed_bytes > 0 && !order.dry_run {
+            tracing::warn!(target_name, "{}", Pruned::VERSIONING_WARNING);
+        }
         let retained = pruned.retained;
         self.run.state().details.pruned = Some(pruned);
         let note = |target: &mut Target| {

@@ -16,6 +16,9 @@ use crate::target::{self, Failure, Target};
 /// The age at which the backup of a target without a schedule is overdue. It allows for a weekly command from cron.
 const UNSCHEDULED_AGE_MAX: u64 = 8 * 86_400;
 
+const UNRECORDED_DAMAGE: &str = "some backups are damaged, and the target has refused the record of the damage. \
+    `cairn backup verify` names them, but `cairn backup list` may not. The next backup verifies all data";
+
 fn time(millis: u64) -> String {
     Timestamp::from_millis(millis).to_iso8601()
 }
@@ -63,6 +66,10 @@ fn status_of(known: &Target, now_ms: u64) -> BackupTargetStatus {
         time: None,
         message,
     });
+    let unrecorded = (!known.unrecorded.is_empty()).then(|| BackupFailure {
+        time: None,
+        message: UNRECORDED_DAMAGE.to_owned(),
+    });
     let numbers = |(first, last): &(u64, u64)| {
         if first == last {
             first.to_string()
@@ -80,7 +87,11 @@ fn status_of(known: &Target, now_ms: u64) -> BackupTargetStatus {
         age_seconds,
         overdue: age_seconds > age_max,
         failure: unusable.or_else(|| known.failure.as_ref().map(failed)),
-        maintenance_failure: known.maintenance_failure.as_ref().map(failed),
+        maintenance_failure: known
+            .maintenance_failure
+            .as_ref()
+            .map(failed)
+            .or(unrecorded),
         damaged_backups: known.damaged_backups,
         retained_backups: known.retained_backups,
         abandoned: known.abandoned.iter().map(numbers).collect(),

@@ -48,6 +48,9 @@ pub(crate) struct Target {
     /// The newest backup of this store without gaps or known damage.
     pub(crate) last_good: Option<MadeBackup>,
     pub(crate) damaged_backups: u64,
+    /// The first and last numbers of each series of backups whose damage the target has refused to record.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unrecorded: Vec<(u64, u64)>,
     /// The expired backups that the target has refused to delete.
     pub(crate) retained_backups: u64,
     /// The failure of the last backup, after which a schedule takes another.
@@ -175,12 +178,28 @@ pub(crate) async fn record_failure(
 }
 
 /// Quotes the name of a target for a command that the operator can paste.
-pub(crate) fn quoted(name: &str) -> String {
+#[must_use]
+pub fn quoted(name: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/:._-".contains(letter);
     if name.chars().all(is_plain) {
         name.to_owned()
     } else {
         format!("'{}'", name.replace('\'', r"'\''"))
+    }
+}
+
+fn is_in_ranges(backup: &BackupName, ranges: &[(u64, u64)]) -> bool {
+    let mut ranges = ranges.iter();
+    ranges.any(|(first, last)| (*first..=*last).contains(&backup.sequence))
+}
+
+/// Merges the oldest ranges until at most `count` are left.
+fn limit_ranges(ranges: &mut Vec<(u64, u64)>, count: usize) {
+    while ranges.len() > count
+        && let [oldest, next, ..] = ranges.as_mut_slice()
+    {
+        next.0 = oldest.0;
+        ranges.remove(0);
     }
 }
 
@@ -267,18 +286,29 @@ impl Target {
                 .any(|backup| (*first..=*last).contains(&backup.sequence))
         });
         self.abandoned.dedup();
-        if self.abandoned.len() > tuning::ABANDONED_RANGES_MAX
-            && let [oldest, next, ..] = self.abandoned.as_mut_slice()
-        {
-            next.0 = oldest.0;
-            self.abandoned.remove(0);
-        }
+        limit_ranges(&mut self.abandoned, tuning::ABANDONED_RANGES_MAX);
         self.written = backups.last().cloned();
     }
 
     pub(crate) fn is_abandoned(&self, backup: &BackupName) -> bool {
-        let mut ranges = self.abandoned.iter();
-        ranges.any(|(first, last)| (*first..=*last).contains(&backup.sequence))
+        is_in_ranges(backup, &self.abandoned)
+    }
+
+    /// Adds the newly `found` backups to the unrecorded damage, and drops the backups that are gone.
+    pub(crate) fn update_unrecorded(&mut self, backups: &[BackupName], found: &[BackupName]) {
+        let is_damaged = |one: &BackupName| found.contains(one) || self.is_unrecorded(one);
+        let series = backups.chunk_by(|one, next| is_damaged(one) == is_damaged(next));
+        let mut ranges: Vec<_> = series
+            .filter_map(|series| series.first().zip(series.last()))
+            .filter(|(first, _)| is_damaged(first))
+            .map(|(first, last)| (first.sequence, last.sequence))
+            .collect();
+        limit_ranges(&mut ranges, tuning::UNRECORDED_RANGES_MAX);
+        self.unrecorded = ranges;
+    }
+
+    pub(crate) fn is_unrecorded(&self, backup: &BackupName) -> bool {
+        is_in_ranges(backup, &self.unrecorded)
     }
 
     pub(crate) fn plan(&self, order: PruneOrder) -> PrunePlan {
@@ -327,6 +357,7 @@ impl Target {
             announced: self.announced.clone(),
             abandoned: self.abandoned.clone(),
             last_good: self.last_good.clone(),
+            unrecorded: self.unrecorded.clone(),
             ..Self::default()
         }
     }
@@ -411,6 +442,17 @@ mod tests {
     }
 
     #[test]
+    fn unrecorded_damage_is_limited_without_forgetting_a_backup() {
+        let backups: Vec<_> = (1..=9).map(|number| name(number, "a")).collect();
+        let found: Vec<_> = backups.iter().step_by(2).cloned().collect();
+        let mut target = Target::default();
+        target.update_unrecorded(&backups, &found);
+        assert_eq!(target.forgotten(0).unrecorded, [(1, 5), (7, 7), (9, 9)]);
+        target.update_unrecorded(&backups[3..8], &[]);
+        assert_eq!(target.unrecorded, [(4, 5), (7, 7)]);
+    }
+
+    #[test]
     fn the_longest_document_fits_into_its_row() {
         let longest = name(u64::MAX, &"b".repeat(48));
         let mut target = Target {
@@ -426,6 +468,7 @@ mod tests {
             claims: u64::MAX,
             abandoned: vec![(u32::MAX.into(), u32::MAX.into()); tuning::ABANDONED_RANGES_MAX],
             damaged_backups: u64::MAX,
+            unrecorded: vec![(u32::MAX.into(), u32::MAX.into()); tuning::UNRECORDED_RANGES_MAX],
             verifications: u64::MAX,
             unusable: Some("a".repeat(2_000)),
             roll_call: Some(RollCall {

@@ -271,6 +271,68 @@ async fn a_full_target_is_pruned_and_a_failed_prune_is_no_failed_backup() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn damage_that_a_full_target_cannot_record_is_shown_until_the_backup_verifies() {
+    let store = Store::new();
+    for _ in 0..3 {
+        store.back_up().await;
+    }
+    let newest = store.target().backups[2..].to_vec();
+    store.target().unrecordable = newest;
+    store.target().faults = vec![Fault::Full; 99].into();
+    store.schedule(1).await;
+    sleep(21 * MINUTE).await;
+    // Later surveys and prunes do not meet the damage again.
+    store.target().unrecordable.clear();
+    sleep(30 * MINUTE).await;
+    let status = store.status().await;
+    assert_eq!(status.last_backup.unwrap().id, "2-own");
+    assert!(
+        status
+            .maintenance_failure
+            .unwrap()
+            .message
+            .contains("damaged")
+    );
+    assert!(prometheus::render(&store.registry).contains("backup_damaged{target=\"/backup\"} 1"));
+    assert!(store.target().verified_turns.is_empty());
+
+    store.target().faults.clear();
+    store.back_up().await;
+    store.back_up().await;
+    let status = store.status().await;
+    assert!(status.damaged_backups == 0 && status.maintenance_failure.is_none());
+    assert_eq!(store.target().verified_turns, [0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unrecorded_damage_of_a_manual_prune_spreads_to_new_backups_and_ends_with_them() {
+    let store = Store::new();
+    store.back_up().await;
+    store.back_up().await;
+    let state = async || {
+        sleep(MINUTE).await;
+        let status = store.status().await;
+        (status.last_backup.unwrap().id, status.damaged_backups)
+    };
+    let newest = store.target().backups[1..].to_vec();
+    store.target().unrecordable = newest;
+    store.prune(json!({ "keep": 1 })).await.unwrap();
+    assert_eq!(state().await, ("1-own".to_owned(), 1));
+
+    let id = "3-own".to_owned();
+    store
+        .target()
+        .unrecordable
+        .push(BackupName { sequence: 3, id });
+    assert_eq!(store.back_up().await.status, JobStatus::Failed);
+    assert_eq!(state().await, ("1-own".to_owned(), 2));
+
+    store.target().backups.truncate(1);
+    assert_eq!(state().await, ("1-own".to_owned(), 0));
+    assert!(store.status().await.maintenance_failure.is_none());
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_failure_says_why_a_prune_frees_nothing_in_a_full_bucket() {
     let store = Store::new();
     store.target().faults = [Fault::Full].into();

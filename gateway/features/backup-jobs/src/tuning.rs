@@ -26,6 +26,8 @@ pub(crate) const KEEP_MAX: u64 = 10_000;
 pub(crate) const LOCK_DAYS_MAX: u64 = 3_650;
 /// The ranges of abandoned backups in a target. Beyond that the oldest two merge, so that schedules prune less.
 pub(crate) const ABANDONED_RANGES_MAX: usize = 12;
+/// The ranges of backups with unrecorded damage. Beyond that the oldest merge, so that intact backups count as damaged.
+pub(crate) const UNRECORDED_RANGES_MAX: usize = 3;
 /// How often a conditional write of a document is tried.
 pub(crate) const WRITE_ATTEMPTS: usize = 8;
 

@@ -19,6 +19,7 @@ pub(crate) struct TargetSurvey {
     /// The ID of the store's newest backup, if that is damaged or gone.
     lost: Option<String>,
     damaged: BTreeSet<String>,
+    unrecorded: Vec<(u64, u64)>,
 }
 
 impl TargetSurvey {
@@ -28,17 +29,22 @@ impl TargetSurvey {
         let is_gone =
             |written: &BackupName| backups.iter().all(|one| one.sequence < written.sequence);
         let gone = known.written.clone().filter(is_gone);
+        let mut known = known.clone();
+        known.update_unrecorded(&backups, &open.unrecorded_damage());
+        let mut damaged = open.damaged().await?;
+        damaged.extend(
+            backups
+                .iter()
+                .filter(|one| known.is_unrecorded(one))
+                .cloned(),
+        );
         backups.retain(|backup| !known.is_abandoned(backup));
         let newest = backups.last().cloned();
         let mut survey = Self {
             last_good: None,
             lost: None,
-            damaged: open
-                .damaged()
-                .await?
-                .into_iter()
-                .map(|name| name.id)
-                .collect(),
+            damaged: damaged.into_iter().map(|name| name.id).collect(),
+            unrecorded: known.unrecorded,
         };
         while survey.last_good.is_none()
             && let Some(backup) = backups.pop()
@@ -60,6 +66,7 @@ impl TargetSurvey {
     pub(crate) fn note_in(&self, target: &mut Target) {
         target.last_good.clone_from(&self.last_good);
         target.damaged_backups = self.damaged.len() as u64;
+        target.unrecorded.clone_from(&self.unrecorded);
         target.unusable = None;
         if let Some(call) = &mut target.roll_call {
             call.is_open = false;

@@ -54,6 +54,10 @@ pub(super) struct Contents {
     pub(super) damaged: Vec<BackupName>,
     /// Damage that the next verification finds.
     pub(super) rotten: Vec<BackupName>,
+    /// Damage that every prune and verification finds, but cannot record.
+    pub(super) unrecordable: Vec<BackupName>,
+    /// What was found of `unrecordable` since the target was last opened.
+    unrecorded: Vec<BackupName>,
     pub(super) verified_turns: Vec<u64>,
     pub(super) locks: Vec<Duration>,
     pub(super) hangs_on_open: bool,
@@ -112,6 +116,7 @@ impl Archiver for FakeTarget {
         if contents.id.is_none() && opening == Opening::Existing {
             return Err(BackupError::Absent("it is empty".to_owned()));
         }
+        contents.unrecorded.clear();
         let new = contents.opened.to_string();
         contents.id.get_or_insert(new);
         Ok(Box::new(self.clone()))
@@ -130,6 +135,10 @@ impl OpenTarget for FakeTarget {
 
     async fn damaged(&self) -> Result<Vec<BackupName>, BackupError> {
         Ok(lock(&self.0).damaged.clone())
+    }
+
+    fn unrecorded_damage(&self) -> Vec<BackupName> {
+        lock(&self.0).unrecorded.clone()
     }
 
     async fn describe(&self, backup: &BackupName) -> Result<MadeBackup, BackupError> {
@@ -155,6 +164,10 @@ impl OpenTarget for FakeTarget {
         let contents = &mut *lock(&self.0);
         contents.verified_turns.push(turn);
         contents.damaged.append(&mut contents.rotten);
+        contents.unrecorded.clone_from(&contents.unrecordable);
+        if !contents.unrecorded.is_empty() {
+            return Err(BackupError::Damaged("it is not recorded".to_owned()));
+        }
         Ok(1)
     }
 
@@ -204,7 +217,8 @@ impl OpenTarget for FakeTarget {
     async fn prune(&self, plan: PrunePlan) -> Result<Pruned, BackupError> {
         let _at_work = self.work();
         sleep(TAKES).await;
-        let mut contents = lock(&self.0);
+        let contents = &mut *lock(&self.0);
+        contents.unrecorded.clone_from(&contents.unrecordable);
         contents.kept.push(plan.rule.keep);
         contents.last_plan = Some(plan);
         let pruned = Pruned {

@@ -101,6 +101,10 @@ impl OpenTarget for OpenArchive {
         Ok(ids.into_iter().map(name_of).collect())
     }
 
+    fn unrecorded_damage(&self) -> Vec<BackupName> {
+        Vec::new()
+    }
+
     async fn describe(&self, backup: &BackupName) -> Result<MadeBackup, BackupError> {
         let backup = self.archive.backup(Some(&backup.id)).await;
         Ok(made_of(backup.map_err(failed)?.info()))
