@@ -224,6 +224,12 @@ impl StorageNode {
 
     /// Replaces what the process knows about the directories.
     pub fn set_notes(&self, notes: DirectoryNotes) {
+        let mut devices: BTreeMap<&String, Arc<_>> = BTreeMap::new();
+        for slot in self.slots() {
+            let name = notes.shared.get(&slot.id());
+            let device = name.map(|name| Arc::clone(devices.entry(name).or_default()));
+            slot.join_device(device.unwrap_or_default());
+        }
         *lock(&self.notes) = notes;
         self.state_changed.notify_one();
     }

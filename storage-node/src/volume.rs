@@ -16,6 +16,7 @@ mod commit;
 pub(crate) mod counter;
 mod counting;
 mod damage;
+mod device;
 mod files;
 mod identity;
 mod index;
@@ -58,6 +59,7 @@ use counting::Counting;
 pub use damage::Damage;
 use damage::DamageLog;
 pub(crate) use damage::Unreadable;
+pub(crate) use device::SharedDevice;
 use files::Files;
 pub use identity::{VolumeIdentity, read_fence, restore_identity};
 pub use index::IndexEngine;
@@ -84,7 +86,8 @@ pub(crate) struct Volume {
     pub(crate) windows: Windows,
     disk: Arc<dyn Disk>,
     entropy: Arc<dyn Entropy>,
-    ledger: Mutex<Ledger>,
+    ledger: Arc<Mutex<Ledger>>,
+    device: Mutex<Arc<SharedDevice>>,
     /// Locked while a segment is created.
     creation: Mutex<()>,
     /// Locked during a test write, because all of them use the same file.

@@ -378,6 +378,45 @@ fn the_free_space_can_be_uploaded_when_another_program_has_taken_the_reserve() {
 }
 
 #[test]
+fn three_directories_on_one_disk_can_fill_the_free_space_and_leave_the_reserve() {
+    const RESERVE: u64 = 144 << 20;
+    const OBJECT_LEN: usize = 512 << 10;
+    on_disk(400, |disk, mut site| {
+        site.directories = ["d1", "d2", "d3"].map(|name| disk.path().join(name)).into();
+        let store = Store::start(&site);
+        store.make_bucket(Holder::Current);
+        let client = &store.server.client;
+        // The directories are measured one after the other while the journals are created.
+        let free = eventually("the journals are measured", HANG_LIMIT, || {
+            let shown = s3::send_when_available(client, &Call::new("GET", "v1/status"));
+            let status: StoreStatus = serde_json::from_slice(&shown.body).unwrap();
+            match status.overview.cluster.capacity.map(|room| room.free_bytes) {
+                Some(free) if (20 << 20..45 << 20).contains(&free) => Ok(free),
+                free => Err(format!("{free:?}")),
+            }
+        });
+        let is_stored = |seed: &u64| {
+            // The first object opens segments for small records.
+            let length = if *seed == 0 { 20_000 } else { OBJECT_LEN };
+            let body = Piece {
+                seed: *seed,
+                length,
+            }
+            .bytes();
+            let call = s3::put(&format!("current/{seed}"), body);
+            s3::send_when_available(client, &call).status == 200
+        };
+        let stored = ((0..).take_while(is_stored).skip(1).count() * OBJECT_LEN) as u64;
+        assert!(stored.abs_diff(free) < free / 10, "{stored} of {free}");
+        let mut df = Command::new("df");
+        let shown = must_run(df.args(["-B1", "--output=avail"]).arg(disk.path()));
+        let left: u64 = shown.lines().last().unwrap().trim().parse().unwrap();
+        // The metadata and the indexes grow into the reserve.
+        assert!(left > RESERVE - (8 << 20), "{left}");
+    });
+}
+
+#[test]
 #[ignore = "long: fills 600 MiB; the_advice_finds_the_files_of_another_program checks the sizes of a disk"]
 fn the_advice_lowers_a_large_reserve() {
     on_disk(600, |disk, mut site| {

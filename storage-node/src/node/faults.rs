@@ -33,7 +33,7 @@ fn of_open_disk(report: &DiskReport) -> Option<Fault> {
         ),
         (DiskState::Ready, Some(others)) => (
             format!(
-                "other files take {} of its {} MiB, so it takes no new shards once its open segments are full. Its data can still be read",
+                "other files and the metadata take {} of its {} MiB, so it takes no new shards once its open segments are full. Its data can still be read",
                 others >> 20,
                 report.total >> 20
             ),

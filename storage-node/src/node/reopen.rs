@@ -26,7 +26,7 @@ use super::{DiskReport, DiskSource, DiskState, OpenDisk, StorageNode};
 use crate::activity::{Activity, Operation, TICK};
 use crate::settings::{Drive, Settings};
 use crate::volume::offline::OfflineDisk;
-use crate::volume::{OpenError, Volume, VolumeIdentity};
+use crate::volume::{OpenError, SharedDevice, Volume, VolumeIdentity};
 
 /// How often the remaining users of a disk are counted.
 const USERS_POLL: Duration = Duration::from_millis(50);
@@ -52,6 +52,7 @@ pub(super) struct DiskSlot {
     pub(super) state_changed: Arc<Notify>,
     /// Whether the last test of the failed disk has found that it can be read but not written.
     pub(super) is_read_only: AtomicBool,
+    device: Mutex<Arc<SharedDevice>>,
     source: DiskSource,
     identity: VolumeIdentity,
     settings: Settings,
@@ -86,6 +87,7 @@ impl DiskSlot {
             activity,
             isolation: Mutex::default(),
             is_read_only: AtomicBool::new(false),
+            device: Mutex::default(),
             source,
             identity: disk.volume.identity,
             settings: disk.volume.settings.clone(),
@@ -98,6 +100,14 @@ impl DiskSlot {
 
     pub(super) fn id(&self) -> DiskId {
         self.identity.disk
+    }
+
+    pub(super) fn join_device(&self, device: Arc<SharedDevice>) {
+        let mut current = lock(&self.device);
+        if let Ok(disk) = self.open_disk() {
+            disk.volume.join_device(&device);
+        }
+        *current = device;
     }
 
     pub(super) fn state(&self) -> SlotState {
@@ -235,6 +245,8 @@ impl DiskSlot {
             return Err(OpenError::Foreign(volume.identity));
         }
         let disk = OpenDisk::start(volume, &self.clock)?;
+        let device = lock(&self.device);
+        disk.volume.join_device(&device);
         *write_lock(&self.state) = SlotState::Open(Arc::new(disk));
         Ok(())
     }

@@ -426,9 +426,14 @@ impl Ledger {
     /// The number of bytes that clients can still write to the segments that are being filled.
     /// `lacking` is as in [`Ledger::reserve_anywhere`].
     pub(crate) fn client_room(&self, lacking: u32) -> u64 {
+        self.client_ends(lacking).sum()
+    }
+
+    /// The part of [`Ledger::client_room`] in each segment.
+    pub(crate) fn client_ends(&self, lacking: u32) -> impl Iterator<Item = u64> {
         Class::ALL
             .into_iter()
-            .map(|class| (class, class.kept_from_clients(lacking)))
+            .map(move |class| (class, class.kept_from_clients(lacking)))
             .filter_map(|(class, kept)| Some((self.active.get(&class)?, kept)))
             .filter_map(|(number, kept)| Some((self.segments.get(number)?, kept)))
             .map(|(segment, kept)| {
@@ -438,7 +443,6 @@ impl Ledger {
                     .saturating_sub(segment.next);
                 u64::from(tail) * UNIT_U64
             })
-            .sum()
     }
 
     /// The bytes of the file system that the segments occupy.

@@ -116,7 +116,8 @@ impl Volume {
             files,
             disk,
             entropy,
-            ledger: Mutex::new(found.ledger),
+            ledger: Arc::new(Mutex::new(found.ledger)),
+            device: Mutex::default(),
             creation: Mutex::default(),
             queue: Queue::default(),
             commit_state: Mutex::new(CommitState {

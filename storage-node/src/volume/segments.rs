@@ -2,6 +2,7 @@
 //! file system space the store uses.
 
 use std::io;
+use std::sync::Arc;
 
 use cairn_rpc::ShardError;
 use cairn_store::access::is_damage;
@@ -9,7 +10,7 @@ use cairn_world::{Access, DiskFile, OpenMode, Space, lock};
 
 use super::files::{self, DIR};
 use super::index::SegmentRow;
-use super::ledger::{Class, Phase, Place, Purpose, Segment};
+use super::ledger::{Class, Ledger, Phase, Place, Purpose, Segment};
 use super::{Volume, is_full};
 use crate::format::{Salt, SegmentHeader};
 use crate::tuning::{FULL_DISK_SEGMENT_UNITS, TOMBSTONE_RESERVE, TOMBSTONE_UNITS, UNIT_U64};
@@ -60,6 +61,9 @@ impl Volume {
     /// Creates or extends the segment that `purpose` needs. After this, the next reservation succeeds.
     fn grow(&self, purpose: Purpose) -> Result<(), ShardError> {
         self.check()?;
+        let device = Arc::clone(&lock(&self.device));
+        let room = self.space().map_or(0, |space| self.for_new_segments(space));
+        let _turn = self.is_contended(room).then(|| lock(&device.growth));
         let units = self.settings.segment_units();
         let needed = match purpose {
             Purpose::Client(needed) => return self.grow_for_client(needed, units),
@@ -86,8 +90,11 @@ impl Volume {
         if needed + TOMBSTONE_RESERVE >= units {
             return Err(ShardError::Refused("the record is longer than a segment"));
         }
-        let room = self.for_new_segments(self.space()?) / UNIT_U64;
-        let most = u32::try_from(room).map_or(units, |room| room.min(units));
+        let mut room = self.for_new_segments(self.space()?);
+        if self.is_contended(room) {
+            room = self.share_of(room, needed);
+        }
+        let most = u32::try_from(room / UNIT_U64).map_or(units, |room| room.min(units));
         let extension = self.ledger().begin_extension(needed, most, units);
         if let Some(place) = extension {
             let extended = self.extend_file(place);
@@ -176,7 +183,8 @@ impl Volume {
         let mut space =
             space.map_err(|error| ShardError::Unavailable(format!("space: {error}")))?;
         if !self.preallocates() {
-            space.free = space.free.saturating_sub(self.ledger().unfilled());
+            let others: u64 = self.neighbours(Ledger::unfilled).iter().sum();
+            space.free = space.free.saturating_sub(self.ledger().unfilled() + others);
         }
         Ok(space)
     }
