@@ -271,7 +271,7 @@ impl ToleranceInfo {
         }));
         if part == "node" {
             self.details
-                .push("All nodes run on one machine.".to_owned());
+                .push("All nodes run on one machine. If they share a file system, the capacity counts its space several times.".to_owned());
         }
     }
 }
