@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_api::backups::Pruned;
+use cairn_api::shell_word;
 use cairn_archive::{
     Archive, ArchiveError, BackupId, BackupInfo, ChunkFinder, Connection, ErrorKind, History,
     PruneMode, Retention, Secret, Share, Target,
 };
 use cairn_backup_jobs::{
     Archiver, BackupContents, BackupError, BackupName, MadeBackup, OpenTarget, Opening, PrunePlan,
-    Run, TargetAccess, quoted,
+    Run, TargetAccess,
 };
 use cairn_boxed::boxed;
 use cairn_model::ChunkId;
@@ -91,7 +92,7 @@ pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
             "{text}. Add space to the target, or delete data from the store and run `cairn backup prune {} --keep 7` with \
              the number of backups to keep. That also frees what failed backups have left. A schedule prunes and retries \
              automatically",
-            quoted(&target.to_string())
+            shell_word(&target.to_string())
         )),
         ErrorKind::Refused if is_directory => {
             BackupError::Refused(format!("{text}. {DIRECTORY_ADVICE}"))

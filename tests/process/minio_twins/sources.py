@@ -119,6 +119,10 @@ class Move(Faults):
         contested |= self.change_source("disputed")
         self.repeat(status=1, downloads=set(), conflicts=contested)
 
+        self.phase = "in an import after a deletion without a marker"
+        self.delete("plain", f"{COPIED}/deleted")
+        self.repeat(status=1, downloads=set(), conflicts=contested)
+
     def live(self):
         self.phase = "during a live import"
         self.start()

@@ -64,7 +64,12 @@ pub(crate) fn report(
     let shared_bytes = chunks.map(|_| in_chunks.saturating_sub(chunk_bytes));
     let is_filled = |(_, report): &&(_, &ReportInfo)| report.condition == DiskCondition::Filled;
     let filled = disks.0.iter().filter(is_filled).count();
+    let is_one_machine = cluster
+        .tolerance
+        .as_ref()
+        .is_some_and(|tolerance| tolerance.part == "node");
     let notes = [
+        (is_one_machine, "All nodes run on one machine. If they share a file system, its space is counted several times.".to_owned()),
         (filled > 0, format!("Disks whose reserve is partly or completely taken by other files: {filled}.")),
         (chunks.is_some_and(|state| state.refuses_objects), "A disk with the metadata is full, so uploads cannot use the free space.".to_owned()),
         (contents.is_sampled, "The division into current objects, older versions and snapshots is estimated from a sample, which grows with further calls.".to_owned()),

@@ -44,7 +44,6 @@ pub use job::job_error;
 pub use retention::{KeepRule, PrunePlan};
 pub use run::Run;
 pub use schedule::parse_interval;
-pub use target::quoted;
 
 /// The complete backups of a store, as one gateway manages them. Callers check that the operator of the cluster asks.
 #[derive(Debug)]

@@ -1,6 +1,7 @@
 //! What the operator can ask for: a backup, pruning, a schedule, and that a target is forgotten.
 
 use cairn_api::backups::{NewBackup, NewBackupSchedule, PruneRequest, TargetChoice};
+use cairn_api::shell_word;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
@@ -14,7 +15,7 @@ use crate::archiver::History;
 use crate::job::{self, Specification, Task};
 use crate::retention::PruneOrder;
 use crate::schedule::Schedule;
-use crate::target::{self, Target, quoted};
+use crate::target::{self, Target};
 use crate::{
     BackupError, BackupName, Backups, KeepRule, OpenTarget, Opening, TargetAccess, hold, tuning,
 };
@@ -396,7 +397,7 @@ impl Backups {
                 return Err(BackupError::Refused(format!(
                     "the store knows {name} as {0}. Use that name, or run `cairn backup forget {1}` if the target has moved",
                     same.name,
-                    quoted(&same.name)
+                    shell_word(&same.name)
                 )));
             }
             _ if is_used && own.document.id != found.id => return Err(own.document.absent()),

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_api::backups::Phase;
+use cairn_api::shell_word;
 use cairn_job_runner::{Work, describe_unchecked};
 use cairn_service::cluster::SpaceWatch;
 use tokio::sync::SemaphorePermit;
@@ -18,7 +19,7 @@ use tokio::task::JoinSet;
 use crate::attempt::Attempt;
 use crate::hold;
 use crate::job::Specification;
-use crate::target::{self, Target, quoted};
+use crate::target::{self, Target};
 use crate::{BackupError, Backups, Run, tuning};
 
 /// The step of a job.
@@ -231,7 +232,7 @@ impl<'a> Supervisor<'a> {
         BackupError::Refused(format!(
             "the disk {disk} was filling up, so deleted data was removed before the backup had copied it. Free some \
              space or raise the rate limit. `cairn backup create {}` then continues with the data that the target lacks",
-            quoted(&self.run.target)
+            shell_word(&self.run.target)
         ))
     }
 }

@@ -1,5 +1,6 @@
 //! What the store remembers about a target, in one shared document.
 
+use cairn_api::shell_word;
 use cairn_data::documents::StoredDocument;
 use cairn_digest::Sha256;
 use cairn_model::limits;
@@ -177,17 +178,6 @@ pub(crate) async fn record_failure(
     }
 }
 
-/// Quotes the name of a target for a command that the operator can paste.
-#[must_use]
-pub fn quoted(name: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/:._-".contains(letter);
-    if name.chars().all(is_plain) {
-        name.to_owned()
-    } else {
-        format!("'{}'", name.replace('\'', r"'\''"))
-    }
-}
-
 fn is_in_ranges(backup: &BackupName, ranges: &[(u64, u64)]) -> bool {
     let mut ranges = ranges.iter();
     ranges.any(|(first, last)| (*first..=*last).contains(&backup.sequence))
@@ -228,7 +218,7 @@ impl Target {
              disk is mounted, and in a cluster that this is the right server. If those backups are gone, begin again \
              after `cairn backup forget {}`",
             self.name,
-            quoted(&self.name)
+            shell_word(&self.name)
         ))
     }
 
@@ -252,7 +242,7 @@ impl Target {
              still uses the target, give this one another directory or prefix",
             self.name,
             newest.id,
-            quoted(&self.name)
+            shell_word(&self.name)
         )))
     }
 
@@ -501,7 +491,7 @@ mod tests {
 
     #[test]
     fn a_name_in_a_command_can_be_pasted() {
-        assert_eq!(quoted("/mnt/backup-1"), "/mnt/backup-1");
-        assert_eq!(quoted("/mnt/Ann's disk"), r"'/mnt/Ann'\''s disk'");
+        assert_eq!(shell_word("/mnt/backup-1"), "/mnt/backup-1");
+        assert_eq!(shell_word("/mnt/Ann's disk"), r"'/mnt/Ann'\''s disk'");
     }
 }

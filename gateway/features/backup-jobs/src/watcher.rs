@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
+use cairn_api::shell_word;
 use cairn_model::format_version::LEVEL_OF_BACKUP_RETENTION;
 
 use crate::roll_call::{MissAction, MissCounter};
-use crate::target::{self, Failure, Target, quoted};
+use crate::target::{self, Failure, Target};
 use crate::{BackupError, BackupName, Backups, MadeBackup, OpenTarget, status, tuning};
 
 /// What the names, the records of damage and the newest manifests say about the backups of a target.
@@ -79,7 +80,7 @@ impl TargetSurvey {
             Some(id) => Err(BackupError::Damaged(format!(
                 "the backup {id} is damaged or missing, or a record of damage is unreadable. The next backup sends the \
                  affected data again. Check the storage of the target, and look for more damage with `cairn backup verify {}`",
-                quoted(target)
+                shell_word(target)
             ))),
             None => Ok(()),
         }
