@@ -66,7 +66,7 @@ pub use cairn_data::memory::RequestMemory;
 pub use cairn_identity::iam::IamError;
 pub use cairn_identity::iam::PERSONAL_KEY_DAYS_MAX;
 pub use cairn_identity::person::{ClaimMapping, substitute_policy_name};
-pub use cairn_import::MINIO_VOLUME;
+pub use cairn_import::{MINIO_VOLUME, iam_name_digest};
 pub use cairn_policy::AddressRange;
 pub use cairn_remote::notifications::NotificationTarget;
 pub use cairn_remote::site_tunnels::WebSocketOpener;

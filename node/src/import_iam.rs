@@ -9,8 +9,8 @@
 //! | `stsuser_mappings.json` | the policies of LDAP users. Those of LDAP groups are in `group_mappings.json` |
 //! | `svcaccts.json` | access keys that belong to users. They can end at a point in time |
 //!
-//! A second run leaves alone what exists, but takes over the policy and the end of service accounts, and that keys were
-//! disabled. Whatever else the source has changed or withdrawn is reported as a difference.
+//! A second run leaves alone what exists and what was removed in Cairn. It takes over that the source has disabled a key, or changed
+//! the policy or the end of a service account. Whatever else the source has changed or withdrawn is reported as a difference.
 
 mod differences;
 mod ends;
@@ -20,19 +20,20 @@ mod ldap;
 mod names;
 mod omissions;
 mod permissions;
+mod removed;
 mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_api::imports::{IamRecord, IamRecordKind, Omission, OmissionKind};
-use cairn_gateway::DISABLED_TAG;
+use cairn_gateway::{DISABLED_TAG, iam_name_digest};
 use cairn_objects::Timestamp;
 use cairn_policy::minio::{self as policies, Converted, of_user};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde_json::{Map, Value, json};
 
-use self::differences::KeyHolder;
+use self::differences::{KeyHolder, service_account_tag};
 use self::ends::End;
 pub use self::event::Event;
 pub use self::export::{Export, SkippedRecord};
@@ -42,6 +43,7 @@ use self::omissions::Subject;
 pub use self::omissions::iam_scope;
 pub(crate) use self::omissions::retried_scope;
 use self::permissions::lacks_restriction;
+pub use self::removed::RemovedRecords;
 pub use self::target::{IamTarget, MC_AGENT, mc_refusal, seal};
 use crate::Fatal;
 
@@ -81,6 +83,10 @@ struct Import<'a> {
     outcome: IamOutcome,
     /// The records that the source has.
     records: Vec<IamRecord>,
+    /// The digests of the records that stay removed.
+    removed: BTreeSet<String>,
+    /// The keys that the operator is told to remove and import again.
+    outdated_keys: Vec<IamRecord>,
     /// Policies that deny something and could not be created. Without them, the other policies of a user would allow
     /// more than before.
     missing: BTreeSet<&'a str>,
@@ -88,6 +94,11 @@ struct Import<'a> {
     outdated: BTreeSet<&'a str>,
     /// The users that lack a policy that denies something, each with such a policy.
     unrestricted: BTreeMap<&'a str, &'a str>,
+}
+
+enum KeyArrival {
+    Added,
+    Existed,
 }
 
 /// What an import could not do.
@@ -119,6 +130,8 @@ impl<'a> Import<'a> {
             policies,
             outcome: IamOutcome::default(),
             records: Vec::new(),
+            removed: BTreeSet::new(),
+            outdated_keys: Vec::new(),
             outdated: BTreeSet::new(),
             unrestricted: BTreeMap::new(),
         }
@@ -175,15 +188,25 @@ impl<'a> Import<'a> {
     /// Creates a user with its access key, which is also its name.
     fn user(&mut self, access_key: &'a str, user: &User) -> Result<(), Fatal> {
         let name = self.names.users.of(access_key);
-        self.add_record(IamRecordKind::User, &name, "");
+        if !self.admit(IamRecordKind::User, &name, "") {
+            return Ok(());
+        }
         let created = self
             .account
             .call("CreateUser", &json!({ "UserName": name }));
+        if created.is_ok() {
+            // The removed key belonged to an earlier user with this name.
+            let key = IamRecord::new(IamRecordKind::AccessKey, access_key, &name);
+            self.removed.remove(&iam_name_digest(&key));
+        }
         if !self.note(Subject::User, &renamed(access_key, &name), created) {
             return Ok(());
         }
         // The key comes last, so that an interrupted import leaves no user who works with half of the policies.
         self.permissions(access_key, &name);
+        if !self.admit(IamRecordKind::AccessKey, access_key, &name) {
+            return Ok(());
+        }
         if self.has_key(&name, access_key)? {
             self.compare_secret(KeyHolder::User(&name), access_key, &user.secret_key)?;
         } else {
@@ -294,32 +317,58 @@ impl<'a> Import<'a> {
         Ok(parameters)
     }
 
-    /// Creates a service account, or gives the one from an earlier import its policy and its end.
+    /// Creates a service account, or replaces its policy and its end. Limits that were set in Cairn stay until the source changes
+    /// its own.
+    fn write_service_account(
+        &self,
+        access_key: &str,
+        account: &ServiceAccount,
+        end: Option<&str>,
+        mut parameters: Map<String, Value>,
+    ) -> Result<KeyArrival, Fatal> {
+        let (name, tag) = (
+            self.names.users.of(access_key),
+            service_account_tag(account),
+        );
+        if self.has_tag(&name, &tag)? && self.has_key(&name, access_key)? {
+            return Ok(KeyArrival::Existed);
+        }
+        let own = [
+            ("ServiceAccountName", name.as_str()),
+            ("AccessKeyId", access_key),
+            ("SecretAccessKey", account.secret_key.as_str()),
+            ("Expiration", end.unwrap_or("never")),
+        ];
+        parameters.extend(own.map(|(name, value)| (name.to_owned(), json!(value))));
+        let answer = self
+            .account
+            .call("CreateServiceAccount", &parameters.into())?;
+        self.account
+            .call("TagUser", &json!({ "UserName": name, "Tags": [tag] }))?;
+        Ok(match answer.get("Existed") {
+            Some(_) => KeyArrival::Existed,
+            None => KeyArrival::Added,
+        })
+    }
+
+    /// Imports a service account, and disables it if it or its owner is disabled in the source.
     fn service_account(&mut self, access_key: &str, account: &ServiceAccount) -> Result<(), Fatal> {
         let name = self.names.users.of(access_key);
-        self.add_record(IamRecordKind::User, &name, "");
+        if !self.admit(IamRecordKind::User, &name, "") {
+            return Ok(());
+        }
         let end = match End::read(&account.expiration, self.now) {
             End::Over(why) => return self.end(&name, access_key, &why),
             End::Unreadable(why) => return self.refuse_end(&name, access_key, &why),
             End::At(end) => Some(end.to_iso8601()),
             End::Never => None,
         };
-        let created = self.limits(access_key, account).and_then(|mut new| {
-            let own = [
-                ("ServiceAccountName", name.as_str()),
-                ("AccessKeyId", access_key),
-                ("SecretAccessKey", account.secret_key.as_str()),
-                ("Expiration", end.as_deref().unwrap_or("never")),
-            ];
-            new.extend(own.map(|(name, value)| (name.to_owned(), json!(value))));
-            self.account.call("CreateServiceAccount", &new.into())
+        let created = self.limits(access_key, account).and_then(|limits| {
+            self.write_service_account(access_key, account, end.as_deref(), limits)
         });
         let shown = renamed(access_key, &name);
         let kind = Subject::AccessKey.label();
-        if created
-            .as_ref()
-            .is_ok_and(|answer| answer.get("Existed").is_some())
-        {
+        if matches!(created, Ok(KeyArrival::Existed)) {
             self.account.report(Event::Kept { kind, name: &shown });
             self.compare_secret(
                 KeyHolder::ServiceAccount(&name),
@@ -400,8 +449,13 @@ fn convert(name: &str, policy: &Value) -> Converted {
 ///
 /// # Errors
 /// A key that could not be looked up or disabled.
-pub fn run(account: &dyn IamTarget, export: &Export) -> Result<IamOutcome, Fatal> {
+pub fn run(
+    account: &dyn IamTarget,
+    export: &Export,
+    removed: RemovedRecords,
+) -> Result<IamOutcome, Fatal> {
     let mut import = Import::new(account, export);
+    import.removed = removed.to_leave(account)?;
     import.policies();
     import.groups();
     for (name, user) in &export.users {

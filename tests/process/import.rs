@@ -258,6 +258,8 @@ fn applications_can_switch_before_everything_is_imported() {
         assert_eq!(listed.len(), 300);
         assert!(listed.iter().all(|one| one.key != "298"));
     }
+    let usage = must_run(&mut server.admin(&["bucket", "usage", "photos"]));
+    assert!(usage.contains("import unfinished"), "{usage}");
     // Another import finishes the work of one that was cancelled.
     must_run(&mut server.admin(&["job", "cancel", &job]));
     must_run(&mut import(&server, &source, &["--live"]));

@@ -411,3 +411,56 @@ fn a_key_with_another_owner_and_an_oversized_deny_are_not_passed_over() {
     assert!(said.contains("differs access key annaskey"), "{said}");
     assert!(said.contains("locks out OpenID users of large"), "{said}");
 }
+
+#[test]
+fn a_repeated_import_restores_no_access_that_was_withdrawn_in_cairn() {
+    let site = Site::new(1);
+    let server = site.start();
+    make_bucket(&server.client, "photos");
+    let path = export(&site.home().join("iam-assets"), &FILES);
+    let admin = |line: &str| {
+        let words = line.split(' ').chain(["--account", "root"]);
+        server.admin(&Vec::from_iter(words))
+    };
+    let import = |option: &str| admin(&format!("import-iam {path}{option}"));
+    let await_status = |key: &str, expected: u16| {
+        eventually(key, HANG_LIMIT, || {
+            match statuses(&server, key, [Call::new("GET", "photos")]) {
+                [status] if status == expected => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        });
+    };
+    accepted(&server, &mut import(""));
+    for (withdrawal, key) in [
+        ("user remove rootskey", "rootskey"),
+        ("key remove anna --user anna", "anna"),
+        ("policy detach photos --user anna", "annaskey"),
+        ("group leave readers bert", "bert"),
+        ("policy detach photos --group readers", "bert"),
+        ("user remove bert", "bert"),
+    ] {
+        must_run(&mut admin(withdrawal));
+        await_status(key, 403);
+        let said = must_fail(&mut import(""));
+        assert!(said.contains("it was removed in Cairn"), "{said}");
+        assert!(!said.contains("added "), "{withdrawal}: {said}");
+        must_run(&mut server.admin(&["omission", "accept", "--all"]));
+        must_run(&mut import(""));
+        must_run(&mut import(" --restore-deleted"));
+        await_status(key, 200);
+    }
+
+    let expire = json!({ "UserName": "rootskey", "AccessKeyId": "rootskey", "Expiration": seconds_from_now(3_600) });
+    let call = |operation: &str, parameters: Value| {
+        let call = Call::new("POST", &format!("v1/accounts/root/{operation}"));
+        let response = server.client.send(&call.body(parameters.to_string()));
+        response.expect("the server responds").text()
+    };
+    let shown = || call("ListAccessKeys", json!({ "UserName": "rootskey" }));
+    call("UpdateAccessKey", expire);
+    let limited = shown();
+    assert!(limited.contains("Expiration"), "{limited}");
+    must_run(&mut import(""));
+    assert_eq!(shown(), limited);
+}

@@ -202,7 +202,7 @@ impl Importer<'_> {
     }
 
     fn specification(&self, bucket: &str, missing_keys: &str) -> Value {
-        json!({
+        let mut specification = json!({
             "from": self.source.from,
             "bucket": bucket,
             "to": self.destination(bucket),
@@ -213,7 +213,14 @@ impl Importer<'_> {
             "access_key": self.source.access_key,
             "secret_key": self.source.secret_key,
             "missing_keys": missing_keys,
-        })
+        });
+        // Gateways of release 0.4.0 refuse the field.
+        if self.args.restore_deleted
+            && let Some(fields) = specification.as_object_mut()
+        {
+            fields.insert("restore_deleted".to_owned(), true.into());
+        }
+        specification
     }
 
     fn job(&self, kind: &str, bucket: &str, missing_keys: &str) -> NewJob {
@@ -231,7 +238,7 @@ impl Importer<'_> {
         let is_same = |job: &&Job| {
             let agrees = |name: &&str| job.specification.get(*name) == wanted.get(*name);
             let is_of_use = match kind {
-                "import" => is_live(job) || !self.args.live,
+                "import" => is_live(job) || !self.args.live && agrees(&"restore_deleted"),
                 // The import may have removed the differences that an earlier comparison has found.
                 _ => job.failures == 0,
             };

@@ -1,8 +1,8 @@
 //! `cairn admin import-iam`: creates what `mc admin cluster iam export` has written.
 
-use cairn_api::imports::{FoundOmissions, IamDifferences, ImportedIam};
+use cairn_api::imports::{FoundOmissions, IamDifferences, ImportedIam, RemovedIam};
 use cairn_node::ROOT;
-use cairn_node::import_iam::{self, Event, Export, IamTarget, MC_AGENT};
+use cairn_node::import_iam::{self, Event, Export, IamTarget, MC_AGENT, RemovedRecords};
 use serde_json::Value;
 
 use super::accounts::Account;
@@ -18,6 +18,11 @@ impl IamTarget for Account<'_> {
 
     fn try_keys(&self, access_key: &str, secret_key: &str) -> Result<(), Fatal> {
         self.client.try_keys(access_key, secret_key)
+    }
+
+    fn removed(&self) -> Result<RemovedIam, Fatal> {
+        self.client
+            .fetch(&format!("/v1/import/iam/{}", encoded(self.id)))
     }
 
     fn record(&self, imported: &ImportedIam) -> Result<IamDifferences, Fatal> {
@@ -64,7 +69,12 @@ impl IamTarget for Account<'_> {
 pub(super) fn run(client: &Client, args: &ImportIamArgs) -> Result<(), Fatal> {
     let export = Export::read(&args.dir)?;
     let id = &args.account.account;
-    let outcome = import_iam::run(&Account { client, id }, &export)?;
+    let removed = if args.restore_deleted {
+        RemovedRecords::Restore
+    } else {
+        RemovedRecords::Leave
+    };
+    let outcome = import_iam::run(&Account { client, id }, &export, removed)?;
     let found = FoundOmissions {
         source: "iam-export".to_owned(),
         scope: import_iam::iam_scope(id),

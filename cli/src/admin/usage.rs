@@ -114,6 +114,7 @@ fn line(usage: &Usage, sizes: SizeArgs) -> String {
         open_upload_bytes,
         quota,
         counting,
+        importing,
     } = usage;
     let bytes = sizes.with_unit(*bytes);
     let quota = format!(
@@ -133,7 +134,11 @@ fn line(usage: &Usage, sizes: SizeArgs) -> String {
         None | Some((0, _)) => String::new(),
         Some((count, bytes)) => format!("\t{} in {count} open uploads", sizes.with_unit(bytes)),
     };
-    let counting = if *counting { "\tstill counting" } else { "" };
+    let counting = match (importing, counting) {
+        (true, _) => "\timport unfinished",
+        (false, true) => "\tstill counting",
+        (false, false) => "",
+    };
     if console::is_for_people() {
         let quota = [
             usage.quota.bytes.map(|most| sizes.with_unit(most)),

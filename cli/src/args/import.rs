@@ -34,6 +34,9 @@ pub(crate) struct ImportArgs {
     /// source store, which must stay reachable
     #[arg(long, conflicts_with = "prefix")]
     pub(crate) live: bool,
+    /// Also copy the objects and versions that were permanently deleted here since an earlier import
+    #[arg(long, conflicts_with = "compare")]
+    pub(crate) restore_deleted: bool,
     /// Region of the source buckets
     #[arg(long, default_value = "us-east-1")]
     pub(crate) region: String,
@@ -80,6 +83,9 @@ impl MissingKeys {
 pub(crate) struct ImportIamArgs {
     #[command(flatten)]
     pub(crate) account: AccountArgs,
+    /// Also create the users, keys, groups, policies and attachments that were removed here since an earlier import
+    #[arg(long)]
+    pub(crate) restore_deleted: bool,
     /// The `iam-assets` directory from the unpacked archive of `mc admin cluster iam export`
     pub(crate) dir: PathBuf,
 }

@@ -133,6 +133,8 @@ fn print_bucket(status: &BucketStatus) {
         "note",
         usage.counting.then_some("the usage is still being counted"),
     );
+    let importing = "the bucket is being imported. Objects that have not arrived are not counted";
+    field("note", usage.importing.then_some(importing));
 }
 
 /// The shards on a disk, with its name in `cairn status`.

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cairn_api::imports::{IamDifferences, ImportedIam};
+use cairn_api::imports::{IamDifferences, ImportedIam, RemovedIam};
 use cairn_gateway::{Gateway, OwnRequest};
 use cairn_minio::Volume;
 use cairn_remote::s3::Answer;
@@ -13,7 +13,9 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use crate::credentials::Credentials;
-use crate::import_iam::{self, Event, Export, IamOutcome, IamTarget, MC_AGENT, SkippedRecord};
+use crate::import_iam::{
+    self, Event, Export, IamOutcome, IamTarget, MC_AGENT, RemovedRecords, SkippedRecord,
+};
 use crate::{Fatal, ROOT};
 
 struct RootAccount {
@@ -89,6 +91,10 @@ impl IamTarget for RootAccount {
             .map(drop)
     }
 
+    fn removed(&self) -> Result<RemovedIam, Fatal> {
+        read(&self.send("GET", &format!("/v1/import/iam/{ROOT}"), Vec::new())?)
+    }
+
     fn record(&self, imported: &ImportedIam) -> Result<IamDifferences, Fatal> {
         read(&self.send(
             "POST",
@@ -149,7 +155,7 @@ pub(super) async fn import(
     let imported = tokio::task::spawn_blocking(move || {
         let export = Export::of_volume(volume.iam()?, &account.root.access_key)?;
         let outcome = match &skipped {
-            None => import_iam::run(&account, &export)?,
+            None => import_iam::run(&account, &export, RemovedRecords::Leave)?,
             Some(skipped) => import_iam::retry(&account, &export, skipped)?,
         };
         // A retry records its failures again, and must not keep a store that has clients from starting.

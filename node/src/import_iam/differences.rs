@@ -8,10 +8,11 @@ use cairn_digest::Sha256;
 use cairn_policy::minio::{canned, sorted};
 use serde_json::{Value, json};
 
-use super::{Event, Import};
+use super::export::ServiceAccount;
+use super::{Event, Import, MISSING, Subject};
 use crate::{Fatal, files};
 
-/// The tag of a policy or personal key, with the digest of the imported document. It tells a change in the source from an edit in Cairn.
+/// The tag of a policy, service account or personal key, with the digest of the imported document. It tells a change in the source from an edit in Cairn.
 const DOCUMENT_TAG: &str = "import:document";
 /// The list of omissions would cut a command that contains a long policy.
 const LISTED_COMMAND_LEN_MAX: usize = 400;
@@ -20,23 +21,26 @@ pub(super) fn document_tag(document: &Value) -> Value {
     json!({ "Key": DOCUMENT_TAG, "Value": hex::encode(Sha256::of(sorted(document.clone()).to_string())) })
 }
 
+pub(super) fn service_account_tag(account: &ServiceAccount) -> Value {
+    document_tag(
+        &json!({ "owner": account.parent, "policy": account.own_policy(), "expiry": account.expiration }),
+    )
+}
+
 fn quoted(word: &str) -> String {
     files::pasteable(Path::new(word))
 }
 
 /// Returns the kind and the name as the other events have them.
-fn describe(record: &IamRecord) -> (&'static str, String) {
+pub(super) fn describe(record: &IamRecord) -> (&'static str, String) {
     let IamRecord { kind, name, holder } = record;
-    match kind {
-        IamRecordKind::User => ("user", name.clone()),
-        IamRecordKind::Group => ("group", name.clone()),
-        IamRecordKind::Policy => ("policy", name.clone()),
-        IamRecordKind::Membership => ("member of", format!("{name}: {holder}")),
-        IamRecordKind::UserPolicy
-        | IamRecordKind::GroupPolicy
-        | IamRecordKind::LdapUserPolicy
-        | IamRecordKind::LdapGroupPolicy => ("policy of", format!("{holder}: {name}")),
-    }
+    let subject = Subject::of(*kind);
+    let name = match subject {
+        Subject::User | Subject::Group | Subject::Policy | Subject::AccessKey => name.clone(),
+        Subject::Membership => format!("{name}: {holder}"),
+        Subject::Attachment => format!("{holder}: {name}"),
+    };
+    (subject.label(), name)
 }
 
 /// What has to be removed so that the next import brings a new secret key.
@@ -47,11 +51,6 @@ pub(super) enum KeyHolder<'a> {
 }
 
 impl Import<'_> {
-    /// Notes that the source has a record, whether or not it can be written.
-    pub(super) fn add_record(&mut self, kind: IamRecordKind, name: &str, holder: &str) {
-        self.records.push(IamRecord::new(kind, name, holder));
-    }
-
     fn differs(&mut self, kind: &str, name: &str, reason: &str, command: &str) {
         let remedy = if command.len() <= LISTED_COMMAND_LEN_MAX {
             format!("Run `{command}`, and repeat the import.")
@@ -83,6 +82,7 @@ impl Import<'_> {
         let (name, holder) = (quoted(&record.name), quoted(&record.holder));
         self.admin_command(&match record.kind {
             IamRecordKind::User => format!("user remove {name}"),
+            IamRecordKind::AccessKey => format!("key remove {name} --user {holder}"),
             IamRecordKind::Group => format!("group remove {name}"),
             IamRecordKind::Policy => format!("policy remove {name}"),
             IamRecordKind::Membership => format!("group leave {name} {holder}"),
@@ -99,7 +99,8 @@ impl Import<'_> {
 
     pub(super) fn report_withdrawn(&mut self) -> Result<(), Fatal> {
         let records = std::mem::take(&mut self.records);
-        let differences = self.account.record(&ImportedIam { records })?;
+        let outdated = std::mem::take(&mut self.outdated_keys);
+        let differences = self.account.record(&ImportedIam { records, outdated })?;
         for (kind, name) in differences.only_here.iter().map(describe) {
             self.account.report(Event::OnlyHere { kind, name: &name });
         }
@@ -128,13 +129,29 @@ impl Import<'_> {
 
     /// Reports an existing service account that could not be updated.
     pub(super) fn report_outdated_key(&mut self, name: &str, access_key: &str) {
-        let command = self.removal(&IamRecord::new(IamRecordKind::User, name, ""));
-        self.differs(
-            "access key",
-            access_key,
-            "the key may have another owner, policy or expiry in the source. Remove the key, and import again",
-            &command,
-        );
+        let reason = "the key may have another owner, policy or expiry in the source";
+        self.ask_for_removal(KeyHolder::ServiceAccount(name), access_key, reason);
+    }
+
+    fn ask_for_removal(&mut self, holder: KeyHolder<'_>, access_key: &str, reason: &str) {
+        let record = match holder {
+            KeyHolder::User(name) => IamRecord::new(IamRecordKind::AccessKey, access_key, name),
+            KeyHolder::ServiceAccount(name) => IamRecord::new(IamRecordKind::User, name, ""),
+        };
+        let reason = format!("{reason}. Remove the key, and import again");
+        self.differs("access key", access_key, &reason, &self.removal(&record));
+        self.outdated_keys.push(record);
+    }
+
+    /// Returns whether a service account exists with the tag of its document in the source.
+    pub(super) fn has_tag(&self, name: &str, tag: &Value) -> Result<bool, Fatal> {
+        match self
+            .account
+            .list("ListUserTags", &json!({ "UserName": name }), "Tags")
+        {
+            Err(error) if error.has_code(MISSING) => Ok(false),
+            tags => Ok(tags?.contains(tag)),
+        }
     }
 
     /// Reports an existing access key that has another secret key in the source.
@@ -149,18 +166,7 @@ impl Import<'_> {
         };
         match error.to_string().split(':').next() {
             Some("SignatureDoesNotMatch") => {
-                let command = self.admin_command(&match holder {
-                    KeyHolder::User(name) => {
-                        format!("key remove {} --user {}", quoted(access_key), quoted(name))
-                    }
-                    KeyHolder::ServiceAccount(name) => format!("user remove {}", quoted(name)),
-                });
-                self.differs(
-                    "access key",
-                    access_key,
-                    "the source has another secret key. Remove the key, and import again",
-                    &command,
-                );
+                self.ask_for_removal(holder, access_key, "the source has another secret key");
                 Ok(())
             }
             // The key is inactive or has expired, so no secret works.

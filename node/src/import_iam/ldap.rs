@@ -9,7 +9,7 @@ use cairn_policy::minio as policies;
 use cairn_remote::ldap::Dn;
 use serde_json::{Value, json};
 
-use super::differences::{KeyHolder, document_tag};
+use super::differences::{KeyHolder, service_account_tag};
 use super::ends::End;
 use super::event::Event;
 use super::export::{ServiceAccount, SkippedRecord, names as listed};
@@ -86,11 +86,13 @@ impl Import<'_> {
                 continue;
             }
             let new_policy = self.names.policies.of(policy);
-            self.add_record(
+            if !self.admit(
                 kind,
                 &new_policy,
                 Dn::parse(dn).as_ref().map_or(dn, Dn::as_str),
-            );
+            ) {
+                continue;
+            }
             let attached = match lacking {
                 Some(denying) => Err(lacks_denial(denying)),
                 None if self.missing.contains(policy) || self.outdated.contains(policy) => {
@@ -126,9 +128,7 @@ impl Import<'_> {
             End::At(end) if end.millis() < limit_ms => Some(end.to_iso8601()),
             End::At(_) | End::Never => None,
         };
-        let tag = document_tag(
-            &json!({ "owner": account.parent, "policy": account.own_policy(), "expiry": account.expiration }),
-        );
+        let tag = service_account_tag(account);
         if self.has_key(access_key, access_key)? {
             return self.compare_ldap_key(access_key, account, &tag);
         }
@@ -181,10 +181,7 @@ impl Import<'_> {
             kind: "access key",
             name: access_key,
         });
-        let tags = self
-            .account
-            .list("ListUserTags", &json!({ "UserName": access_key }), "Tags")?;
-        if tags.contains(tag) {
+        if self.has_tag(access_key, tag)? {
             self.compare_secret(
                 KeyHolder::ServiceAccount(access_key),
                 access_key,
@@ -201,8 +198,7 @@ impl Import<'_> {
         let lacking = self.ldap_mappings(is_selected);
         for (access_key, account) in &self.export.ldap_keys {
             let record = SkippedRecord::Key(access_key.clone());
-            self.add_record(IamRecordKind::User, access_key, "");
-            if is_selected(&record) {
+            if self.admit(IamRecordKind::User, access_key, "") && is_selected(&record) {
                 self.ldap_key(access_key, account, lacking.as_deref())?;
             }
         }

@@ -32,6 +32,20 @@ pub(super) enum Subject {
 }
 
 impl Subject {
+    pub(super) fn of(kind: IamRecordKind) -> Self {
+        match kind {
+            IamRecordKind::User => Self::User,
+            IamRecordKind::Group => Self::Group,
+            IamRecordKind::Membership => Self::Membership,
+            IamRecordKind::Policy => Self::Policy,
+            IamRecordKind::AccessKey => Self::AccessKey,
+            IamRecordKind::UserPolicy
+            | IamRecordKind::GroupPolicy
+            | IamRecordKind::LdapUserPolicy
+            | IamRecordKind::LdapGroupPolicy => Self::Attachment,
+        }
+    }
+
     pub(super) fn label(self) -> &'static str {
         match self {
             Self::User => "user",
@@ -43,7 +57,7 @@ impl Subject {
         }
     }
 
-    fn kind(self) -> OmissionKind {
+    pub(super) fn kind(self) -> OmissionKind {
         match self {
             Self::User => OmissionKind::User,
             Self::Group | Self::Membership => OmissionKind::Group,
@@ -131,6 +145,7 @@ impl Import<'_> {
         let (name, holder) = (shell_word(&record.name), shell_word(&record.holder));
         self.admin_command(&match record.kind {
             IamRecordKind::User => format!("user add {name}"),
+            IamRecordKind::AccessKey => format!("key add --user {holder}"),
             IamRecordKind::Group => format!("group add {name}"),
             IamRecordKind::Policy => format!("policy add {name} FILE"),
             IamRecordKind::Membership => format!("group join {name} {holder}"),

@@ -42,11 +42,15 @@ impl<'a> Import<'a> {
         for (name, converted) in self.policies.clone() {
             let new_name = self.names.policies.of(name);
             if let Some(fault) = &converted.fault {
-                self.add_record(IamRecordKind::Policy, &new_name, "");
-                self.note(Subject::Policy, name, Err(Fatal::new("a statement", fault)));
+                if self.admit(IamRecordKind::Policy, &new_name, "") {
+                    self.note(Subject::Policy, name, Err(Fatal::new("a statement", fault)));
+                }
                 self.deny_claims(name);
             } else if let Some(document) = &converted.policy {
-                let exists = self.create_policy(name, &new_name, document);
+                // The removal of a policy must not disable its former users, and no new user can get it.
+                let Some(exists) = self.create_policy(name, &new_name, document) else {
+                    continue;
+                };
                 if policies::denies(document) {
                     if !exists {
                         self.missing.insert(name);
@@ -73,7 +77,9 @@ impl<'a> Import<'a> {
     /// otherwise keep their other policies without the restriction.
     fn deny_claims(&mut self, policy: &str) {
         let substitute = substitute_policy_name(policy);
-        self.add_record(IamRecordKind::Policy, &substitute, "");
+        if !self.admit(IamRecordKind::Policy, &substitute, "") {
+            return;
+        }
         let created = self.account.call(
             "CreatePolicy",
             &json!({ "PolicyName": substitute, "PolicyDocument": NOTHING }),
@@ -85,9 +91,10 @@ impl<'a> Import<'a> {
         );
     }
 
-    /// Returns whether the policy exists now.
-    fn create_policy(&mut self, name: &'a str, new_name: &str, document: &Value) -> bool {
-        self.add_record(IamRecordKind::Policy, new_name, "");
+    /// Returns whether the policy exists now, or `None` if it was removed in Cairn.
+    fn create_policy(&mut self, name: &'a str, new_name: &str, document: &Value) -> Option<bool> {
+        self.admit(IamRecordKind::Policy, new_name, "")
+            .then_some(())?;
         let new = json!({ "PolicyName": new_name, "PolicyDocument": document.to_string(), "Tags": [document_tag(document)] });
         let created = self.account.call("CreatePolicy", &new);
         let is_new = created.is_ok();
@@ -98,7 +105,7 @@ impl<'a> Import<'a> {
                 self.outdated.insert(name);
             }
         }
-        exists
+        Some(exists)
     }
 
     pub(super) fn denies(&self, policy: &str) -> bool {
@@ -150,7 +157,9 @@ impl<'a> Import<'a> {
             .list(listing, &json!({ parameter: name }), "AttachedPolicies")
             .unwrap_or_default();
         for (policy, new_policy) in policies {
-            self.add_record(kind, &new_policy, name);
+            if !self.admit(kind, &new_policy, name) {
+                continue;
+            }
             let attached = match lacking {
                 Some(denying) => Err(lacks_restriction(denying)),
                 None => self.arn(&new_policy).and_then(|arn| {
@@ -178,7 +187,9 @@ impl<'a> Import<'a> {
         let export = self.export;
         for (name, group) in &export.groups {
             let new_name = self.names.groups.of(name);
-            self.add_record(IamRecordKind::Group, &new_name, "");
+            if !self.admit(IamRecordKind::Group, &new_name, "") {
+                continue;
+            }
             let created = if group.is_active() {
                 self.account
                     .call("CreateGroup", &json!({ "GroupName": new_name }))
@@ -238,7 +249,9 @@ impl<'a> Import<'a> {
             .unwrap_or_default();
         for (group, denial) in groups {
             let new_group = self.names.groups.of(group);
-            self.add_record(IamRecordKind::Membership, &new_group, new_user);
+            if !self.admit(IamRecordKind::Membership, &new_group, new_user) {
+                continue;
+            }
             let joined = check_new(&before, "GroupName", &new_group).and_then(|()| {
                 self.account.call(
                     "AddUserToGroup",

@@ -1,6 +1,6 @@
 //! The account that receives the records. A command reaches the account over HTTP, and a server within its process.
 
-use cairn_api::imports::{IamDifferences, ImportedIam};
+use cairn_api::imports::{IamDifferences, ImportedIam, RemovedIam};
 use cairn_keys::{DOCUMENT_RANDOM_LEN, seal_document};
 use cairn_world::Entropy as _;
 use cairn_world::real::OsEntropy;
@@ -22,6 +22,12 @@ pub trait IamTarget {
     /// # Errors
     /// The refusal.
     fn try_keys(&self, access_key: &str, secret_key: &str) -> Result<(), Fatal>;
+
+    /// Returns the records that were removed since their import.
+    ///
+    /// # Errors
+    /// Those of the request.
+    fn removed(&self) -> Result<RemovedIam, Fatal>;
 
     /// Marks records as imported, and returns the other records of the account.
     ///

@@ -1,5 +1,7 @@
 //! Imports from other stores.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -63,6 +65,8 @@ pub enum IamRecordKind {
     Group,
     /// A managed policy.
     Policy,
+    /// An access key of a user.
+    AccessKey,
 }
 
 /// An IAM record by its names in Cairn.
@@ -71,9 +75,9 @@ pub enum IamRecordKind {
 pub struct IamRecord {
     /// The kind.
     pub kind: IamRecordKind,
-    /// The user, group or policy.
+    /// The user, group, policy or access key.
     pub name: String,
-    /// The member of the group, or the user, group or DN to which the policy is attached. Otherwise empty.
+    /// The member of the group, the owner of the key, or the user, group or DN to which the policy is attached. Otherwise empty.
     #[serde(default)]
     pub holder: String,
 }
@@ -96,6 +100,18 @@ impl IamRecord {
 pub struct ImportedIam {
     /// The records.
     pub records: Vec<IamRecord>,
+    /// The records that have to be removed, so that the next import can create them again.
+    #[serde(default)]
+    pub outdated: Vec<IamRecord>,
+}
+
+/// The imported IAM records that were removed from an account.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct RemovedIam {
+    /// The digests of their kinds and names.
+    pub digests: BTreeSet<String>,
+    /// Whether records are missing that release 0.4.0 imported. Their names are unknown.
+    pub has_unnamed: bool,
 }
 
 /// The records of an account that another store does not have.

@@ -53,6 +53,9 @@ pub struct Usage {
     pub quota: Quota,
     /// Whether older objects are still being counted.
     pub counting: bool,
+    /// Whether a live import is filling the bucket. The objects that have not arrived are not counted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub importing: bool,
 }
 
 /// The result of a request that ends the target leases of an account.

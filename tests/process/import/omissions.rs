@@ -2,7 +2,7 @@
 
 use cairn_compat_suite::Call;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::s3::{make_bucket, must_put};
+use cairn_tests::s3::{list_all, make_bucket, must_put};
 use cairn_tests::server::Site;
 use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 use serde_json::Value;
@@ -93,4 +93,39 @@ fn a_paused_import_says_that_it_keeps_its_keys() {
     must_run(&mut server.admin(&["job", "pause", &job]));
     let said = must_run_and_say(&mut import());
     assert!(said.contains("keeps the source keys"), "{said}");
+}
+
+#[test]
+fn a_repeated_import_undoes_no_deletion() {
+    let (old, site) = (Site::new(1), site());
+    let (source, server) = (old.start(), site.start());
+    make_bucket(&source.client, "photos");
+    for key in ["deleted", "kept", "renamed"] {
+        must_put(&source.client, &format!("photos/{key}"), b"old");
+    }
+    let import = |options: &[&str]| super::import(&server, &source, options);
+    let keys = || {
+        let listed = list_all(&server.client, "photos", 1_000).expect("a listing");
+        Vec::from_iter(listed.into_iter().map(|one| one.key))
+    };
+    must_run(&mut import(&[]));
+    must(&server.client, &Call::new("DELETE", "photos/deleted"));
+    let rename = Call::new("PUT", "photos/moved").query("renameObject", "");
+    must(
+        &server.client,
+        &rename.header("x-amz-rename-source", "photos/renamed"),
+    );
+    must_put(&source.client, "photos/new", b"new");
+
+    let said = must_fail(&mut import(&[]));
+    assert!(said.contains("open\tconflicts\tphotos"), "{said}");
+    assert_eq!(keys(), ["kept", "moved", "new"]);
+    must_run(&mut server.admin(&["omission", "accept", "--all"]));
+    must_run(&mut import(&[]));
+    let said = must_fail(&mut import(&["--live"]));
+    assert!(said.contains("--restore-deleted"), "{said}");
+    assert_eq!(keys(), ["kept", "moved", "new"]);
+
+    must_run(&mut import(&["--restore-deleted", "--prefix", "deleted"]));
+    assert_eq!(keys(), ["deleted", "kept", "moved", "new"]);
 }

@@ -21,6 +21,9 @@ pub(crate) struct Handover {
     here_ms: u64,
     /// The source's versions up to this time were imported, by the source's clock.
     source_ms: u64,
+    /// Since when clients can have deleted copies of these versions without a trace. `None` at the start of a live import, during
+    /// which every deletion leaves a marker.
+    copied_ms: Option<u64>,
 }
 
 impl Handover {
@@ -30,13 +33,31 @@ impl Handover {
             prefix_len: prefix.len(),
             here_ms: here.millis(),
             source_ms,
+            copied_ms: None,
         }
     }
 
+    /// Marks the handover at the end of an import.
+    pub(crate) fn after_copying(self) -> Self {
+        Self {
+            copied_ms: Some(self.here_ms),
+            ..self
+        }
+    }
+
+    /// Stands for an import by a release without handovers. No write supersedes its versions, and only a deletion that the change
+    /// log still has counts.
+    pub(crate) fn unrecorded(source: &SourceId) -> Self {
+        Self::new(source, "", Timestamp::from_millis(u64::MAX), u64::MAX).after_copying()
+    }
+
     fn precedes(&self, write: &Held, source: &SourceId, version: &StoredVersion) -> bool {
+        self.here_ms < write.modified.millis() && self.covers(source, version)
+    }
+
+    fn covers(&self, source: &SourceId, version: &StoredVersion) -> bool {
         let prefix = version.key.get(..self.prefix_len);
-        self.here_ms < write.modified.millis()
-            && version.modified.millis() <= self.source_ms
+        version.modified.millis() <= self.source_ms
             && prefix.is_some_and(|prefix| source.digest_with(prefix) == self.scope)
     }
 }
@@ -53,7 +74,10 @@ impl Handovers {
 
     pub(crate) fn add(&mut self, new: Handover) {
         let is_covered = self.0.iter().any(|old| {
-            old.scope == new.scope && old.here_ms <= new.here_ms && old.source_ms >= new.source_ms
+            old.scope == new.scope
+                && old.here_ms <= new.here_ms
+                && old.source_ms >= new.source_ms
+                && old.copied_ms.is_some() >= new.copied_ms.is_some()
         });
         if !is_covered {
             self.0.push(new);
@@ -62,7 +86,34 @@ impl Handovers {
 
     /// Forgets the second oldest handover, if there is one. That can turn an ordinary write into a conflict, but hides none.
     pub(crate) fn shorten(&mut self) -> Option<Handover> {
-        (self.0.len() > 1).then(|| self.0.remove(1))
+        let forgotten = (self.0.len() > 1).then(|| self.0.remove(1))?;
+        let mut later = self.0.iter_mut().skip(1);
+        if let Some(next) = later.find(|next| next.scope == forgotten.scope) {
+            next.copied_ms = next.copied_ms.into_iter().chain(forgotten.copied_ms).min();
+        }
+        Some(forgotten)
+    }
+
+    /// Returns the end of the first import that has tried to copy a version.
+    pub(crate) fn copied_at(
+        &self,
+        source: &SourceId,
+        version: &StoredVersion,
+    ) -> Option<Timestamp> {
+        let covering = self.0.iter().filter(|one| one.covers(source, version));
+        covering
+            .filter_map(|one| one.copied_ms)
+            .min()
+            .map(Timestamp::from_millis)
+    }
+
+    /// Returns the end of the first import from any source.
+    pub(crate) fn first_copied_at(&self) -> Option<Timestamp> {
+        self.0
+            .iter()
+            .filter_map(|one| one.copied_ms)
+            .min()
+            .map(Timestamp::from_millis)
     }
 
     /// Returns the conflict of a key whose newest versions in Cairn are a client's. `hidden` are the versions of the source that
@@ -87,7 +138,8 @@ impl Handovers {
         })?;
         let message = format!(
             "A client has written or deleted this key in Cairn, so the source's version of {} was not imported. To take the \
-             source's version, delete the client's versions with `cairn rm --version-id`, and repeat the import.",
+             source's version, delete the client's versions with `cairn rm --version-id`, and repeat the import with \
+             --restore-deleted and this key as --prefix.",
             unseen.modified.to_iso8601()
         );
         Some(S3Error::because(Code::OperationAborted, message))
@@ -130,6 +182,26 @@ mod tests {
             let conflict = handovers.conflict(&source("s"), &[&hidden], &[client(written_ms, NEW)]);
             assert_eq!(conflict.is_some(), is_conflict, "{case}");
         }
+    }
+
+    #[test]
+    fn a_version_can_have_been_deleted_since_the_end_of_its_first_import() {
+        let mut handovers = Handovers::default();
+        let copied_at = |handovers: &Handovers, there_ms| {
+            let time = handovers.copied_at(&source("s"), &there(there_ms, OLD, None));
+            time.map(Timestamp::millis)
+        };
+        handovers.add(handover("s", "", 1, SEEN_MS));
+        assert_eq!(copied_at(&handovers, SEEN_MS), None);
+        for step in 0..3 {
+            handovers.add(handover("s", "", LATER_MS + step, SEEN_MS + step).after_copying());
+        }
+        assert_eq!(copied_at(&handovers, SEEN_MS + 1), Some(LATER_MS + 1));
+        assert_eq!(copied_at(&handovers, SEEN_MS + 3), None);
+        while handovers.0.len() > 2 {
+            handovers.shorten();
+        }
+        assert_eq!(copied_at(&handovers, SEEN_MS), Some(LATER_MS));
     }
 
     #[test]

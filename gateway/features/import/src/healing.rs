@@ -13,7 +13,7 @@ use super::object::{Moved, Transfer};
 
 fn not_current() -> S3Error {
     let message = "This version cannot be read here, and newer ones lie on top of it. Upload its original, or delete all \
-                   versions of the key here and import it again.";
+                   versions of the key here and import it again with --restore-deleted.";
     S3Error::because(Code::DataLost, message)
 }
 

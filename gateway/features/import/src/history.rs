@@ -127,8 +127,7 @@ impl History {
             previous = Some(version);
         }
         if here.last().is_some_and(|newest| !newest.is_imported()) {
-            let has_no_marker = |at: &usize| history.stand_ins.iter().all(|one| one.at != *at);
-            history.hidden = (history.done..there.len()).filter(has_no_marker).collect();
+            history.hidden = history.absent(history.done).collect();
             history.done = there.len();
         }
         history
@@ -163,6 +162,11 @@ impl History {
             hides_object: previous.is_some_and(|held| !held.is_delete_marker),
         }));
         found.is_some()
+    }
+
+    /// Returns the positions, from `first` on, of the versions for which no delete marker stands.
+    pub(super) fn absent(&self, first: usize) -> impl Iterator<Item = usize> {
+        (first..self.present.len()).filter(|at| self.stand_ins.iter().all(|one| one.at != *at))
     }
 
     /// Returns whether the version at this position there is here.

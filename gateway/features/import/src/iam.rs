@@ -1,12 +1,15 @@
-//! Remembers which IAM records of an account were imported, so that the next import finds those that the source has withdrawn.
+//! Remembers which IAM records of an account were imported, so that the next import finds those that either store has removed.
 //!
-//! Only a digest of each record is stored. The first byte of the digest selects one of 256 documents.
+//! Only two digests of each record are stored. The first covers the record's unique ID, and finds what the source has withdrawn.
+//! The second covers only names, and so outlives the record in Cairn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_api::imports::{IamDifferences, IamRecord, IamRecordKind};
+use cairn_api::imports::{IamDifferences, IamRecord, IamRecordKind, ImportedIam, RemovedIam};
 use cairn_boxed::boxed;
-use cairn_identity::iam::documents::{GroupDocument, ManagedPolicy, PolicySet, UserDocument};
+use cairn_identity::iam::documents::{
+    GroupDocument, KeyDocument, ManagedPolicy, PolicySet, UserDocument,
+};
 use cairn_identity::iam::{Directory, DnMapping, Kept as _};
 use cairn_identity::ldap::EntryKind;
 use cairn_s3::S3Error;
@@ -14,6 +17,10 @@ use cairn_service::Service;
 use serde_json::json;
 
 use crate::record::digest;
+
+/// The folders of the two kinds of digests.
+const IDS: &str = "iam";
+const NAMES: &str = "iam-names";
 
 /// Returns all records with their digests. A digest covers a unique ID, so a later user with the same name is not imported.
 pub(crate) fn records(all: &Directory) -> BTreeMap<IamRecord, String> {
@@ -72,6 +79,76 @@ fn folded(record: &IamRecord) -> IamRecord {
     )
 }
 
+/// Returns the digest by which [`removed_iam`] names a record.
+#[must_use]
+pub fn iam_name_digest(record: &IamRecord) -> String {
+    format!("{:.12}", digest(json!(folded(record)).to_string()))
+}
+
+/// Returns the name digests of all records and access keys.
+fn name_digests(all: &Directory) -> BTreeSet<String> {
+    let keys = all.named::<UserDocument>().flat_map(|user| {
+        let record =
+            |key: &KeyDocument| IamRecord::new(IamRecordKind::AccessKey, &key.id, &user.name);
+        user.keys.iter().map(record)
+    });
+    let records = records(all).into_keys().chain(keys);
+    records.map(|record| iam_name_digest(&record)).collect()
+}
+
+/// A stored set of digests. The first byte of a digest selects one of 256 documents.
+struct DigestSet {
+    prefix: String,
+    pages: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl DigestSet {
+    async fn read(service: &Service, folder: &str, account: &str) -> Result<Self, S3Error> {
+        let prefix = format!("imports/{folder}/{}/", digest(account));
+        let pages = service.documents.list(&prefix).await?.into_iter();
+        let pages = pages.map(|page| (page.name, page.document)).collect();
+        Ok(Self { prefix, pages })
+    }
+
+    fn digests(&self) -> BTreeSet<String> {
+        self.pages.values().flatten().cloned().collect()
+    }
+
+    async fn replace(self, service: &Service, digests: BTreeSet<String>) -> Result<(), S3Error> {
+        let emptied = |name: &String| (name.clone(), BTreeSet::new());
+        let mut pages: BTreeMap<_, _> = self.pages.keys().map(emptied).collect();
+        for digest in digests {
+            let name = format!("{}{digest:.2}", self.prefix);
+            pages.entry(name).or_default().insert(digest);
+        }
+        for (name, page) in pages {
+            if self.pages.get(&name) != Some(&page) {
+                service.documents.overwrite(&name, &page).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the imported records that `account` no longer has.
+///
+/// # Errors
+/// `ServiceUnavailable`.
+#[boxed]
+pub async fn removed_iam(
+    service: &Service,
+    account: &str,
+    all: &Directory,
+) -> Result<RemovedIam, S3Error> {
+    let names = DigestSet::read(service, NAMES, account).await?;
+    let ids = DigestSet::read(service, IDS, account).await?.digests();
+    Ok(RemovedIam {
+        digests: &names.digests() - &name_digests(all),
+        has_unnamed: names.pages.is_empty()
+            && !ids.is_subset(&records(all).into_values().collect()),
+    })
+}
+
 /// Marks the records of `account` that the source has as imported, and returns the other records.
 ///
 /// # Errors
@@ -81,38 +158,29 @@ pub async fn record_imported_iam(
     service: &Service,
     account: &str,
     all: &Directory,
-    of_source: &[IamRecord],
+    imported: &ImportedIam,
 ) -> Result<IamDifferences, S3Error> {
-    let of_source: BTreeSet<IamRecord> = of_source.iter().map(folded).collect();
-    let prefix = format!("imports/iam/{}/", digest(account));
-    let stored = service.documents.list(&prefix).await?;
-    let before: BTreeMap<String, BTreeSet<String>> = stored
-        .into_iter()
-        .map(|page| (page.name, page.document))
-        .collect();
-    let mut pages: BTreeMap<_, _> = before
-        .keys()
-        .map(|name| (name.clone(), BTreeSet::new()))
-        .collect();
+    let of_source: BTreeSet<String> = imported.records.iter().map(iam_name_digest).collect();
+    let stored_ids = DigestSet::read(service, IDS, account).await?;
+    let (ids_before, mut ids) = (stored_ids.digests(), BTreeSet::new());
     let mut differences = IamDifferences::default();
     for (record, digest) in records(all) {
-        let page = format!("{prefix}{digest:.2}");
-        if !of_source.contains(&folded(&record)) {
-            if !before
-                .get(&page)
-                .is_some_and(|known| known.contains(&digest))
-            {
+        if !of_source.contains(&iam_name_digest(&record)) {
+            if !ids_before.contains(&digest) {
                 differences.only_here.push(record);
                 continue;
             }
             differences.withdrawn.push(record);
         }
-        pages.entry(page).or_default().insert(digest);
+        ids.insert(digest);
     }
-    for (name, page) in pages {
-        if before.get(&name) != Some(&page) {
-            service.documents.overwrite(&name, &page).await?;
-        }
+    let stored_names = DigestSet::read(service, NAMES, account).await?;
+    let mut names = &stored_names.digests() | &(&of_source & &name_digests(all));
+    // The operator is told to remove these records, so their removal withdraws no access that the source grants.
+    for record in differences.withdrawn.iter().chain(&imported.outdated) {
+        names.remove(&iam_name_digest(record));
     }
+    stored_names.replace(service, names).await?;
+    stored_ids.replace(service, ids).await?;
     Ok(differences)
 }

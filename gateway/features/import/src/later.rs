@@ -9,8 +9,10 @@ use cairn_s3::client::StoredVersion;
 use cairn_s3::head::FromHead as _;
 use cairn_s3::object_headers::ObjectHeaders;
 use cairn_s3::{Code, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId};
+use cairn_service::Service;
 use cairn_service::acls::ObjectRequest;
 use cairn_service::old_store::{ChangedHere, Detail, ImportedVersion};
+use cairn_wire::metadata as wire;
 use http::HeaderMap;
 
 use super::missing::Missing;
@@ -38,7 +40,30 @@ pub(super) struct Changed(tokio::sync::Mutex<Known>);
 #[derive(Debug, Default)]
 struct Known {
     here: ChangedHere,
-    imports: Option<Arc<BTreeSet<String>>>,
+    /// The names of all imports that the cluster remembers.
+    imports: Option<BTreeSet<String>>,
+}
+
+impl Changed {
+    /// Reads the change log of a bucket up to its end, and returns what `ask` finds in it.
+    pub(super) async fn inspect<T>(
+        &self,
+        service: &Service,
+        bucket: &wire::Bucket,
+        ask: impl FnOnce(&ChangedHere) -> T,
+    ) -> Result<T, S3Error> {
+        let Known { here, imports } = &mut *self.0.lock().await;
+        let imports = match imports {
+            Some(imports) => imports,
+            None => {
+                let names = cairn_job_runner::names_of_kind(service, "import").await?;
+                imports.insert(names.into_iter().collect())
+            }
+        };
+        let is_import = |name: &str| name.starts_with(USUAL_NAME) || imports.contains(name);
+        service.read_changed_here(here, bucket, is_import).await?;
+        Ok(ask(here))
+    }
 }
 
 /// The lock that a version should have here.
@@ -222,18 +247,10 @@ impl Transfer<'_> {
         let Some(job) = job else {
             return Ok(true);
         };
-        let mut known = job.changed.0.lock().await;
-        let imports = match &known.imports {
-            Some(imports) => Arc::clone(imports),
-            None => {
-                let imports = Arc::new(self.imports().await?);
-                known.imports = Some(Arc::clone(&imports));
-                imports
-            }
-        };
-        let is_import = |name: &str| name.starts_with(USUAL_NAME) || imports.contains(name);
-        let (service, Missing { access, key, .. }) = (self.service, missing);
-        let changed = service.was_changed(&mut known.here, access, key, here, detail, is_import);
+        let was_changed = |changed: &ChangedHere| changed.was_changed(&missing.key, here, detail);
+        let changed = job
+            .changed
+            .inspect(self.service, missing.access.bucket(), was_changed);
         match changed.await? {
             Some(was_changed) => Ok(!was_changed),
             None => {
@@ -249,12 +266,6 @@ impl Transfer<'_> {
                 Err(S3Error::because(Code::InvalidRequest, message))
             }
         }
-    }
-
-    /// Returns the names of all imports that the cluster remembers.
-    async fn imports(&self) -> Result<BTreeSet<String>, S3Error> {
-        let names = cairn_job_runner::names_of_kind(self.service, "import").await?;
-        Ok(names.into_iter().collect())
     }
 }
 

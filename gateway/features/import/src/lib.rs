@@ -19,6 +19,7 @@ mod blocked;
 mod bucket;
 mod compare;
 mod conditions;
+mod deletions;
 mod dry_run;
 mod encryption;
 mod handover;
@@ -66,7 +67,7 @@ use serde_json::Value;
 use self::bucket::{Bucket, ClientObjectSearch, ClientObjects};
 pub use self::compare::Compare;
 use self::encryption::MissingKeys;
-pub use self::iam::record_imported_iam;
+pub use self::iam::{iam_name_digest, record_imported_iam, removed_iam};
 pub use self::import_all::MovedBuckets;
 use self::later::Changed;
 use self::live::Known;
@@ -74,7 +75,7 @@ use self::object::{Moved, Transfer};
 use self::omissions::{BucketOmissions, FailedObjects, Pass};
 pub use self::omissions::{accept_omissions, list_omissions, record_omissions};
 pub use self::pass_on::PassedOn;
-use self::record::SourceId;
+use self::record::{ImportRecord, SourceId};
 pub use self::recovery::Recovery;
 use self::settings::SourceBucket;
 use self::step::ImportStep;
@@ -144,6 +145,9 @@ struct Specification {
     /// other store.
     #[serde(default)]
     live: bool,
+    /// Whether versions that were deleted here since an earlier import are copied again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    restore_deleted: bool,
     /// Whether the bucket takes the place of a bucket on MinIO's volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     takeover: bool,
@@ -762,6 +766,9 @@ impl Kind for Import {
             let message = "A live import is about the whole bucket, not about a prefix.";
             return Err(S3Error::because(Code::InvalidArgument, message));
         }
+        if specification.live && !specification.restore_deleted {
+            deletions::check_live(service, &to).await?;
+        }
         if specification.from == MINIO_VOLUME {
             if !submission.origin.user.is_operator() {
                 let message = "Only the root user may read MinIO's volume.";
@@ -815,6 +822,7 @@ impl Kind for Import {
                 .open_store(work.service, &specification, sealed)
                 .await?,
             entry: specification.source_id().entry(work.service, &to).await?,
+            handovers: ImportRecord::handovers(work.service, &to).await?,
             to,
             changed: self.changed(work.name),
             specification,

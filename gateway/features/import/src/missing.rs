@@ -15,6 +15,7 @@ use cairn_service::objects::DeleteObject;
 use cairn_wire::metadata::Versioning;
 
 use super::conditions::{Newest, unchanged};
+use super::deletions;
 use super::history::{self, Held, History, Provenance, StandIn};
 use super::object::Transfer;
 use super::plan;
@@ -36,7 +37,7 @@ pub(super) struct Missing<'a> {
     pub(super) common: Vec<(&'a StoredVersion, Held)>,
     /// The versions that could not be copied, although newer ones are here now.
     pub(super) lost: Vec<&'a StoredVersion>,
-    /// Why versions that a client's write hides are reported to the operator.
+    /// Why versions that a client's write hides, or that a client has deleted, are reported to the operator.
     pub(super) conflict: Option<S3Error>,
     /// The delete markers for some of `versions`, with their positions in it.
     pub(super) waiting: Vec<StandIn>,
@@ -100,32 +101,16 @@ impl Transfer<'_> {
         &self,
         versions: &'v [StoredVersion],
     ) -> Result<Option<Missing<'v>>, S3Error> {
-        let (Some(first), Some(last)) = (versions.first(), versions.last()) else {
+        let Some(first) = versions.first() else {
             return Ok(None);
         };
         let key = ObjectKey::parse(first.key.clone())?;
         let access = self.access(&key).await?;
-        let (mut held, mut history) = self.compare(&access, &key, versions).await?;
+        let (held, history) = self.compare(&access, &key, versions).await?;
         let mut had_object = held.last().is_some_and(|newest| !newest.is_delete_marker);
-        for _ in 0..UNDONE_MAX {
-            // The object is visible again in the other store, which has removed a delete marker.
-            let is_undone = history.is_newest_withdrawn
-                && history.is_present(versions.len() - 1)
-                && !last.is_delete_marker;
-            match held.last() {
-                Some(marker)
-                    if is_undone
-                        && marker.is_delete_marker
-                        && self.remove(&key, marker.id).await? => {}
-                _ => break,
-            }
-            if self.is_dry_run {
-                held.pop();
-                history = History::new(versions, &held);
-            } else {
-                (held, history) = self.compare(&access, &key, versions).await?;
-            }
-        }
+        let (held, history) = self
+            .remove_undone_markers(&access, &key, versions, (held, history))
+            .await?;
         let mut done = history.done;
         if let ([listed], Some(newest)) = (versions, held.last())
             && history::differs_in_etag(listed, newest)
@@ -133,14 +118,21 @@ impl Transfer<'_> {
         {
             done = 1;
         }
+        let hidden = history.hidden.iter().filter_map(|at| versions.get(*at));
+        let hidden: Vec<&StoredVersion> = hidden.collect();
+        let mut conflict = self.conflict(&access, &hidden, &held).await?;
+        let absent = history.absent(done).filter_map(|at| versions.get(at));
+        if let Some(deleted) = self.deleted_here(&access, &key, absent).await? {
+            // Two deletions agree.
+            let has_only_markers = versions.iter().skip(done).all(|one| one.is_delete_marker);
+            conflict = (had_object || !has_only_markers).then(|| deletions::conflict(deleted));
+            done = versions.len();
+        }
         let (here, missing) = versions.split_at_checked(done).unwrap_or((versions, &[]));
         if !missing.is_empty() {
             let earlier = self.had_object_before_job(&access, &key, &held).await?;
             had_object = earlier.unwrap_or(had_object);
         }
-        let hidden = history.hidden.iter().filter_map(|at| versions.get(*at));
-        let hidden: Vec<&StoredVersion> = hidden.collect();
-        let conflict = self.conflict(&access, &hidden, &held).await?;
         let lost = history.lost().into_iter();
         let waiting = history.waiting().into_iter().filter_map(|stand_in| {
             let at = stand_in.at.checked_sub(done)?;
@@ -167,6 +159,35 @@ impl Transfer<'_> {
             access,
             key,
         }))
+    }
+
+    /// Removes the newest delete markers if the source has removed them, so that the object is visible again.
+    async fn remove_undone_markers(
+        &self,
+        access: &BucketAccess,
+        key: &ObjectKey,
+        versions: &[StoredVersion],
+        (mut held, mut history): (Vec<Held>, History),
+    ) -> Result<(Vec<Held>, History), S3Error> {
+        for _ in 0..UNDONE_MAX {
+            let is_undone = history.is_newest_withdrawn
+                && versions.last().is_some_and(|last| !last.is_delete_marker)
+                && history.is_present(versions.len() - 1);
+            match held.last() {
+                Some(marker)
+                    if is_undone
+                        && marker.is_delete_marker
+                        && self.remove(key, marker.id).await? => {}
+                _ => break,
+            }
+            if self.is_dry_run {
+                held.pop();
+                history = History::new(versions, &held);
+            } else {
+                (held, history) = self.compare(access, key, versions).await?;
+            }
+        }
+        Ok((held, history))
     }
 
     /// See [`Handovers::conflict`](super::handover::Handovers::conflict). Only jobs report conflicts.

@@ -101,6 +101,17 @@ impl ImportRecord {
         Ok(stored.document.belonging_to(bucket))
     }
 
+    /// Returns the handovers of a bucket that may not exist.
+    pub(crate) async fn handovers(
+        service: &Service,
+        name: &BucketName,
+    ) -> Result<Handovers, S3Error> {
+        Ok(match service.bucket(name).await? {
+            Some(bucket) => Self::read(service, &bucket).await?.handovers,
+            None => Handovers::default(),
+        })
+    }
+
     fn belonging_to(self, bucket: &wire::Bucket) -> Self {
         if self.bucket_id == bucket.id {
             self

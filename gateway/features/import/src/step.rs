@@ -10,7 +10,7 @@ use cairn_s3::{BucketName, S3Error, Timestamp};
 use cairn_service::access::Entry;
 
 use super::encryption::MissingKeys;
-use super::handover::Handover;
+use super::handover::{Handover, Handovers};
 use super::later::{Changed, Job};
 use super::object::{Moved, Transfer};
 use super::record::ImportRecord;
@@ -24,6 +24,8 @@ pub(super) struct ImportStep {
     pub(super) to: BucketName,
     pub(super) entry: Entry,
     pub(super) changed: Arc<Changed>,
+    /// The handovers at the start of the step.
+    pub(super) handovers: Handovers,
 }
 
 /// Whether versions that cannot be copied now are tried again.
@@ -62,25 +64,30 @@ impl ImportStep {
             return Ok(());
         }
         let source_ms = cursor.source_began_ms.unwrap_or(u64::MAX);
-        self.hand_over(self.work.work().submitted, source_ms).await
+        self.hand_over(self.handover(self.work.work().submitted, source_ms))
+            .await
     }
 
     /// Records that all keys were transferred. What the source has written since the start may have been missed.
     pub(super) async fn hand_over_at_end(&self, cursor: &Cursor) -> Result<(), S3Error> {
         let now = Timestamp::from_millis(self.work.work().service.metadata_time().await?);
         let began_ms = cursor.source_began_ms.unwrap_or(u64::MAX);
-        self.hand_over(now, began_ms.min(cursor.latest_listed_ms))
-            .await
+        let handover = self.handover(now, began_ms.min(cursor.latest_listed_ms));
+        self.hand_over(handover.after_copying()).await
     }
 
-    async fn hand_over(&self, here: Timestamp, source_ms: u64) -> Result<(), S3Error> {
-        let (service, specification) = (self.work.work().service, &self.specification);
-        let handover = Handover::new(
+    fn handover(&self, here: Timestamp, source_ms: u64) -> Handover {
+        let specification = &self.specification;
+        Handover::new(
             &specification.source_id(),
             &specification.prefix,
             here,
             source_ms,
-        );
+        )
+    }
+
+    async fn hand_over(&self, handover: Handover) -> Result<(), S3Error> {
+        let service = self.work.work().service;
         match service.bucket(&self.to).await? {
             Some(bucket) => {
                 ImportRecord::update(service, &bucket, |record| record.handovers.add(handover))

@@ -6,10 +6,11 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use cairn_api::imports::{
     AcceptedOmissions, FoundOmissions, IamDifferences, ImportedIam, OmissionList, OtherBuckets,
-    OtherStore,
+    OtherStore, RemovedIam,
 };
 use cairn_iam::QueryError;
-use cairn_identity::iam::{self, Account, Target};
+use cairn_identity::Origin;
+use cairn_identity::iam::{self, Account, Directory, Target};
 use cairn_import::MovedBuckets;
 use cairn_requests::json;
 use http::{Request, Response, StatusCode};
@@ -23,7 +24,14 @@ use crate::state::AdminState;
 const RECORDS_LEN_MAX: u64 = 4 << 20;
 
 #[derive(OpenApi)]
-#[openapi(paths(buckets, record_iam, omissions, record_omissions, accept_omissions))]
+#[openapi(paths(
+    buckets,
+    removed_iam,
+    record_iam,
+    omissions,
+    record_omissions,
+    accept_omissions
+))]
 pub(super) struct Description;
 
 /// Lists the buckets of another store, which can be imported
@@ -53,6 +61,38 @@ pub(crate) async fn buckets(
     reply(StatusCode::OK, &buckets)
 }
 
+async fn directory(
+    gateway: &AdminState,
+    origin: &Origin,
+    account: &str,
+) -> Result<Directory, QueryError> {
+    let read = iam::Request::plain("iam:GetAccountAuthorizationDetails", Target::Account);
+    let identities = &gateway.service.identities;
+    let all = identities.administer(
+        origin,
+        Account::Named(account),
+        &read,
+        |all| Ok(all.clone()),
+    );
+    Ok(all.await?)
+}
+
+/// Lists the imported IAM records that were removed from the account
+#[utoipa::path(
+    get, path = "/v1/import/iam/{account}", operation_id = "removedIam", tag = "accounts",
+    responses((status = 200, body = RemovedIam))
+)]
+pub(crate) async fn removed_iam(
+    State(gateway): State<Arc<AdminState>>,
+    Path(account): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let (_, origin) = admit_if(|_| Ok(()), &gateway, request, RECORDS_LEN_MAX).await?;
+    let all = directory(&gateway, &origin, &account).await?;
+    let removed = cairn_import::removed_iam(&gateway.service, &account, &all).await?;
+    reply(StatusCode::OK, &removed)
+}
+
 /// Marks IAM records as imported, and lists the other records of the account
 #[utoipa::path(
     post, path = "/v1/import/iam/{account}", operation_id = "recordImportedIam", tag = "accounts",
@@ -66,17 +106,9 @@ pub(crate) async fn record_iam(
 ) -> Result<Response<Body>, ApiError> {
     let (document, origin) = admit_if(|_| Ok(()), &gateway, request, RECORDS_LEN_MAX).await?;
     let imported: ImportedIam = json::read(&document, "IAM records").map_err(ApiError::invalid)?;
-    let service = &gateway.service;
-    let read = iam::Request::plain("iam:GetAccountAuthorizationDetails", Target::Account);
-    let all = service
-        .identities
-        .administer(&origin, Account::Named(&account), &read, |all| {
-            Ok(all.clone())
-        })
-        .await
-        .map_err(QueryError::from)?;
+    let all = directory(&gateway, &origin, &account).await?;
     let differences =
-        cairn_import::record_imported_iam(service, &account, &all, &imported.records).await?;
+        cairn_import::record_imported_iam(&gateway.service, &account, &all, &imported).await?;
     reply(StatusCode::OK, &differences)
 }
 

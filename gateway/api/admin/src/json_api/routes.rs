@@ -201,6 +201,7 @@ routes! {
     get "/v1/jobs/{name}/failures" [PoliciesOr(ReadJobs)] jobs::failures;
     post "/v1/jobs/{name}/{change}" [PoliciesOr(ManageJobs)] jobs::steer;
     post "/v1/import/buckets" [Operator(ControlImports)] imports::buckets;
+    get "/v1/import/iam/{account}" [Operator(ControlAccounts)] imports::removed_iam;
     post "/v1/import/iam/{account}" [Operator(ControlAccounts)] imports::record_iam;
     get "/v1/import/omissions" [Operator(ControlImports)] imports::omissions;
     post "/v1/import/omissions" [Operator(ControlImports)] imports::record_omissions;

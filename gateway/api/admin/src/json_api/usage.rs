@@ -67,6 +67,7 @@ fn message(usage: usage::Usage) -> Usage {
             versions: usage.quota.versions,
         },
         counting: usage.is_counting,
+        importing: false,
     }
 }
 
@@ -109,7 +110,15 @@ async fn list(
     admit(gateway, request).await?;
     let after = query.get("after").unwrap_or_default();
     let page = gateway.service.list_usage(holders, after).await?;
-    let usages = page.usages.into_iter().map(message).collect();
+    let importing = match holders {
+        Holders::Buckets => gateway.service.importing_buckets().await?,
+        Holders::Accounts => Vec::new(),
+    };
+    let usages = page.usages.into_iter().map(|usage| Usage {
+        importing: importing.contains(&usage.name),
+        ..message(usage)
+    });
+    let usages = usages.collect();
     reply(
         StatusCode::OK,
         &UsagePage {
@@ -134,15 +143,23 @@ pub(crate) async fn bucket(
     let (parts, _) = request.into_parts();
     let caller = Caller::admit(&gateway.authenticator, parts, Some(Scope::Status)).await?;
     let bucket = BucketName::parse(&bucket)?;
-    if oversees(&gateway.service, &caller.origin, OperatorAction::ReadUsage) {
-        return answer(gateway.service.any_bucket_usage(&bucket).await?);
-    }
-    let request = BucketRequest::new(&caller.origin, &bucket);
-    let access = gateway
-        .service
-        .authorize(&request, BucketAction::ReadUsage)
-        .await?;
-    answer(gateway.service.bucket_usage(&access).await?)
+    let service = &gateway.service;
+    let usage = if oversees(service, &caller.origin, OperatorAction::ReadUsage) {
+        service.any_bucket_usage(&bucket).await?
+    } else {
+        let request = BucketRequest::new(&caller.origin, &bucket);
+        let access = service.authorize(&request, BucketAction::ReadUsage).await?;
+        service.bucket_usage(&access).await?
+    };
+    let importing = match service.bucket(&bucket).await? {
+        Some(bucket) => service.unfinished_import(&bucket).await?.is_some(),
+        None => false,
+    };
+    let usage = Usage {
+        importing,
+        ..message(usage)
+    };
+    reply(StatusCode::OK, &usage)
 }
 
 /// Replaces the quota of a bucket

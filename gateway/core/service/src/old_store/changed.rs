@@ -1,9 +1,11 @@
 //! Finds out what was changed here about versions that were imported.
 //!
 //! Tags, locks and annotations change without a new version, and no time tells when. The change log does: an import
-//! brings the later changes of the old store only if the same was not changed here since.
+//! brings the later changes of the old store only if the same was not changed here since. The log also tells a deleted key
+//! from a key that never arrived.
 
 use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hasher as _};
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
@@ -14,7 +16,7 @@ use cairn_wire::metadata::ChangeEvent;
 use crate::access::StoreAccess;
 use crate::changes::{ChangeReader, Start};
 use crate::objects::{Version, to_bytes};
-use crate::{BucketAccess, Service, attributes};
+use crate::{Service, attributes};
 
 /// The changes that are read at once.
 const PAGE: u32 = 1_000;
@@ -43,13 +45,55 @@ pub struct ImportedVersion {
     row_version: Bytes,
 }
 
-/// The changes of details that people and applications have made in a bucket.
+/// The changes of details, and the deletions, that people and applications have made in a bucket.
 #[derive(Debug, Default)]
 pub struct ChangedHere {
     reader: Option<ChangeReader>,
     /// The time since which the change log is complete.
     since: Option<Timestamp>,
     changes: BTreeSet<(Bytes, Bytes, Detail)>,
+    /// The digests of the keys that have permanently lost a version.
+    deletions: BTreeSet<u64>,
+}
+
+impl ChangedHere {
+    /// Returns whether a detail of a version was changed, or `None` if the change log does not reach back to its import.
+    #[must_use]
+    pub fn was_changed(
+        &self,
+        key: &ObjectKey,
+        version: &ImportedVersion,
+        detail: Detail,
+    ) -> Option<bool> {
+        let change = (to_bytes(key), version.row_version.clone(), detail);
+        let was_changed = self.changes.contains(&change);
+        (was_changed || self.reaches(version.committed)).then_some(was_changed)
+    }
+
+    /// Returns whether a version of `key` may have been permanently deleted since `time`.
+    #[must_use]
+    pub fn may_have_deleted(&self, key: &ObjectKey, time: Timestamp) -> bool {
+        self.deletions
+            .contains(&key_digest(key.as_str().as_bytes()))
+            || !self.reaches(time)
+    }
+
+    /// Returns whether a version of any key may have been permanently deleted since `time`.
+    #[must_use]
+    pub fn may_have_deleted_any(&self, time: Timestamp) -> bool {
+        !self.deletions.is_empty() || !self.reaches(time)
+    }
+
+    fn reaches(&self, time: Timestamp) -> bool {
+        self.since.is_some_and(|since| since <= time)
+    }
+}
+
+/// Millions of keys can have been deleted, and a collision only causes a needless conflict.
+fn key_digest(key: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(key);
+    hasher.finish()
 }
 
 /// Returns what a change is about, unless it makes another version.
@@ -90,44 +134,20 @@ impl Service {
         }))
     }
 
-    /// Returns whether a detail of a version was changed here, or `None` if the change log does not reach back to
-    /// its import. `is_import` tells whether a job with this name is an import, whose own changes do not count.
+    /// Reads the change log up to its end. `is_import` tells whether a job with this name is an import, whose own changes
+    /// do not count.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
-    pub async fn was_changed(
+    pub async fn read_changed_here(
         &self,
         known: &mut ChangedHere,
-        access: &BucketAccess,
-        key: &ObjectKey,
-        version: &ImportedVersion,
-        detail: Detail,
-        is_import: impl Fn(&str) -> bool,
-    ) -> Result<Option<bool>, S3Error> {
-        self.read_details(known, access, is_import).await?;
-        let change = (to_bytes(key), version.row_version.clone(), detail);
-        Ok(if known.changes.contains(&change) {
-            Some(true)
-        } else {
-            known
-                .since
-                .filter(|since| version.committed >= *since)
-                .map(|_| false)
-        })
-    }
-
-    async fn read_details(
-        &self,
-        known: &mut ChangedHere,
-        access: &BucketAccess,
+        bucket: &wire::Bucket,
         is_import: impl Fn(&str) -> bool,
     ) -> Result<(), S3Error> {
         if known.reader.is_none() {
             known.since = Some(self.oldest_change().await?);
-            known.reader = Some(
-                self.begin_changes(access.bucket().id, Start::Oldest)
-                    .await?,
-            );
+            known.reader = Some(self.begin_changes(bucket.id, Start::Oldest).await?);
         }
         let Some(reader) = &mut known.reader else {
             return Ok(());
@@ -138,11 +158,19 @@ impl Service {
                 known.since = Some(Timestamp::from_millis(self.clock.wall()));
             }
             let is_last = page.changes.is_empty();
-            let others = page.changes.iter().filter(|one| !is_import(&one.request));
-            let details = others.filter_map(|one: &std::sync::Arc<wire::ChangeRecord>| {
-                Some((one.key.clone(), one.version.clone(), detail(one.event())?))
-            });
-            known.changes.extend(details);
+            for change in page.changes.iter().filter(|one| !is_import(&one.request)) {
+                let event = change.event();
+                if let Some(detail) = detail(event) {
+                    known
+                        .changes
+                        .insert((change.key.clone(), change.version.clone(), detail));
+                } else if matches!(
+                    event,
+                    ChangeEvent::ObjectDeleted | ChangeEvent::LifecycleDeleted
+                ) {
+                    known.deletions.insert(key_digest(&change.key));
+                }
+            }
             if is_last {
                 return Ok(());
             }

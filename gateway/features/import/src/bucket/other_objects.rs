@@ -10,6 +10,7 @@ use cairn_service::{Service, listings};
 use serde::{Deserialize, Serialize};
 
 use super::Bucket;
+use crate::handover::Handover;
 use crate::record::ImportRecord;
 use crate::settings::{SettingKind, SettingValue};
 
@@ -80,6 +81,11 @@ impl Bucket<'_> {
             .await
             .map_err(error::of_query)?;
         ImportRecord::update(service, access.bucket(), |record| {
+            let was_finished =
+                record.sources.contains(self.source_id) && record.filling_job.is_none();
+            if was_finished && record.handovers.is_empty() {
+                record.handovers.add(Handover::unrecorded(self.source_id));
+            }
             record.add_source(self.source_id);
             if first.versions.is_empty() {
                 record.filling_job = Some(self.job.to_owned());

@@ -189,7 +189,7 @@ impl BucketOmissions<'_> {
                 failed.conflicts,
                 failed.conflict_keys,
                 "Versions that were not imported because a client has written or deleted their keys in Cairn",
-                "Copy the versions that you need yourself, and accept this entry.",
+                "Its messages say how to take a version of the source. To keep what Cairn has, accept this entry.",
             ),
         ];
         entries.retain(|entry| entry.count > 0);
