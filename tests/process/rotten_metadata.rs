@@ -9,7 +9,7 @@ use cairn_compat_suite::{Call, Signing};
 use cairn_tests::binary;
 use cairn_tests::oracle::Observation;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::s3::{make_bucket, must_put, observe, put};
+use cairn_tests::s3::{make_bucket, must_put, observe, put, send_when_available};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 
@@ -17,6 +17,8 @@ use crate::export::Exported;
 
 const OBJECTS: u32 = 400;
 const ROTTEN: u32 = 200;
+/// Only the row of that object contains this text, whereas the change log has its ETag too.
+const MARK: &str = "~Z!Q^X|J~V!W^K|Y";
 
 fn path(number: u32) -> String {
     format!("rotting/{number:03}")
@@ -26,25 +28,32 @@ fn content(number: u32) -> Vec<u8> {
     number.to_be_bytes().repeat(20)
 }
 
-/// Flips a bit in the row of the object with this ETag. The row contains the ETag.
-fn rot(disk: &Path, etag: &str) {
-    let etag = etag.trim_matches('"').as_bytes();
-    let files = |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().flatten();
-    let trees = files(&disk.join("metadata/gen-1"));
-    let tables = trees.flat_map(|tree| files(&tree.path().join("tables")));
-    let found = tables.filter_map(|table| {
-        let bytes = std::fs::read(table.path()).expect("the table is readable");
-        let mut windows = bytes.windows(etag.len());
-        let at = windows.position(|window| window == etag)?;
-        Some((table.path(), bytes, at))
-    });
-    // After a merge, the row can also be in a table that the next start discards.
-    let found: Vec<_> = found.collect();
-    assert!(!found.is_empty(), "no table contains the row");
-    for (path, mut bytes, at) in found {
-        *bytes.get_mut(at).expect("the offset is in the file") ^= 1;
-        std::fs::write(path, bytes).expect("the file is writable");
+fn fill(server: &Server<'_>) {
+    make_bucket(&server.client, "rotting");
+    for number in 0..OBJECTS {
+        let mut call = put(&path(number), content(number));
+        if number == ROTTEN {
+            call = call.header("x-amz-meta-mark", MARK);
+        }
+        assert_eq!(send_when_available(&server.client, &call).status, 200);
     }
+}
+
+/// Flips a bit in the marked row, in every file of a folder. Returns the number of damaged files.
+fn rot(folder: &Path) -> usize {
+    let mut damaged = 0;
+    for file in folder.read_dir().into_iter().flatten().flatten() {
+        let mut bytes = std::fs::read(file.path()).unwrap_or_default();
+        let at = bytes
+            .windows(MARK.len())
+            .position(|window| window == MARK.as_bytes());
+        if let Some(byte) = at.and_then(|at| bytes.get_mut(at)) {
+            *byte ^= 1;
+            std::fs::write(file.path(), bytes).expect("the file is writable");
+            damaged += 1;
+        }
+    }
+    damaged
 }
 
 /// A stopped server with a damaged row.
@@ -55,18 +64,12 @@ fn rotten() -> Site {
 }
 
 fn fill_and_rot(site: &Site, server: Server<'_>) {
-    make_bucket(&server.client, "rotting");
-    for number in 0..OBJECTS {
-        must_put(&server.client, &path(number), &content(number));
-    }
-    let Ok(Observation::Present { etag, .. }) = observe(&server.client, &path(ROTTEN)) else {
-        panic!("it was put");
-    };
+    fill(&server);
     server.stop();
-    rot(
-        site.directories.first().expect("the directory exists"),
-        &etag,
-    );
+    let dir = site.directories.first().expect("the directory exists");
+    // A start uses these tables, and discards the result of a later merge.
+    let damaged = rot(&dir.join("metadata/gen-1/kept/rows"));
+    assert!(damaged > 0, "no table contains the row");
 }
 
 /// Zeroes a sector of the log, so that the store cannot be rebuilt from it.
@@ -159,28 +162,10 @@ fn must_name_the_damage(server: &Server<'_>) {
     });
 }
 
-/// Flips a bit in the first row with this ETag, in every file of a folder.
-fn rot_all(folder: &Path, etag: &[u8]) {
-    for file in folder.read_dir().into_iter().flatten().flatten() {
-        let mut bytes = std::fs::read(file.path()).unwrap_or_default();
-        let at = bytes.windows(etag.len()).position(|window| window == etag);
-        if let Some(byte) = at.and_then(|at| bytes.get_mut(at)) {
-            *byte ^= 1;
-            std::fs::write(file.path(), bytes).expect("the file is writable");
-        }
-    }
-}
-
 /// Fills a store, backs it up, and damages a row in the store and in all checkpoints. The log no longer has that row.
 fn lose_table(site: &Site, backup: &Path) {
     let server = site.start();
-    make_bucket(&server.client, "rotting");
-    for number in 0..OBJECTS {
-        must_put(&server.client, &path(number), &content(number));
-    }
-    let Ok(Observation::Present { etag, .. }) = observe(&server.client, &path(ROTTEN)) else {
-        panic!("it was put");
-    };
+    fill(&server);
     eventually("the log is purged", HANG_LIMIT, || {
         must_put(&server.client, &path(0), &content(0));
         must_run(server.admin(&["backup", "--incremental"]).arg(backup));
@@ -199,7 +184,7 @@ fn lose_table(site: &Site, backup: &Path) {
     server.stop();
     for dir in &site.directories {
         for folder in ["metadata/snapshots", "metadata/gen-1/kept/rows"] {
-            rot_all(&dir.join(folder), etag.trim_matches('"').as_bytes());
+            rot(&dir.join(folder));
         }
     }
 }
