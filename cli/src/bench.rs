@@ -26,7 +26,7 @@ use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 
 use self::address::StoreAddress;
-use self::load::{Load, Tally, Target, Window};
+use self::load::{BodySigning, Load, Tally, Target, Window};
 use self::plan::{Each, Plan};
 use self::processes::Usage;
 use self::report::{Measured, Report};
@@ -82,7 +82,13 @@ impl<'a> Bench<'a> {
                 keys,
                 clients: args.clients,
                 threads: args.threads.map_or_else(cpus, usize::from),
-                signed: args.signed,
+                signing: if args.signed_chunks {
+                    BodySigning::Chunks
+                } else if args.signed {
+                    BodySigning::Whole
+                } else {
+                    BodySigning::Unsigned
+                },
             },
             clock: RealClock::new(),
         })

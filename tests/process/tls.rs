@@ -82,12 +82,12 @@ fn a_client_below_the_minimum_version_is_refused() {
 }
 
 #[test]
-fn the_benchmark_measures_a_self_signed_server() {
+fn the_benchmark_uploads_signed_chunks_to_a_self_signed_server() {
     let site = self_signed();
     let _server = site.start();
     let mut bench = Command::new(cairn_tests::binary::cairn());
     bench.args(
-        "bench range --size 200KiB --objects 2 --clients 1 --seconds 2 --warm-up 0 --json --dir"
+        "bench range --size 1200KiB --signed-chunks --objects 2 --clients 1 --seconds 2 --warm-up 0 --json --dir"
             .split(' '),
     );
     cairn_tests::server::give_credentials(bench.args(&site.directories));

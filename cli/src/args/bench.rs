@@ -96,6 +96,9 @@ pub(crate) struct BenchArgs {
     /// Sign the hash of every request body, as clients do over plain HTTP, instead of sending `UNSIGNED-PAYLOAD`
     #[arg(long)]
     pub(crate) signed: bool,
+    /// Send request bodies in signed chunks of 64 KiB, as MinIO's warp does over plain HTTP
+    #[arg(long, conflicts_with = "signed")]
+    pub(crate) signed_chunks: bool,
     /// Process IDs of the server on this machine, for reporting CPU time and memory
     #[arg(
         long,

@@ -1,5 +1,7 @@
 //! The bodies that one client sends.
 
+use std::collections::BTreeMap;
+
 use cairn_digest::Sha256;
 use cairn_world::Entropy as _;
 use cairn_world::real::OsEntropy;
@@ -7,12 +9,16 @@ use cairn_world::real::OsEntropy;
 /// Size of the repeated block of a body. Every block begins with the number of the body and its own offset, so that no
 /// two blocks have the same hash.
 pub(super) const BLOCK: usize = 1 << 20;
+/// Size of a signed chunk.
+pub(super) const CHUNK: usize = 64 << 10;
 
 /// A block of random bytes, which is only as long as the bodies so far have needed.
 #[derive(Debug)]
 pub(super) struct Bodies {
     random: u64,
     block: Vec<u8>,
+    /// The hashes of the chunks that are equal in all blocks, by their offset in the block.
+    hashes: BTreeMap<usize, [u8; 32]>,
 }
 
 impl Bodies {
@@ -21,6 +27,7 @@ impl Bodies {
         Self {
             random: OsEntropy.next_u64() | 1,
             block: Vec::new(),
+            hashes: BTreeMap::new(),
         }
     }
 
@@ -38,6 +45,19 @@ impl Bodies {
             *to = *from;
         }
         self.block.get(..wanted).unwrap_or_default()
+    }
+
+    /// The chunk at offset `at` of a body, and its hash.
+    pub(super) fn chunk(&mut self, number: u64, len: u64, at: u64) -> (&[u8], [u8; 32]) {
+        let block_at = at - at % BLOCK as u64;
+        let start = usize::try_from(at - block_at).unwrap_or(0);
+        let end = self.block(number, len, block_at).len().min(start + CHUNK);
+        let chunk = self.block.get(start..end).unwrap_or_default();
+        let hash = || Sha256::of(chunk);
+        if start == 0 || chunk.len() < CHUNK {
+            return (chunk, hash());
+        }
+        (chunk, *self.hashes.entry(start).or_insert_with(hash))
     }
 
     /// The hash of body `number` in hexadecimal.

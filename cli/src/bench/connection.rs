@@ -2,11 +2,13 @@
 
 use std::io::{Error, ErrorKind};
 
+use cairn_digest::Sha256;
 use rustix::net::{RecvFlags, recv};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Interest};
 
 use super::address::StoreAddress;
-use super::bodies::{BLOCK, Bodies};
+use super::bodies::{BLOCK, Bodies, CHUNK};
+use super::signer::ChunkSigner;
 use crate::client::StoreStream;
 
 /// Most bytes of a body that one system call discards.
@@ -69,9 +71,14 @@ impl Connection {
         head: &mut Vec<u8>,
         bodies: &mut Bodies,
         (number, len): (u64, u64),
+        chunks: Option<ChunkSigner>,
         head_only: bool,
     ) -> Result<Answer, Error> {
-        let Err(error) = self.send(head, bodies, number, len).await else {
+        let sent = match chunks {
+            Some(signer) => self.send_chunks(head, bodies, (number, len), signer).await,
+            None => self.send(head, bodies, number, len).await,
+        };
+        let Err(error) = sent else {
             return self.answer(head_only).await;
         };
         // A server may refuse an upload and close the connection before it has read the body.
@@ -100,6 +107,25 @@ impl Connection {
             self.write(bodies.block(number, len, at)).await?;
         }
         Ok(())
+    }
+
+    async fn send_chunks(
+        &mut self,
+        out: &mut Vec<u8>,
+        bodies: &mut Bodies,
+        (number, len): (u64, u64),
+        mut signer: ChunkSigner,
+    ) -> Result<(), Error> {
+        for at in (0..len).step_by(CHUNK) {
+            if out.len() >= BUFFER {
+                self.write(out).await?;
+                out.clear();
+            }
+            let (chunk, hash) = bodies.chunk(number, len, at);
+            signer.append(chunk, hash, out);
+        }
+        signer.append(&[], Sha256::of(b""), out);
+        self.write(out).await
     }
 
     async fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
@@ -278,7 +304,6 @@ fn head(bytes: &[u8]) -> Result<Option<(usize, Head)>, Error> {
 
 #[cfg(test)]
 mod tests {
-    use cairn_digest::Sha256;
     use tokio::net::TcpListener;
 
     use super::*;
@@ -335,7 +360,7 @@ mod tests {
         let mut answered = Vec::new();
         for number in (0..).take(calls) {
             let mut head = b"HEAD\r\n".to_vec();
-            let call = connection.call(&mut head, &mut bodies, (number, len), false);
+            let call = connection.call(&mut head, &mut bodies, (number, len), None, false);
             answered.push(call.await);
         }
         drop(connection);
@@ -399,7 +424,7 @@ mod tests {
             stream.write_all(&response).await.unwrap();
         };
         let (mut head, mut bodies) = (b"HEAD\r\n".to_vec(), Bodies::new());
-        let call = connection.call(&mut head, &mut bodies, (0, len), false);
+        let call = connection.call(&mut head, &mut bodies, (0, len), None, false);
         tokio::join!(call, server).0
     }
 
@@ -443,7 +468,7 @@ mod tests {
                 stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
             };
             let mut head = Vec::new();
-            let call = connection.call(&mut head, &mut bodies, (3, len as u64), false);
+            let call = connection.call(&mut head, &mut bodies, (3, len as u64), None, false);
             tokio::join!(call, server).0.unwrap();
             assert_eq!(digest, hex::encode(Sha256::of(&received)), "{len}");
         }

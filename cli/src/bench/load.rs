@@ -27,7 +27,7 @@ use super::bodies::Bodies;
 use super::connection::{Answer, Connection};
 use super::latency::Latencies;
 use super::plan::{Plan, Request, Turn};
-use super::signer::{Asked, EMPTY, Signer, UNSIGNED};
+use super::signer::{Asked, EMPTY, STREAMING, Signer, UNSIGNED};
 use crate::Fatal;
 
 /// How long a request is repeated before the load gives up. SeaweedFS needs 20 seconds for the first object of a new
@@ -45,8 +45,15 @@ pub(super) struct Target {
     pub(super) keys: Credentials,
     pub(super) clients: u16,
     pub(super) threads: usize,
-    /// Whether the signature covers the body.
-    pub(super) signed: bool,
+    pub(super) signing: BodySigning,
+}
+
+/// How the signature of a request covers its body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BodySigning {
+    Unsigned,
+    Whole,
+    Chunks,
 }
 
 /// The time in which answers count.
@@ -379,13 +386,16 @@ impl<'a> Client<'a> {
         };
         let (body, len) = asked.body.unwrap_or_default();
         let hash;
-        let digest = match asked.body {
-            None => EMPTY,
-            Some(_) if target.signed => {
+        let digest = match (asked.body, target.signing) {
+            (None, _) => EMPTY,
+            // A bucket is created without a body, and stores expect no chunks there.
+            (Some(_), BodySigning::Chunks) if len == 0 => EMPTY,
+            (Some(_), BodySigning::Chunks) => STREAMING,
+            (Some(_), BodySigning::Whole) => {
                 hash = self.bodies.digest(body, len);
                 hash.as_str()
             }
-            Some(_) => UNSIGNED,
+            (Some(_), BodySigning::Unsigned) => UNSIGNED,
         };
         let signed = Asked {
             method: asked.method,
@@ -396,11 +406,17 @@ impl<'a> Client<'a> {
             range: asked.range.as_ref(),
         };
         let now = Timestamp::from_millis(clock.wall());
-        self.signer.write_head(&signed, now, &mut self.head);
+        let chunks = self.signer.write_head(&signed, now, &mut self.head);
         let begun = clock.monotonic();
         let is_head = asked.method == "HEAD";
         let answer = connection
-            .call(&mut self.head, &mut self.bodies, (body, len), is_head)
+            .call(
+                &mut self.head,
+                &mut self.bodies,
+                (body, len),
+                chunks,
+                is_head,
+            )
             .await;
         if answer.as_ref().is_ok_and(|answer| !answer.closes) {
             self.connection = Some(connection);
@@ -438,7 +454,7 @@ mod tests {
             keys,
             clients: 3,
             threads: 2,
-            signed: false,
+            signing: BodySigning::Unsigned,
         };
         let window = Window {
             patience,

@@ -8,8 +8,12 @@ use cairn_objects::Timestamp;
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
+use super::bodies::CHUNK;
+
 /// The value of the digest header if the body is not signed.
 pub(super) const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
+/// The value of the digest header if the body is sent in signed chunks.
+pub(super) const STREAMING: &str = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD";
 /// SHA-256 of an empty body.
 pub(super) const EMPTY: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
@@ -21,7 +25,7 @@ pub(super) struct Asked<'a> {
     pub(super) path: &'a str,
     /// The query in canonical order and encoding. It may be empty.
     pub(super) query: &'a str,
-    /// The hash of the body in hexadecimal, or [`UNSIGNED`].
+    /// The hash of the body in hexadecimal, [`UNSIGNED`] or [`STREAMING`].
     pub(super) digest: &'a str,
     /// Length of the body.
     pub(super) len: u64,
@@ -40,13 +44,58 @@ pub(super) struct Signer {
 /// What all requests of one second share.
 struct Prepared {
     second: u64,
-    /// The canonical request between the hash of the body in the headers and that in its last line.
-    canonical: String,
-    /// The end of the head up to the signature.
-    headers: String,
-    /// The two hashes of the HMAC (RFC 2104). The inner hash has the string to sign without its last line.
+    time: String,
+    /// The authorization header up to the names of the signed headers.
+    authorization: String,
+    of_request: Mac,
+    of_chunk: Mac,
+}
+
+/// The two hashes of an HMAC (RFC 2104). The inner hash has the first three lines of the string to sign.
+#[derive(Clone)]
+struct Mac {
     inner: Sha256,
     outer: Sha256,
+}
+
+impl Mac {
+    fn sign(&self, rest: &[&[u8]]) -> [u8; 64] {
+        let (mut inner, mut outer) = (self.inner.clone(), self.outer.clone());
+        for piece in rest {
+            inner.update(piece);
+        }
+        outer.update(inner.finish());
+        hexadecimal(outer.finish())
+    }
+}
+
+/// Signs the chunks of one body. Each signature covers the previous signature.
+pub(super) struct ChunkSigner {
+    mac: Mac,
+    previous: [u8; 64],
+}
+
+impl ChunkSigner {
+    /// Appends a chunk in its framing. An empty chunk ends the body.
+    pub(super) fn append(&mut self, chunk: &[u8], hash: [u8; 32], out: &mut Vec<u8>) {
+        let hash = hexadecimal(hash);
+        let lines: [&[u8]; 5] = [&self.previous, b"\n", EMPTY.as_bytes(), b"\n", &hash];
+        self.previous = self.mac.sign(&lines);
+        let size = format!("{:x}{SIGNATURE}", chunk.len());
+        for piece in [size.as_bytes(), &self.previous, b"\r\n", chunk, b"\r\n"] {
+            out.extend_from_slice(piece);
+        }
+    }
+}
+
+/// What follows the size of a chunk.
+const SIGNATURE: &str = ";chunk-signature=";
+
+/// The length of a body of `len` bytes in signed chunks.
+fn chunked_len(len: u64) -> u64 {
+    let framed = |len: u64| format!("{len:x}{SIGNATURE}\r\n\r\n").len() as u64 + 64 + len;
+    let (whole, rest) = (len / CHUNK as u64, len % CHUNK as u64);
+    whole * framed(CHUNK as u64) + if rest > 0 { framed(rest) } else { 0 } + framed(0)
 }
 
 impl std::fmt::Debug for Signer {
@@ -65,8 +114,13 @@ impl Signer {
         }
     }
 
-    /// Replaces `out` by the head of a request, including the empty line at its end.
-    pub(super) fn write_head(&mut self, asked: &Asked<'_>, now: Timestamp, out: &mut Vec<u8>) {
+    /// Replaces `out` by the head of a request, including the empty line at its end. Returns the signer of a body in chunks.
+    pub(super) fn write_head(
+        &mut self,
+        asked: &Asked<'_>,
+        now: Timestamp,
+        out: &mut Vec<u8>,
+    ) -> Option<ChunkSigner> {
         let prepared = match &mut self.prepared {
             Some(prepared) if prepared.second == now.seconds() => prepared,
             outdated => outdated.insert(Prepared::new(&self.keys, &self.region, now)),
@@ -79,38 +133,54 @@ impl Signer {
             len,
             range,
         } = *asked;
-        let host = self.host.as_str();
+        let is_chunked = digest == STREAMING;
+        let decoded_len = is_chunked.then(|| len.to_string());
+        let signed = [
+            ("host", Some(self.host.as_str())),
+            ("x-amz-content-sha256", Some(digest)),
+            ("x-amz-date", Some(prepared.time.as_str())),
+            ("x-amz-decoded-content-length", decoded_len.as_deref()),
+            ("x-amz-security-token", self.keys.session_token()),
+        ];
+        let headers = || {
+            signed
+                .iter()
+                .filter_map(|(name, value)| Some((*name, (*value)?)))
+        };
+        let names = headers()
+            .map(|(name, _)| name)
+            .collect::<Vec<_>>()
+            .join(";");
         out.clear();
-        append(out, &[method, "\n", path, "\n", query, "\nhost:", host]);
-        append(
-            out,
-            &[
-                "\nx-amz-content-sha256:",
-                digest,
-                &prepared.canonical,
-                digest,
-            ],
-        );
-        let (mut inner, mut outer) = (prepared.inner.clone(), prepared.outer.clone());
-        inner.update(hexadecimal(Sha256::of(out.as_slice())));
-        outer.update(inner.finish());
+        append(out, &[method, "\n", path, "\n", query, "\n"]);
+        for (name, value) in headers() {
+            append(out, &[name, ":", value, "\n"]);
+        }
+        append(out, &["\n", &names, "\n", digest]);
+        let signature = prepared
+            .of_request
+            .sign(&[&hexadecimal(Sha256::of(out.as_slice()))]);
 
         out.clear();
         let mark = if query.is_empty() { "" } else { "?" };
-        append(
-            out,
-            &[method, " ", path, mark, query, " HTTP/1.1\r\nhost: ", host],
-        );
-        append(out, &["\r\nx-amz-content-sha256: ", digest, "\r\n"]);
+        append(out, &[method, " ", path, mark, query, " HTTP/1.1\r\n"]);
+        for (name, value) in headers() {
+            append(out, &[name, ":", value, "\r\n"]);
+        }
         if matches!(method, "PUT" | "POST") {
+            let len = if is_chunked { chunked_len(len) } else { len };
             append(out, &["content-length: ", &len.to_string(), "\r\n"]);
         }
         if let Some(Range { start, end }) = range {
             append(out, &[&format!("range: bytes={start}-{}\r\n", end - 1)]);
         }
-        append(out, &[&prepared.headers]);
-        out.extend_from_slice(&hexadecimal(outer.finish()));
+        append(out, &[&prepared.authorization, &names, ", Signature="]);
+        out.extend_from_slice(&signature);
         append(out, &["\r\n\r\n"]);
+        is_chunked.then(|| ChunkSigner {
+            mac: prepared.of_chunk.clone(),
+            previous: signature,
+        })
     }
 }
 
@@ -130,25 +200,21 @@ impl Prepared {
             hash.update(block);
             hash
         };
-        let mut inner = keyed(0x36);
-        inner.update(format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n"));
-        let mut signed = "host;x-amz-content-sha256;x-amz-date".to_owned();
-        let mut canonical = format!("\nx-amz-date:{time}\n");
-        let mut headers = format!("x-amz-date: {time}\r\n");
-        if let Some(token) = keys.session_token() {
-            signed.push_str(";x-amz-security-token");
-            canonical.push_str(&format!("x-amz-security-token:{token}\n"));
-            headers.push_str(&format!("x-amz-security-token:{token}\r\n"));
-        }
+        let mac = |algorithm: &str| {
+            let mut inner = keyed(0x36);
+            inner.update(format!("{algorithm}\n{time}\n{scope}\n"));
+            let outer = keyed(0x5c);
+            Mac { inner, outer }
+        };
         let access_key = keys.access_key_id();
         Self {
             second: now.seconds(),
-            canonical: format!("{canonical}\n{signed}\n"),
-            headers: format!(
-                "{headers}authorization: AWS4-HMAC-SHA256 Credential={access_key}/{scope}, SignedHeaders={signed}, Signature="
+            authorization: format!(
+                "authorization: AWS4-HMAC-SHA256 Credential={access_key}/{scope}, SignedHeaders="
             ),
-            inner,
-            outer: keyed(0x5c),
+            of_request: mac("AWS4-HMAC-SHA256"),
+            of_chunk: mac("AWS4-HMAC-SHA256-PAYLOAD"),
+            time,
         }
     }
 }

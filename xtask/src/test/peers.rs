@@ -204,7 +204,7 @@ impl Comparison<'_> {
     ) -> Result<Measured, String> {
         let generate = || self.generate(server, &load.arguments(seconds, warm_up));
         match load.kind {
-            LoadKind::Timed => generate(),
+            LoadKind::Timed | LoadKind::Warp => generate(),
             // All requests lie within the measured time, so the rate includes the time in which a client has finished.
             LoadKind::Uncached => generate().map(|measured| Measured {
                 mean: measured.clients as f64 * 1e6 / measured.per_second,

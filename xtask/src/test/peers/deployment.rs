@@ -43,6 +43,8 @@ pub(super) struct StoreMachine {
 #[derive(Debug)]
 pub(super) struct Deployment {
     pub(super) machines: Vec<StoreMachine>,
+    /// The first machines, which serve S3.
+    endpoints: usize,
     tls: bool,
     processes: Vec<ServerProcess>,
     network: Option<PrivateNetwork>,
@@ -85,6 +87,7 @@ impl Deployment {
             _ => None,
         };
         let deployment = Self {
+            endpoints: machines.len(),
             machines,
             hard_disks,
             tls,
@@ -112,6 +115,12 @@ impl Deployment {
     pub(super) fn certificate(&self) -> Option<PathBuf> {
         self.tls
             .then(|| self.folder.path().join(CERTIFICATES).join("public.crt"))
+    }
+
+    /// The URLs at which the store serves S3.
+    pub(super) fn urls(&self) -> impl Iterator<Item = &str> {
+        let serving = self.machines.iter().take(self.endpoints);
+        serving.map(|machine| machine.url.as_str())
     }
 
     pub(super) fn folder(&self) -> &Path {
@@ -156,17 +165,13 @@ impl Deployment {
         ServerProcess::wait_for_all(&mut self.processes, attempt)
     }
 
-    /// Waits until every machine answers a GET of `path` with success.
+    /// Waits until every endpoint answers a GET of `path` with success.
     fn wait_for_health(&mut self, path: &str) -> Result<(), String> {
         let mut curl = self.command("curl");
         curl.args(["--silent", "--show-error", "--max-time", "30"]);
         curl.args(["--fail", "--fail-early"]);
         curl.envs(self.certificate().map(|file| ("CURL_CA_BUNDLE", file)));
-        curl.args(
-            self.machines
-                .iter()
-                .map(|machine| format!("{}{path}", machine.url)),
-        );
+        curl.args(self.urls().map(|url| format!("{url}{path}")));
         self.wait_for(|| output_of(&mut curl)).map(drop)
     }
 }

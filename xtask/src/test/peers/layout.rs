@@ -15,6 +15,8 @@ pub(super) enum Layout {
     HardDisks,
     /// Three processes with four directories each.
     ThreeMachines,
+    /// Six processes with one directory each. Cairn's are storage nodes behind one gateway.
+    SixNodes,
 }
 
 impl Layout {
@@ -24,6 +26,7 @@ impl Layout {
             Self::SixDirectories,
             Self::HardDisks,
             Self::ThreeMachines,
+            Self::SixNodes,
         ];
         all.into_iter().find(|layout| layout.name() == name)
     }
@@ -34,6 +37,7 @@ impl Layout {
             Self::SixDirectories => "six-directories",
             Self::HardDisks => "hard-disks",
             Self::ThreeMachines => "three-machines",
+            Self::SixNodes => "six-nodes",
         }
     }
 
@@ -41,18 +45,22 @@ impl Layout {
     pub(super) fn obstacle(self) -> Option<String> {
         match self {
             Self::HardDisks => hard_disks::obstacle(),
-            Self::ThreeMachines => network::obstacle(),
+            Self::ThreeMachines | Self::SixNodes => network::obstacle(),
             Self::OneDirectory | Self::SixDirectories => None,
         }
     }
 
     pub(super) fn machines(self) -> u8 {
-        if self == Self::ThreeMachines { 3 } else { 1 }
+        match self {
+            Self::OneDirectory | Self::SixDirectories | Self::HardDisks => 1,
+            Self::ThreeMachines => 3,
+            Self::SixNodes => 6,
+        }
     }
 
     pub(super) fn directories_per_machine(self) -> u8 {
         match self {
-            Self::OneDirectory => 1,
+            Self::OneDirectory | Self::SixNodes => 1,
             Self::SixDirectories | Self::HardDisks => 6,
             Self::ThreeMachines => 4,
         }
@@ -62,7 +70,9 @@ impl Layout {
     pub(super) fn coding(self) -> Option<ErasureCoding> {
         match self {
             Self::OneDirectory => None,
-            Self::SixDirectories | Self::HardDisks => Some(ErasureCoding { data: 4, parity: 2 }),
+            Self::SixDirectories | Self::HardDisks | Self::SixNodes => {
+                Some(ErasureCoding { data: 4, parity: 2 })
+            }
             Self::ThreeMachines => Some(ErasureCoding { data: 8, parity: 4 }),
         }
     }

@@ -7,6 +7,8 @@ use super::file_copy::CopyTool;
 pub(super) enum LoadKind {
     /// `cairn bench` runs for a fixed time.
     Timed,
+    /// The same with the default load of MinIO's `warp`: objects of one size, and signed chunks.
+    Warp,
     /// `cairn bench` reads new objects once each, after the server's files have left the page cache. As in a large store,
     /// no cache can serve an object, and no object becomes popular.
     Uncached,
@@ -42,19 +44,23 @@ const fn load(
     }
 }
 
-pub(super) static LOADS: [Load; 22] = [
+pub(super) static LOADS: [Load; 26] = [
     load("put", "4 KiB", "16", "1000"),
+    load("put", "32 KiB", "16", "1000"),
     load("put", "128 KiB", "8", "1000"),
     load("get", "4 KiB", "16", "1000"),
     load("head", "4 KiB", "16", "1000"),
     load("list", "4 KiB", "4", "1000"),
     load("put", "8 MiB", "8", "8"),
+    load("put", "8 MiB", "64", "8"),
     load("put", "64 MiB", "1", "8"),
     load("put", "64 MiB", "2", "8"),
     load("get", "1 MiB", "4", "64"),
+    load("get", "10 MiB", "20", "100"),
     load("get", "64 MiB", "1", "8"),
     load("get", "64 MiB", "2", "8"),
     load("mixed", "4 KiB", "16", "200"),
+    load("mixed", "10 MiB", "20", "100").with(LoadKind::Warp),
     load("range", "64 MiB", "16", "8"),
     load("get", "64 MiB", "1", "8").with(LoadKind::Uncached),
     load("get", "64 MiB", "2", "8").with(LoadKind::Uncached),
@@ -70,6 +76,9 @@ pub(super) static LOADS: [Load; 22] = [
 /// The default loads of stores with several directories.
 pub(super) const CLUSTER_LOADS: &str =
     "put-4KiB,get-4KiB,put-64MiB-1,get-64MiB-2,uncached-2,mixed,range,aws-put,mc-put";
+/// The default loads of six nodes.
+pub(super) const NODE_LOADS: &str =
+    "put-4KiB,put-32KiB,get-4KiB,put-8MiB-64,get-10MiB,get-64MiB-2,warp";
 /// The default load on hard disks.
 pub(super) const HARD_DISK_LOADS: &str = "busy-mixed-128";
 
@@ -99,6 +108,7 @@ impl Load {
         match self.kind {
             LoadKind::Copy(tool) => format!("{}-{work}", tool.name()),
             LoadKind::Uncached => format!("uncached-{clients}"),
+            LoadKind::Warp => "warp".to_owned(),
             LoadKind::Timed => match (work, clients) {
                 (_, "128" | "256") => format!("busy-{work}-{clients}"),
                 ("put" | "get", _) => format!("{work}-{}-{clients}", self.size.replace(' ', "")),
@@ -120,6 +130,7 @@ impl Load {
         let many = if clients == "1" { "" } else { "s" };
         match self.kind {
             LoadKind::Timed => format!("{what}, {clients} client{many}"),
+            LoadKind::Warp => format!("warp's mix of {size}, {clients} clients"),
             LoadKind::Uncached => format!("{what}, uncached, {clients} client{many}"),
             LoadKind::Copy(tool) => format!("{what} with {}", tool.name()),
         }
@@ -139,7 +150,7 @@ impl Load {
     /// The arguments of a run that downloads the objects of this load twice, because Cairn caches only popular data.
     pub(super) fn cache_filling(&self) -> Option<Vec<String>> {
         let requests = (2 * self.objects.parse::<u32>().ok()?).to_string();
-        let is_needed = self.kind == LoadKind::Timed
+        let is_needed = matches!(self.kind, LoadKind::Timed | LoadKind::Warp)
             && (self.work == "mixed" || (self.work != "put" && self.size.ends_with("MiB")));
         is_needed.then(|| self.on_objects(&["get", "--requests", &requests, "--keep"]))
     }
@@ -166,6 +177,7 @@ impl Load {
         arguments.extend(["--size", self.size, "--clients", self.clients]);
         arguments.extend(["--objects", self.objects]);
         match self.work {
+            "mixed" if self.kind == LoadKind::Warp => arguments.push("--signed-chunks"),
             "mixed" => arguments.extend(["--max-size", MIXED_MAX_SIZE]),
             "range" => arguments.extend(["--range-size", RANGE_SIZE]),
             _ => {}

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use super::layout::{ErasureCoding, Layout};
-use super::loads::{self, CLUSTER_LOADS, HARD_DISK_LOADS, LOADS, Load, LoadKind};
+use super::loads::{self, CLUSTER_LOADS, HARD_DISK_LOADS, LOADS, Load, LoadKind, NODE_LOADS};
 use super::servers::Server;
 
 /// Help text of the command.
 const USAGE: &str = "\
 usage: cargo xtask bench-peers [OPTION ...] [LAYOUT ...] [SERVER ...]
-layouts: one-directory six-directories hard-disks three-machines
+layouts: one-directory six-directories hard-disks three-machines six-nodes
 servers: minio garage seaweedfs
 options: --tls --alone --loads NAME,... --seconds N --warm-up N --rounds N --coding K+M
          --cairn PROGRAM,... --generator PROGRAM";
@@ -134,6 +134,8 @@ impl Options {
             self.loads.clone()
         } else if layout == Layout::OneDirectory {
             LOADS.iter().collect()
+        } else if layout == Layout::SixNodes {
+            loads::selected(NODE_LOADS)
         } else if layout == Layout::HardDisks {
             loads::selected(HARD_DISK_LOADS)
         } else {

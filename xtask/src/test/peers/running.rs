@@ -41,11 +41,7 @@ pub(super) struct Running {
 
 impl Running {
     pub(super) fn deployed(deployment: Deployment) -> Self {
-        let mut urls: Vec<&str> = deployment
-            .machines
-            .iter()
-            .map(|machine| machine.url.as_str())
-            .collect();
+        let mut urls: Vec<&str> = deployment.urls().collect();
         // The first machine of Cairn leads the metadata. Most clients reach another one, so a single client does too.
         urls.rotate_left(1);
         Self {

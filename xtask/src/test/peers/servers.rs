@@ -96,7 +96,10 @@ impl Server {
             Self::MinIo => minio::start(&mut deployment, &bench.clients(), coding)?,
             Self::Cairn(index) => {
                 let program = comparison.programs.get(index).ok_or("no such program")?;
-                cairn::start(&mut deployment, program, coding, None)?;
+                match coding.filter(|_| layout == Layout::SixNodes) {
+                    Some(coding) => cairn::start_nodes(&mut deployment, program, coding)?,
+                    None => cairn::start(&mut deployment, program, coding, None)?,
+                }
             }
             Self::SeaweedFs => {
                 let mut launcher = Command::new(bench.binaries().join(LAUNCHER));

@@ -209,7 +209,7 @@ pub(super) fn number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::loads::LOADS;
+    use super::super::loads::selected;
     use super::*;
 
     fn measured(per_second: f64, mean: f64, server: f64, size: u64) -> Measured {
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn failures_and_missing_figures_are_shown() {
-        let mut row = Row::new(&LOADS[3], 3);
+        let mut row = Row::new(selected("head")[0], 3);
         row.add(0, &measured(9_000.0, 0.0, 100.0, 4_096));
         let mut some = measured(3_000.0, 0.0, 300.0, 4_096);
         some.failed = 2;
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn a_row_compares_cairn_with_each_other_server() {
-        let (head, large) = (&LOADS[3], &LOADS[7]);
+        let (head, large) = (selected("head")[0], selected("put-64MiB-2")[0]);
         let mut small = Row::new(head, 3);
         for (server, rate, p99) in [(0, 9e3, 1e3), (1, 3e3, 4e3), (2, 1e3, 2e3)] {
             let mut turn = measured(rate, 0.0, 1e6 / rate, 4_096);

@@ -1,4 +1,4 @@
-//! Runs `cairn server`, alone or as the machines of a cluster.
+//! Runs `cairn server`, alone or as the machines of a cluster, or storage nodes behind a gateway.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,6 +8,9 @@ use serde_json::Value;
 
 use super::{ACCESS_KEY, CERTIFICATES, Deployment, SECRET_KEY, StoreMachine};
 use crate::test::peers::layout::ErasureCoding;
+
+/// The storage nodes that vote.
+const VOTERS: usize = 3;
 
 pub(in crate::test::peers) fn start(
     store: &mut Deployment,
@@ -45,6 +48,46 @@ pub(in crate::test::peers) fn start(
         Some(coding) if is_cluster => set_coding(store, program, coding),
         _ => Ok(()),
     }
+}
+
+/// Runs a storage node on each machine, and a gateway on the first.
+pub(in crate::test::peers) fn start_nodes(
+    store: &mut Deployment,
+    program: &Path,
+    coding: ErasureCoding,
+) -> Result<(), String> {
+    let machines = store.machines.clone();
+    let first = machines.first().ok_or("a store needs a machine")?;
+    for (index, machine) in machines.iter().enumerate() {
+        let mut node = command(store, program);
+        node.arg("storage-node").args(&machine.directories);
+        node.args(["--advertise", &machine.node_address]);
+        node.args(["--listen", &machine.node_address]);
+        if index == 0 {
+            node.args(["--init", "--issue=gateway=gateway.token"]);
+            node.arg(format!("--coding={coding}"));
+            for other in 1..machines.len() {
+                let votes = if other < VOTERS { "+metadata" } else { "" };
+                node.arg(format!("--issue=storage{votes}={other}.token"));
+            }
+        } else {
+            node.arg(format!("--token-file={index}.token"));
+            node.args((index < VOTERS).then_some("--metadata"));
+        }
+        store.spawn(&mut node)?;
+    }
+    let mut gateway = command(store, program);
+    gateway.args(["gateway", "gateway", "--token-file=gateway.token"]);
+    gateway.args(["--console", "off", "--listen", &first.s3_address]);
+    if store.tls {
+        gateway.args(["--certs-dir", CERTIFICATES]);
+    }
+    store.spawn(&mut gateway)?;
+    store.endpoints = 1;
+    let mut cluster = command(store, program);
+    cluster.args(["admin", "--endpoint", &first.url, "cluster", "--json"]);
+    store.wait_for(|| check_members(&output_of(&mut cluster)?, VOTERS, machines.len()))?;
+    store.wait_for_health("/health/writes")
 }
 
 /// Sets the coding when all machines have joined. Each machine gets the command, because it would otherwise write with

@@ -17,7 +17,7 @@ pub(in crate::test::peers) fn start(store: &mut Deployment, tools: &Path) -> Res
     let machines = store.machines.clone();
     for machine in &machines {
         let file = store.folder.path().join(settings_file(machine));
-        let written = std::fs::write(&file, settings(machine, machines.len()));
+        let written = std::fs::write(&file, settings(machine, machines.len().min(3)));
         written.map_err(|why| format!("{}: {why}", file.display()))?;
         store.spawn(command(store, tools, machine).arg("server"))?;
     }
