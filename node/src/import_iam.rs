@@ -181,7 +181,7 @@ impl<'a> Import<'a> {
         }
         let policy = self.unrestricted.get(user)?;
         Some(format!(
-            "it is disabled, because it lacks the Deny in the policy {policy}. Restrict the user in another way, and run `mc admin user enable`"
+            "it is disabled, because it lacks the Deny in the policy {policy}"
         ))
     }
 

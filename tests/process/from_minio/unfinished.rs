@@ -209,7 +209,7 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     };
     wait_for_job(&site, "locked", "done");
     delete_versions();
-    let import = "import --from minio-volume --bucket locked";
+    let import = "import --from minio-volume --bucket locked --restore-deleted";
     let lock = |method| Call::new(method, "locked").query("object-lock", "");
     for bucket in ["emptied", "removed"] {
         must_run(&mut admin(&site, &format!("{import} --prefix i")));

@@ -1,9 +1,12 @@
 //! What an import leaves behind fails the command until it is repaired or accepted.
 
+use std::process::Command;
+
 use cairn_compat_suite::Call;
+use cairn_tests::binary;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{list_all, make_bucket, must_put};
-use cairn_tests::server::Site;
+use cairn_tests::server::{Site, give_credentials};
 use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 use serde_json::Value;
 
@@ -128,4 +131,33 @@ fn a_repeated_import_undoes_no_deletion() {
 
     must_run(&mut import(&["--restore-deleted", "--prefix", "deleted"]));
     assert_eq!(keys(), ["deleted", "kept", "moved", "new"]);
+}
+
+#[test]
+fn an_import_keeps_an_object_that_was_rolled_back_from_a_backup() {
+    let (old, site) = (Site::new(1), site());
+    let (source, server) = (old.start(), site.start());
+    let import = |options: &[&str]| super::import(&server, &source, options);
+    let backup = |words: &[&str]| {
+        let mut command = Command::new(binary::cairn());
+        command
+            .arg("backup")
+            .args(words)
+            .arg(site.home().join("backup"));
+        give_credentials(command.arg("--dir").arg(&site.directories[0]));
+        command
+    };
+    make_bucket(&source.client, "photos");
+    for content in ["good", "damaged"] {
+        must_put(&source.client, "photos/a", content.as_bytes());
+        must_run(&mut import(&[]));
+        if content == "good" {
+            must_run(&mut backup(&["create"]));
+        }
+    }
+    must_run(backup(&["recover", "--overwrite"]).arg("s3://photos/a"));
+    let said = must_fail(&mut import(&[]));
+    assert!(said.contains("open\tconflicts\tphotos"), "{said}");
+    let read = server.client.send(&Call::new("GET", "photos/a"));
+    assert_eq!(read.expect("a response").text(), "good");
 }

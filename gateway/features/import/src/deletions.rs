@@ -4,50 +4,69 @@
 //! tells which. If the log does not reach back to that import, the version counts as deleted.
 
 use cairn_s3::client::StoredVersion;
-use cairn_s3::{BucketName, Code, ObjectKey, S3Error};
+use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::old_store::ChangedHere;
 use cairn_service::{BucketAccess, Service};
 
+use crate::Specification;
 use crate::later::Changed;
 use crate::object::Transfer;
 use crate::record::ImportRecord;
 
 impl Transfer<'_> {
-    /// Returns the oldest of the `absent` versions that may have been deleted here, unless the job has to restore such versions.
-    pub(super) async fn deleted_here<'v>(
+    /// Returns whether one of the `absent` versions may have been deleted here, unless the job has to restore such versions.
+    pub(super) async fn is_deleted_here(
         &self,
         access: &BucketAccess,
         key: &ObjectKey,
-        mut absent: impl Iterator<Item = &'v StoredVersion>,
-    ) -> Result<Option<&'v StoredVersion>, S3Error> {
+        mut absent: impl Iterator<Item = &StoredVersion>,
+    ) -> Result<bool, S3Error> {
         let Some(job) = self.job else {
-            return Ok(None);
+            return Ok(false);
         };
         let (specification, handovers) = (&job.step.specification, &job.step.handovers);
-        if specification.restore_deleted || specification.live || handovers.is_empty() {
-            return Ok(None);
+        if specification.restore_deleted || specification.live {
+            return Ok(false);
         }
-        let source = specification.source_id();
-        let listed = absent.find_map(|one| Some((one, handovers.copied_at(&source, one)?)));
-        let Some((version, copied)) = listed else {
-            return Ok(None);
+        let (source, ignored) = (
+            specification.source_id(),
+            (!job.revisits).then_some(job.submitted),
+        );
+        let Some(copied) = absent.find_map(|one| handovers.copied_at(&source, one, ignored)) else {
+            return Ok(false);
         };
         let is_deleted = |changed: &ChangedHere| changed.may_have_deleted(key, copied);
-        let is_deleted = job
-            .changed
-            .inspect(self.service, access.bucket(), is_deleted);
-        Ok(is_deleted.await?.then_some(version))
+        job.changed
+            .inspect(self.service, access.bucket(), is_deleted)
+            .await
     }
 }
 
 /// The text is the same with and without an entry in the change log, so that an accepted conflict stays accepted.
-pub(super) fn conflict(deleted: &StoredVersion) -> S3Error {
+pub(super) fn conflict(newest: &StoredVersion) -> S3Error {
     let message = format!(
-        "The source's version of {} was not imported again, because the key was deleted in Cairn, or the change log is too \
-         short to rule that out. To copy the version, repeat the import with --restore-deleted.",
-        deleted.modified.to_iso8601()
+        "The source's version of {} was not imported, because this version or an older version was deleted in Cairn, or the \
+         change log is too short to rule that out. To copy the missing versions, repeat the import with --restore-deleted.",
+        newest.modified.to_iso8601()
     );
     S3Error::because(Code::OperationAborted, message)
+}
+
+/// Records from when on the change log must be complete to tell the deleted keys from those that a cancelled job has not reached.
+pub(super) async fn note_cancellation(
+    service: &Service,
+    specification: &Specification,
+    to: &BucketName,
+) -> Result<(), S3Error> {
+    let Some(bucket) = service.bucket(to).await? else {
+        return Ok(());
+    };
+    let (source, prefix) = (specification.source_id(), &specification.prefix);
+    let now = Timestamp::from_millis(service.metadata_time().await?);
+    ImportRecord::update(service, &bucket, |record| {
+        record.handovers.cancel(&source, prefix, now)
+    })
+    .await
 }
 
 /// Refuses a live import into a bucket with such deletions, because its clients would see all keys of the source at once.

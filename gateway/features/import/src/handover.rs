@@ -24,7 +24,15 @@ pub(crate) struct Handover {
     /// Since when clients can have deleted copies of these versions without a trace. `None` at the start of a live import, during
     /// which every deletion leaves a marker.
     copied_ms: Option<u64>,
+    /// Later versions up to this time of the source may have been copied too.
+    #[serde(default)]
+    listed_ms: u64,
+    /// When the job was submitted, if it has not finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unfinished_job_ms: Option<u64>,
 }
+
+const NEVER: Timestamp = Timestamp::from_millis(u64::MAX);
 
 impl Handover {
     pub(crate) fn new(source: &SourceId, prefix: &str, here: Timestamp, source_ms: u64) -> Self {
@@ -34,31 +42,48 @@ impl Handover {
             here_ms: here.millis(),
             source_ms,
             copied_ms: None,
+            listed_ms: 0,
+            unfinished_job_ms: None,
         }
     }
 
-    /// Marks the handover at the end of an import.
-    pub(crate) fn after_copying(self) -> Self {
+    /// Marks the handover at the end of an import whose latest listed version has this time.
+    pub(crate) fn after_copying(self, listed_ms: u64) -> Self {
         Self {
             copied_ms: Some(self.here_ms),
+            listed_ms,
             ..self
         }
     }
 
-    /// Stands for an import by a release without handovers. No write supersedes its versions, and only a deletion that the change
-    /// log still has counts.
+    /// Stands for an import that may not finish. No write supersedes its versions, and only a deletion that the change log still
+    /// has counts.
+    pub(crate) fn unfinished(
+        source: &SourceId,
+        prefix: &str,
+        job: Timestamp,
+        source_ms: u64,
+    ) -> Self {
+        Self {
+            unfinished_job_ms: Some(job.millis()),
+            ..Self::new(source, prefix, NEVER, source_ms).after_copying(u64::MAX)
+        }
+    }
+
+    /// Stands for an import by a release without handovers.
     pub(crate) fn unrecorded(source: &SourceId) -> Self {
-        Self::new(source, "", Timestamp::from_millis(u64::MAX), u64::MAX).after_copying()
+        Self::unfinished(source, "", Timestamp::from_millis(0), 0)
     }
 
     fn precedes(&self, write: &Held, source: &SourceId, version: &StoredVersion) -> bool {
-        self.here_ms < write.modified.millis() && self.covers(source, version)
+        self.here_ms < write.modified.millis()
+            && version.modified.millis() <= self.source_ms
+            && self.has_key_of(source, version)
     }
 
-    fn covers(&self, source: &SourceId, version: &StoredVersion) -> bool {
+    fn has_key_of(&self, source: &SourceId, version: &StoredVersion) -> bool {
         let prefix = version.key.get(..self.prefix_len);
-        version.modified.millis() <= self.source_ms
-            && prefix.is_some_and(|prefix| source.digest_with(prefix) == self.scope)
+        prefix.is_some_and(|prefix| source.digest_with(prefix) == self.scope)
     }
 }
 
@@ -72,15 +97,34 @@ impl Handovers {
         self.0.is_empty()
     }
 
-    pub(crate) fn add(&mut self, new: Handover) {
+    pub(crate) fn add(&mut self, mut new: Handover) {
+        // A finished import has seen whatever the unfinished imports have copied.
+        if new.copied_ms.is_some() && new.unfinished_job_ms.is_none() {
+            let is_ended =
+                |old: &mut Handover| old.scope == new.scope && old.unfinished_job_ms.is_some();
+            let ended = self
+                .0
+                .extract_if(.., is_ended)
+                .filter_map(|old| old.copied_ms);
+            new.copied_ms = ended.chain(new.copied_ms).min();
+        }
         let is_covered = self.0.iter().any(|old| {
             old.scope == new.scope
                 && old.here_ms <= new.here_ms
                 && old.source_ms >= new.source_ms
+                && old.listed_ms >= new.listed_ms
                 && old.copied_ms.is_some() >= new.copied_ms.is_some()
         });
         if !is_covered {
             self.0.push(new);
+        }
+    }
+
+    /// Notes that the unfinished imports of a prefix copy nothing after `now`.
+    pub(crate) fn cancel(&mut self, source: &SourceId, prefix: &str, now: Timestamp) {
+        let scope = source.digest_with(prefix);
+        for one in self.0.iter_mut().filter(|one| one.scope == scope) {
+            one.copied_ms = one.copied_ms.map(|ms| ms.min(now.millis()));
         }
     }
 
@@ -94,17 +138,25 @@ impl Handovers {
         Some(forgotten)
     }
 
-    /// Returns the end of the first import that has tried to copy a version.
+    /// Returns the end of the first import that has tried to copy a version, apart from the job that was submitted at `ignored`.
+    /// The end is in the future if only a deletion in the change log counts.
     pub(crate) fn copied_at(
         &self,
         source: &SourceId,
         version: &StoredVersion,
+        ignored: Option<Timestamp>,
     ) -> Option<Timestamp> {
-        let covering = self.0.iter().filter(|one| one.covers(source, version));
-        covering
-            .filter_map(|one| one.copied_ms)
-            .min()
-            .map(Timestamp::from_millis)
+        let is_ignored =
+            |one: &Handover| ignored.is_some_and(|job| one.unfinished_job_ms == Some(job.millis()));
+        let others = self
+            .0
+            .iter()
+            .filter(|one| !is_ignored(one) && one.has_key_of(source, version));
+        let ends = others.filter_map(|one| match version.modified.millis() {
+            ms if ms <= one.source_ms => one.copied_ms.map(Timestamp::from_millis),
+            ms => (ms <= one.listed_ms).then_some(NEVER),
+        });
+        ends.min()
     }
 
     /// Returns the end of the first import from any source.
@@ -188,13 +240,13 @@ mod tests {
     fn a_version_can_have_been_deleted_since_the_end_of_its_first_import() {
         let mut handovers = Handovers::default();
         let copied_at = |handovers: &Handovers, there_ms| {
-            let time = handovers.copied_at(&source("s"), &there(there_ms, OLD, None));
+            let time = handovers.copied_at(&source("s"), &there(there_ms, OLD, None), None);
             time.map(Timestamp::millis)
         };
         handovers.add(handover("s", "", 1, SEEN_MS));
         assert_eq!(copied_at(&handovers, SEEN_MS), None);
         for step in 0..3 {
-            handovers.add(handover("s", "", LATER_MS + step, SEEN_MS + step).after_copying());
+            handovers.add(handover("s", "", LATER_MS + step, SEEN_MS + step).after_copying(0));
         }
         assert_eq!(copied_at(&handovers, SEEN_MS + 1), Some(LATER_MS + 1));
         assert_eq!(copied_at(&handovers, SEEN_MS + 3), None);
@@ -202,6 +254,28 @@ mod tests {
             handovers.shorten();
         }
         assert_eq!(copied_at(&handovers, SEEN_MS), Some(LATER_MS));
+    }
+
+    #[test]
+    fn an_unfinished_import_counts_until_another_import_has_finished() {
+        let (job, cancelled) = (
+            Timestamp::from_millis(1),
+            Timestamp::from_millis(HANDED_OVER_MS),
+        );
+        let copied_at = |handovers: &Handovers, ignored| {
+            [SEEN_MS, SEEN_MS + 1, SEEN_MS + 2]
+                .map(|ms| handovers.copied_at(&source("s"), &there(ms, OLD, None), ignored))
+        };
+        let mut handovers = Handovers::default();
+        handovers.add(Handover::unfinished(&source("s"), "", job, SEEN_MS));
+        assert_eq!(copied_at(&handovers, Some(job)), [None; 3]);
+        assert_eq!(copied_at(&handovers, None), [Some(NEVER); 3]);
+        handovers.cancel(&source("s"), "", cancelled);
+        handovers.add(handover("s", "", LATER_MS, SEEN_MS).after_copying(SEEN_MS + 1));
+        assert_eq!(
+            copied_at(&handovers, None),
+            [Some(cancelled), Some(NEVER), None]
+        );
     }
 
     #[test]

@@ -31,6 +31,8 @@ pub(super) struct Job<'a> {
     pub(super) changed: &'a Changed,
     /// The current step, for the tasks of its window.
     pub(super) step: &'a Arc<ImportStep>,
+    /// Whether the job itself may have copied the key already.
+    pub(super) revisits: bool,
 }
 
 /// The changes here, and the names of the imports, whose changes do not count.

@@ -845,6 +845,7 @@ impl Kind for Import {
             .request(service, job.origin, &to)
             .await?;
         let mut cleaned = uploads::abort(service, &request, &specification.prefix).await;
+        cleaned = cleaned.and(deletions::note_cancellation(service, &specification, &to).await);
         if !job.remains.is_continued(&specification.prefix) {
             cleaned =
                 cleaned.and(partial::hide(service, job, &request, &specification.prefix).await);

@@ -122,10 +122,11 @@ impl Transfer<'_> {
         let hidden: Vec<&StoredVersion> = hidden.collect();
         let mut conflict = self.conflict(&access, &hidden, &held).await?;
         let absent = history.absent(done).filter_map(|at| versions.get(at));
-        if let Some(deleted) = self.deleted_here(&access, &key, absent).await? {
+        if self.is_deleted_here(&access, &key, absent).await? {
             // Two deletions agree.
             let has_only_markers = versions.iter().skip(done).all(|one| one.is_delete_marker);
-            conflict = (had_object || !has_only_markers).then(|| deletions::conflict(deleted));
+            let newest = versions.last().filter(|_| had_object || !has_only_markers);
+            conflict = newest.map(deletions::conflict);
             done = versions.len();
         }
         let (here, missing) = versions.split_at_checked(done).unwrap_or((versions, &[]));

@@ -325,7 +325,16 @@ impl Transfer<'_> {
             error: Some(error),
             ..Moved::default()
         };
-        let missing = match self.missing(listed).await {
+        // The versions that are here were counted before.
+        let transfer = Self {
+            repeats: None,
+            job: self.job.map(|job| Job {
+                revisits: true,
+                ..job
+            }),
+            ..*self
+        };
+        let missing = match transfer.missing(listed).await {
             // A version that has failed was counted with all versions of the key.
             Ok(missing) => {
                 missing.filter(|missing| !missing.versions.is_empty() && missing.waiting.is_empty())
@@ -335,16 +344,18 @@ impl Transfer<'_> {
         let Some(missing) = missing else {
             return Moved::default();
         };
-        // The versions that are here were counted before.
-        let transfer = Self {
-            repeats: None,
-            ..*self
-        };
         match versions_of(self.store, self.from, missing.key.as_str(), true).await {
-            Ok(versions) => Moved {
-                skipped: 0,
-                ..transfer.key(&versions).await
-            },
+            Ok(versions) => {
+                let mut moved = transfer.key(&versions).await;
+                // A conflict was listed with all versions of the key.
+                moved
+                    .left
+                    .retain(|left| left.error.code() != Code::OperationAborted);
+                Moved {
+                    skipped: 0,
+                    ..moved
+                }
+            }
             Err(error) => failed(error),
         }
     }

@@ -50,6 +50,7 @@ impl ImportStep {
                 submitted: work.submitted,
                 changed: &self.changed,
                 step: self,
+                revisits: work.was_interrupted,
             }),
             gives_up: false,
             creates_keys: self.specification.missing_keys == MissingKeys::Create,
@@ -57,15 +58,24 @@ impl ImportStep {
         }
     }
 
-    /// Records that the clients of a live import see the objects of the source from the start. A client's write does not need that
-    /// if the source has versions, because the history of the key is fetched first.
+    /// Records that the job may copy objects, and that the clients of a live import see the objects of the source from the start.
+    /// A client's write does not need that if the source has versions, because the history of the key is fetched first.
     pub(super) async fn hand_over_at_start(&self, cursor: &Cursor) -> Result<(), S3Error> {
-        if !self.specification.live || cursor.has_versions {
-            return Ok(());
-        }
+        let Specification { prefix, live, .. } = &self.specification;
+        let submitted = self.work.work().submitted;
         let source_ms = cursor.source_began_ms.unwrap_or(u64::MAX);
-        self.hand_over(self.handover(self.work.work().submitted, source_ms))
-            .await
+        self.hand_over(if *live && !cursor.has_versions {
+            // Each deletion leaves a marker from now on.
+            self.handover(submitted, source_ms)
+        } else {
+            Handover::unfinished(
+                &self.specification.source_id(),
+                prefix,
+                submitted,
+                source_ms,
+            )
+        })
+        .await
     }
 
     /// Records that all keys were transferred. What the source has written since the start may have been missed.
@@ -73,7 +83,8 @@ impl ImportStep {
         let now = Timestamp::from_millis(self.work.work().service.metadata_time().await?);
         let began_ms = cursor.source_began_ms.unwrap_or(u64::MAX);
         let handover = self.handover(now, began_ms.min(cursor.latest_listed_ms));
-        self.hand_over(handover.after_copying()).await
+        self.hand_over(handover.after_copying(cursor.latest_listed_ms))
+            .await
     }
 
     fn handover(&self, here: Timestamp, source_ms: u64) -> Handover {

@@ -90,7 +90,7 @@ impl Service {
             && needed.retention.map(|one| one.until) <= lock.retention.map(|one| one.until)
     }
 
-    /// Finds a listed version in a backup, and decrypts its data key with today's KMS keys. Its copy gets the listed time.
+    /// Finds a listed version in a backup, and decrypts its data key with today's KMS keys. Its copy gets the listed time and origin.
     ///
     /// # Errors
     /// Those of the backup and of the KMS key, and `InvalidRequest` for SSE-C.
@@ -102,7 +102,8 @@ impl Service {
         listed: &wire::ListedVersion,
     ) -> Result<ArchivedVersion<'a>, S3Error> {
         let object = find_archived(store, bucket, listed).await?;
-        let row = object.attributes.clone().unwrap_or_default();
+        let mut row = object.attributes.clone().unwrap_or_default();
+        row.recovered |= listed.recovered;
         let encryption = match &row.encryption {
             Some(row) => Some(self.recover_key(bucket, row).await?),
             None => None,
@@ -137,7 +138,7 @@ impl Service {
                 written: source.written,
                 awaits_newer,
                 skips_default_retention: access.bucket().object_lock,
-                is_recovered: !attributes::is_imported(&source.object),
+                is_recovered: source.row.recovered || !attributes::is_imported(&source.object),
                 source_ms: source.row.source_ms,
             }),
             // A locked version cannot be annotated.
