@@ -353,7 +353,7 @@ pub(crate) async fn s3(
         RequestEffect::Writes
     };
     let (operation, outcome) =
-        read_index::of_request(effect, pipeline::answer(&inner, request, &mut lines)).await;
+        read_index::of_request(effect, begun, pipeline::answer(&inner, request, &mut lines)).await;
     let failure = outcome.as_ref().err().map(S3Error::code);
     let mut response = match outcome {
         Ok(response) => response,

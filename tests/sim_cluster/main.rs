@@ -11,6 +11,7 @@
 //!        │           └─ network   delays, loses, repeats and blocks calls
 //!        ├─ faults    selects and injects faults
 //!        ├─ own_replica  reads at a server whose replica lags or hangs, at the start of runs with storms
+//!        ├─ latency   round trips of small requests over slow links, at the start of one seed
 //!        ├─ round_trip  slots that leave their disks and return, at the start of some runs
 //!        ├─ lost_segments  the check after a crash under two leaders, at the start of some runs
 //!        ├─ promises  loses what the status says that the data survives, at the start of some runs
@@ -47,6 +48,7 @@ mod focus;
 mod gateway;
 mod jobs;
 mod late;
+mod latency;
 mod lingering;
 mod look;
 mod lost_segments;

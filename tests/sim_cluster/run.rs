@@ -25,8 +25,8 @@ use crate::options::Options;
 use crate::promises::Loss;
 use crate::trace::Trace;
 use crate::{
-    codings, late, lingering, look, lost_segments, observe, outlived, own_replica, promises,
-    receipts, replication, restore, round_trip, ruin, seeded, sites, truth,
+    codings, late, latency, lingering, look, lost_segments, observe, outlived, own_replica,
+    promises, receipts, replication, restore, round_trip, ruin, seeded, sites, truth,
 };
 
 /// Duration of a period without faults. Two slow reads fit into it.
@@ -188,6 +188,9 @@ async fn drive(
     if let losses @ [_, ..] = stage.focus.promises {
         stage.note(promises::phase(cluster, &transport, options.seed, losses).await?);
         return Ok(());
+    }
+    if has_storms && options.seed == latency::SEED {
+        stage.note(latency::phase(cluster, transport.as_ref()).await?);
     }
     if stage.focus.own_replica || has_storms {
         stage.note(own_replica::phase(cluster, transport.as_ref()).await?);

@@ -1,4 +1,5 @@
-//! Confirms linearizable reads with ReadIndex. One confirmation serves all reads that wait for it.
+//! Confirms linearizable reads with ReadIndex. One confirmation serves all reads that wait for it. On a slow link,
+//! confirmations overlap.
 //!
 //! The leader has a majority confirm that it still leads. Then its commit index at the start covers everything that was
 //! acknowledged before. A follower asks the leader for this index, and waits until it has applied all entries up to it.
@@ -11,7 +12,7 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, async_runtime::watch::WatchReceiver};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::errors::{Member, ReadError};
 use super::host::RaftHost;
@@ -25,6 +26,12 @@ type Outcome = Result<u64, ReadError>;
 /// Longest time for a confirmation, as a multiple of the timeout of a call. openraft may have to wait for a disk that
 /// hangs.
 const CALLS_MAX: u32 = 3;
+
+/// Reads wait this long for a running confirmation before they get their own. A confirmation in a local network ends sooner,
+/// so that more reads share the next one.
+const OVERLAP_AFTER: Duration = Duration::from_millis(5);
+/// The confirmations that may run besides the newest one.
+const OVERLAPPING_MAX: usize = 64;
 
 /// What a read does on a follower that lags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,6 +126,7 @@ impl Reads {
 }
 
 async fn serve(raft: Raft, peers: Arc<Peers>, mut queue: mpsc::Receiver<Waiter>) {
+    let overlapping = Arc::new(Semaphore::new(OVERLAPPING_MAX));
     loop {
         // Only reads that came before the confirmation began may use it.
         let most = if buggify("reads-one-by-one") {
@@ -130,31 +138,69 @@ async fn serve(raft: Raft, peers: Arc<Peers>, mut queue: mpsc::Receiver<Waiter>)
         if queue.recv_many(&mut readers, most).await == 0 {
             return;
         }
-        let mut outcome = own_index(&raft, &peers).await;
-        let askers = readers.extract_if(.., |waiter| waiter.on_lag.is_none());
-        answer(askers, &outcome);
-        if readers.is_empty() {
-            continue;
-        }
-        let leader = match &outcome {
-            Err(ReadError::NotLeader { leader }) => leader.clone(),
-            Ok(_) | Err(ReadError::Unavailable | ReadError::Stopped) => None,
+        let mut confirming = Box::pin(confirm(raft.clone(), Arc::clone(&peers), readers));
+        let may_overlap = async {
+            peers.clock.sleep(OVERLAP_AFTER).await;
+            Arc::clone(&overlapping).acquire_owned().await
         };
-        let leader = leader.filter(|leader| leader.id != peers.node_id);
-        if let Some(leader) = &leader {
-            outcome = ask(&peers, leader).await;
-        }
-        if planted(Bug::ReadIndexTooOld) {
-            readers.extend(std::iter::from_fn(|| queue.try_recv().ok()));
-        }
-        match outcome {
-            // The next confirmation does not wait for the entries of this one.
-            Ok(index) if must_wait(&raft, index) => {
-                let (raft, timeout) = (raft.clone(), peers.timeout);
-                tokio::spawn(answer_once_applied(raft, index, readers, leader, timeout));
+        tokio::select! {
+            biased;
+            mut confirmed = &mut confirming => {
+                if planted(Bug::ReadIndexTooOld) && !confirmed.readers.is_empty() {
+                    confirmed.readers.extend(std::iter::from_fn(|| queue.try_recv().ok()));
+                }
+                confirmed.answer(&raft, peers.timeout);
             }
-            outcome => answer(readers, &outcome),
+            permit = may_overlap, if !planted(Bug::ReadIndexTooOld) => {
+                let (raft, timeout) = (raft.clone(), peers.timeout);
+                tokio::spawn(async move {
+                    confirming.await.answer(&raft, timeout);
+                    drop(permit);
+                });
+            }
         }
+    }
+}
+
+/// The result of a confirmation, with the reads of this member that wait for it.
+struct Confirmation {
+    outcome: Outcome,
+    /// The other member that was asked for the index.
+    leader: Option<Member>,
+    readers: Vec<Waiter>,
+}
+
+impl Confirmation {
+    fn answer(self, raft: &Raft, timeout: Duration) {
+        match self.outcome {
+            // The next confirmation does not wait for the entries of this one.
+            Ok(index) if !self.readers.is_empty() && must_wait(raft, index) => {
+                let applied =
+                    answer_once_applied(raft.clone(), index, self.readers, self.leader, timeout);
+                tokio::spawn(applied);
+            }
+            outcome => answer(self.readers, &outcome),
+        }
+    }
+}
+
+/// Gets a read index, and passes it at once to the other members among `readers`.
+async fn confirm(raft: Raft, peers: Arc<Peers>, mut readers: Vec<Waiter>) -> Confirmation {
+    let mut outcome = own_index(&raft, &peers).await;
+    let askers = readers.extract_if(.., |waiter| waiter.on_lag.is_none());
+    answer(askers, &outcome);
+    let leader = match &outcome {
+        Err(ReadError::NotLeader { leader }) => leader.clone(),
+        Ok(_) | Err(ReadError::Unavailable | ReadError::Stopped) => None,
+    };
+    let leader = leader.filter(|leader| leader.id != peers.node_id && !readers.is_empty());
+    if let Some(leader) = &leader {
+        outcome = ask(&peers, leader).await;
+    }
+    Confirmation {
+        outcome,
+        leader,
+        readers,
     }
 }
 

@@ -25,5 +25,5 @@ pub use routes::{DiskRoute, Distance, ShardRoutes};
 pub use shards::{
     ChunkInspection, ReadHint, Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardFound,
     ShardHeader, ShardInventory, ShardRead, ShardRebuild, ShardReceipt, ShardService, ShardTrailer,
-    ShardUpload, StoredForm,
+    ShardUpload, StoredForm, WholeShard,
 };

@@ -35,6 +35,15 @@ pub struct ShardTrailer {
     pub cell_table: Arc<[u32]>,
 }
 
+/// A shard of one cell whose content is known before its upload.
+#[derive(Clone, Copy, Debug)]
+pub struct WholeShard<'a> {
+    /// The cell.
+    pub cell: &'a Bytes,
+    /// The trailer.
+    pub trailer: &'a ShardTrailer,
+}
+
 /// Confirms that a shard is durable on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShardReceipt {
@@ -172,6 +181,19 @@ pub trait ShardService: Send + Sync + std::fmt::Debug {
     /// # Errors
     /// `Full`, `Filled`, `Failed`, `NotMine`, `StaleEpoch`, `Unavailable`, `Refused`.
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError>;
+
+    /// As [`ShardService::prepare`], but another process may get the shard with the request, which saves a round trip. The
+    /// caller still writes the same cell and trailer. The shard can be stored although the upload is dropped.
+    ///
+    /// # Errors
+    /// As [`ShardService::prepare`].
+    async fn prepare_whole(
+        &self,
+        header: ShardHeader,
+        _shard: WholeShard<'_>,
+    ) -> Result<Box<dyn ShardUpload>, ShardError> {
+        self.prepare(header).await
+    }
 
     /// Reads cells. Each of them is verified before it is returned. If the future is dropped, a read that still waits
     /// for the disk is not carried out.

@@ -11,10 +11,11 @@ use cairn_node::member::timeouts;
 use cairn_rpc::{
     ChunkInspection, DiskSlots, Rebuild, Rebuilt, ReleasedShard, ShardCells, ShardDelete,
     ShardError, ShardFound, ShardHeader, ShardInventory, ShardRead, ShardRebuild, ShardReceipt,
-    ShardRelease, ShardService, ShardTrailer, ShardUpload, StoredForm, StrayPage,
+    ShardRelease, ShardService, ShardTrailer, ShardUpload, StoredForm, StrayPage, WholeShard,
 };
 use cairn_storage_node::StorageNode;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, oneshot};
+use tokio::task::JoinHandle;
 
 use super::releases::ReleaseCall;
 use super::{Network, Services};
@@ -75,6 +76,29 @@ impl ShardService for RemoteShards {
             upload: Arc::new(Mutex::new(Some(upload))),
             is_broken: false,
         }))
+    }
+
+    /// The two responses to one request are simulated by two calls at the same time.
+    async fn prepare_whole(
+        &self,
+        header: ShardHeader,
+        shard: WholeShard<'_>,
+    ) -> Result<Box<dyn ShardUpload>, ShardError> {
+        let (cell, trailer) = (shard.cell.clone(), shard.trailer.clone());
+        let (pass_on, reserved) = oneshot::channel::<Box<dyn ShardUpload>>();
+        let reserve = async move |storage: Arc<StorageNode>| {
+            drop(pass_on.send(storage.prepare(header).await?));
+            Ok(())
+        };
+        let store = async move |_: Arc<StorageNode>| {
+            let mut upload = reserved.await.map_err(|_| unavailable("no reservation"))?;
+            upload.write(&[cell]).await?;
+            upload.finish(trailer).await
+        };
+        let line = self.clone();
+        let receipt = tokio::spawn(async move { line.there(store).await });
+        self.there(reserve).await?;
+        Ok(Box::new(SentShard(receipt)))
     }
 
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
@@ -195,6 +219,21 @@ impl ShardRebuild for RemoteShards {
         let serve = async move |services: Services| Some(services.rebuild?.inspect(orders).await);
         let sent = (self.network).call(&self.process, self.to, REBUILD_PATIENCE, serve);
         sent.await.ok().flatten().unwrap_or(unanswered)
+    }
+}
+
+/// An upload whose shard has come with the reservation.
+#[derive(Debug)]
+struct SentShard(JoinHandle<Result<ShardReceipt, ShardError>>);
+
+#[boxed]
+impl ShardUpload for SentShard {
+    async fn write(&mut self, _cells: &[Bytes]) -> Result<(), ShardError> {
+        Ok(())
+    }
+
+    async fn finish(self: Box<Self>, _trailer: ShardTrailer) -> Result<ShardReceipt, ShardError> {
+        self.0.await.unwrap()
     }
 }
 

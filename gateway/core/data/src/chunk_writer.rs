@@ -8,8 +8,9 @@
 //!
 //! A disk that fails during the upload, or is always late, is left out as long as the ack rule can be met, and its
 //! shard is recorded as missing. Otherwise the chunk is given up. A writer that is dropped before `seal` leaves nothing
-//! on the disks.
+//! on the disks, unless the chunk has only one stripe.
 
+pub(crate) mod one_stripe;
 mod sealing;
 
 use std::cell::RefCell;
@@ -19,7 +20,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use cairn_digest::{Chain, sha256};
-use cairn_erasure::StripeEncoder;
+use cairn_erasure::{Stripe, StripeEncoder};
 use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::frame_index::FrameIndex;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256};
@@ -29,6 +30,7 @@ use cairn_wire::metadata as wire;
 use cairn_world::{buggify, lock};
 use futures_util::future::join_all;
 
+use self::one_stripe::EncodedChunk;
 use self::sealing::Sealing;
 use crate::ack::AckRule;
 use crate::hashing::BodyDigest;
@@ -134,6 +136,18 @@ impl ChunkWriter {
         class: &str,
         frames: FrameIndex<'_>,
     ) -> Result<Self, WriteError> {
+        Self::reserve(path, session, domain, class, frames, None).await
+    }
+
+    /// The shards of `whole` go with the first reservations. Those of a draw that is given up stay as orphans.
+    async fn reserve(
+        path: &Arc<DataPath>,
+        session: &Entered,
+        domain: DomainId,
+        class: &str,
+        frames: FrameIndex<'_>,
+        mut whole: Option<&EncodedChunk>,
+    ) -> Result<Self, WriteError> {
         let length = frames.length;
         let stored = frames.stored_len();
         let mut rule = AckRule::new(path.views.get().await?, class, length);
@@ -149,7 +163,11 @@ impl ChunkWriter {
             let left = deadline.saturating_sub(path.clock.monotonic());
             let patience = tuning::PREPARE_PATIENCE.min(left);
             let may_reread = rereads > 0;
-            let prepared = prepare(path, &drawn, coding, stored, patience, may_reread).await;
+            let is_likely =
+                asked == drawn.disks.len() && drawn.is_promising && !path.nodes.has_full_disk();
+            let whole = whole.take().filter(|_| is_likely);
+            let prepared =
+                prepare(path, &drawn, (coding, stored), whole, patience, may_reread).await;
             if prepared.stale {
                 rereads -= 1;
                 let view = path.views.newer_than(Some(&rule.view)).await?;
@@ -212,6 +230,10 @@ impl ChunkWriter {
             return Ok(());
         }
         let stripes = self.encoder.push(bytes).map_err(internal)?;
+        self.send(&stripes).await
+    }
+
+    async fn send(&mut self, stripes: &[Stripe]) -> Result<(), WriteError> {
         let path = &self.path;
         let begun = path.clock.monotonic();
         let writes = (0..).zip(&mut self.lanes).map(|(shard, lane)| {
@@ -307,6 +329,17 @@ impl ChunkWriter {
             },
             cell_table: Arc::clone(table.entries()),
         };
+        let table_digest = Bytes::copy_from_slice(&table.digest());
+        self.seal_with(trailer, table_digest, crc64nvme).await
+    }
+
+    async fn seal_with(
+        self,
+        trailer: ShardTrailer,
+        table_digest: Bytes,
+        crc64nvme: u64,
+    ) -> Result<wire::ExtentWrite, WriteError> {
+        let sha256 = trailer.chunk.sha256;
         let sealing = Sealing {
             path: &self.path,
             rule: &self.rule,
@@ -329,7 +362,7 @@ impl ChunkWriter {
             offset: 0,
             length,
             crc64nvme,
-            table_digest: Bytes::copy_from_slice(&table.digest()),
+            table_digest,
             coding: Some(self.rule.placement.coding.into()),
             epoch: self.epoch,
             missing: met.missing.into_iter().map(wire_missing).collect(),
@@ -457,8 +490,8 @@ struct Prepared {
 async fn prepare(
     path: &DataPath,
     drawn: &Draw,
-    coding: Coding,
-    chunk_len: u64,
+    (coding, chunk_len): (Coding, u64),
+    whole: Option<&EncodedChunk>,
     patience: Duration,
     may_reread: bool,
 ) -> Prepared {
@@ -475,7 +508,10 @@ async fn prepare(
         async move {
             let ask = *ask && !buggify("prepare-left-out");
             let service = path.nodes.service(header.disk).filter(|_| ask)?;
-            let call = service.prepare(header);
+            let call = match whole.and_then(|whole| whole.shard(coding, shard)) {
+                Some(whole) => service.prepare_whole(header, whole),
+                None => service.prepare(header),
+            };
             Some(path.nodes.await_prepare(header.disk, patience, call).await)
         }
     });

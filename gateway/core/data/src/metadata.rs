@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cairn_boxed::boxed;
 use cairn_model::format_version::FEATURE_LEVEL;
-use cairn_rpc::{MetadataError, MetadataService, trace};
+use cairn_rpc::{MetadataError, MetadataService, read_index, trace};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::answer::Answer;
 use cairn_wire::metadata::entry::Command;
@@ -96,6 +96,7 @@ impl Metadata {
         operation: u64,
         command: Command,
     ) -> impl Future<Output = Result<wire::Reply, MetadataError>> + Send {
+        read_index::note_command();
         let name = trace::name("commit", &command);
         let call = self.service.propose(session, operation, command);
         async move {

@@ -58,6 +58,8 @@ struct Session {
     /// know of a restore is refused and does no harm.
     generation: u16,
     begun: Duration,
+    /// When the metadata had confirmed the session.
+    opened: Duration,
     guards: AtomicUsize,
     operations: AtomicU64,
     stamps: AtomicU64,
@@ -73,8 +75,8 @@ struct Session {
 }
 
 impl Session {
-    /// Reads the answer to `BeginSession`, which was sent at `begun`.
-    fn read(reply: &wire::Reply, begun: Duration) -> Result<Self, CommitError> {
+    /// Reads the answer to `BeginSession`, which was sent at `begun` and answered at `opened`.
+    fn read(reply: &wire::Reply, begun: Duration, opened: Duration) -> Result<Self, CommitError> {
         let id = reply.number;
         let generation = u16::try_from(reply.generation)
             .map_err(|_| CommitError::Protocol("the generation of a session is out of range"))?;
@@ -88,6 +90,7 @@ impl Session {
             id,
             generation,
             begun,
+            opened,
             guards: AtomicUsize::new(0),
             operations: AtomicU64::new(0),
             stamps: AtomicU64::new(0),
@@ -147,6 +150,13 @@ impl Entered {
             sessions: Arc::clone(sessions),
             held: 0,
         }
+    }
+
+    /// Returns the monotonic time after which every read index includes the session. The session protects the chunks in a view
+    /// with such an index.
+    #[must_use]
+    pub fn opened(&self) -> Duration {
+        self.session.opened
     }
 
     /// Returns how long the session has been open.
@@ -530,7 +540,9 @@ impl Sessions {
             let begun = self.clock.monotonic();
             let sent = self.metadata.propose(0, 0, command.clone()).await;
             let error = match sent.map_err(commit_error).and_then(check) {
-                Ok(reply) => return Session::read(&reply, begun).map(Arc::new),
+                Ok(reply) => {
+                    return Session::read(&reply, begun, self.clock.monotonic()).map(Arc::new);
+                }
                 Err(error) => error,
             };
             let again = matches!(error, CommitError::Unavailable(_) | CommitError::Unknown);

@@ -8,7 +8,7 @@ use cairn_model::DiskId;
 use cairn_rpc::trace::{self, Kind, LongSpan, Span};
 use cairn_rpc::{
     ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead, ShardReceipt, ShardService,
-    ShardTrailer, ShardUpload,
+    ShardTrailer, ShardUpload, WholeShard,
 };
 
 /// A storage node whose calls are recorded.
@@ -37,15 +37,31 @@ fn name(span: &mut Span, disk: DiskId, shard: u8) {
     span.add("cairn.shard", u64::from(shard));
 }
 
+/// Records the upload that `prepare` begins.
+async fn record_upload(
+    header: ShardHeader,
+    prepare: impl Future<Output = Result<Box<dyn ShardUpload>, ShardError>>,
+) -> Result<Box<dyn ShardUpload>, ShardError> {
+    let Some(span) = trace::begin(Kind::Client, "write shard".into()) else {
+        return prepare.await;
+    };
+    span.describe(|span| name(span, header.disk, header.shard));
+    let upload = span.within(prepare).await?;
+    Ok(Box::new(TracedUpload { upload, span }))
+}
+
 #[boxed]
 impl ShardService for TracedShards {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
-        let Some(span) = trace::begin(Kind::Client, "write shard".into()) else {
-            return self.0.prepare(header).await;
-        };
-        span.describe(|span| name(span, header.disk, header.shard));
-        let upload = span.within(self.0.prepare(header)).await?;
-        Ok(Box::new(TracedUpload { upload, span }))
+        record_upload(header, self.0.prepare(header)).await
+    }
+
+    async fn prepare_whole(
+        &self,
+        header: ShardHeader,
+        shard: WholeShard<'_>,
+    ) -> Result<Box<dyn ShardUpload>, ShardError> {
+        record_upload(header, self.0.prepare_whole(header, shard)).await
     }
 
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {

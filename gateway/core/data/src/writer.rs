@@ -39,7 +39,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use self::admission::Admitted;
 use self::intake::{Intake, Step};
-use crate::chunk_writer::{ChunkDigests, ChunkWriter};
+use crate::chunk_writer::{ChunkDigests, ChunkWriter, one_stripe};
 use crate::content_digest::DigestFormat;
 use crate::hashing::{BodyHashes, Urgency};
 use crate::manifest::{self, Staged};
@@ -269,19 +269,11 @@ async fn chunks<S: Source>(
     intake.hash(&mut source, step, Urgency::Awaited).await;
     let (proof, sha256) = source.finish().await.map_err(WriteError::Body)?;
     let digests = intake.end_chunk(sha256)?;
-    let mut chunk = ChunkWriter::open(
-        path,
-        &session,
-        destination.domain,
-        &destination.class,
-        stored_len,
-    )
-    .await?;
     session.hold(stored_len);
-    chunk.push(stored).await?;
+    let place = (destination.domain, destination.class.as_str());
     let extent = wire::ExtentWrite {
         encrypted: is_encrypted,
-        ..chunk.seal(digests).await?
+        ..one_stripe::write(path, &session, place, &stored, digests).await?
     };
     let sealed = Sealed {
         session,

@@ -50,7 +50,8 @@ impl Identities {
                 }
             }
         }
-        let user = self.read_user(access_key).await?;
+        let user =
+            crate::cache::after_miss(self.clock.monotonic(), self.read_user(access_key)).await?;
         let verified = with_secret_of(user.as_deref(), &verify)?;
         let user = user.ok_or_else(|| S3Error::new(Code::InternalError))?;
         self.note_use(access_key, &user);

@@ -6,9 +6,17 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use cairn_rpc::read_index::{self, SharedRows};
 use cairn_world::lock;
 
 use crate::tuning;
+
+/// Reads a user or a bucket after a cache miss, with the read index of the request if that is recent. `read` must take the
+/// age of its row from [`read_index::age_from`].
+pub fn after_miss<F: Future>(now: Duration, read: F) -> impl Future<Output = F::Output> {
+    let earliest = now.saturating_sub(tuning::CACHED_FOR / 2);
+    read_index::share(SharedRows::Cached, earliest, read)
+}
 
 /// A cache of rows of one kind.
 #[derive(Debug)]

@@ -12,6 +12,7 @@ use cairn_data::error;
 use cairn_model::{DomainId, typed};
 use cairn_objects::{S3Error, SecretKey, Timestamp};
 use cairn_policy::Policy;
+use cairn_rpc::read_index;
 use cairn_wire::metadata as wire;
 
 use crate::Identities;
@@ -113,7 +114,7 @@ impl Identities {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn read_user(&self, access_key: &str) -> Result<Option<Arc<User>>, S3Error> {
-        let begun = self.clock.monotonic();
+        let begun = read_index::age_from(self.clock.monotonic());
         let query = wire::GetUser {
             access_key: access_key.to_owned(),
             sealed: true,

@@ -114,9 +114,9 @@ impl StripeEncoder {
     ///
     /// # Errors
     /// `Incomplete` if some bytes of the chunk are missing.
-    pub fn finish(self) -> Result<CellTable, EncodeError> {
+    pub fn finish(&self) -> Result<CellTable, EncodeError> {
         let (taken, chunk_len) = (self.taken, self.chunk_len);
-        CellTable::new(self.coding, chunk_len, self.entries.into())
+        CellTable::new(self.coding, chunk_len, self.entries.as_slice().into())
             .ok()
             .filter(|_| taken == chunk_len)
             .ok_or(EncodeError::Incomplete { taken, chunk_len })

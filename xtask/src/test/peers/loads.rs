@@ -162,7 +162,12 @@ impl Load {
             return self.on_objects(&[self.work, "--requests", self.objects]);
         }
         // The 99th percentile of the mixed load needs more requests than two seconds bring.
-        let usual = if self.work == "mixed" { 5 } else { 2 };
+        // So do 64 large uploads, which all end at about the same time.
+        let usual = match (self.work, self.clients) {
+            (_, "64") => 12,
+            ("mixed", _) => 5,
+            _ => 2,
+        };
         let (seconds, warm_up) = (seconds.unwrap_or(usual).to_string(), warm_up.to_string());
         let mut run = vec![self.work, "--seconds", &seconds, "--warm-up", &warm_up];
         if self.work != "put" || !self.is_large() {

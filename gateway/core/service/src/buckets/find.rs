@@ -2,7 +2,9 @@
 
 use cairn_boxed::boxed;
 use cairn_data::error;
+use cairn_identity::cache;
 use cairn_objects::{BucketName, Code, S3Error};
+use cairn_rpc::read_index;
 use cairn_wire::metadata as wire;
 
 use crate::{BucketAccess, Service};
@@ -18,7 +20,7 @@ impl Service {
     }
 
     async fn read_bucket(&self, name: &str) -> Result<Option<wire::Bucket>, S3Error> {
-        let begun = self.clock.monotonic();
+        let begun = read_index::age_from(self.clock.monotonic());
         let query = wire::GetBucket {
             name: name.to_owned(),
             known_settings: None,
@@ -37,7 +39,7 @@ impl Service {
         let now = self.clock.monotonic();
         match self.buckets.get(name.as_str(), now) {
             Some(bucket) => Ok(Some(bucket)),
-            None => self.bucket(name).await,
+            None => cache::after_miss(now, self.bucket(name)).await,
         }
     }
 

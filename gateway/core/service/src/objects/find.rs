@@ -9,6 +9,8 @@
 //! A delete marker is the newest version of a deleted object. Readers of the object learn about it
 //! from the headers of the error.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
@@ -17,6 +19,7 @@ use cairn_model::bucket_snapshot::GONE_MS;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_rpc::read_index::{self, SharedRows};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Versioning;
 use cairn_wire::metadata::find_version::Which;
@@ -139,6 +142,8 @@ struct Wanted {
     bare: bool,
     /// Whether the request can be passed on to the store from which the bucket is being imported.
     passes_on: bool,
+    /// The read index of the lookup must be later than this monotonic time.
+    not_before: Duration,
 }
 
 /// Returns whether a read enters its session before it queries the row of the object. Only a
@@ -177,6 +182,7 @@ impl Service {
             chunks,
             bare: !reads,
             passes_on: true,
+            not_before: session.as_ref().map_or(Duration::ZERO, Entered::opened),
         };
         let (access, answer, is_elsewhere) = self.look_up(request, key, version, wanted).await?;
         let found = Found {
@@ -207,6 +213,12 @@ impl Service {
             chunks,
             bare,
             passes_on: false,
+            // The session of the caller is unknown here.
+            not_before: if chunks == 0 {
+                Duration::ZERO
+            } else {
+                Duration::MAX
+            },
         };
         let (access, answer, _) = self.look_up(request, key, version, wanted).await?;
         Ok((access, answer))
@@ -234,7 +246,8 @@ impl Service {
         }
         let mut answer = match version {
             Version::Newest => {
-                let answer = self.path.metadata.find(query()).await;
+                let found = self.path.metadata.find(query());
+                let answer = read_index::share(SharedRows::Object, wanted.not_before, found).await;
                 answer.map_err(error::of_query)?
             }
             // Boxed, because requests rarely take this path and would all reserve the memory for it.

@@ -15,7 +15,7 @@ use prost::Message as _;
 use super::cells::CellCutter;
 use super::convert;
 use super::failure::{from_wire, of_call, unexpected};
-use super::upload::{SendWindow, Upload};
+use super::upload::{SendWindow, SentShard, Upload};
 use crate::quic::deadline::Deadline;
 use crate::quic::peer::{ClientCall, RemotePeer};
 use crate::quic::resources::Direction;
@@ -23,7 +23,7 @@ use crate::quic::tcp::IfNoneIdle;
 use crate::quic::tuning;
 use crate::{
     ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardInventory, ShardRead,
-    ShardService, ShardUpload, trace,
+    ShardService, ShardUpload, WholeShard, trace,
 };
 
 /// A storage node in another process.
@@ -85,6 +85,45 @@ impl ShardClient {
         }
         let first = outcome(&mut call).await?;
         Ok((call, first))
+    }
+
+    async fn begin_upload(
+        &self,
+        header: ShardHeader,
+        whole: Option<WholeShard<'_>>,
+    ) -> Result<Box<dyn ShardUpload>, ShardError> {
+        let active = self.peer.count_upload();
+        let window = SendWindow::among(active.among);
+        let mut prepare = convert::header_to(&header, window.step);
+        if let Some(WholeShard { cell, trailer }) = whole {
+            prepare.cell = cell.clone();
+            prepare.trailer = Some(convert::trailer_to(trailer));
+        }
+        let shard_len = header.coding.shard_len(header.chunk_len);
+        let if_none = if shard_len >= tuning::TCP_WAIT_FROM {
+            IfNoneIdle::Wait
+        } else {
+            IfNoneIdle::UseQuic
+        };
+        let asked = self.ask_for_cells(RequestCall::Prepare(prepare), if_none);
+        let (call, Outcome::Accepted(accepted)) = asked.await? else {
+            return Err(unexpected());
+        };
+        let peer = Arc::clone(&self.peer);
+        let timeout = self.timeout * tuning::UPLOAD_TIMEOUT_FACTOR;
+        if accepted.is_whole && whole.is_some() {
+            peer.count_cells(&call, Direction::Sent, shard_len);
+            return Ok(Box::new(SentShard {
+                peer,
+                timeout,
+                call,
+                header,
+            }));
+        }
+        let window = window.agreed(accepted.step);
+        Ok(Box::new(Upload::new(
+            peer, timeout, call, header, window, active,
+        )))
     }
 
     /// Sends `request`, which encodes `read`, and receives the cells.
@@ -171,23 +210,16 @@ fn cutter_of(read: &ShardRead, head: &Cells) -> Option<CellCutter> {
 #[boxed]
 impl ShardService for ShardClient {
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError> {
-        let active = self.peer.count_upload();
-        let window = SendWindow::among(active.among);
-        let prepare = convert::header_to(&header, window.step);
-        let if_none = if header.coding.shard_len(header.chunk_len) >= tuning::TCP_WAIT_FROM {
-            IfNoneIdle::Wait
-        } else {
-            IfNoneIdle::UseQuic
-        };
-        let asked = self.ask_for_cells(RequestCall::Prepare(prepare), if_none);
-        let (call, Outcome::Accepted(accepted)) = asked.await? else {
-            return Err(unexpected());
-        };
-        let peer = Arc::clone(&self.peer);
-        let window = window.agreed(accepted.step);
-        let timeout = self.timeout * tuning::UPLOAD_TIMEOUT_FACTOR;
-        let upload = Upload::new(peer, timeout, call, header, window, active);
-        Ok(Box::new(upload))
+        self.begin_upload(header, None).await
+    }
+
+    async fn prepare_whole(
+        &self,
+        header: ShardHeader,
+        shard: WholeShard<'_>,
+    ) -> Result<Box<dyn ShardUpload>, ShardError> {
+        let fits = shard.cell.len() <= limits::CELL_LEN as usize;
+        self.begin_upload(header, fits.then_some(shard)).await
     }
 
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {

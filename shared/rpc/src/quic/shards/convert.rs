@@ -44,6 +44,7 @@ pub(super) fn header_to(header: &ShardHeader, step: u64) -> wire::Prepare {
         coding: Some(header.coding.into()),
         chunk_length: header.chunk_len,
         step,
+        ..wire::Prepare::default()
     }
 }
 

@@ -75,7 +75,10 @@ impl ShardHandler {
                     0 => limits::RPC_UPLOAD_STEP,
                     step => step.min(limits::RPC_UPLOAD_STEP),
                 };
-                self.upload(header, step, call).await
+                match prepare.trailer {
+                    Some(trailer) => self.store_whole(header, prepare.cell, trailer, call).await,
+                    None => self.upload(header, step, call).await,
+                }
             }
             RequestCall::Read(requested) => {
                 let read = convert::read_of(&requested).ok_or_else(malformed)?;
@@ -170,6 +173,35 @@ impl ShardHandler {
         Ok(())
     }
 
+    /// Stores a shard that has come with its `Prepare`. `Accepted` still precedes the receipt, so that the caller can tell a busy
+    /// disk from a node that is offline.
+    async fn store_whole(
+        &self,
+        header: ShardHeader,
+        cell: Bytes,
+        trailer: Trailer,
+        call: &mut ServerCall,
+    ) -> Result<(), Abort> {
+        let trailer = convert::trailer_of(trailer)
+            .filter(|_| cell.len() as u64 == header.coding.shard_len(header.chunk_len))
+            .ok_or_else(malformed)?;
+        let mut upload = match self.shards.prepare(header).await {
+            Ok(upload) => upload,
+            Err(error) => return answer(call, Err(error)).await,
+        };
+        let accepted = Accepted {
+            step: 0,
+            is_whole: true,
+        };
+        answer(call, Ok(Outcome::Accepted(accepted))).await?;
+        let sealed = match upload.write(&[cell]).await {
+            Ok(()) => upload.finish(trailer).await,
+            Err(error) => Err(error),
+        };
+        let receipt = sealed.map(|receipt| Outcome::Receipt(convert::receipt_to(&receipt)));
+        answer(call, receipt).await
+    }
+
     async fn upload(
         &self,
         header: ShardHeader,
@@ -180,7 +212,11 @@ impl ShardHandler {
             Ok(upload) => upload,
             Err(error) => return answer(call, Err(error)).await,
         };
-        answer(call, Ok(Outcome::Accepted(Accepted { step }))).await?;
+        let accepted = Accepted {
+            step,
+            is_whole: false,
+        };
+        answer(call, Ok(Outcome::Accepted(accepted))).await?;
         if let Err(error) = take_shard(&header, step, upload.as_mut(), call).await? {
             call.cut_short();
             return answer(call, Err(error)).await;

@@ -193,19 +193,49 @@ impl ShardUpload for Upload {
             self.hear().await?;
         }
         self.call.until(self.peer.deadline(self.timeout));
-        let Outcome::Receipt(receipt) = outcome(&mut self.call).await? else {
-            return Err(unexpected());
-        };
-        self.call.complete();
-        let ours = ShardReceipt {
-            disk: self.header.disk,
-            incarnation: self.header.incarnation,
-            shard: self.header.shard,
-        };
-        convert::receipt_of(&receipt)
-            .filter(|receipt| *receipt == ours)
-            .ok_or_else(unexpected)
+        receipt(self.call, &self.header).await
     }
+}
+
+/// The upload of a shard that the node has received with its `Prepare`.
+#[derive(Debug)]
+pub(super) struct SentShard {
+    pub(super) peer: Arc<RemotePeer>,
+    pub(super) timeout: Duration,
+    pub(super) call: ClientCall,
+    pub(super) header: ShardHeader,
+}
+
+#[boxed]
+impl ShardUpload for SentShard {
+    async fn write(&mut self, _pieces: &[Bytes]) -> Result<(), ShardError> {
+        Ok(())
+    }
+
+    async fn finish(
+        mut self: Box<Self>,
+        _trailer: ShardTrailer,
+    ) -> Result<ShardReceipt, ShardError> {
+        self.call.finish();
+        self.call.until(self.peer.deadline(self.timeout));
+        receipt(self.call, &self.header).await
+    }
+}
+
+/// Waits for the receipt that ends an upload.
+async fn receipt(mut call: ClientCall, header: &ShardHeader) -> Result<ShardReceipt, ShardError> {
+    let Outcome::Receipt(receipt) = outcome(&mut call).await? else {
+        return Err(unexpected());
+    };
+    call.complete();
+    let ours = ShardReceipt {
+        disk: header.disk,
+        incarnation: header.incarnation,
+        shard: header.shard,
+    };
+    convert::receipt_of(&receipt)
+        .filter(|receipt| *receipt == ours)
+        .ok_or_else(unexpected)
 }
 
 fn length_of(pieces: &[Bytes]) -> u64 {

@@ -168,6 +168,30 @@ async fn a_process_of_the_version_before_has_its_shards_too() {
     scene.server.close().await;
 }
 
+#[tokio::test]
+async fn a_shard_of_one_cell_is_stored_without_further_messages() {
+    let header = header(Coding::new(4, 2).unwrap(), 100_000);
+    let (cells, trailer) = (cells(&header), trailer(&header));
+    for scene in [scene(), scene_with_tcp()] {
+        // The second call uses the connection of the first.
+        for _ in 0..2 {
+            let (cell, trailer) = (&cells[0], &trailer);
+            let prepared = scene
+                .client
+                .prepare_whole(header, WholeShard { cell, trailer });
+            let receipt = prepared.await.unwrap().finish(trailer.clone()).await;
+            assert_eq!(receipt.unwrap().incarnation, header.incarnation);
+            let stored = scene.store.stored();
+            assert!(stored[0].cells == cells && stored[0].trailer == *trailer);
+        }
+        let (cell, trailer) = (&cells[0].slice(1..), &trailer);
+        let short = scene
+            .client
+            .prepare_whole(header, WholeShard { cell, trailer });
+        assert!(short.await.is_err());
+    }
+}
+
 pub(super) async fn round_trips(scene: &Scene) {
     let large_cells = Coding::from_parts(1, 0, 1 << 20, 1).unwrap();
     for (coding, len) in [
