@@ -301,7 +301,8 @@ impl Ledger {
             let garbage = segment.garbage().saturating_sub(segment.to_punch);
             let left = segment.units.saturating_sub(segment.next);
             let left = left.saturating_sub(class.kept_from_clients(lacking));
-            garbage >= least.max(left.into()) && segment.needed() <= room
+            // The records of open uploads look like garbage.
+            segment.open == 0 && garbage >= least.max(left.into()) && segment.needed() <= room
         };
         let wasted = self.active.iter().find(|(class, number)| {
             let segment = self.segments.get(number);
@@ -561,6 +562,15 @@ mod tests {
         assert!(!ledger.drain_wasted(2, u64::MAX, 0), "clients have room");
         assert!(ledger.drain_wasted(2, u64::MAX, 40));
         assert_eq!(ledger.drained(), vec![3]);
+    }
+
+    #[test]
+    fn an_open_upload_does_not_end_the_filling_of_its_segment() {
+        let mut ledger = ledger(64);
+        let place = ledger.reserve(Purpose::Client(50)).unwrap();
+        assert!(!ledger.drain_wasted(2, u64::MAX, 0));
+        ledger.add_garbage(place);
+        assert!(ledger.drain_wasted(2, u64::MAX, 0));
     }
 
     #[test]
