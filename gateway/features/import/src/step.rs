@@ -64,18 +64,13 @@ impl ImportStep {
         let Specification { prefix, live, .. } = &self.specification;
         let submitted = self.work.work().submitted;
         let source_ms = cursor.source_began_ms.unwrap_or(u64::MAX);
-        self.hand_over(if *live && !cursor.has_versions {
-            // Each deletion leaves a marker from now on.
-            self.handover(submitted, source_ms)
-        } else {
-            Handover::unfinished(
-                &self.specification.source_id(),
-                prefix,
-                submitted,
-                source_ms,
-            )
-        })
-        .await
+        let source = self.specification.source_id();
+        self.hand_over(Handover::unfinished(&source, prefix, submitted, source_ms))
+            .await?;
+        if *live && !cursor.has_versions {
+            self.hand_over(self.handover(submitted, source_ms)).await?;
+        }
+        Ok(())
     }
 
     /// Records that all keys were transferred. What the source has written since the start may have been missed.

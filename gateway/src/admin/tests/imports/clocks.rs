@@ -206,18 +206,27 @@ async fn a_cancelled_import_is_listed_until_another_import_has_finished() {
 
 #[tokio::test]
 async fn a_deletion_after_a_cancelled_import_is_not_undone() {
-    let (site, old) = (site(), OldBucket::start(&["a", "b"], false).await);
-    old.refuse("GET /photos/b", 503, usize::MAX);
-    submit(&site, &old, false).await;
-    let working = work(&site);
-    until(&site, async || contents(&site, &["a"]).await == ["a"]).await;
-    call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
-    until(&site, async || omissions(&site).await.len() == 1).await;
-    call(&site, Method::DELETE, "/photos/a", "").await;
-    old.recover();
-    assert_eq!(conflicts(&site, &old, "import", "again").await, ["a"]);
-    assert_eq!(contents(&site, &["a", "b"]).await, ["404", "b"]);
-    working.abort();
+    for is_live in [false, true] {
+        let (site, old) = (site(), OldBucket::start(&["a", "b"], false).await);
+        old.refuse("GET /photos/b", 503, usize::MAX);
+        submit(&site, &old, is_live).await;
+        let working = work(&site);
+        until(&site, async || contents(&site, &["a"]).await == ["a"]).await;
+        call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+        until(&site, async || omissions(&site).await.len() == 1).await;
+        // The end of a live import follows its entry.
+        let delete = async || {
+            ask(&site, Method::DELETE, "/photos/a?versionId=null", "")
+                .await
+                .status
+                == 204
+        };
+        until(&site, delete).await;
+        old.recover();
+        assert_eq!(conflicts(&site, &old, "import", "again").await, ["a"]);
+        assert_eq!(contents(&site, &["a", "b"]).await, ["404", "b"]);
+        working.abort();
+    }
 }
 
 #[tokio::test]
