@@ -160,4 +160,12 @@ fn an_import_keeps_an_object_that_was_rolled_back_from_a_backup() {
     assert!(said.contains("open\tconflicts\tphotos"), "{said}");
     let read = server.client.send(&Call::new("GET", "photos/a"));
     assert_eq!(read.expect("a response").text(), "good");
+
+    for store in [&source, &server] {
+        must(&store.client, &Call::new("DELETE", "photos/a"));
+    }
+    must_put(&source.client, "photos/b", b"new");
+    must_run(backup(&["recover"]).arg("s3://photos/a"));
+    must_run(&mut import(&["--delete", "--yes"]));
+    must(&server.client, &Call::new("HEAD", "photos/a"));
 }

@@ -90,7 +90,7 @@ impl Service {
             && needed.retention.map(|one| one.until) <= lock.retention.map(|one| one.until)
     }
 
-    /// Finds a listed version in a backup, and decrypts its data key with today's KMS keys. Its copy gets the listed time and origin.
+    /// Finds a listed version in a backup, and decrypts its data key with today's KMS keys. Its copy gets the listed time.
     ///
     /// # Errors
     /// Those of the backup and of the KMS key, and `InvalidRequest` for SSE-C.
@@ -102,8 +102,7 @@ impl Service {
         listed: &wire::ListedVersion,
     ) -> Result<ArchivedVersion<'a>, S3Error> {
         let object = find_archived(store, bucket, listed).await?;
-        let mut row = object.attributes.clone().unwrap_or_default();
-        row.recovered |= listed.recovered;
+        let row = object.attributes.clone().unwrap_or_default();
         let encryption = match &row.encryption {
             Some(row) => Some(self.recover_key(bucket, row).await?),
             None => None,
@@ -138,7 +137,7 @@ impl Service {
                 written: source.written,
                 awaits_newer,
                 skips_default_retention: access.bucket().object_lock,
-                is_recovered: source.row.recovered || !attributes::is_imported(&source.object),
+                is_recovered: true,
                 source_ms: source.row.source_ms,
             }),
             // A locked version cannot be annotated.

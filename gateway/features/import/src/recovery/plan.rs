@@ -118,8 +118,7 @@ pub(super) fn plan<'a>(
 }
 
 /// Gives the backup's current object a new time if it goes on top of a version that is no older, because clients sort the
-/// versions of a key by time. Such an object, and an object that replaces another, count as a client's, so that no import undoes
-/// the recovery.
+/// versions of a key by time.
 pub(super) fn dated(
     version: &ListedVersion,
     here: &[ListedVersion],
@@ -136,9 +135,7 @@ pub(super) fn dated(
         && last_ms >= version.modified_ms
     {
         dated.modified_ms = now_ms.max(last_ms + 1);
-        dated.recovered = true;
     }
-    dated.recovered |= versioning != Versioning::Enabled && current(here).is_some();
     dated
 }
 
