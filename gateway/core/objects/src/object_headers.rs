@@ -50,8 +50,6 @@ pub struct Imported {
     pub skips_default_retention: bool,
     /// Whether it is a client's version from a backup of Cairn, which imports must not replace.
     pub is_recovered: bool,
-    /// The time that an earlier import has recorded for a version from a backup, or 0.
-    pub source_ms: u64,
 }
 
 impl ObjectHeaders {

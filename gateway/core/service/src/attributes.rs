@@ -62,7 +62,6 @@ pub(crate) fn from_headers(mut headers: ObjectHeaders) -> wire::Attributes {
         tags: tag_rows(&headers.tags),
         storage_class: headers.storage_class.unwrap_or_default(),
         original_ms: imported.map_or(0, |one| original_ms(one.written)),
-        source_ms: imported.map_or(0, |one| one.source_ms),
         recovered: imported.is_some_and(|one| one.is_recovered),
         awaits_newer: imported.is_some_and(|one| one.awaits_newer),
         ..Default::default()

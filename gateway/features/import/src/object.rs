@@ -601,7 +601,6 @@ impl Transfer<'_> {
             awaits_newer: next.awaits_newer,
             skips_default_retention: next.access.bucket().object_lock,
             is_recovered: false,
-            source_ms: 0,
         });
         let now = self.now();
         // A retention that has ended protects nothing, and no new object can have it.

@@ -138,7 +138,6 @@ impl Service {
                 awaits_newer,
                 skips_default_retention: access.bucket().object_lock,
                 is_recovered: true,
-                source_ms: source.row.source_ms,
             }),
             // A locked version cannot be annotated.
             lock: match source.object.annotations {

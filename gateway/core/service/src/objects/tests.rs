@@ -83,7 +83,6 @@ async fn an_import_keeps_the_null_version_if_versioning_is_suspended_before_its_
         awaits_newer: false,
         skips_default_retention: false,
         is_recovered: false,
-        source_ms: 0,
     });
     let put = fixture.service.put_made(&alice, put, "text".into()).await;
     let marked = fixture
