@@ -38,6 +38,7 @@ mod relay;
 mod reset;
 mod resources;
 mod roles;
+mod runtime;
 mod shards;
 mod sites;
 mod socket;

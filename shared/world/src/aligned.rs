@@ -20,7 +20,7 @@ pub const POISON: u8 = 0xa5;
 pub(crate) const POOLED_LEN_MIN: usize = SPARE_MIN * PAGE_LEN;
 
 /// Shorter buffers are not kept.
-const SPARE_MIN: usize = 16;
+const SPARE_MIN: usize = 4;
 /// Longer buffers are not kept.
 const SPARE_MAX: usize = 4_096;
 /// The lists of spare buffers. There are four for each doubling of the length.

@@ -11,11 +11,12 @@ use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{
     AsyncUdpSocket as _, ClientConfig, ConnectError, Connecting, Connection, ConnectionError,
     Endpoint, EndpointConfig, IdleTimeout, Incoming, MtuDiscoveryConfig, ServerConfig,
-    TokioRuntime, TransportConfig, VarInt,
+    TransportConfig, VarInt,
 };
 
 use super::reset::ResetSecret;
 use super::resources::TransportLimits;
+use super::runtime::YieldingRuntime;
 use super::socket::Socket;
 use super::stream_credit::CREDIT_MIN;
 use super::{tuning, tunnel};
@@ -81,8 +82,8 @@ impl Port {
         });
         let remote = server(tuning::MTU_MAX);
         let local = server(socket.datagram_max).map(Arc::new);
-        let quic =
-            Endpoint::new_with_abstract_socket(config, remote, socket, Arc::new(TokioRuntime))?;
+        let runtime = Arc::new(YieldingRuntime::default());
+        let quic = Endpoint::new_with_abstract_socket(config, remote, socket, runtime)?;
         Ok(Self {
             quic,
             settings,

@@ -65,6 +65,30 @@ async fn ask(peer: &RemotePeer, request: &'static str) -> Result<Bytes, CallErro
         .await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn calls_that_are_ready_together_share_datagrams() {
+    const CALLS: u64 = 64;
+    let cluster = Cluster::new(1);
+    let (_server, address) = cluster.server(echoing().1);
+    let caller = cluster.caller(&[Role::Gateway]);
+    let peer = caller.peer(SERVER, &[address]);
+    let connection = peer.link(&peer.deadline(LONG)).await.unwrap().connection;
+    let before = connection.stats();
+    // The only worker starts all calls before it runs any of them.
+    let calls = tokio::spawn(async move {
+        let mut calls = tokio::task::JoinSet::new();
+        for peer in (0..CALLS).map(|_| Arc::clone(&peer)) {
+            calls.spawn(async move { ask(&peer, "hello").await.unwrap() });
+        }
+        calls.join_all().await
+    });
+    assert!(calls.await.unwrap().iter().all(|answer| answer == "hello"));
+    let after = connection.stats();
+    let sent = after.udp_tx.datagrams - before.udp_tx.datagrams;
+    let received = after.udp_rx.datagrams - before.udp_rx.datagrams;
+    assert!(sent.max(received) < CALLS / 2, "{sent}, {received}");
+}
+
 #[tokio::test]
 async fn refuses_a_role_and_an_unserved_frame_type() {
     let cluster = Cluster::new(1);
