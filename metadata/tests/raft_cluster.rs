@@ -10,6 +10,9 @@ mod clocks;
 #[path = "raft_cluster/cluster.rs"]
 mod cluster;
 #[cfg(test)]
+#[path = "raft_cluster/delays.rs"]
+mod delays;
+#[cfg(test)]
 #[path = "raft_cluster/faults.rs"]
 mod faults;
 #[cfg(test)]

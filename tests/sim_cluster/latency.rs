@@ -20,7 +20,7 @@ const ROUND_TRIP: Duration = Duration::from_millis(100);
 const PAUSE: Duration = Duration::from_millis(1_300);
 const SAMPLES: u8 = 15;
 
-/// Runs the test on a healthy cluster. Returns the requests whose minimum or median is too high.
+/// Runs the test on a healthy cluster. Returns the requests whose median is too high.
 pub(crate) async fn phase(
     cluster: &Cluster,
     transport: &dyn Transport,
@@ -31,23 +31,10 @@ pub(crate) async fn phase(
     }
     let mut wrong = Vec::new();
     for (name, method, length, pause, most) in [
-        (
-            "a PUT of 4 KiB after a pause",
-            "PUT",
-            4 << 10,
-            PAUSE,
-            [4.0, 4.0],
-        ),
-        ("a GET after a pause", "GET", 0, PAUSE, [2.0, 2.0]),
-        ("a HEAD after a pause", "HEAD", 0, PAUSE, [2.0, 2.0]),
-        // The disks' counters are recorded meanwhile, and an entry waits for the replication of the previous entry.
-        (
-            "a PUT of 16 KiB",
-            "PUT",
-            16 << 10,
-            Duration::ZERO,
-            [3.0, 4.0],
-        ),
+        ("a PUT of 4 KiB after a pause", "PUT", 4 << 10, PAUSE, 4.0),
+        ("a GET after a pause", "GET", 0, PAUSE, 2.0),
+        ("a HEAD after a pause", "HEAD", 0, PAUSE, 2.0),
+        ("a PUT of 16 KiB", "PUT", 16 << 10, Duration::ZERO, 3.0),
     ] {
         let mut counts = Vec::new();
         for sample in 0..SAMPLES {
@@ -59,14 +46,9 @@ pub(crate) async fn phase(
         }
         counts.sort_by(f64::total_cmp);
         tracing::info!("round trips of {name}: {counts:.1?}");
-        let fewest_and_median = counts.iter().step_by(usize::from(SAMPLES / 2));
-        if fewest_and_median
-            .zip(most)
-            .any(|(count, most)| count.round() > most)
-        {
-            wrong.push(format!(
-                "{name} takes {counts:.1?} round trips, not {most:?}"
-            ));
+        let median = counts.get(usize::from(SAMPLES / 2));
+        if median.is_none_or(|median| median.round() > most) {
+            wrong.push(format!("{name} takes {counts:.1?} round trips, not {most}"));
         }
     }
     cluster.network.mend();

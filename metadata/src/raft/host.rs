@@ -642,6 +642,8 @@ fn peers(
         levels: Levels::default(),
         receivers: Reported::default(),
         offered: Reported::default(),
+        round_trips: Reported::default(),
+        confirmations: 0.into(),
         standing: Arc::new(Mutex::new(standing)),
         is_silenced: AtomicBool::new(false),
     })

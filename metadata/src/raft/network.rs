@@ -2,9 +2,12 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+use futures_util::{Stream, StreamExt as _};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -13,9 +16,12 @@ use openraft::{OptionalSend, RaftNetworkFactory};
 use std::fmt::Display;
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::errors::Member;
+use super::heartbeats::HeartbeatPacing;
 use super::messages::{self, Answer, Call, Empty};
+use super::pipeline;
 use super::transport::{
     Peers, RaftTransport, TransportError, transport_error, unexpected_answer, unless_refused,
 };
@@ -24,6 +30,9 @@ use crate::snapshot::SnapshotHandle;
 
 /// A snapshot in openraft's calls: its position and a handle on its file.
 pub type RaftSnapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotHandle>;
+
+/// A follower's response to entries or a heartbeat.
+pub(super) type AppendResponse = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// The transport of a cluster with one voter, which has no other member to call.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,6 +56,8 @@ pub(super) struct Peer {
     pub(super) peers: Arc<Peers>,
     pub(super) target: Member,
     pub(super) incarnation: Option<Incarnation>,
+    /// Set if the connection carries only heartbeats.
+    heartbeats: Option<HeartbeatPacing>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -60,6 +71,14 @@ impl RaftNetworkFactory<TypeConfig> for Network {
                 address: node.addr.clone(),
             },
             incarnation: node.incarnation,
+            heartbeats: None,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &RaftNode) -> Peer {
+        Peer {
+            heartbeats: Some(HeartbeatPacing::default()),
+            ..self.new_client(target, node).await
         }
     }
 }
@@ -77,25 +96,12 @@ impl Peer {
         unless_refused(self.call(call).await?)
     }
 
-    async fn ballot(&self, call: Call) -> Result<VoteResponse<TypeConfig>, TransportError> {
-        match self.ask(call).await? {
-            Answer::Ballot(message) => {
-                messages::read_ballot_answer(&message).map_err(transport_error)
-            }
-            _ => unexpected_answer(),
-        }
-    }
-}
-
-impl RaftNetworkV2<TypeConfig> for Peer {
-    type SnapshotData = SnapshotHandle;
-
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<TypeConfig>,
-        _option: RPCOption,
-    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
-        let (message, cut) = messages::write_append(&request);
+    /// Sends entries or a heartbeat.
+    pub(super) async fn append(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> AppendResponse {
+        let (message, cut) = messages::write_append(request);
         let has_entries = !request.entries.is_empty();
         if has_entries {
             self.peers.note_offer(self.target.id);
@@ -120,6 +126,61 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             }
             _ => Err(unreachable("an unexpected response").into()),
         }
+    }
+
+    async fn ballot(&self, call: Call) -> Result<VoteResponse<TypeConfig>, TransportError> {
+        match self.ask(call).await? {
+            Answer::Ballot(message) => {
+                messages::read_ballot_answer(&message).map_err(transport_error)
+            }
+            _ => unexpected_answer(),
+        }
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for Peer {
+    type SnapshotData = SnapshotHandle;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+        _option: RPCOption,
+    ) -> AppendResponse {
+        let Some(pacing) = &self.heartbeats else {
+            return self.append(&request).await;
+        };
+        let (peers, clock) = (&self.peers, &self.peers.clock);
+        let confirmed = peers.confirmations.load(Ordering::Relaxed);
+        let delay = pacing.delay(clock.monotonic());
+        if !delay.is_zero() {
+            clock.sleep(delay).await;
+        }
+        let sent = clock.monotonic();
+        let response = self.append(&request).await;
+        if response.is_ok() {
+            let now = clock.monotonic();
+            (peers.round_trips).note(self.target.id, now.saturating_sub(sent), now);
+        }
+        if let Some(pacing) = &mut self.heartbeats {
+            let meanwhile = peers.confirmations.load(Ordering::Relaxed) - confirmed;
+            pacing.note(sent, meanwhile);
+        }
+        response
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendResponse>, RPCError<TypeConfig>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        if self.heartbeats.is_some() {
+            return stream_append_sequential(self, requests, option);
+        }
+        let responses = pipeline::responses(self, requests).boxed();
+        Box::pin(std::future::ready(Ok(responses)))
     }
 
     async fn vote(

@@ -11,13 +11,14 @@ use cairn_world::buggify;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, async_runtime::watch::WatchReceiver};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::errors::{Member, ReadError};
 use super::host::RaftHost;
 use super::messages::{Answer, Call, Empty};
-use super::settings::{LAG_MAX, READS_WAITING};
+use super::settings::{LAG_MAX, READS_WAITING, SLOW_LINK};
 use super::transport::Peers;
 use super::types::Raft;
 
@@ -27,9 +28,6 @@ type Outcome = Result<u64, ReadError>;
 /// hangs.
 const CALLS_MAX: u32 = 3;
 
-/// Reads wait this long for a running confirmation before they get their own. A confirmation in a local network ends sooner,
-/// so that more reads share the next one.
-const OVERLAP_AFTER: Duration = Duration::from_millis(5);
 /// The confirmations that may run besides the newest one.
 const OVERLAPPING_MAX: usize = 64;
 
@@ -134,13 +132,21 @@ async fn serve(raft: Raft, peers: Arc<Peers>, mut queue: mpsc::Receiver<Waiter>)
         } else {
             READS_WAITING
         };
-        let mut readers = Vec::new();
-        if queue.recv_many(&mut readers, most).await == 0 {
+        let Some(first) = queue.recv().await else {
             return;
+        };
+        // The requests that are ready share the confirmation.
+        tokio::select! {
+            biased;
+            () = tokio::task::yield_now() => {}
+            // A task that yields stays with its thread, which may next wait for a disk that hangs.
+            () = peers.clock.sleep(SLOW_LINK) => {}
         }
+        let others = std::iter::from_fn(|| queue.try_recv().ok());
+        let readers = std::iter::once(first).chain(others).take(most).collect();
         let mut confirming = Box::pin(confirm(raft.clone(), Arc::clone(&peers), readers));
         let may_overlap = async {
-            peers.clock.sleep(OVERLAP_AFTER).await;
+            peers.clock.sleep(SLOW_LINK).await;
             Arc::clone(&overlapping).acquire_owned().await
         };
         tokio::select! {
@@ -214,7 +220,9 @@ async fn own_index(raft: &Raft, peers: &Peers) -> Outcome {
     tokio::select! {
         biased;
         confirmed = raft.get_read_log_id(ReadPolicy::ReadIndex) => {
-            confirmed.map(|(read, _)| read.index()).map_err(read_error)
+            let (read, _) = confirmed.map_err(read_error)?;
+            peers.confirmations.fetch_add(1, Ordering::Relaxed);
+            Ok(read.index())
         }
         () = peers.clock.sleep(CALLS_MAX * peers.timeout) => Err(ReadError::Unavailable),
     }

@@ -28,6 +28,11 @@ pub(super) const HOUSEKEEPING_EVERY: Duration = Duration::from_millis(500);
 /// Most requests with entries that wait for the disk. A leader repeats a request that timed out, and the first one
 /// still waits.
 pub(super) const APPENDS_WAITING: usize = 16;
+/// Most requests with entries that are on their way to one follower.
+pub(super) const APPENDS_OVERLAPPING: u32 = 8;
+/// From this round trip on, requests to other members overlap. In a local network they wait for each other, so that more
+/// reads or entries share the next request.
+pub(super) const SLOW_LINK: Duration = Duration::from_millis(5);
 /// Most heartbeats that wait for the disk. Every linearizable read may send one, and a follower must accept them while
 /// its disk is busy.
 pub(super) const HEARTBEATS_WAITING: usize = 16_384;
@@ -67,6 +72,7 @@ pub(super) const CLOCKS_VALID: Duration = Duration::from_secs(15);
 const _: () = {
     // A message has its entries or its piece, and at most a few KiB besides.
     assert!(APPEND_MESSAGE_BYTES as u64 + 16 * limits::KIB <= limits::WIRE_PAYLOAD_MAX);
+    assert!(2 * APPENDS_OVERLAPPING as usize <= APPENDS_WAITING);
     assert!(PIECE_BYTES <= APPEND_MESSAGE_BYTES);
     // The entries of one read normally fit into one message.
     assert!(APPEND_BYTES + limits::ENTRY_LEN_MAX as usize + (160 << 10) <= APPEND_MESSAGE_BYTES);

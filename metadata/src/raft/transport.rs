@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_world::{Clock, lock};
 use prost::Message;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -50,6 +50,10 @@ pub(super) struct Peers {
     pub(super) receivers: Reported<u64>,
     /// Since when each member has been offered entries or a snapshot without taking them, or has refused heartbeats.
     pub(super) offered: Reported<Option<Duration>>,
+    /// How long the last heartbeat to each follower took.
+    pub(super) round_trips: Reported<Duration>,
+    /// How often a majority has confirmed that this member leads.
+    pub(super) confirmations: AtomicU64,
     pub(super) standing: Arc<Mutex<Standing>>,
     /// Whether the host is suspended. Its tasks may live on while the next host speaks for the member.
     pub(super) is_silenced: AtomicBool,

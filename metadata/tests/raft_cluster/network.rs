@@ -10,6 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+/// The length from which [`Exchange::hold_long_calls`] delays a call.
+pub(crate) const LONG_CALL: usize = 500;
+
 /// The faults of the network.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Weather {
@@ -43,6 +46,11 @@ struct Lines {
     /// The number of bytes after which no further piece of a snapshot is delivered.
     piece_limit: u64,
     longest: usize,
+    /// The further delay of each member's answers.
+    lags: BTreeMap<u64, Duration>,
+    long_call_delay: Duration,
+    /// How many calls each member was sent.
+    calls: BTreeMap<u64, u32>,
 }
 
 /// What happens to a call.
@@ -64,6 +72,9 @@ impl Exchange {
             piece_bytes: 0,
             piece_limit: u64::MAX,
             longest: 0,
+            lags: BTreeMap::new(),
+            long_call_delay: Duration::ZERO,
+            calls: BTreeMap::new(),
         })))
     }
 
@@ -77,6 +88,18 @@ impl Exchange {
 
     pub(crate) fn weather(&self, weather: Weather) {
         self.0.lock().unwrap().weather = weather;
+    }
+
+    pub(crate) fn lag(&self, id: u64, delay: Duration) {
+        self.0.lock().unwrap().lags.insert(id, delay);
+    }
+
+    pub(crate) fn hold_long_calls(&self, delay: Duration) {
+        self.0.lock().unwrap().long_call_delay = delay;
+    }
+
+    pub(crate) fn calls_to(&self, id: u64) -> u32 {
+        self.0.lock().unwrap().calls[&id]
     }
 
     /// Blocks calls from `from` to `to`.
@@ -158,13 +181,15 @@ impl Lines {
         Duration::from_micros(micros)
     }
 
-    fn fate(&mut self) -> Fate {
+    fn fate(&mut self, to: u64, call: &Bytes) -> Fate {
+        *self.calls.entry(to).or_default() += 1;
+        let held = self.long_call_delay * u32::from(call.len() >= LONG_CALL);
         Fate {
             lost: self.below(1_000) < self.weather.lost,
             answer_lost: self.below(1_000) < self.weather.lost,
             repeated: self.below(1_000) < self.weather.repeated,
-            there: self.delay(),
-            back: self.delay(),
+            there: self.delay() + held,
+            back: self.delay() + self.lags.get(&to).copied().unwrap_or_default(),
         }
     }
 }
@@ -179,7 +204,7 @@ pub(crate) struct Caller {
 impl RaftTransport for Caller {
     async fn call(&self, target: &Member, call: Bytes) -> Result<Bytes, TransportError> {
         let (from, to) = (self.from, target.id);
-        let fate = self.exchange.0.lock().unwrap().fate();
+        let fate = self.exchange.0.lock().unwrap().fate(to, &call);
         tokio::time::sleep(fate.there).await;
         if fate.lost {
             return std::future::pending().await;
