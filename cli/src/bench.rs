@@ -27,7 +27,7 @@ use cairn_world::real::RealClock;
 
 use self::address::StoreAddress;
 use self::load::{BodySigning, Load, Tally, Target, Window};
-use self::plan::{Each, Plan};
+use self::plan::{Each, KeyOrder, Plan};
 use self::processes::Usage;
 use self::report::{Measured, Report};
 use self::sizes::ObjectSizes;
@@ -55,6 +55,7 @@ const FIRST_SIZE: ObjectSizes = ObjectSizes::fixed(4 << 10);
 struct Bench<'a> {
     args: &'a BenchArgs,
     sizes: ObjectSizes,
+    order: KeyOrder,
     target: Target,
     clock: RealClock,
 }
@@ -76,6 +77,11 @@ impl<'a> Bench<'a> {
         Ok(Self {
             args,
             sizes: ObjectSizes::new(args)?,
+            order: if args.random_keys {
+                KeyOrder::Random
+            } else {
+                KeyOrder::Ascending
+            },
             target: Target {
                 addresses: addresses.collect::<Result<_, _>>()?,
                 region: args.region.as_ref().unwrap_or(&settings.region).clone(),
@@ -118,7 +124,7 @@ impl<'a> Bench<'a> {
     /// Sends one request for every object of a folder.
     fn each(&self, what: Each, folder: &str, objects: u64) -> Result<Tally, Fatal> {
         let plan = Plan::each(&self.args.bucket, what, folder, objects, self.sizes);
-        self.prepared(plan)
+        self.prepared(plan.in_order(self.order))
     }
 
     /// Sends all requests of a plan, before or after a measurement.
@@ -142,9 +148,10 @@ impl<'a> Bench<'a> {
             bucket, objects, ..
         } = self.args;
         let now = self.clock.wall();
-        let folder = match work {
-            Work::Delete => format!("delete-{now}"),
-            _ => self.sizes.folder(*objects),
+        let folder = match (work, self.order) {
+            (Work::Delete, _) => format!("delete-{now}"),
+            (_, KeyOrder::Ascending) => self.sizes.folder(*objects),
+            (_, KeyOrder::Random) => format!("random-{}", self.sizes.folder(*objects)),
         };
         let fresh = format!("new-{now}");
         if work != Work::Put {
@@ -155,7 +162,7 @@ impl<'a> Bench<'a> {
             _ => Plan::work(bucket, work, &folder, &fresh, *objects, self.sizes),
         };
         let window = self.window(work);
-        let plan = plan.limited_to(self.args.requests);
+        let plan = plan.in_order(self.order).limited_to(self.args.requests);
         let load = Load::start(&self.target, plan, window, self.clock)?;
         let mut tally = self.show_intervals(work, window, &load)?;
         let outcome = load.finish()?;

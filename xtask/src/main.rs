@@ -12,6 +12,7 @@
 //! cargo xtask guard --accept [PROGRAM]   stores these counts of a release build as the new limits
 //! cargo xtask bench-counts PROGRAM ...   counts disk accesses and bytes between servers under load
 //! cargo xtask bench-soak PROGRAM         checks that three servers level off during an hour of load
+//! cargo xtask bench-growth PROGRAM ...   compares a store of millions of objects with a small store
 //! cargo xtask bench-peers ...            compares the speed of Cairn and of other servers, see `test::peers`
 //! cargo xtask bench-repair [CASE ...]    measures repair and the latency of clients on modelled hard disks
 //! cargo xtask package [--binary FILE]    builds a tarball and a Debian package
@@ -44,7 +45,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard PROGRAM ... | guard --accept [PROGRAM] | bench-counts PROGRAM ... | bench-soak PROGRAM | bench-peers ... | bench-repair [CASE ...] | package [--binary FILE] | release [PROGRAM ...] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard PROGRAM ... | guard --accept [PROGRAM] | bench-counts PROGRAM ... | bench-soak PROGRAM | bench-growth PROGRAM ... | bench-peers ... | bench-repair [CASE ...] | package [--binary FILE] | release [PROGRAM ...] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -67,6 +68,7 @@ fn main() -> ExitCode {
         ["guard", "--accept", program] => succeeded(test::accept_guard(&repository, Some(program))),
         ["guard", words @ ..] => succeeded(test::compare_guard(words)),
         ["bench-counts", words @ ..] => succeeded(test::bench_counts(words)),
+        ["bench-growth", words @ ..] => succeeded(test::bench_growth(words)),
         ["bench-soak", words @ ..] => succeeded(test::bench_soak(words)),
         [test::DISK_KEEPER, directories @ ..] => test::keep_disks(directories),
         ["package"] => package::run(&repository, None),

@@ -34,7 +34,9 @@ mod times;
 
 pub(crate) use chaos::run_chaos;
 pub(crate) use guard::{accept as accept_guard, compare as compare_guard};
-pub(crate) use peers::{DISK_KEEPER, Options as PeerOptions, bench_counts, bench_soak, keep_disks};
+pub(crate) use peers::{
+    DISK_KEEPER, Options as PeerOptions, bench_counts, bench_growth, bench_soak, keep_disks,
+};
 pub(crate) use runner::{Job, JobResult, TestId};
 pub(crate) use tally::Tally;
 

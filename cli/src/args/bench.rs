@@ -81,6 +81,9 @@ pub(crate) struct BenchArgs {
     /// Number of objects to create before measuring. Not used by the put workload
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     pub(crate) objects: u64,
+    /// Scatter the keys over the whole bucket, instead of numbering them in a folder
+    #[arg(long)]
+    pub(crate) random_keys: bool,
     /// Duration of the measurement in seconds
     #[arg(long, default_value_t = 10, value_parser = |text: &str| parse::whole(text, 1, "seconds", 1..=86_400))]
     pub(crate) seconds: u64,

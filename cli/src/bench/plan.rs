@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use cairn_digest::Sha256;
+
 use super::sizes::ObjectSizes;
 use crate::args::Work;
 
@@ -35,6 +37,29 @@ pub(super) enum Each {
     Delete,
 }
 
+/// Where the objects lie in their bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KeyOrder {
+    /// The keys of a folder are neighbours, in the order of their numbers.
+    Ascending,
+    /// The keys of all folders are mixed.
+    Random,
+}
+
+impl KeyOrder {
+    fn key(self, folder: &str, number: u64) -> String {
+        let ascending = format!("{folder}/{number:010}");
+        match self {
+            Self::Ascending => ascending,
+            Self::Random => {
+                let hash = Sha256::of(ascending.as_bytes());
+                let digits = hex::encode(hash.split_at(16).0);
+                format!("{digits}/{number:010}")
+            }
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Kind {
     /// A single request.
@@ -57,6 +82,7 @@ pub(super) struct Plan {
     fresh: String,
     objects: u64,
     sizes: ObjectSizes,
+    order: KeyOrder,
     kind: Kind,
     /// The number of requests after which the plan ends.
     limit: Option<u64>,
@@ -95,6 +121,7 @@ impl Plan {
             fresh: fresh.to_owned(),
             objects,
             sizes,
+            order: KeyOrder::Ascending,
             kind: Kind::Work(work),
             limit: None,
             planned: AtomicU64::new(0),
@@ -106,6 +133,10 @@ impl Plan {
     /// Ends the plan after this many requests.
     pub(super) fn limited_to(self, limit: Option<u64>) -> Self {
         Self { limit, ..self }
+    }
+
+    pub(super) fn in_order(self, order: KeyOrder) -> Self {
+        Self { order, ..self }
     }
 
     /// Plans one request for every object of a folder.
@@ -154,6 +185,7 @@ impl Plan {
             .map(|turn| (turn.client, turn.put.min(self.own_keys())));
         Self {
             kind: Kind::DeleteOwn(keys.collect()),
+            order: self.order,
             ..Self::work(&self.bucket, Work::Put, "", &self.fresh, 0, self.sizes)
         }
     }
@@ -197,7 +229,7 @@ impl Plan {
             Each::Put => ("PUT", Some((number, self.sizes.of(number)))),
             Each::Delete => ("DELETE", None),
         };
-        Some(self.request(method, &key(&self.folder, number), body))
+        Some(self.request(method, &self.existing(number), body))
     }
 
     fn put(&self, turn: &mut Turn) -> Request {
@@ -223,7 +255,7 @@ impl Plan {
         let number = self.next_to_read();
         Request {
             answer_len: (method == "GET").then(|| self.sizes.of(number)),
-            ..self.request(method, &key(&self.folder, number), None)
+            ..self.request(method, &self.existing(number), None)
         }
     }
 
@@ -232,7 +264,7 @@ impl Plan {
     fn overwrite(&self, turn: &mut Turn) -> Request {
         let number = turn.draw() % self.objects.max(1);
         let body = (turn.draw(), self.sizes.of(number));
-        self.request("PUT", &key(&self.folder, number), Some(body))
+        self.request("PUT", &self.existing(number), Some(body))
     }
 
     fn range(&self, turn: &mut Turn) -> Request {
@@ -240,7 +272,7 @@ impl Plan {
         Request {
             range: Some(self.sizes.range_of(number, turn.draw())),
             answer_len: Some(self.sizes.range),
-            ..self.request("GET", &key(&self.folder, number), None)
+            ..self.request("GET", &self.existing(number), None)
         }
     }
 
@@ -250,14 +282,16 @@ impl Plan {
         self.visited.fetch_add(1, Ordering::Relaxed) % objects * self.stride % objects
     }
 
-    /// Lists one page of keys, after a random key that a whole page follows.
+    /// Lists one page of keys, after a random key. In ascending order, a whole page follows that key.
     fn page(&self, turn: &mut Turn) -> Request {
-        let folder = encoded(&self.folder);
-        let mut query = format!("list-type=2&max-keys={PAGE}&prefix={folder}%2F");
+        let mut query = format!("list-type=2&max-keys={PAGE}");
+        if self.order == KeyOrder::Ascending {
+            query.push_str(&format!("&prefix={}%2F", encoded(&self.folder)));
+        }
         if self.objects > PAGE {
             let after = turn.draw() % (self.objects - PAGE);
             query.push_str("&start-after=");
-            query.push_str(&encoded(&key(&self.folder, after)));
+            query.push_str(&encoded(&self.existing(after)));
         }
         Request {
             method: "GET",
@@ -295,11 +329,13 @@ impl Plan {
         }
     }
 
+    fn existing(&self, number: u64) -> String {
+        self.order.key(&self.folder, number)
+    }
+
     fn own(&self, client: u16, number: u64) -> String {
-        key(
-            &format!("{}/{client}", self.fresh),
-            number % self.own_keys(),
-        )
+        let folder = format!("{}/{client}", self.fresh);
+        self.order.key(&folder, number % self.own_keys())
     }
 
     fn request(&self, method: &'static str, key: &str, body: Option<(u64, u64)>) -> Request {
@@ -337,10 +373,6 @@ fn stride(objects: u64) -> u64 {
         .unwrap_or(1)
 }
 
-fn key(folder: &str, number: u64) -> String {
-    format!("{folder}/{number:010}")
-}
-
 /// Encodes a key for a query. Keys contain only letters, digits, `-` and `/`.
 fn encoded(text: &str) -> String {
     text.replace('/', "%2F")
@@ -357,6 +389,28 @@ mod tests {
         largest: 7_000,
         range: 5,
     };
+
+    #[test]
+    fn random_keys_are_scattered_and_every_plan_finds_them_again() {
+        let paths = |plan: Plan| -> Vec<String> {
+            let requests = first(&plan.in_order(KeyOrder::Random), 0, 5_000);
+            requests.into_iter().map(|request| request.path).collect()
+        };
+        let created = paths(Plan::each("b", Each::Put, "there", 5_000, SIZES));
+        let starts = BTreeSet::from_iter(created.iter().map(|path| &path[3..5]));
+        assert_eq!(starts.len(), 256);
+        let read = BTreeSet::from_iter(paths(plan(Work::Get)));
+        assert_eq!(read, BTreeSet::from_iter(created));
+
+        let puts = plan(Work::Put).in_order(KeyOrder::Random);
+        let mut turn = puts.client(0);
+        let put = puts.next(&mut turn).unwrap();
+        assert!(!read.contains(&put.path));
+        assert_eq!(
+            first(&puts.deletion_of_new(&[turn]), 0, 1)[0].path,
+            put.path
+        );
+    }
 
     fn plan(work: Work) -> Plan {
         Plan::work("b", work, "there", "new", 5_000, SIZES)

@@ -9,13 +9,14 @@
 //! All servers run on this machine at the same time, and one at a time has load. What a server has not written yet is
 //! synced before the next one has its turn. `docs/deployment/benchmarks.md` describes the options and the conditions.
 //!
-//! [`counts`], [`soak`] and [`callgrind`] measure Cairn alone, with the same deployments.
+//! [`counts`], [`growth`], [`soak`] and [`callgrind`] measure Cairn alone, with the same deployments.
 
 pub(super) mod built;
 pub(super) mod callgrind;
 mod counts;
 mod deployment;
 mod file_copy;
+mod growth;
 mod hard_disks;
 mod layout;
 mod loads;
@@ -31,6 +32,7 @@ use std::process::Command;
 use std::time::Duration;
 
 pub(crate) use counts::run as bench_counts;
+pub(crate) use growth::run as bench_growth;
 pub(crate) use hard_disks::keeper::{COMMAND as DISK_KEEPER, run as keep_disks};
 pub(crate) use options::Options;
 pub(crate) use soak::run as bench_soak;

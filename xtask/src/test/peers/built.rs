@@ -13,6 +13,7 @@ pub(in crate::test) struct Built {
     /// Beginnings of the names of the selected measurements. Without any, all are selected.
     only: Vec<String>,
     pub(super) seconds: Option<u32>,
+    pub(super) objects: Option<u32>,
 }
 
 impl Built {
@@ -22,13 +23,18 @@ impl Built {
             generator: program,
             only: Vec::new(),
             seconds: None,
+            objects: None,
         }
     }
 
     /// Accepts the options that `usage` names.
     pub(in crate::test) fn parse(words: &[&str], usage: &str) -> Result<Self, String> {
         let (mut programs, mut only) = (Vec::new(), Vec::new());
-        let (mut generator, mut seconds) = (None, None);
+        let (mut generator, mut seconds, mut objects) = (None, None, None);
+        let positive = |option: &str, number: &str| {
+            let number = number.parse::<u32>().ok().filter(|number| *number > 0);
+            number.ok_or_else(|| format!("{option} is a positive number"))
+        };
         let mut words = words.iter().copied();
         while let Some(word) = words.next() {
             if !word.starts_with('-') {
@@ -38,10 +44,8 @@ impl Built {
             match (word, words.next().filter(|_| usage.contains(word))) {
                 ("--generator", Some(program)) => generator = Some(existing(program.as_ref())?),
                 ("--only", Some(names)) => only.extend(names.split(',').map(str::to_owned)),
-                ("--seconds", Some(number)) => {
-                    let number = number.parse::<u32>().ok().filter(|number| *number > 0);
-                    seconds = Some(number.ok_or("--seconds is a positive number")?);
-                }
+                ("--seconds", Some(number)) => seconds = Some(positive(word, number)?),
+                ("--objects", Some(number)) => objects = Some(positive(word, number)?),
                 _ => return Err(usage.to_owned()),
             }
         }
@@ -51,6 +55,7 @@ impl Built {
             generator: generator.unwrap_or(last),
             only,
             seconds,
+            objects,
         })
     }
 

@@ -11,13 +11,37 @@ pub(super) fn processor_time(pids: &str) -> Result<f64, String> {
 /// The resident memory in bytes, without the pages of files.
 pub(super) fn memory(pids: &str) -> Result<f64, String> {
     sum(pids, |pid| {
-        let status = read(pid, "status")?;
-        let line = status
-            .lines()
-            .find_map(|line| line.strip_prefix("RssAnon:"))?;
-        let kibibytes: f64 = line.split_whitespace().next()?.parse().ok()?;
-        Some(kibibytes * 1_024.0)
+        Some(field(pid, "status", "RssAnon:")? * 1_024.0)
     })
+}
+
+/// The highest resident memory so far in bytes.
+pub(super) fn peak_memory(pids: &str) -> Result<f64, String> {
+    sum(pids, |pid| Some(field(pid, "status", "VmHWM:")? * 1_024.0))
+}
+
+/// The bytes that were written to disks.
+pub(super) fn written(pids: &str) -> Result<f64, String> {
+    sum(pids, |pid| field(pid, "io", "write_bytes:"))
+}
+
+/// Like [`written`], for the running threads with one of these names.
+pub(super) fn written_by(pids: &str, names: &[&str]) -> Result<f64, String> {
+    sum(pids, |pid| {
+        let threads = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?;
+        let of_thread = |thread: std::fs::DirEntry| {
+            let thread = format!("{pid}/task/{}", thread.file_name().display());
+            let is_named = names.contains(&read(&thread, "comm")?.trim_end());
+            field(&thread, "io", "write_bytes:").filter(|_| is_named)
+        };
+        Some(threads.flatten().filter_map(of_thread).sum())
+    })
+}
+
+fn field(pid: &str, file: &str, name: &str) -> Option<f64> {
+    let text = read(pid, file)?;
+    let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
+    rest.split_whitespace().next()?.parse().ok()
 }
 
 /// The number of open files, including sockets.
