@@ -47,6 +47,7 @@
 mod agreement;
 mod appending;
 mod applier;
+mod apply_stages;
 mod checkpoints;
 mod clocks;
 mod commit;

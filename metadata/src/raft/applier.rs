@@ -20,7 +20,7 @@ use crate::snapshot::{SnapshotHandle, SnapshotMeta};
 
 type SnapshotMetaOf = openraft::alias::SnapshotMetaOf<TypeConfig>;
 
-/// Entries that are applied with one batch.
+/// Entries that are applied together.
 #[derive(Default)]
 struct Group {
     entries: Vec<RaftEntry>,
@@ -94,10 +94,12 @@ impl Applier {
                 .map_err(io::Error::other)?;
         }
         let mut may_heal = true;
-        let replies = loop {
+        let mut replies = Vec::with_capacity(group.entries.len());
+        loop {
             let repairs = self.healer.repairs();
             let mut machine = self.healer.machine.lock().await;
-            let applied = self.stores.apply(machine.as_mut(), &group.entries);
+            let open = group.entries.get(replies.len()..).unwrap_or_default();
+            let applied = self.stores.apply(machine.as_mut(), open, &mut replies);
             drop(machine);
             match applied {
                 // The store could not open a table. Only real stores have files, so the time is real too.
@@ -105,7 +107,7 @@ impl Applier {
                 Err(_) if may_heal && self.healer.heal_since(repairs).await => may_heal = false,
                 applied => break applied?,
             }
-        };
+        }
         group.entries.clear();
         group.bytes = 0;
         for (responder, reply) in group.responders.drain(..).zip(replies) {

@@ -123,6 +123,6 @@ fn replay(journal: &Journal, stores: &Stores) -> Result<(), OpenError> {
             return Err(OpenError::Mismatch(format!("the log lacks entry {next}")));
         }
         let entries: Vec<_> = entries.iter().map(entry_in).collect::<Result<_, _>>()?;
-        stores.apply(&mut Machine, &entries)?;
+        stores.apply(&mut Machine, &entries, &mut Vec::new())?;
     }
 }

@@ -3,20 +3,20 @@
 use bytes::Bytes;
 use cairn_store::{Batch, MemoryStore, OldFiles, OrderedStore, StoreError, StoredTable, View};
 use cairn_world::{ErrorMessage, is_shortage, lock, read_lock, write_lock};
-use openraft::{EntryPayload, StoredMembership};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 use tokio::sync::Notify;
 
+use super::apply_stages::{self, ApplyThreads, ExecutedSlice};
 use super::checkpoints;
-use super::commit::{self, Commit, Effect};
+use super::commit::{self, Commit};
 use super::generations::Generations;
 use super::rebuild;
 use super::rows::{self, Progress, Proof, StateHash};
 use super::settings::{APPLY_ENTRIES, READ_BYTES, RaftSettings};
-use super::types::{EntryBytes, RaftEntry, RaftMembership, entry_in, position};
-use super::{Applied, Committed, LogPosition, StateMachine};
+use super::types::{RaftEntry, RaftMembership, entry_in};
+use super::{LogPosition, StateMachine};
 use crate::journal::Journal;
 use crate::snapshot::{CheckpointOrigin, Shelf, SnapshotError, SnapshotHandle, SnapshotMeta};
 
@@ -72,20 +72,31 @@ impl Current {
         })
     }
 
+    /// Adds a reply for each entry that was committed, also if a later entry fails.
     fn apply(
         &mut self,
         machine: &mut dyn StateMachine,
         entries: &[RaftEntry],
-    ) -> io::Result<Vec<Bytes>> {
+        threads: ApplyThreads,
+        replies: &mut Vec<Bytes>,
+    ) -> io::Result<()> {
         self.usable().map_err(io::Error::other)?;
-        let (changes, effects) = effects(self.store.as_ref(), machine, entries)?;
-        let count = effects.len() as u64;
+        let store = Arc::clone(&self.store);
+        apply_stages::apply(store.as_ref(), machine, entries, threads, &mut |slice| {
+            replies.extend(self.commit(slice)?);
+            Ok(())
+        })
+    }
+
+    fn commit(&mut self, slice: ExecutedSlice) -> io::Result<Vec<Bytes>> {
+        let count = slice.effects.len() as u64;
+        let changes = Arc::unwrap_or_clone(slice.changes);
         let Commit {
             batch,
             progress,
             membership,
             replies,
-        } = commit::commit(&self.progress, changes, effects).map_err(io::Error::other)?;
+        } = commit::commit(&self.progress, changes, slice.effects).map_err(io::Error::other)?;
         self.store.commit(&batch).map_err(io::Error::other)?;
         self.progress = progress;
         self.markers.extend(progress.index());
@@ -121,7 +132,7 @@ impl Current {
             }
             let entries = read.iter().map(entry_in).collect::<io::Result<Vec<_>>>()?;
             for batch in entries.chunks(APPLY_ENTRIES) {
-                self.apply(machine, batch)?;
+                self.apply(machine, batch, ApplyThreads::One, &mut Vec::new())?;
             }
         }
         if self.progress != target {
@@ -370,17 +381,23 @@ impl Stores {
         Ok(true)
     }
 
-    /// Applies entries with one batch, and returns their replies. If that fails, the member stops, and the next start
-    /// checks every row of the store. Otherwise it could stop at the same entry again. After a shortage nothing has
-    /// changed, and the call can be repeated.
+    /// Applies entries, and adds a reply for each applied entry. If that fails, the member stops, and the next start
+    /// checks every row of the store. Otherwise it could stop at the same entry again. After a shortage, the call can be
+    /// repeated with the entries that have no reply.
     #[inline(never)] // The performance guard counts the instructions of this function.
     pub(super) fn apply(
         &self,
         machine: &mut dyn StateMachine,
         entries: &[RaftEntry],
-    ) -> io::Result<Vec<Bytes>> {
+        replies: &mut Vec<Bytes>,
+    ) -> io::Result<()> {
+        let threads = if self.inline {
+            ApplyThreads::One
+        } else {
+            ApplyThreads::Two
+        };
         let mut current = lock(&self.current);
-        let applied = current.apply(machine, entries);
+        let applied = current.apply(machine, entries, threads, replies);
         self.publish(&current);
         drop(current);
         if applied.as_ref().is_err_and(|error| !is_shortage(error)) {
@@ -590,47 +607,4 @@ impl Stores {
     pub(super) fn take_prebuilt(&self) -> Option<SnapshotHandle> {
         lock(&self.prebuilt).take()
     }
-}
-
-/// Applies the proposals among the entries with one call of the state machine. Returns their merged changes too.
-fn effects(
-    store: &dyn OrderedStore,
-    machine: &mut dyn StateMachine,
-    entries: &[RaftEntry],
-) -> io::Result<(Batch, Vec<(LogPosition, Effect)>)> {
-    let committed: Vec<Committed> = entries
-        .iter()
-        .filter_map(|entry| match &entry.payload {
-            EntryPayload::Normal(EntryBytes(bytes)) => Some(Committed {
-                position: position(&entry.log_id),
-                payload: bytes.clone(),
-            }),
-            _ => None,
-        })
-        .collect();
-    let mut applied = Applied::default();
-    if !committed.is_empty() {
-        applied = machine
-            .apply(store.view().as_ref(), &committed)
-            .map_err(io::Error::other)?;
-    }
-    if applied.entries.len() != committed.len() {
-        return Err(io::Error::other(
-            "the state machine returned a wrong number of results",
-        ));
-    }
-    let mut results = applied.entries.into_iter();
-    let effect = |entry: &RaftEntry| {
-        let at = position(&entry.log_id);
-        let effect = match &entry.payload {
-            EntryPayload::Blank => Effect::Blank,
-            EntryPayload::Membership(membership) => Effect::Membership(StoredMembership::new(
-                Some(entry.log_id),
-                membership.clone(),
-            )),
-            EntryPayload::Normal(_) => Effect::Application(results.next().unwrap_or_default()),
-        };
-        (at, effect)
-    };
-    Ok((applied.changes, entries.iter().map(effect).collect()))
 }

@@ -22,6 +22,7 @@ mod cached_rows;
 mod image;
 pub mod lsm_engine;
 pub mod memory;
+mod overlay;
 #[cfg(test)]
 mod sled_engine;
 #[cfg(test)]
@@ -31,6 +32,7 @@ pub use cached_rows::CachedRows;
 pub use image::{ImageSource, StoreImage, StoredTable, TableSum};
 pub use lsm_engine::{LsmSettings, LsmStore};
 pub use memory::MemoryStore;
+pub use overlay::BatchOverlay;
 
 use bytes::Bytes;
 use cairn_world::ErrorMessage;

@@ -11,7 +11,7 @@ use crate::query::bucket_snapshots::BucketSnapshotBorders;
 use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_STAMPS;
 use cairn_model::{RowVersion, TimedVersion};
-use cairn_store::{Batch, Change, View, prefix_end};
+use cairn_store::{Batch, BatchOverlay, Change, Row, StoreError, View, prefix_end};
 
 use super::ApplyError;
 use crate::keyspace::KeyKind;
@@ -187,48 +187,21 @@ impl<'a> Transaction<'a> {
         bounds: (Bound<Vec<u8>>, Bound<Vec<u8>>),
         limit: usize,
     ) -> Result<Vec<(K, K::Row)>, ApplyError> {
-        let mut changed = Changes::new();
+        let mut changed = Batch::default();
         for layer in [&self.past, &self.kept, &self.open] {
-            changed.extend(layer.range(bounds.clone()).map(own));
+            changed.changes.extend(layer.range(bounds.clone()).map(own));
         }
         let (from, end) = &bounds;
-        let mut stored = self
-            .view
-            .scan(
-                from.as_ref().map(Vec::as_slice),
-                end.as_ref().map(Vec::as_slice),
-            )
-            .peekable();
-        let mut changed = changed.into_iter().peekable();
-        let mut rows = Vec::new();
-        while rows.len() < limit {
-            let stored_first = match (stored.peek(), changed.peek()) {
-                (None, None) => break,
-                (Some(Ok((key, _))), Some((other, _))) => key.as_ref() < other.as_slice(),
-                (Some(_), _) => true,
-                (None, Some(_)) => false,
-            };
-            let (key, change) = if stored_first {
-                let Some(row) = stored.next() else { break };
-                let (key, value) = row?;
-                (key.to_vec(), Change::Put(value))
-            } else {
-                let Some((key, change)) = changed.next() else {
-                    break;
-                };
-                if stored
-                    .peek()
-                    .is_some_and(|row| row.as_ref().is_ok_and(|(k, _)| *k == key))
-                {
-                    stored.next();
-                }
-                (key, change)
-            };
-            if let Change::Put(value) = change {
-                rows.push((K::decode(&key)?, K::decode_row(&value)?));
-            }
-        }
-        Ok(rows)
+        let view = BatchOverlay::new(self.view, &changed);
+        let rows = view.scan(
+            from.as_ref().map(Vec::as_slice),
+            end.as_ref().map(Vec::as_slice),
+        );
+        let decode = |row: Result<Row, StoreError>| {
+            let (key, value) = row?;
+            Ok((K::decode(&key)?, K::decode_row(&value)?))
+        };
+        rows.take(limit).map(decode).collect()
     }
 
     /// The number of rows of one kind that the command has changed.
