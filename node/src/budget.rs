@@ -76,6 +76,8 @@ const MEMORY_PER_READER: u64 = 16 * MIB;
 const MEMORY_PER_RECENT_RECORD: u64 = 16 * KIB;
 /// The most merges of one tree of the metadata at a time. Each needs four processors.
 const MERGE_THREADS_MAX: usize = 4;
+/// A start reads the whole log, which has 1 GiB with this factor. A longer log would save few writes.
+const LOG_FACTOR_MAX: usize = 4;
 
 /// What a process may use.
 #[derive(Clone, Copy, Debug)]
@@ -259,12 +261,13 @@ impl ProcessBudget {
         count(by_memory, limits::UPLOADS_MAX, REQUESTS_MAX)
     }
 
-    /// The ordered store of the metadata. Its two trees can have seven and a half write buffers.
+    /// The ordered store of the metadata. The larger its write buffers are, the less its merges write.
     pub(crate) fn metadata_store(self) -> LsmSettings {
-        let write_buffer_bytes = (self.share(METADATA) / 20).min(32 * MIB);
+        let write_buffer_bytes = (self.share(METADATA) / 7).min(32 * MIB);
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         LsmSettings {
-            cache_bytes: self.share(METADATA) * 3 / 4 - write_buffer_bytes * 15 / 2,
+            cache_bytes: self.share(METADATA) * 3 / 4
+                - LsmSettings::WRITE_BUFFERS * write_buffer_bytes,
             write_buffer_bytes,
             open_tables: self.cached_files(OPEN_TABLES_MAX),
             merge_threads: (processors / 4).clamp(1, MERGE_THREADS_MAX),
@@ -277,13 +280,18 @@ impl ProcessBudget {
         count(self.share(METADATA) / 8, 0, usize::MAX)
     }
 
-    /// The index of one disk. It can have five write buffers.
+    /// How many times as long as usual the log of a large store may become. Its index needs 24 bytes for each entry.
+    pub(crate) fn log_factor_max(self) -> usize {
+        count(self.memory / MEMORY_MIN, 1, LOG_FACTOR_MAX)
+    }
+
+    /// The index of one disk.
     pub(crate) fn index_store(self) -> LsmSettings {
         let usual = LsmSettings::default();
         let memory = self.share(INDEXES) / self.directories.max(1);
-        let write_buffer_bytes = (memory / 10).min(usual.write_buffer_bytes);
+        let write_buffer_bytes = (memory / 6).min(usual.write_buffer_bytes);
         LsmSettings {
-            cache_bytes: memory - 5 * write_buffer_bytes,
+            cache_bytes: memory - LsmSettings::WRITE_BUFFERS * write_buffer_bytes,
             write_buffer_bytes,
             open_tables: self.cached_files(OPEN_TABLES_MAX),
             ..usual
@@ -332,7 +340,7 @@ mod tests {
 
     #[test]
     fn caches_and_open_tables_follow_the_limits() {
-        for (memory, cache_mib) in [(MEMORY_MIN, 7), (4 * GIB, 151), (64 * GIB, 4_670)] {
+        for (memory, cache_mib) in [(MEMORY_MIN, 6), (4 * GIB, 206), (64 * GIB, 4_814)] {
             assert_eq!(
                 budget(memory, 65_536, 1).metadata_store().cache_bytes / MIB,
                 cache_mib

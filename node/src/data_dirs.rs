@@ -151,16 +151,20 @@ fn segment_len(disk: u64) -> u64 {
 }
 
 /// Takes snapshots less often on large disks, because each one copies tables that merges would soon have replaced. The
-/// journal then has about 256 MiB, all of which a start reads. It keeps its files if they take less than a 64th of the disk.
-fn space_out_snapshots(settings: &mut RaftSettings, disk: u64) {
+/// journal then has about 256 MiB, all of which a start reads. While its files take less than a 64th of the disk, it
+/// keeps them, and grows with the store up to `factor_max` times.
+fn space_out_snapshots(settings: &mut RaftSettings, disk: u64, factor_max: usize) {
     const MOST: u64 = 2;
     let times = (disk / 256 / (128 * limits::MIB)).clamp(1, MOST);
     settings.snapshot_segments *= usize::try_from(times).unwrap_or(1);
     settings.snapshot_entries *= times;
     // The log goes on growing while a checkpoint is made.
     let files = settings.snapshot_segments * 5 / 4;
-    if files as u64 * settings.journal.segment_len < disk / 64 {
+    let fitting = disk / 64 / (files as u64 * settings.journal.segment_len);
+    if fitting > 0 {
         settings.journal.segments_kept = files;
+        settings.log_factor_max =
+            usize::try_from(fitting).map_or(factor_max, |fitting| fitting.min(factor_max));
     }
 }
 
@@ -179,7 +183,7 @@ pub(crate) async fn raft_host<T: RaftTransport>(
         // The first start fills these files with zeros.
         settings.journal.segment_len = limits::MIB;
     }
-    space_out_snapshots(&mut settings, space.total);
+    space_out_snapshots(&mut settings, space.total, budget.log_factor_max());
     settings.keep_free = self::settings(space.total, keep_free).metadata_room(space.total);
     settings.journal.cache_len = settings.journal.cache_len.min(budget.metadata_cache());
     settings.restore_dir = damaged_metadata::shell_word(&place.restore_dir);
@@ -322,9 +326,10 @@ mod tests {
     #[test]
     fn the_journal_may_be_a_256th_of_its_disk_within_bounds() {
         let usual = RaftSettings::new([0; 16], 1);
-        for (disk, times) in [(0, 1), (32, 1), (64, 2), (16_384, 2)] {
+        for (disk, times, factor) in [(0, 1, 1), (16, 1, 1), (64, 2, 3), (16_384, 2, 4)] {
             let mut settings = usual.clone();
-            space_out_snapshots(&mut settings, disk * limits::GIB);
+            space_out_snapshots(&mut settings, disk * limits::GIB, 4);
+            assert_eq!(settings.log_factor_max, factor, "{disk} GiB");
             let segments = usual.snapshot_segments * usize::try_from(times).unwrap();
             assert_eq!(settings.snapshot_segments, segments, "{disk} GiB");
             assert_eq!(settings.snapshot_entries, usual.snapshot_entries * times);

@@ -30,6 +30,8 @@ pub(super) struct Front {
     pub(super) committed_written: bool,
     /// Whether changes have left the queue, and are not durable yet.
     pub(super) is_writing: bool,
+    /// Free segment files are removed only if there are more files than this.
+    pub(super) files_kept: usize,
 }
 
 /// The state that only the writing side uses.
@@ -193,7 +195,8 @@ impl Shared {
         if lock(&self.front).failed.is_some() {
             return false;
         }
-        let more = match back.writer.tidy() {
+        let files_kept = lock(&self.front).files_kept;
+        let more = match back.writer.tidy(files_kept) {
             Ok(more) => more,
             Err(error) => {
                 self.fail(back, error);

@@ -113,6 +113,7 @@ impl Journal {
             usage: JournalUsage::default(),
             committed_written: true,
             is_writing: false,
+            files_kept: settings.segments_kept,
         };
         let back = Back {
             writer,
@@ -303,6 +304,11 @@ impl Journal {
     #[must_use]
     pub fn usage(&self) -> JournalUsage {
         lock(&self.shared.front).usage
+    }
+
+    /// Replaces [`JournalSettings::segments_kept`]. Surplus files are removed after the next change.
+    pub fn keep_files(&self, count: usize) {
+        lock(&self.shared.front).files_kept = count;
     }
 
     /// Whether changes wait for the disk.

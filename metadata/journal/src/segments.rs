@@ -29,8 +29,6 @@ pub(super) struct Segments {
     dir: String,
     segment_len: u64,
     at_rest: u32,
-    /// Free files are removed only if there are more files than this.
-    kept: usize,
     files: BTreeMap<u32, Segment>,
     growing: Option<Growing>,
 }
@@ -58,7 +56,6 @@ impl Segments {
             dir: settings.dir.clone(),
             segment_len: settings.segment_len,
             at_rest: settings.segments,
-            kept: settings.segments_kept.max(settings.segments as usize),
             files: BTreeMap::new(),
             growing: None,
         };
@@ -244,11 +241,14 @@ impl Segments {
 
     /// Removes free files that exceed the number to keep or have an old size, and a new file that is not needed any
     /// more. Returns whether a segment was removed.
-    pub(super) fn shrink(&mut self, oldest: u64) -> io::Result<bool> {
+    pub(super) fn shrink(&mut self, oldest: u64, kept: usize) -> io::Result<bool> {
         if let Some(begun) = self.growing.take() {
             self.disk.remove(&self.name(begun.number))?;
         }
-        let mut spare = self.files.len().saturating_sub(self.kept);
+        let mut spare = self
+            .files
+            .len()
+            .saturating_sub(kept.max(self.at_rest as usize));
         let mut surplus = Vec::new();
         for (number, segment) in self.files.iter().rev() {
             if segment.lap >= oldest {

@@ -351,14 +351,16 @@ impl Writer {
 
     /// Does the work for idle moments: prepares the next segment and removes surplus ones. Returns whether there is
     /// more to do.
-    pub(super) fn tidy(&mut self) -> Result<bool, JournalError> {
+    pub(super) fn tidy(&mut self, files_kept: usize) -> Result<bool, JournalError> {
         self.short_of_space &= self.segments.free(self.durable_oldest).is_none();
         let segment = self.segments.get(self.current);
-        if segment.is_some_and(|segment| self.at > segment.len / 2) {
+        let needs_next = segment.is_some_and(|segment| self.at > segment.len / 2);
+        if needs_next && self.segments.free(self.durable_oldest).is_none() {
             return self.prepare();
         }
+        let needed = self.segments.live(self.durable_oldest) + usize::from(needs_next);
         self.segments
-            .shrink(self.durable_oldest)
+            .shrink(self.durable_oldest, files_kept.max(needed))
             .map_err(|error| JournalError::failed("shrink the journal", &error))?;
         Ok(false)
     }

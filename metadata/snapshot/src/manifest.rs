@@ -167,6 +167,12 @@ impl CheckpointManifest {
         self.tables.iter().map(|table| table.sum)
     }
 
+    /// The tables with their lengths.
+    pub(crate) fn table_lens(&self) -> impl Iterator<Item = (TableSum, u64)> {
+        let tables = self.tables.iter();
+        tables.map(|table| (table.sum, table.end - table.start))
+    }
+
     /// The bytes of the manifest and all tables.
     #[must_use]
     pub fn total_len(&self) -> u64 {

@@ -3,6 +3,7 @@
 use cairn_model::planted::{Bug, planted};
 use cairn_store::View;
 use cairn_world::{Access, Disk, OpenMode, lock};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::tables::{TableFolder, table_sum};
@@ -179,6 +180,17 @@ impl Shelf {
     #[must_use]
     pub fn newest_len(&self) -> u64 {
         self.state().snapshots.last().map_or(0, SnapshotHandle::len)
+    }
+
+    /// The bytes of the tables of all usable checkpoints. A table that they share counts once.
+    #[must_use]
+    pub fn tables_len(&self) -> u64 {
+        let snapshots = self.snapshots();
+        let manifests = snapshots.iter().filter_map(SnapshotHandle::manifest);
+        let tables: BTreeMap<_, _> = manifests
+            .flat_map(|manifest| manifest.table_lens())
+            .collect();
+        tables.values().sum()
     }
 
     /// Stops using `snapshot`, because it is damaged. A file of rows is kept for inspection.

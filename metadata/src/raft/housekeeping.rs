@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::LogPosition;
 use super::applier::blocking;
-use super::checkpoints::{self, LogGrowth};
+use super::checkpoints::{self, Activity, LogFactor, LogGrowth};
 use super::healing::Healer;
 use super::settings::{HOUSEKEEPING_EVERY, RaftSettings};
 use super::stores::Stores;
@@ -38,6 +38,7 @@ struct Schedule {
     not_before: Duration,
     /// The time of the last snapshot or comparison of space.
     compared: Duration,
+    activity: Activity,
     /// The fewest segments that the log has had since the last snapshot.
     segments: usize,
     /// When the member started.
@@ -132,7 +133,8 @@ impl Housekeeper {
         let grown = is_checkpoint.then_some(segments - schedule.segments);
         let is_aged = is_checkpoint && self.checkpoint_is_aged(schedule);
         let is_short = self.is_short_of_room().await;
-        let is_due = is_aged || self.snapshot_is_due(grown, is_short);
+        let factor = self.adapt_log(schedule, is_short);
+        let is_due = is_aged || self.snapshot_is_due(grown, factor, is_short);
         if !is_due && !self.frees_space(schedule, is_short).await {
             return;
         }
@@ -160,6 +162,30 @@ impl Housekeeper {
         let _ = self.raft.trigger().snapshot().await;
     }
 
+    /// Returns how long the log may become, and lets the journal keep the files for such a log while the store is busy.
+    fn adapt_log(&self, schedule: &mut Schedule, is_short: bool) -> LogFactor {
+        let now = self.clock.monotonic();
+        let applied = self.stores.applied().map_or(0, |applied| applied.index);
+        schedule.activity.note(applied, now);
+        let factor = if is_short {
+            LogFactor::USUAL
+        } else {
+            self.log_factor()
+        };
+        let LogFactor(times) = if schedule.activity.is_at_rest(now) {
+            LogFactor::USUAL
+        } else {
+            factor
+        };
+        self.journal
+            .keep_files(self.settings.journal.segments_kept * times);
+        factor
+    }
+
+    fn log_factor(&self) -> LogFactor {
+        LogFactor::of(&self.settings, self.stores.shelf.newest_len())
+    }
+
     /// Whether a checkpoint is due because of its age. That is so only just after a change, because an idle store must not
     /// write.
     fn checkpoint_is_aged(&self, schedule: &mut Schedule) -> bool {
@@ -175,7 +201,7 @@ impl Housekeeper {
     }
 
     /// Removes a replaced store. Returns whether a new checkpoint would displace a file of rows, or a checkpoint with much that
-    /// the store has dropped, or would shorten the log on a full disk.
+    /// the store has dropped, or would free space on a full disk or in a store at rest.
     async fn frees_space(&self, schedule: &mut Schedule, is_short: bool) -> bool {
         let now = self.clock.monotonic();
         let pause = if is_short {
@@ -187,11 +213,14 @@ impl Housekeeper {
             return false;
         }
         schedule.compared = now;
-        let shortens_log = is_short && self.journal.usage().live > 1 && {
-            let snapshots = self.stores.shelf.snapshots();
-            let older = snapshots.get(SNAPSHOTS_KEPT - 1);
-            older.and_then(|older| older.meta().position) < self.stores.applied()
-        };
+        let snapshots = self.stores.shelf.snapshots();
+        let older = snapshots.get(SNAPSHOTS_KEPT - 1);
+        let is_behind = older.and_then(|older| older.meta().position) < self.stores.applied();
+        let usage = self.journal.usage();
+        let shortens_log = is_short && usage.live > 1 && is_behind;
+        let can_settle = is_behind && schedule.activity.is_at_rest(now);
+        let journal_len = usage.segments as u64 * self.settings.journal.segment_len;
+        let settings = self.settings.clone();
         let stores = self.stores.clone();
         let compare = move || {
             if let Err(error) = stores.remove_replaced() {
@@ -207,8 +236,14 @@ impl Housekeeper {
                 snapshot.manifest().is_none()
                     || len > 0 && checkpoints::is_wasteful(snapshot.len(), len)
             };
+            let keeps_too_much = || {
+                let kept_len = journal_len + stores.shelf.tables_len();
+                len > 0 && checkpoints::keeps_too_much(&settings, kept_len, len)
+            };
             Ok(stores.makes_checkpoints()
-                && (shortens_log || stores.shelf.snapshots().iter().any(is_wasteful)))
+                && (shortens_log
+                    || snapshots.iter().any(is_wasteful)
+                    || can_settle && keeps_too_much()))
         };
         blocking(self.stores.inline, compare).await.unwrap_or(false)
     }
@@ -222,7 +257,7 @@ impl Housekeeper {
     }
 
     /// `grown` has the new segments of the log if snapshots are checkpoints.
-    fn snapshot_is_due(&self, grown: Option<usize>, is_short: bool) -> bool {
+    fn snapshot_is_due(&self, grown: Option<usize>, factor: LogFactor, is_short: bool) -> bool {
         let Some(applied) = self.stores.applied() else {
             return false;
         };
@@ -249,7 +284,7 @@ impl Housekeeper {
             // After the loss of a manifest, no snapshot may reach the log.
             let has_gap = covered < self.journal.state().purged;
             return has_gap
-                || growth.needs_checkpoint(&self.settings, self.raft.voter_ids().count());
+                || growth.needs_checkpoint(&self.settings, factor, self.raft.voter_ids().count());
         }
         // Wait until the log is twice as long as a file of rows. Writing a large state for a short log wears the disk out,
         // and costs up to a quarter of the processor time of small PUTs.
@@ -296,7 +331,11 @@ impl Housekeeper {
             return;
         };
         let usage = self.journal.usage();
-        if !usage.short_of_space && checkpoints::may_wait_for_receiver(&self.settings, usage.live) {
+        if !usage.short_of_space
+            && self
+                .log_factor()
+                .may_wait_for_receiver(&self.settings, usage.live)
+        {
             // Without the entries after its snapshot, a receiver would need the next one at once.
             let receivers = self.peers.receivers.recent(self.clock.monotonic());
             upto = receivers.into_iter().fold(upto, u64::min);

@@ -100,6 +100,8 @@ pub struct RaftSettings {
     pub snapshot_entries: u64,
     /// Number of journal segments in use above which a snapshot is built even after fewer entries.
     pub snapshot_segments: usize,
+    /// In a large store, these two limits and the number of journal files that are kept grow by up to this factor.
+    pub log_factor_max: usize,
     /// Whether all members can read a checkpoint of these rows. Otherwise snapshots are files of rows.
     pub allows_checkpoints: fn(&dyn View) -> bool,
     /// Whether all members of a cluster with these rows record each other's counters, and know incarnations.
@@ -141,10 +143,11 @@ impl RaftSettings {
             journal: JournalSettings::new(cluster_id, node_id),
             snapshot_dir: "snapshots".to_owned(),
             pointer: "generation".to_owned(),
-            sync_entries: 20_000,
+            sync_entries: 50_000,
             sync_after: Duration::from_secs(30),
             snapshot_entries: 100_000,
             snapshot_segments: 8,
+            log_factor_max: 1,
             allows_checkpoints: super::checkpoints::has_level,
             counts_runs: super::rejoin::has_level,
             restore_dir: "DIR".to_owned(),

@@ -65,8 +65,8 @@ const SAVE_AFTER: Duration = Duration::from_secs(5);
 pub struct LsmSettings {
     /// Size of the block cache in bytes.
     pub cache_bytes: u64,
-    /// Size of one write buffer in bytes, at least 64 KiB. A tree has up to 5 of them at a time.
-    /// The separate tree has buffers of half this size.
+    /// Size of one write buffer in bytes, at least 64 KiB. The separate tree has buffers of half this size. All
+    /// buffers together take at most [`LsmSettings::WRITE_BUFFERS`] times as much.
     pub write_buffer_bytes: u64,
     /// Number of tables whose files stay open.
     pub open_tables: usize,
@@ -76,6 +76,11 @@ pub struct LsmSettings {
     pub apart: Option<u8>,
     /// The most merges of one tree that run at the same time. Only large trees use several.
     pub merge_threads: usize,
+}
+
+impl LsmSettings {
+    /// The memory of all write buffers of a store, in multiples of `write_buffer_bytes`. Commits wait when it is used up.
+    pub const WRITE_BUFFERS: u64 = 3;
 }
 
 impl Default for LsmSettings {

@@ -317,6 +317,23 @@ fn purged_files_are_kept_for_the_next_entries_up_to_a_limit() {
     assert_eq!(journal.usage().segments, 8);
 }
 
+#[test]
+fn surplus_files_go_after_the_next_change_however_full_the_current_segment_is() {
+    for entries in 40..46 {
+        let journal = open(&SimDisk::new(8)).unwrap();
+        journal.keep_files(100);
+        for index in 0..entries {
+            run(&journal, &Change::Append(vec![entry(1, index, 3_000)])).unwrap();
+        }
+        let purge = |index| run(&journal, &Change::Purge(entry(1, index, 0).position)).unwrap();
+        purge(entries - 3);
+        assert!(journal.usage().segments > 10, "{:?}", journal.usage());
+        journal.keep_files(5);
+        purge(entries - 2);
+        assert_eq!(journal.usage().segments, 5, "{entries} entries");
+    }
+}
+
 /// Zeroing the whole segment at once would delay the next group.
 #[test]
 fn the_next_segment_is_prepared_in_parts_between_groups() {

@@ -19,7 +19,11 @@ impl Tree {
     pub(super) fn flush(&self, oldest: SeqNo) -> Result<(), StoreError> {
         let version = self.lsm.current_version().id();
         let first_table = self.lsm.next_table_id();
+        let sealed_len = self.sealed_len.load(Ordering::Relaxed);
         let flushed = self.lsm.flush(&self.lsm.get_flush_lock(), oldest);
+        if flushed.is_ok() {
+            self.sealed_len.fetch_sub(sealed_len, Ordering::Relaxed);
+        }
         let flushed = flushed.map(drop).map_err(StoreError::from);
         if flushed.as_ref().is_err_and(|error| is_shortage(error)) {
             self.remove_unfinished_blobs();

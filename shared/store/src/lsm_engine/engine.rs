@@ -4,6 +4,7 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard};
+use std::time::Duration;
 
 use cairn_world::{ErrorMessage, ignore_poison, is_shortage, lock};
 use lsm_tree::{AbstractTree, InternalValue, SequenceNumberCounter, ValueType};
@@ -21,6 +22,19 @@ use crate::{Batch, Change, StoreError};
 /// Number of flushes between two checkpoints. Merged tables stay on the disk until the next
 /// checkpoint.
 const FLUSHES_MAX: u32 = 8;
+
+/// The pause after a commit of `len` bytes, if merges are behind and commits would stop after `runs_left` more flushes.
+///
+/// Merges that are far behind need many seconds to catch up, and requests would time out during such a stop. So the rate is
+/// halved with each of the last flushes before it, down to 2 MB/s.
+pub(super) fn pause_for_merges(len: u64, runs_left: usize) -> Duration {
+    const SLOWED_RUNS: usize = 8;
+    const PAUSE_MAX: Duration = Duration::from_secs(1);
+    match runs_left {
+        1..=SLOWED_RUNS => (Duration::from_micros(len) / (1 << runs_left)).min(PAUSE_MAX),
+        _ => Duration::ZERO,
+    }
+}
 
 pub(super) struct Engine {
     pub(super) home: PathBuf,
@@ -51,6 +65,8 @@ struct CommitState {
     saving: bool,
     /// Whether commits must wait.
     must_wait: bool,
+    /// The fewest flushes that a tree has left before commits wait for a merge. It is 0 before the first flush.
+    runs_left: usize,
     /// The error after which the store accepts no more commits.
     failed: Option<StoreError>,
     /// Whether the last flush or checkpoint has met a shortage.
@@ -126,7 +142,12 @@ impl Engine {
 
     /// Applies a batch. Returns whether a write buffer should be flushed now.
     pub(super) fn commit(&self, batch: &Batch) -> Result<bool, StoreError> {
-        Ok(self.write(&mut *self.begin_commit()?, batch))
+        let mut state = self.begin_commit()?;
+        let (full, len) = self.write(&mut state, batch);
+        let pause = pause_for_merges(len, state.runs_left);
+        drop(state);
+        std::thread::sleep(pause);
+        Ok(full)
     }
 
     /// Commits those values again that the tree still reads from these blobs. No view sees a change. Returns whether a write
@@ -143,7 +164,7 @@ impl Engine {
                 batch.put(blob.key.to_vec(), blob.value.clone());
             }
         }
-        Ok(self.write(&mut state, &batch))
+        Ok(self.write(&mut state, &batch).0)
     }
 
     fn begin_commit(&self) -> Result<MutexGuard<'_, CommitState>, StoreError> {
@@ -156,13 +177,15 @@ impl Engine {
         Ok(state)
     }
 
-    fn write(&self, state: &mut CommitState, batch: &Batch) -> bool {
+    /// Returns whether a write buffer is full, and the bytes that the batch has added to the buffers.
+    fn write(&self, state: &mut CommitState, batch: &Batch) -> (bool, u64) {
         state.unsaved = true;
         let number = self.next.next();
-        let mut full = false;
+        let (mut full, mut active_len, mut len_before) = (false, 0, 0);
         for tree in self.trees.all() {
             // Buffers are sealed only under the lock of the state, so this buffer stays the active one.
             let buffer = tree.lsm.active_memtable();
+            len_before += buffer.size();
             let mut count = 0;
             for (key, change) in &batch.changes {
                 if !std::ptr::eq(self.trees.of(key), tree) {
@@ -182,13 +205,15 @@ impl Engine {
             }
             tree.changes.fetch_add(count, Ordering::Relaxed);
             full |= count > 0 && buffer.size() >= tree.buffer;
+            active_len += buffer.size();
         }
         self.readers.publish(number + 1);
         if full && !state.saving {
             self.seal(|tree| tree.lsm.active_memtable().size() >= tree.buffer);
         }
-        state.must_wait = full && self.is_backlogged(state);
-        full
+        let may_be_backlogged = full || self.trees.are_buffers_exhausted(active_len);
+        state.must_wait = may_be_backlogged && self.is_backlogged(state);
+        (full, active_len - len_before)
     }
 
     /// Seals write buffers. Later commits go to new ones.
@@ -199,17 +224,26 @@ impl Engine {
             {
                 tree.lsm.insert(marker.as_slice(), "", self.next.next());
             }
-            tree.lsm.rotate_memtable();
+            if let Some(sealed) = tree.lsm.rotate_memtable() {
+                tree.sealed_len.fetch_add(sealed.size(), Ordering::Relaxed);
+            }
         }
     }
 
     fn is_backlogged(&self, state: &CommitState) -> bool {
-        let overfull = |tree: &Tree| tree.lsm.active_memtable().size() >= 2 * tree.buffer;
-        let must_wait = |tree: &Tree| tree.is_backlogged() || state.saving && overfull(tree);
+        let active = self.trees.all().map(|tree| tree.lsm.active_memtable());
+        let active_len = active.map(|buffer| buffer.size()).sum();
+        // Without a flush in progress nothing would end the wait. The next commit then seals the full buffers.
+        let is_flushing = state.saving || self.trees.sealed_len() > 0;
+        let lacks_memory = is_flushing && self.trees.are_buffers_exhausted(active_len);
         // Nobody knows when a shortage ends, and only deletions may end it. So commits stay in memory. The log of the
         // caller cannot grow either, which bounds them.
         let is_short = state.is_short || self.trees.all().any(|tree| tree.stuck().is_some());
-        !is_short && self.trees.all().any(must_wait)
+        !is_short && (lacks_memory || self.runs_left() == 0)
+    }
+
+    fn runs_left(&self) -> usize {
+        self.trees.all().map(Tree::runs_left).min().unwrap_or(0)
     }
 
     /// Writes the sealed buffers to tables, and sometimes makes a checkpoint.
@@ -328,6 +362,7 @@ impl Engine {
         // ones can be dropped.
         self.readers.publish(self.next.get());
         state.must_wait = self.is_backlogged(&state);
+        state.runs_left = self.runs_left();
         drop(state);
         self.can_continue.notify_all();
         for tree in self.trees.all() {

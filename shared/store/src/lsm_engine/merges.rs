@@ -12,6 +12,8 @@ use crate::StoreError;
 
 /// The tables of a tree become longer when it would have more than this many.
 const TABLES_WANTED: u64 = 2_048;
+/// The fewest and the most flushed tables that are merged at a time.
+const FLUSHES_PER_MERGE: (u8, u8) = (4, 12);
 /// The last level of lsm-tree.
 const LAST_LEVEL: usize = 6;
 
@@ -51,6 +53,14 @@ impl MergeSizes {
         wanted.clamp(shortest, self.table_max)
     }
 
+    /// The number of flushed tables that start a merge. Each such merge writes the whole next level again, so a large tree
+    /// collects more of them. A small tree is cheap to merge, and its reads search fewer tables.
+    pub(super) fn flushes_per_merge(self, layout: ValueLayout, tree_len: u64) -> u8 {
+        let (fewest, most) = FLUSHES_PER_MERGE;
+        let tables = tree_len / self.table_len(layout, tree_len);
+        u8::try_from(tables / 4).unwrap_or(most).clamp(fewest, most)
+    }
+
     pub(super) fn threads(self, tree_len: u64) -> usize {
         let more = usize::try_from(tree_len / self.per_thread).unwrap_or(usize::MAX);
         1 + more.min(self.threads_max.saturating_sub(1))
@@ -79,7 +89,11 @@ impl Engine {
 
     /// Merges the tables of a tree until no merge is due.
     pub(super) fn merge(&self, tree: &Tree) -> Result<(), StoreError> {
-        while !self.is_closing() && self.merge_once(tree, &Leveled::default())? {}
+        let strategy = || {
+            let flushes = self.sizes.flushes_per_merge(tree.layout, tree.tables_len());
+            Leveled::default().with_l0_threshold(flushes)
+        };
+        while !self.is_closing() && self.merge_once(tree, &strategy())? {}
         Ok(())
     }
 
@@ -120,8 +134,8 @@ impl Engine {
     pub(super) fn merge_down(&self, tree: &Tree) -> Result<(), StoreError> {
         for level in 0..LAST_LEVEL {
             let tables = |level| tree.lsm.level_table_count(level).unwrap_or(0);
-            // New tables keep arriving, and each of them takes a turn too.
-            for _ in 0..2 * tables(level) {
+            // New tables keep arriving, and each of them takes a turn too. So do those of the first level below the flushes.
+            for _ in 0..2 * (tables(level) + usize::from(FLUSHES_PER_MERGE.1)) {
                 self.merge(tree)?;
                 let first = (1..LAST_LEVEL).find(|level| tables(*level) > 0);
                 let depth = level.saturating_sub(first.unwrap_or(LAST_LEVEL));

@@ -100,6 +100,40 @@ fn fill(lsm: &Lsm, byte: u8) {
 }
 
 #[test]
+fn commits_wait_when_the_buffers_of_both_trees_have_used_up_their_memory() {
+    let lsm = Lsm::with(LsmSettings {
+        apart: Some(7),
+        ..SETTINGS
+    });
+    let store = lsm.store.as_ref().unwrap();
+    let engine = &store.0.engine;
+    let buffered = || {
+        let held = |tree: &trees::Tree| tree.lsm.get_version_history_lock().memtable_size_sum();
+        engine.trees.all().map(held).sum::<u64>()
+    };
+    let limit = LsmSettings::WRITE_BUFFERS * SETTINGS.write_buffer_bytes;
+    let flushes = engine.hold_flushes();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for number in 0..=u8::MAX {
+                let mut batch = Batch::default();
+                batch.put([1, number], vec![1; 1_000]);
+                batch.put([7, number], vec![1; 1_000]);
+                store.commit(&batch).unwrap();
+            }
+        });
+        while buffered() < limit {
+            std::thread::yield_now();
+        }
+        std::thread::sleep(Duration::from_millis(50));
+        let held = buffered();
+        drop(flushes);
+        assert!(held < limit + 4_096, "{held} bytes");
+    });
+    assert_eq!(rows(&*store.view()).len(), 512);
+}
+
+#[test]
 fn views_outlive_flushes_of_the_write_buffer() {
     let lsm = Lsm::new();
     let fill = |byte| fill(&lsm, byte);

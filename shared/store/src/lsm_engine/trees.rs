@@ -25,8 +25,6 @@ use crate::bounds::{self, Span};
 
 /// The smallest write buffer in bytes.
 const BUFFER_MIN: u64 = 64 << 10;
-/// Number of full buffers of a tree that can wait for a flush.
-const SEALED_MAX: usize = 4;
 /// Number of runs of tables that can wait for a merge. A read searches each of them.
 pub(super) const RUNS_MAX: usize = 30;
 /// The same while all tables are written again. lsm-tree stores the number of runs in one byte.
@@ -55,6 +53,8 @@ pub(super) struct Tree {
     pub(super) next_blob_file: AtomicU64,
     /// Size in bytes at which the write buffer is full.
     pub(super) buffer: u64,
+    /// The bytes of the sealed buffers, which wait for a flush.
+    pub(super) sealed_len: AtomicU64,
     /// Whether all tables are being written again. No other merge can run then.
     pub(super) is_rewriting: AtomicBool,
     /// Held during a merge.
@@ -78,6 +78,7 @@ impl Tree {
             changes: AtomicU64::new(0),
             next_blob_file: AtomicU64::new(0),
             buffer: buffer.max(BUFFER_MIN),
+            sealed_len: AtomicU64::new(0),
             is_rewriting: AtomicBool::new(false),
             merging: Mutex::default(),
             merge_shortage: Mutex::default(),
@@ -115,14 +116,14 @@ impl Tree {
         version.iter_levels().map(|level| level.size()).sum()
     }
 
-    /// Whether commits should wait.
-    pub(super) fn is_backlogged(&self) -> bool {
+    /// How many more flushes can happen before commits wait for a merge.
+    pub(super) fn runs_left(&self) -> usize {
         let runs_max = if self.is_rewriting.load(Ordering::Relaxed) {
             RUNS_MAX_REWRITING
         } else {
             RUNS_MAX
         };
-        self.lsm.sealed_memtable_count() >= SEALED_MAX || self.lsm.l0_run_count() >= runs_max
+        runs_max.saturating_sub(self.lsm.l0_run_count())
     }
 }
 
@@ -212,6 +213,17 @@ impl Trees {
         (tree.layout == ValueLayout::InBlobFiles).then_some([after])
     }
 
+    /// The bytes of all buffers that wait for a flush.
+    pub(super) fn sealed_len(&self) -> u64 {
+        let len = |tree: &Tree| tree.sealed_len.load(Ordering::Relaxed);
+        self.all().map(len).sum()
+    }
+
+    /// Whether the write buffers of all trees have used up their memory, if the unsealed buffers have `active_len` bytes.
+    pub(super) fn are_buffers_exhausted(&self, active_len: u64) -> bool {
+        active_len + self.sealed_len() >= LsmSettings::WRITE_BUFFERS * self.rows.buffer
+    }
+
     /// All trees, in the order of [`names`].
     pub(super) fn all(&self) -> impl Iterator<Item = &Tree> {
         std::iter::once(&self.rows).chain(self.apart.iter().map(|(_, tree)| tree))
@@ -251,9 +263,9 @@ impl Trees {
     }
 }
 
-/// The settings of a tree. Filters have a low error rate at the first level, where a read searches
-/// each run. Only the deeper levels, with most of the rows, are compressed. Their filters and
-/// indexes are read through the cache in small parts, so that memory does not grow with the rows.
+/// The settings of a tree. Filters have a low error rate at the first level, where a read searches each run. The filters
+/// and indexes of the other levels are read through the cache in small parts, so that memory does not grow with the rows.
+/// A table keeps its format when it moves down without a merge, so those levels all have the same format.
 fn tuned(config: Config, layout: ValueLayout) -> Config {
     // `reclaiming` moves the values. lsm-tree would open all wasteful files at once, and needs room for all of them.
     let separation = KvSeparationOptions::default()
@@ -264,14 +276,12 @@ fn tuned(config: Config, layout: ValueLayout) -> Config {
     config
         .with_kv_separation((layout == ValueLayout::InBlobFiles).then_some(separation))
         .index_block_pinning_policy(PinningPolicy::new([true, false]))
-        .index_block_partitioning_policy(PinningPolicy::new([false, false, true]))
-        .filter_block_partitioning_policy(PinningPolicy::new([false, false, true]))
+        .index_block_partitioning_policy(PinningPolicy::new([false, true]))
+        .filter_block_partitioning_policy(PinningPolicy::new([false, true]))
         .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
-        .data_block_compression_policy(CompressionPolicy::new([
-            CompressionType::None,
-            CompressionType::None,
-            CompressionType::Lz4,
-        ]))
+        .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
+        // The separate tree is asked only for rows that other rows name, so its last level needs no filters.
+        .expect_point_read_hits(layout == ValueLayout::InBlobFiles)
         .filter_policy(FilterPolicy::new([
             bloom(BloomConstructionPolicy::FalsePositiveRate(0.0001)),
             bloom(BloomConstructionPolicy::BitsPerKey(10.0)),

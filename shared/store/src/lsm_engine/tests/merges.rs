@@ -41,12 +41,42 @@ fn long_tables_of_earlier_builds_do_not_hold_up_merges() {
     let dir = tempfile::tempdir().unwrap();
     let before = write(&engine(dir.path(), LONG), 0..60);
     let after = write(&engine(dir.path(), SHORT), 60..124);
-    assert!(after <= before.max(4), "{after} runs, before {before}");
+    assert!(after <= before.max(12), "{after} runs, before {before}");
+}
+
+#[test]
+fn commits_slow_down_before_they_stop() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = engine(dir.path(), LONG);
+    let commit = |len| {
+        let mut batch = Batch::default();
+        batch.put("key", vec![0; len]);
+        engine.commit(&batch).unwrap();
+    };
+    for _ in 1..trees::RUNS_MAX {
+        commit(1);
+        engine.save().unwrap();
+    }
+    let clock = cairn_world::real::RealClock::new();
+    let began = cairn_world::Clock::monotonic(&clock);
+    commit(60_000);
+    assert!(cairn_world::Clock::monotonic(&clock) >= began + Duration::from_millis(30));
+
+    let pause = |len, runs_left| engine::pause_for_merges(len, runs_left).as_millis();
+    assert_eq!(
+        [9, 8, 2, 1].map(|left| pause(1_000_000, left)),
+        [0, 3, 250, 500]
+    );
+    assert_eq!(pause(u64::from(u32::MAX), 1), 1_000);
 }
 
 #[test]
 fn tables_and_threads_grow_with_the_tree() {
     let sizes = super::super::merges::MergeSizes::new(4);
+    for (mib, flushes) in [(0, 4), (128, 4), (256, 8), (384, 12), (400 << 10, 12)] {
+        let layout = trees::ValueLayout::InTables;
+        assert_eq!(sizes.flushes_per_merge(layout, mib << 20), flushes);
+    }
     for (gib, table_mib, threads) in [(0, 8, 1), (4, 8, 2), (40, 32, 4), (400, 64, 4)] {
         assert_eq!(
             sizes.table_len(trees::ValueLayout::InTables, gib << 30),

@@ -125,7 +125,12 @@ fn deleted_rows_give_their_space_back() {
 #[ignore = "full check: slow"]
 fn a_large_tree_gives_its_space_back_in_small_merges() {
     let dir = tempfile::tempdir().unwrap();
-    let mut engine = engine(dir.path());
+    // Buffers and tables have a 256th of their real size.
+    let settings = LsmSettings {
+        write_buffer_bytes: 128 << 10,
+        ..apart(b'a')
+    };
+    let mut engine = Engine::open(dir.path(), &settings).unwrap();
     engine.sizes.table_min = 32 << 10;
     engine.sizes.whole_max = 0;
     let scattered = || (0..3 * ROWS).map(|number| number * 7_919 % (3 * ROWS));
