@@ -32,6 +32,8 @@ pub(super) struct Front {
     pub(super) is_writing: bool,
     /// Free segment files are removed only if there are more files than this.
     pub(super) files_kept: usize,
+    /// The bytes that the member stores besides its log.
+    pub(super) state_len: u64,
 }
 
 /// The state that only the writing side uses.
@@ -138,7 +140,10 @@ impl Shared {
     pub(super) fn note_usage(&self, writer: &Writer) {
         let usage = &mut lock(&self.front).usage;
         usage.segments = writer.segments.count();
-        usage.live = writer.segments.live(writer.durable_oldest);
+        usage.len = writer.segments.total_len();
+        let live = || writer.segments.live(writer.durable_oldest);
+        usage.live = live().count();
+        usage.live_len = live().map(|segment| segment.len).sum();
         usage.short_of_space = writer.short_of_space;
     }
 
@@ -183,10 +188,17 @@ impl Shared {
 
     /// Prepares the next segment between two groups. On a full disk this is tried again only while the journal is idle.
     fn prepare(&self, back: &mut Back) {
-        if !back.writer.short_of_space
-            && let Err(error) = back.writer.prepare()
-        {
-            self.fail(back, error);
+        let writer = &mut back.writer;
+        if writer.short_of_space {
+            return;
+        }
+        let count = writer.segments.count();
+        // The reserve for an older state can wait for an idle moment.
+        match writer.prepare().and_then(|_| writer.grow_reserve(0)) {
+            // Otherwise the removal of a short file could hide the new one from a comparison of the counts.
+            Ok(_) if writer.segments.count() != count => lock(&self.front).files = files(writer),
+            Ok(_) => {}
+            Err(error) => self.fail(back, error),
         }
     }
 
@@ -195,8 +207,10 @@ impl Shared {
         if lock(&self.front).failed.is_some() {
             return false;
         }
-        let files_kept = lock(&self.front).files_kept;
-        let more = match back.writer.tidy(files_kept) {
+        let front = lock(&self.front);
+        let (files_kept, state_len) = (front.files_kept, front.state_len);
+        drop(front);
+        let more = match back.writer.tidy(files_kept, state_len) {
             Ok(more) => more,
             Err(error) => {
                 self.fail(back, error);

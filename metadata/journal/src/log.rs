@@ -42,6 +42,10 @@ pub struct JournalUsage {
     pub segments: usize,
     /// The number of segment files with a part of the log.
     pub live: usize,
+    /// The bytes of all segment files.
+    pub len: u64,
+    /// The bytes of the segment files with a part of the log.
+    pub live_len: u64,
     /// Whether the disk is too full for another segment. Purging the log helps.
     pub short_of_space: bool,
     /// The number of groups that were written since the journal was opened.
@@ -114,6 +118,7 @@ impl Journal {
             committed_written: true,
             is_writing: false,
             files_kept: settings.segments_kept,
+            state_len: 0,
         };
         let back = Back {
             writer,
@@ -309,6 +314,11 @@ impl Journal {
     /// Replaces [`JournalSettings::segments_kept`]. Surplus files are removed after the next change.
     pub fn keep_files(&self, count: usize) {
         lock(&self.shared.front).files_kept = count;
+    }
+
+    /// Makes the journal reserve space for deleting a state of `len` bytes, after the next change.
+    pub fn reserve_for(&self, len: u64) {
+        lock(&self.shared.front).state_len = len;
     }
 
     /// Whether changes wait for the disk.

@@ -87,6 +87,7 @@ pub(super) fn recover(
         last_turn,
         sealed: false,
         short_of_space: false,
+        reserve_refused_in: 0,
         buffer: GroupBuffer::default(),
     };
     // The last group is durable now: a later group proves it, or it was written again.

@@ -1,4 +1,7 @@
 //! Creates, zeroes and removes the segment files of the journal.
+//!
+//! The unused part of the files is the reserve for deletions on a disk that other programs have filled. A new store has
+//! nothing to delete, so it begins with short files, and adds files of the full size as it stores more.
 
 use cairn_world::{Access, AlignedBuf, Disk, DiskFile, OpenMode};
 use std::collections::BTreeMap;
@@ -28,6 +31,7 @@ pub(super) struct Segments {
     disk: Arc<dyn Disk>,
     dir: String,
     segment_len: u64,
+    first_len: u64,
     at_rest: u32,
     files: BTreeMap<u32, Segment>,
     growing: Option<Growing>,
@@ -38,11 +42,14 @@ pub(super) struct Segments {
 struct Growing {
     number: u32,
     file: Arc<dyn DiskFile>,
+    len: u64,
     zeros: AlignedBuf,
     zeroed: u64,
 }
 
 const PREFIX: &str = "segment-";
+/// Until the journal has its usual files, they are this many times as long as what the member has stored.
+const RESERVE_FACTOR: u64 = 4;
 
 impl Segments {
     /// Opens all segment files. The directory is synced first, because a process that was killed may have left a new
@@ -55,6 +62,7 @@ impl Segments {
             disk,
             dir: settings.dir.clone(),
             segment_len: settings.segment_len,
+            first_len: settings.shortest_len(),
             at_rest: settings.segments,
             files: BTreeMap::new(),
             growing: None,
@@ -130,23 +138,51 @@ impl Segments {
             .unwrap_or(0)
     }
 
-    /// The number of segments with lap `oldest` or a newer one.
-    pub(super) fn live(&self, oldest: u64) -> usize {
-        self.files
-            .values()
-            .filter(|segment| segment.lap >= oldest)
-            .count()
+    /// The segments with lap `oldest` or a newer one.
+    pub(super) fn live(&self, oldest: u64) -> impl Iterator<Item = &Segment> {
+        let all = self.files.values();
+        all.filter(move |segment| segment.lap >= oldest)
+    }
+
+    /// The bytes of all files.
+    pub(super) fn total_len(&self) -> u64 {
+        self.files.values().map(|segment| segment.len).sum()
+    }
+
+    fn full_size_count(&self) -> usize {
+        let all = self.files.values();
+        all.filter(|file| file.len == self.segment_len).count()
+    }
+
+    fn is_starting(&self) -> bool {
+        self.first_len < self.segment_len && self.full_size_count() < self.at_rest as usize
+    }
+
+    /// Whether a file of this length may be used again.
+    fn is_reusable(&self, len: u64) -> bool {
+        len == self.segment_len || len == self.first_len && self.is_starting()
+    }
+
+    /// Whether the reserve is too small for a log that begins in lap `oldest`, and for `state_len` bytes before it.
+    pub(super) fn lacks_reserve(&self, oldest: u64, state_len: u64) -> bool {
+        let logged = || self.live(oldest).map(|segment| segment.used).sum::<u64>();
+        self.is_starting() && self.total_len() < RESERVE_FACTOR * (logged() + state_len)
     }
 
     /// A file with a lap older than `oldest`, which can be used again.
     pub(super) fn free(&self, oldest: u64) -> Option<u32> {
         let is_free = |segment: &Segment| {
-            segment.lap < oldest && segment.len == self.segment_len && !segment.is_retired
+            segment.lap < oldest && self.is_reusable(segment.len) && !segment.is_retired
         };
         self.files
             .iter()
             .find(|(_, segment)| is_free(segment))
             .map(|(number, _)| *number)
+    }
+
+    /// The part of a new file that is zeroed between two groups, at least.
+    pub(super) fn growth_step(&self) -> u64 {
+        (self.segment_len / 64).next_multiple_of(BLOCK as u64)
     }
 
     /// Creates a zeroed file, or finishes one that was begun. It is durable when the function returns.
@@ -162,7 +198,7 @@ impl Segments {
     pub(super) fn grow_by(&mut self, bytes: u64) -> io::Result<Option<u32>> {
         let mut growing = match self.growing.take() {
             Some(growing) => growing,
-            None => self.begin()?,
+            None => self.begin(self.segment_len)?,
         };
         let number = growing.number;
         match self.zero(&mut growing, bytes) {
@@ -173,7 +209,7 @@ impl Segments {
             Ok(true) => {
                 let segment = Segment {
                     file: growing.file,
-                    len: self.segment_len,
+                    len: growing.len,
                     lap: 0,
                     used: 0,
                     is_retired: false,
@@ -191,7 +227,7 @@ impl Segments {
         }
     }
 
-    fn begin(&self) -> io::Result<Growing> {
+    fn begin(&self, len: u64) -> io::Result<Growing> {
         let mut number = 1;
         while self.files.contains_key(&number) {
             number += 1;
@@ -201,8 +237,9 @@ impl Segments {
         Ok(Growing {
             number,
             file,
+            len,
             zeros: AlignedBuf::zeroed(
-                usize::try_from(self.segment_len).map_or(SWEEP_LEN, |len| len.min(SWEEP_LEN)),
+                usize::try_from(len).map_or(SWEEP_LEN, |len| len.min(SWEEP_LEN)),
             ),
             zeroed: 0,
         })
@@ -211,11 +248,11 @@ impl Segments {
     /// Zeroes the next `bytes`. Returns whether the file is complete and durable.
     fn zero(&self, growing: &mut Growing, bytes: u64) -> io::Result<bool> {
         if growing.zeroed == 0 {
-            growing.file.allocate(0, self.segment_len)?;
+            growing.file.allocate(0, growing.len)?;
         }
         // Write real zeros, because every later write to an allocated but unwritten extent would update the file
         // system's metadata.
-        let end = self.segment_len.min(growing.zeroed + bytes);
+        let end = growing.len.min(growing.zeroed + bytes);
         while growing.zeroed < end {
             let left = usize::try_from(end - growing.zeroed).unwrap_or(usize::MAX);
             let zeros = growing.zeros.as_slice();
@@ -223,7 +260,7 @@ impl Segments {
             growing.file.write_at(piece, growing.zeroed)?;
             growing.zeroed += piece.len() as u64;
         }
-        if growing.zeroed < self.segment_len {
+        if growing.zeroed < growing.len {
             return Ok(false);
         }
         growing.file.sync()?;
@@ -231,9 +268,10 @@ impl Segments {
         Ok(true)
     }
 
-    /// Creates files up to the minimum number.
+    /// Creates short files up to the minimum number.
     pub(super) fn fill(&mut self) -> io::Result<()> {
         while self.files.len() < self.at_rest as usize {
+            self.growing = Some(self.begin(self.first_len)?);
             self.grow()?;
         }
         Ok(())
@@ -245,16 +283,14 @@ impl Segments {
         if let Some(begun) = self.growing.take() {
             self.disk.remove(&self.name(begun.number))?;
         }
-        let mut spare = self
-            .files
-            .len()
-            .saturating_sub(kept.max(self.at_rest as usize));
+        let kept = kept.max(self.at_rest as usize);
+        let mut spare = self.full_size_count().saturating_sub(kept);
         let mut surplus = Vec::new();
         for (number, segment) in self.files.iter().rev() {
             if segment.lap >= oldest {
                 continue;
             }
-            if segment.len != self.segment_len {
+            if !self.is_reusable(segment.len) {
                 surplus.push(*number);
             } else if spare > 0 {
                 surplus.push(*number);

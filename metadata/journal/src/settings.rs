@@ -5,6 +5,8 @@ use std::time::Duration;
 
 /// The size of a segment file.
 pub(super) const SEGMENT_LEN: u64 = 16 * limits::MIB;
+/// The size of the first segment files.
+const FIRST_SEGMENT_LEN: u64 = limits::MIB;
 /// The number of segment files while the log is short. A long log has more.
 pub(super) const SEGMENTS: u32 = 4;
 /// Most payload bytes in one group.
@@ -41,6 +43,8 @@ pub struct JournalSettings {
     pub node_id: u64,
     /// The size of a new segment file, a multiple of 4 KiB.
     pub segment_len: u64,
+    /// A new journal begins with files of this size, if `segment_len` is larger.
+    pub first_segment_len: u64,
     /// The number of segment files while the log is short, at least 2.
     pub segments: u32,
     /// Up to this many files stay after a purge. A new file is filled with zeros first, which doubles what the log writes.
@@ -66,6 +70,7 @@ impl JournalSettings {
             cluster_id,
             node_id,
             segment_len: SEGMENT_LEN,
+            first_segment_len: FIRST_SEGMENT_LEN,
             segments: SEGMENTS,
             segments_kept: 0,
             // The encoding of an entry adds at most 4 KiB to its payload.
@@ -77,13 +82,17 @@ impl JournalSettings {
         }
     }
 
+    pub(super) fn shortest_len(&self) -> u64 {
+        self.first_segment_len.min(self.segment_len)
+    }
+
     /// Why the settings cannot be used. `None` if they can.
     pub(super) fn fault(&self) -> Option<&'static str> {
-        let room = self
-            .segment_len
-            .saturating_sub(2 * super::format::BLOCK as u64);
-        if self.segment_len < SEGMENT_LEN_MIN
-            || !self.segment_len.is_multiple_of(super::format::BLOCK as u64)
+        let (shortest, block) = (self.shortest_len(), super::format::BLOCK as u64);
+        let room = shortest.saturating_sub(2 * block);
+        if shortest < SEGMENT_LEN_MIN
+            || !shortest.is_multiple_of(block)
+            || !self.segment_len.is_multiple_of(block)
         {
             return Some("segment_len must be a multiple of 4 KiB and at least 16 KiB");
         }

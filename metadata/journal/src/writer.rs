@@ -59,6 +59,8 @@ pub(super) struct Writer {
     pub(super) sealed: bool,
     /// Whether a shortage prevents another segment.
     pub(super) short_of_space: bool,
+    /// The lap in which a shortage has last kept the reserve from growing.
+    pub(super) reserve_refused_in: u64,
     pub(super) buffer: GroupBuffer,
 }
 
@@ -101,6 +103,7 @@ impl Writer {
             durable_oldest: newest_lap + 1,
             sealed: false,
             short_of_space: false,
+            reserve_refused_in: 0,
             buffer: GroupBuffer::default(),
         }
     }
@@ -320,8 +323,7 @@ impl Writer {
         if spare || self.at <= segment.len / 2 {
             return Ok(false);
         }
-        let share = (segment.len / 64).next_multiple_of(BLOCK as u64);
-        match self.segments.grow_by(share.max(2 * self.last_len)) {
+        match self.grow_next() {
             Ok(whole) => {
                 self.short_of_space = false;
                 Ok(whole.is_none())
@@ -329,6 +331,28 @@ impl Writer {
             Err(error) if is_shortage(&error) => {
                 // The current segment still has room, and purging the log frees others.
                 self.short_of_space = true;
+                Ok(false)
+            }
+            Err(error) => Err(JournalError::failed("grow the journal", &error)),
+        }
+    }
+
+    fn grow_next(&mut self) -> io::Result<Option<u32>> {
+        let step = self.segments.growth_step();
+        self.segments.grow_by(step.max(2 * self.last_len))
+    }
+
+    /// Adds a part to a reserve that is too small for the log and for `state_len` bytes before it. Returns whether it did.
+    pub(super) fn grow_reserve(&mut self, state_len: u64) -> Result<bool, JournalError> {
+        if self.reserve_refused_in == self.lap
+            || !self.segments.lacks_reserve(self.durable_oldest, state_len)
+        {
+            return Ok(false);
+        }
+        match self.grow_next() {
+            Ok(_) => Ok(true),
+            Err(error) if is_shortage(&error) => {
+                self.reserve_refused_in = self.lap;
                 Ok(false)
             }
             Err(error) => Err(JournalError::failed("grow the journal", &error)),
@@ -351,14 +375,17 @@ impl Writer {
 
     /// Does the work for idle moments: prepares the next segment and removes surplus ones. Returns whether there is
     /// more to do.
-    pub(super) fn tidy(&mut self, files_kept: usize) -> Result<bool, JournalError> {
+    pub(super) fn tidy(&mut self, files_kept: usize, state_len: u64) -> Result<bool, JournalError> {
+        if self.grow_reserve(state_len)? {
+            return Ok(true);
+        }
         self.short_of_space &= self.segments.free(self.durable_oldest).is_none();
         let segment = self.segments.get(self.current);
         let needs_next = segment.is_some_and(|segment| self.at > segment.len / 2);
         if needs_next && self.segments.free(self.durable_oldest).is_none() {
             return self.prepare();
         }
-        let needed = self.segments.live(self.durable_oldest) + usize::from(needs_next);
+        let needed = self.segments.live(self.durable_oldest).count() + usize::from(needs_next);
         self.segments
             .shrink(self.durable_oldest, files_kept.max(needed))
             .map_err(|error| JournalError::failed("shrink the journal", &error))?;

@@ -68,7 +68,7 @@ impl Housekeeper {
         };
         loop {
             tokio::select! {
-                () = self.clock.sleep(HOUSEKEEPING_EVERY) => {}
+                () = self.clock.next_round(HOUSEKEEPING_EVERY) => {}
                 _ = self.stop.changed() => return,
             }
             if *self.stop.borrow() {
@@ -90,11 +90,16 @@ impl Housekeeper {
         }
     }
 
-    /// Passes on the length of the log. The next snapshot may be longer than the last one by that much.
+    /// Passes on the lengths of the log and of the last snapshot. The next snapshot may be as long as both.
     pub(super) fn note_logged(&self) {
-        let segments = self.journal.usage().live as u64;
-        self.stores
-            .note_logged(segments * self.settings.journal.segment_len);
+        self.stores.note_logged(self.journal.usage().live_len);
+        self.journal.reserve_for(self.stores.shelf.newest_len());
+    }
+
+    /// The bytes of the log, in units of a full segment. The first files of a journal are shorter.
+    fn log_segments(&self) -> usize {
+        let len = self.journal.usage().live_len;
+        usize::try_from(len.div_ceil(self.settings.journal.segment_len)).unwrap_or(usize::MAX)
     }
 
     async fn sync(&self, last: &mut Duration) {
@@ -124,7 +129,7 @@ impl Housekeeper {
 
     /// Builds a snapshot if one is due.
     async fn snapshot(&self, schedule: &mut Schedule) {
-        let segments = self.journal.usage().live;
+        let segments = self.log_segments();
         schedule.segments = schedule.segments.min(segments);
         if self.clock.monotonic() < schedule.not_before {
             return;
@@ -219,7 +224,7 @@ impl Housekeeper {
         let usage = self.journal.usage();
         let shortens_log = is_short && usage.live > 1 && is_behind;
         let can_settle = is_behind && schedule.activity.is_at_rest(now);
-        let journal_len = usage.segments as u64 * self.settings.journal.segment_len;
+        let journal_len = usage.len;
         let settings = self.settings.clone();
         let stores = self.stores.clone();
         let compare = move || {
@@ -298,8 +303,8 @@ impl Housekeeper {
         };
         let many = self.settings.snapshot_entries > 0
             && since >= self.settings.snapshot_entries
-            && usage.live > worth;
-        let crowded = usage.live > self.settings.snapshot_segments.max(worth);
+            && self.log_segments() > worth;
+        let crowded = self.log_segments() > self.settings.snapshot_segments.max(worth);
         since > 0 && (many || crowded)
     }
 
@@ -334,7 +339,7 @@ impl Housekeeper {
         if !usage.short_of_space
             && self
                 .log_factor()
-                .may_wait_for_receiver(&self.settings, usage.live)
+                .may_wait_for_receiver(&self.settings, self.log_segments())
         {
             // Without the entries after its snapshot, a receiver would need the next one at once.
             let receivers = self.peers.receivers.recent(self.clock.monotonic());
