@@ -162,6 +162,8 @@ fn block_on<T>(process: impl Future<Output = Result<T, Fatal>>) -> Result<T, Fat
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("cairn")
+        // Otherwise the few blocking calls of an idle process would keep their threads for most of the time.
+        .thread_keep_alive(Duration::from_secs(3))
         .build()
         .map_err(|error| Fatal::new("runtime", error))?;
     let outcome = runtime.block_on(process);

@@ -1,4 +1,4 @@
-//! A thread pool for blocking jobs, which run in the order of their arrival.
+//! A thread pool for blocking jobs, which run in the order of their arrival. It has threads only while it has jobs.
 
 mod concurrency;
 
@@ -13,6 +13,9 @@ use cairn_world::{Clock as _, ignore_poison, lock};
 use tokio::sync::oneshot;
 
 use self::concurrency::Concurrency;
+
+/// A thread ends after this time without a job.
+const THREAD_KEPT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// What happens to a queued job when its caller no longer waits for the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +90,6 @@ struct State {
     queue: VecDeque<Box<dyn Job>>,
     running: usize,
     concurrency: Concurrency,
-    /// As many threads as the highest limit so far has allowed.
     threads: Vec<JoinHandle<()>>,
     is_stopped: bool,
 }
@@ -109,10 +111,14 @@ impl Shared {
         lock(&self.state)
     }
 
-    fn add_thread(self: &Arc<Self>, state: &mut State) -> std::io::Result<()> {
-        let shared = Arc::clone(self);
-        let thread = std::thread::Builder::new().name(self.name.clone());
-        state.threads.push(thread.spawn(move || shared.run())?);
+    /// Starts a thread if a queued job may begin and no thread is free for it.
+    fn add_thread_if_needed(self: &Arc<Self>, state: &mut State) -> std::io::Result<()> {
+        let wanted = (state.running + state.queue.len()).min(state.concurrency.limit());
+        if state.threads.len() < wanted && !state.is_stopped {
+            let shared = Arc::clone(self);
+            let thread = std::thread::Builder::new().name(self.name.clone());
+            state.threads.push(thread.spawn(move || shared.run())?);
+        }
         Ok(())
     }
 
@@ -129,7 +135,13 @@ impl Shared {
                 if state.is_stopped {
                     return;
                 }
-                state = ignore_poison(self.arrived.wait(state));
+                let waited;
+                (state, waited) = ignore_poison(self.arrived.wait_timeout(state, THREAD_KEPT));
+                if waited.timed_out() && state.queue.is_empty() {
+                    let own = std::thread::current().id();
+                    state.threads.retain(|thread| thread.thread().id() != own);
+                    return;
+                }
                 continue;
             };
             if job.is_skipped() {
@@ -153,9 +165,8 @@ impl Shared {
 
     /// Lets one more thread work.
     fn grow(self: &Arc<Self>, state: &mut State) {
-        if state.is_stopped || state.threads.len() >= state.concurrency.limit() {
-            self.arrived.notify_one();
-        } else if let Err(error) = self.add_thread(state) {
+        self.arrived.notify_one();
+        if let Err(error) = self.add_thread_if_needed(state) {
             tracing::warn!(%error, name = self.name, "a pool could not start another thread");
             state.concurrency = Concurrency::fixed(state.threads.len());
         }
@@ -163,8 +174,8 @@ impl Shared {
 }
 
 impl ThreadPool {
-    /// Starts `threads` threads. At most `bound` jobs can wait in the queue.
-    pub(crate) fn start(name: &str, threads: usize, bound: usize) -> std::io::Result<Self> {
+    /// Creates a pool of up to `threads` threads. At most `bound` jobs can wait in the queue.
+    pub(crate) fn new(name: &str, threads: usize, bound: usize) -> Self {
         let shared = Arc::new(Shared {
             name: name.to_owned(),
             state: Mutex::new(State {
@@ -179,12 +190,7 @@ impl ThreadPool {
             workers: Workers::default(),
             is_shedding: AtomicBool::new(false),
         });
-        let thread_pool = Self { shared };
-        for _ in 0..threads {
-            let mut state = thread_pool.shared.state();
-            thread_pool.shared.add_thread(&mut state)?;
-        }
-        Ok(thread_pool)
+        Self { shared }
     }
 
     /// Allows up to `most` threads, as far as the disk gains by them.
@@ -232,6 +238,16 @@ impl ThreadPool {
             }
         }
         state.queue.push_back(job);
+        if let Err(error) = self.shared.add_thread_if_needed(&mut state)
+            && state.threads.is_empty()
+        {
+            let refused = state.queue.pop_back();
+            drop(state);
+            drop(refused);
+            return Err(ShardError::Unavailable(format!(
+                "no thread can be started: {error}"
+            )));
+        }
         // Otherwise a thread takes the job when it has finished its present one.
         let may_begin = state.may_begin();
         drop(state);
@@ -291,7 +307,7 @@ mod tests {
 
     #[test]
     fn work_is_done_in_order_and_before_stopping() {
-        let thread_pool = ThreadPool::start("test", 1, 100).unwrap();
+        let thread_pool = ThreadPool::new("test", 1, 100);
         let done = Arc::new(Mutex::new(Vec::new()));
         let waits: Vec<_> = (0..50)
             .map(|number| {
@@ -312,7 +328,7 @@ mod tests {
 
     #[test]
     fn abandoned_jobs_are_skipped_on_request_and_leave_a_full_queue() {
-        let thread_pool = ThreadPool::start("test", 1, 3).unwrap();
+        let thread_pool = ThreadPool::new("test", 1, 3);
         let (block, blocked) = std::sync::mpsc::channel::<()>();
         let (began, begun) = std::sync::mpsc::channel::<()>();
         let first = thread_pool.send(move || (began.send(()), blocked.recv()));
@@ -333,7 +349,7 @@ mod tests {
 
     #[test]
     fn a_pool_grows_while_its_jobs_queue() {
-        let thread_pool = ThreadPool::start("test", 1, 1_000).unwrap().growing_to(3);
+        let thread_pool = ThreadPool::new("test", 1, 1_000).growing_to(3);
         let job = || {
             std::thread::sleep(std::time::Duration::from_micros(200));
             std::thread::current().id()
@@ -345,7 +361,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_refuses() {
-        let thread_pool = ThreadPool::start("test", 1, 1).unwrap();
+        let thread_pool = ThreadPool::new("test", 1, 1);
         let (block, blocked) = std::sync::mpsc::channel::<()>();
         let (began, begun) = std::sync::mpsc::channel::<()>();
         let first = thread_pool

@@ -22,6 +22,7 @@ mod checkpoint;
 mod conversion;
 mod engine;
 mod files;
+mod flushing;
 mod foreign;
 mod import;
 mod linked;
@@ -39,6 +40,7 @@ pub use self::import::FormerStore;
 pub use self::linked::link_store;
 
 use self::engine::Engine;
+use self::flushing::keep_flushed;
 use self::reclaiming::keep_reclaiming;
 use self::saved::SavedView;
 use self::slow_scans::TimedScan;
@@ -51,14 +53,11 @@ use lsm_tree::{AbstractTree, KvPair, SeqNo};
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
-use std::time::Duration;
 
 /// The lock on this file shows that a store is open.
 const LOCK: &str = "lock";
-/// A checkpoint is made after this time without a full write buffer.
-const SAVE_AFTER: Duration = Duration::from_secs(5);
 
 /// The memory of a store, and the rows that have a tree of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,20 +131,7 @@ impl LsmStore {
             reclaiming: Some(reclaiming),
             threads: Vec::new(),
         };
-        let mut merges = Vec::new();
-        for place in 0..open.engine.trees.all().count() {
-            let (wake, wanted) = sync_channel(1);
-            merges.push(wake);
-            open.start("cairn-merge", move |engine| {
-                for () in wanted {
-                    // The next commit returns the error.
-                    let _ = engine.trees.all().nth(place).map(|tree| engine.merge(tree));
-                }
-            })?;
-        }
-        open.start("cairn-flush", move |engine| {
-            keep_flushed(engine, &flushes, &merges);
-        })?;
+        open.start("cairn-flush", move |engine| keep_flushed(engine, &flushes))?;
         open.start("cairn-reclaim", move |engine| {
             keep_reclaiming(engine, &closed);
         })?;
@@ -188,21 +174,6 @@ impl Drop for Open {
         self.reclaiming = None;
         for thread in self.threads.drain(..) {
             let _ = thread.join();
-        }
-    }
-}
-
-/// Flushes full buffers and makes checkpoints in time. Then it lets the trees merge their tables.
-/// The next commit returns any error.
-fn keep_flushed(engine: &Engine, flushes: &Receiver<()>, merges: &[SyncSender<()>]) {
-    loop {
-        let _ = match flushes.recv_timeout(SAVE_AFTER) {
-            Ok(()) => engine.flush(),
-            Err(RecvTimeoutError::Timeout) => engine.save(),
-            Err(RecvTimeoutError::Disconnected) => return,
-        };
-        for merge in merges {
-            let _ = merge.try_send(());
         }
     }
 }

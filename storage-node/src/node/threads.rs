@@ -63,10 +63,10 @@ impl DiskThreads {
         let settings = &volume.settings;
         let write_queue = settings.open_uploads.saturating_mul(RUNS_OF_ONE);
         let threads = Self {
-            readers: ThreadPool::start("cairn-read", settings.readers, READ_QUEUE)?
+            readers: ThreadPool::new("cairn-read", settings.readers, READ_QUEUE)
                 .growing_to(settings.readers_max),
-            writers: ThreadPool::start("cairn-write", settings.writers, write_queue)?,
-            repair_reader: ThreadPool::start("cairn-repair", 1, READ_QUEUE)?,
+            writers: ThreadPool::new("cairn-write", settings.writers, write_queue),
+            repair_reader: ThreadPool::new("cairn-repair", 1, READ_QUEUE),
             volume: Arc::clone(volume),
             committing: Arc::new(AtomicBool::new(true)),
             maintaining: Arc::default(),

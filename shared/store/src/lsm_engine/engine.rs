@@ -256,6 +256,11 @@ impl Engine {
         self.settle_flush(self.write_tables())
     }
 
+    /// Whether the last checkpoint lacks commits or merges.
+    pub(super) fn is_unsaved(&self) -> bool {
+        lock(&self.state).unsaved
+    }
+
     /// Makes all commits so far durable.
     pub(super) fn save(&self) -> Result<(), StoreError> {
         self.save_alone(&mut lock(&self.flushes))

@@ -12,6 +12,7 @@ mod rewriting;
 
 use super::*;
 use crate::suite::{Reopen, check_engine, rows};
+use std::time::Duration;
 
 const SETTINGS: LsmSettings = LsmSettings {
     cache_bytes: 1 << 20,
