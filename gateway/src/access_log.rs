@@ -188,7 +188,7 @@ impl AccessLogs {
         loop {
             tokio::select! {
                 () = self.grown.notified() => {}
-                () = self.clock.sleep(tuning::ACCESS_LOGS_LOOK) => {}
+                () = self.clock.tick(tuning::ACCESS_LOGS_LOOK) => {}
             }
             let now = self.clock.monotonic();
             if let Some(outcome) = self.write(service, |text| text.due <= now).await {

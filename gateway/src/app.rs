@@ -59,7 +59,7 @@ const BUCKET_REGION: HeaderName = HeaderName::from_static("x-amz-bucket-region")
 const HEALTH: &str = "/health";
 /// The paths for health checks and metrics. They need no signature. Clients of MinIO, and what waits for their server,
 /// ask for the last five.
-const ABOUT_THE_SERVER: [&str; 10] = [
+pub(crate) const ABOUT_THE_SERVER: [&str; 10] = [
     HEALTH,
     "/health/live",
     "/health/ready",

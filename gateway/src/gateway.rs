@@ -317,6 +317,10 @@ impl Gateway {
 
     #[boxed]
     async fn route(&self, request: Request<Body>) -> Response<Body> {
+        // Monitors ask all the time, and must not keep the process from being idle.
+        if !app::ABOUT_THE_SERVER.contains(&request.uri().path()) {
+            self.inner.clock.note_activity();
+        }
         if cairn_grpc::is_call(&request) {
             return grpc::answer(self, request).await;
         }
@@ -456,7 +460,7 @@ impl Gateway {
             metrics.show_repair(cluster.as_ref());
             let now = Timestamp::from_millis(clock.wall());
             metrics.sample(now, service.transferred(), owed);
-            clock.sleep(tuning::STATUS_EVERY).await;
+            clock.tick(tuning::STATUS_EVERY).await;
         }
     }
 
@@ -489,7 +493,7 @@ impl Gateway {
                 }
             }
             task.end(outcome);
-            clock.sleep(tuning::USAGE_EVERY).await;
+            clock.next_round(tuning::USAGE_EVERY).await;
         }
     }
 

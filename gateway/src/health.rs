@@ -251,7 +251,7 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
 /// load balancer asks.
 pub(crate) async fn keep_checking(inner: &Arc<AppState>) {
     while inner.members.get().is_some() && inner.service.health.get().is_some() {
-        inner.clock.sleep(tuning::READY_UNASKED_EVERY).await;
+        inner.clock.next_round(tuning::READY_UNASKED_EVERY).await;
         check_own(inner).await;
     }
 }

@@ -39,6 +39,12 @@ impl HealthReports {
         others.insert(node, (now, health));
     }
 
+    /// Whether this process has a fault.
+    pub(crate) fn has_own_fault(&self, now: Duration) -> bool {
+        let own = self.own.as_ref();
+        own.is_some_and(|(_, board)| !board.recent_faults(now).is_empty())
+    }
+
     /// The health of all processes that are heard, beginning with this one. Once the list has its limit of faults, each
     /// further process keeps only its first.
     pub(crate) fn list(&self, clock: &dyn Clock) -> Vec<NodeHealth> {

@@ -213,7 +213,11 @@ impl Metadata {
 
     /// Notes the status that `node` has reported for its disks.
     pub fn note_status(&self, node: NodeId, disks: Vec<DiskStatus>) {
-        self.reports.note(node.0, disks, self.clock.monotonic());
+        let now = self.clock.monotonic();
+        if !self.reports.is_routine(node.0, &disks) || self.health_reports.has_own_fault(now) {
+            self.clock.note_activity();
+        }
+        self.reports.note(node.0, disks, now);
     }
 
     async fn status(&self) -> StatusAnswer {
@@ -591,6 +595,9 @@ impl HeartbeatSink for Metadata {
         let now = self.clock.monotonic();
         if health.fitness() == Fitness::Stopped {
             self.reports.note_stopped(node.0, now);
+        }
+        if !health.faults.is_empty() || health.fitness() == Fitness::Stopped {
+            self.clock.note_activity();
         }
         self.health_reports.note(node, health, now);
     }

@@ -55,6 +55,13 @@ impl Sessions {
         sessions.open.iter().filter(is_silent).copied().collect()
     }
 
+    /// Whether a session has been silent for half of the time after which it expires.
+    pub(crate) fn is_any_overdue(&self, now: Duration) -> bool {
+        let limit = Duration::from_secs(limits::SESSION_EXPIRY_SECS) / 2;
+        let known = self.known();
+        known.values().any(|known| now > known.called + limit)
+    }
+
     /// Returns the lowest feature level that the gateway of an open session knows, and the session. `None` if no session
     /// is open.
     pub(crate) fn oldest_gateway(&self, open: &[u64]) -> Option<(u32, u64)> {

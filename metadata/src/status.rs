@@ -83,6 +83,16 @@ impl Reports {
         }
     }
 
+    /// Whether all `disks` of `node` work, and differ from its last report at most in their figures.
+    pub(crate) fn is_routine(&self, node: u64, disks: &[DiskStatus]) -> bool {
+        let state = |one: &DiskStatus| (one.disk.clone(), one.fenced, one.doubt, one.kind);
+        let works = |one: &DiskStatus| {
+            one.ready && !one.is_unconfirmed && one.condition() == DiskCondition::Normal
+        };
+        let is_same = |last: &Report| last.disks.iter().map(state).eq(disks.iter().map(state));
+        disks.iter().all(works) && self.all().get(&node).is_some_and(is_same)
+    }
+
     /// Notes the last heartbeat of `node`. It counts as a report that leaves out all disks.
     pub(crate) fn note_stopped(&self, node: u64, now: Duration) {
         if let Some(report) = self.all().get_mut(&node) {

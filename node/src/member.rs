@@ -51,7 +51,7 @@ use cairn_rpc::quic::{
 };
 use cairn_wire::metadata::{BuildName, MembersAnswer};
 use cairn_world::real::{OsEntropy, RealClock};
-use cairn_world::{Clock, Entropy, HealthBoard, lock};
+use cairn_world::{Clock, Entropy, HealthBoard, IdleClock, lock};
 
 use crate::Fatal;
 use crate::budget::ProcessBudget;
@@ -85,8 +85,8 @@ pub(crate) struct Member {
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) resources: Arc<Resources>,
     endpoint: Arc<Endpoint>,
-    /// When the metadata last named the members, on the monotonic clock.
-    metadata_at: Arc<Mutex<Duration>>,
+    /// Since when the metadata has been asked for the members without a response.
+    unanswered_since: Arc<Mutex<Option<Duration>>>,
 }
 
 /// The clock, the randomness and the health of a process.
@@ -108,7 +108,7 @@ impl World {
             health.meter.get_or_init(|| meter);
         }
         Self {
-            clock: Arc::new(RealClock::new()),
+            clock: Arc::new(IdleClock::new(Arc::new(RealClock::new()))),
             entropy: Arc::new(OsEntropy),
             health,
             transport: TransportLimits::default(),
@@ -197,7 +197,7 @@ impl Member {
             clock,
             resources,
             endpoint,
-            metadata_at: Arc::new(Mutex::new(world.clock.monotonic())),
+            unanswered_since: Arc::new(Mutex::new(Some(world.clock.monotonic()))),
         })
     }
 
@@ -217,11 +217,12 @@ impl Member {
     pub(crate) async fn keep(&self, own: Option<&Metadata>, then: impl AsyncFn(&MembersAnswer)) {
         let refresh = async {
             loop {
+                lock(&self.unanswered_since).get_or_insert(self.peers.clock.monotonic());
                 if let Some(members) = self.peers.refresh(self.metadata.as_ref(), own).await {
-                    *lock(&self.metadata_at) = self.peers.clock.monotonic();
+                    *lock(&self.unanswered_since) = None;
                     then(&members).await;
                 }
-                self.peers.clock.sleep(REFRESH_EVERY).await;
+                self.peers.clock.next_round(REFRESH_EVERY).await;
             }
         };
         tokio::join!(self.peers.watch(), refresh);

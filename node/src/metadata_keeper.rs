@@ -347,7 +347,9 @@ impl Rounds<'_> {
         let is_settled = !self.keeper.host().is_rejoining();
         let mut is_source_gone = false;
         for place in &mut self.places {
-            place.look_for_log(is_settled && mirror.state(&place.dir) == CopyState::Complete);
+            let has_copy = is_settled && mirror.state(&place.dir) == CopyState::Complete;
+            let host = self.keeper.host();
+            place.look_for_log(has_copy, (place.dir == mirror.source).then_some(host));
             match mirror.place(&place.dir).filter(|_| place.has_vanished()) {
                 Some(_) if place.dir == mirror.source => is_source_gone = true,
                 Some(number) => mirror.copies.leave_out(number, VANISHED),

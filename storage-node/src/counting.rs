@@ -61,7 +61,7 @@ pub(crate) async fn keep(storage: &StorageNode, metadata: &dyn MetadataService, 
                 tokio::select! {
                     biased;
                     () = until_written(storage) => {}
-                    () = clock.sleep(PAUSE_MAX) => pause = PAUSE_MIN,
+                    () = clock.next_round(PAUSE_MAX) => pause = PAUSE_MIN,
                 }
                 continue;
             }

@@ -48,7 +48,7 @@ async fn keep_placement(storage: &StorageNode, metadata: &dyn MetadataService, c
     loop {
         tokio::select! {
             _ = storage.until_partitions_needed() => {}
-            () = clock.sleep(PARTITIONS_EVERY) => {}
+            () = clock.next_round(PARTITIONS_EVERY) => {}
         }
         match cluster(metadata).await {
             Ok(cluster) => {
@@ -105,7 +105,7 @@ fn partition_update(cluster: &ClusterAnswer) -> Option<PartitionUpdate> {
 async fn report_damage(storage: &StorageNode, metadata: &dyn MetadataService, clock: &dyn Clock) {
     let mut unreported: Vec<MarkSuspect> = Vec::new();
     loop {
-        clock.sleep(DAMAGE_EVERY).await;
+        clock.tick(DAMAGE_EVERY).await;
         // New damage is collected only after the previous damage was reported. Until then it stays
         // in the logs of the disks, which have a bounded size.
         if unreported.is_empty() {

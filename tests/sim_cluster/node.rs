@@ -16,7 +16,7 @@ use cairn_storage_node::{
 };
 use cairn_store::View;
 use cairn_world::sim::SimEntropy;
-use cairn_world::{Clock, Disk, Entropy};
+use cairn_world::{Clock, Disk, Entropy, IdleClock};
 use tokio::sync::watch;
 
 use crate::cluster::{CLUSTER, address};
@@ -87,7 +87,7 @@ impl Node {
     ) -> Result<Self, String> {
         let entropy: Arc<dyn Entropy> = Arc::new(SimEntropy::new(machine.next_boot()));
         let process = Process::new(machine.id);
-        let clock = machine.time.clock(&process);
+        let clock: Arc<dyn Clock> = Arc::new(IdleClock::new(machine.time.clock(&process)));
         let storage = open_storage(machine, &entropy)?;
         let disks: Option<Vec<DiskId>> = storage.disks().iter().map(|one| one.disk).collect();
         let disks = disks.ok_or("a disk does not open")?;
@@ -199,7 +199,7 @@ impl Node {
                 if let Some(members) = peers.refresh(group.as_ref(), own.as_deref()).await {
                     register(group.as_ref(), &members, me, &address(me.0), &disks).await;
                 }
-                clock.sleep(REFRESH_EVERY).await;
+                clock.next_round(REFRESH_EVERY).await;
             }
         });
     }

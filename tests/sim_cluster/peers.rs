@@ -75,9 +75,9 @@ impl SimulatedNetwork {
         let call = self
             .network
             .call(&self.process, node.0, PING_TIMEOUT, ready);
-        if call.await.is_ok()
-            && let Some(answer) = self.answers.lock().unwrap().get_mut(&node)
-        {
+        if call.await.is_err() {
+            self.clock.note_activity();
+        } else if let Some(answer) = self.answers.lock().unwrap().get_mut(&node) {
             // The simulated network has no connections, so their number never changes.
             answer.note(self.clock.monotonic(), 0);
         }

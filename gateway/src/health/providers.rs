@@ -21,7 +21,7 @@ pub(crate) async fn watch_providers(gateway: &AppState) {
         if let Ok(faults) = check(gateway).await {
             gateway.provider_faults.set(faults);
         }
-        gateway.clock.sleep(tuning::STATUS_EVERY).await;
+        gateway.clock.next_round(tuning::STATUS_EVERY).await;
     }
 }
 

@@ -16,7 +16,6 @@ use cairn_rpc::MetadataError;
 use cairn_world::{StepOutcome, TaskStatus};
 use tokio::sync::watch;
 
-use super::pace::rest;
 use crate::replica::Replica;
 
 const LOG_TARGET: &str = "cairn_metadata::planner::leader_task";
@@ -31,7 +30,8 @@ pub trait LeaderTask {
     const ID: &'static str;
     /// The name of the task in log lines, with its article.
     const NAME: &'static str;
-    /// Longest pause of the loop. A task with nothing to do returns it from [`LeaderTask::step`].
+    /// Longest pause of the loop, unless the process is [idle](cairn_world::idle). A task with nothing to do returns it from
+    /// [`LeaderTask::step`]. A task that waits for something other than an entry or a report also notes activity.
     const POLL: Duration;
     /// Time from the start of a step that failed to the next one.
     const RETRY: Duration = Self::POLL;
@@ -113,8 +113,16 @@ impl<T: LeaderTask> Runner<T> {
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
         loop {
             let pause = self.tick().await;
-            if !rest(self.metadata.clock().as_ref(), pause, &mut stop).await {
-                return;
+            let clock = self.metadata.clock();
+            let next = if pause < T::POLL {
+                clock.note_activity();
+                clock.sleep(pause)
+            } else {
+                clock.next_round(pause)
+            };
+            tokio::select! {
+                () = next => {}
+                _ = stop.wait_for(|stop| *stop) => return,
             }
         }
     }
@@ -129,7 +137,13 @@ impl<T: LeaderTask> Runner<T> {
             self.task.start_over();
             self.status.reset();
         }
-        if (term.is_none() && !T::ON_EVERY_REPLICA) || now < self.due {
+        if term.is_none() && !T::ON_EVERY_REPLICA {
+            return T::POLL;
+        }
+        if self.status.is_failing() {
+            self.metadata.clock().note_activity();
+        }
+        if now < self.due {
             return T::POLL;
         }
         self.status.begin();

@@ -57,6 +57,8 @@ impl Level {
             return Ok(());
         };
         self.reached = cluster.level;
+        // What members and gateways know changes without an entry.
+        metadata.clock().note_activity();
         let (members, member) = metadata.common_level();
         let sessions = metadata.sessions().await?;
         let oldest = metadata.oldest_gateway(&sessions.open);

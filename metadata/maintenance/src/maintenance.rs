@@ -243,6 +243,7 @@ impl Maintenance {
             Ok(cluster) if !cluster.partitions.is_empty() => return Ok(()),
             cluster => cluster,
         };
+        self.metadata.clock().note_activity();
         let now = self.metadata.clock().monotonic();
         let table = cluster.map(|cluster| {
             let table = quiet.place(&cluster, now)?;

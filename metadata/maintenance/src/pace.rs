@@ -1,4 +1,4 @@
-//! Pauses between steps, time limits for calls, and disks that are left alone for a while.
+//! Time limits for calls, and disks that are left alone for a while.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use cairn_model::DiskId;
 use cairn_world::{Clock, lock};
-use tokio::sync::watch;
 
 use super::leader_task::StepError;
 
@@ -19,14 +18,6 @@ const AVOID_FAILING: Duration = Duration::from_secs(5);
 #[must_use]
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// Sleeps for `pause` and returns true, or returns false as soon as `stop` turns true.
-pub async fn rest(clock: &dyn Clock, pause: Duration, stop: &mut watch::Receiver<bool>) -> bool {
-    tokio::select! {
-        () = clock.sleep(pause) => true,
-        _ = stop.wait_for(|stop| *stop) => false,
-    }
 }
 
 /// Awaits `call` for at most `limit`; `None` if it takes longer.
@@ -83,19 +74,6 @@ mod tests {
     use cairn_world::real::RealClock;
 
     use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_pause_ends_by_itself_or_at_a_stop() {
-        let clock = RealClock::new();
-        let (say, mut stop) = watch::channel(false);
-        assert!(rest(&clock, Duration::from_millis(1), &mut stop).await);
-        say.send_replace(true);
-        assert!(!rest(&clock, Duration::from_secs(3_600), &mut stop).await);
-        let (say, mut stop) = watch::channel(false);
-        drop(say);
-        let gone = rest(&clock, Duration::from_secs(3_600), &mut stop).await;
-        assert!(!gone, "the sender was dropped");
-    }
 
     #[tokio::test(start_paused = true)]
     async fn a_call_that_takes_too_long_is_given_up() {

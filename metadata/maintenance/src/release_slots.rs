@@ -130,6 +130,9 @@ impl LeaderTask for ReleaseSlots {
             return Ok(Self::POLL);
         };
         self.begin_walks(&cluster, &seats);
+        if !self.walks.is_empty() {
+            self.clock.note_activity();
+        }
         let now = self.clock.monotonic();
         let due = self.walks.extract_if(.., |_, walk| walk.resumes <= now);
         let due: Vec<(DiskId, Walk)> = due.collect();

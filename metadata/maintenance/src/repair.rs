@@ -167,6 +167,10 @@ impl Repair {
             return Ok(false);
         };
         let moving = moves::under_way(&cluster, &seats);
+        let is_away = |one: &DiskHealth| one.away_for().is_some();
+        if !moving.is_empty() || !self.resting.is_empty() || health.values().any(is_away) {
+            self.clock.note_activity();
+        }
         self.progress.keep(&moving);
         self.progress.load(&cluster, &seats);
         self.show_progress();
@@ -180,6 +184,7 @@ impl Repair {
         let limit = self.limit(&cluster).await?;
         self.pacer.update(limit, self.clock.monotonic());
         let Some(budget) = self.pacer.budget() else {
+            self.clock.note_activity();
             return Ok(false);
         };
         let repaired = self.repair_page(&cluster, &seats, budget).await?;

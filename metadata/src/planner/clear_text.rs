@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_keys::CheckValue;
-use cairn_maintenance::pace::rest;
 use cairn_maintenance::replica::Replica as _;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::user::UserKey;
@@ -28,7 +27,11 @@ const RETRY: Duration = Duration::from_secs(60);
 /// Replaces the files once it is necessary. Ends when `stop` turns true.
 pub(super) async fn run(metadata: &Arc<Metadata>, mut stop: watch::Receiver<bool>) {
     let (mut pause, mut is_noted) = (EVERY, false);
-    while rest(metadata.clock().as_ref(), pause, &mut stop).await {
+    loop {
+        tokio::select! {
+            () = metadata.clock().next_round(pause) => {}
+            _ = stop.wait_for(|stop| *stop) => return,
+        }
         is_noted = is_noted || note_check(metadata).await;
         pause = if is_due(metadata) {
             remove(metadata).await

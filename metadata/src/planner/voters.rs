@@ -222,6 +222,7 @@ impl Voters {
         let before = std::mem::take(&mut self.lagging_since);
         let mut lagging = BTreeMap::new();
         for voter in members.voters.iter().filter(|one| !host.keeps_up(one.id)) {
+            self.metadata.clock().note_activity();
             let since = before.get(&voter.id).copied().unwrap_or(now);
             self.lagging_since.insert(voter.id, since);
             lagging.insert(voter.id, now.saturating_sub(since));
@@ -278,6 +279,7 @@ impl LeaderTask for Voters {
             self.stuck.clear();
             return Ok(Self::POLL);
         };
+        metadata.clock().note_activity();
         if !self.is_key_safe(&step).await {
             return Ok(Self::POLL);
         }

@@ -73,7 +73,7 @@ impl Comparer {
     pub(super) async fn run(mut self) {
         loop {
             let Some(host) = self.host.get() else { return };
-            let sleep = host.inner.clock.sleep(COMPARE_EVERY);
+            let sleep = host.inner.clock.next_round(COMPARE_EVERY);
             drop(host);
             sleep.await;
             let Some(host) = self.host.get() else { return };
@@ -112,6 +112,7 @@ impl Comparer {
                 }
                 Verdict::Split { certain } => {
                     split = true;
+                    host.inner.clock.note_activity();
                     if certain || self.is_split_too_long(host) {
                         let reason = format!("no majority of voters agrees on entry {index}");
                         host.stop(reason).await;

@@ -82,6 +82,7 @@ impl RaftHost {
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Result<Answer, Refusal> {
         self.inner.vitals.note_leader(self.inner.clock.monotonic());
+        let has_entries = !request.entries.is_empty();
         let claim = Claim::of(&request);
         let places = match claim {
             Some(_) => &self.inner.waiting.heartbeats,
@@ -118,7 +119,10 @@ impl RaftHost {
         });
         let response = answered.await.map_err(failed)?;
         let mut appended = messages::write_appended(&response.map_err(failed)?);
-        self.measure_room().await;
+        // The response to a heartbeat has the result of the measurement that is made every second.
+        if has_entries {
+            self.measure_room().await;
+        }
         appended.lack = self.own_room().lack();
         appended.level = self.own_level().0;
         Ok(Answer::Appended(appended))

@@ -152,7 +152,7 @@ pub(super) async fn watch_clocks(host: WeakHost) {
         let sleep = running
             .inner
             .clock
-            .sleep(if known { CLOCKS_EVERY } else { CLOCKS_RETRY });
+            .tick(if known { CLOCKS_EVERY } else { CLOCKS_RETRY });
         drop(running);
         sleep.await;
     }

@@ -2,7 +2,7 @@
 
 use cairn_boxed::boxed;
 use cairn_store::{StoreError, View};
-use cairn_world::{Clock, Disk, Entropy, ErrorMessage, lock};
+use cairn_world::{Clock, Disk, Entropy, ErrorMessage, Sleep, lock};
 use openraft::errors::{InitializeError as RaftInitializeError, RaftError};
 use openraft::{Config, ServerState, SnapshotPolicy};
 use std::collections::BTreeMap;
@@ -186,7 +186,7 @@ impl RaftHost {
         let applier = Applier::new(stores.clone(), machine, Some(journal.clone()));
         let healer = applier.healer.clone();
         let peers = peers(&settings, &clock, resources.transport, standing);
-        let log = LogStorage::new(journal.clone()).counting(peers.standing.clone());
+        let log = LogStorage::new(journal.clone()).of_member(peers.standing.clone(), clock.clone());
         let network = Network(peers.clone());
         let raft = Raft::new(settings.node_id, Arc::new(config), network, log, applier).await;
         let raft = match raft {
@@ -395,6 +395,15 @@ impl RaftHost {
             &watch.borrow_watched().membership_config,
             self.inner.settings.node_id,
         )
+    }
+
+    /// The pause of a loop that follows the other members. What they say in heartbeats causes no activity.
+    pub(super) fn next_watch(&self, interval: Duration) -> Sleep {
+        if self.is_alone() {
+            self.inner.clock.next_round(interval)
+        } else {
+            self.inner.clock.tick(interval)
+        }
     }
 
     /// The only voter, if that is another member.

@@ -1,6 +1,6 @@
 //! Implements openraft's log storage with the journal.
 
-use cairn_world::lock;
+use cairn_world::{Clock, lock};
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use std::fmt::Debug;
@@ -23,6 +23,7 @@ pub struct LogStorage {
     journal: Journal,
     /// Learns of every durable change before openraft does.
     standing: Option<Arc<Mutex<Standing>>>,
+    clock: Option<Arc<dyn Clock>>,
 }
 
 fn note_durable(standing: Option<&Mutex<Standing>>, progress: LogPosition) {
@@ -38,13 +39,15 @@ impl LogStorage {
         Self {
             journal,
             standing: None,
+            clock: None,
         }
     }
 
-    /// Makes the log storage advance the member's counter.
-    pub(super) fn counting(self, standing: Arc<Mutex<Standing>>) -> Self {
+    /// Makes the log storage advance the member's counter, and note new entries as activity.
+    pub(super) fn of_member(self, standing: Arc<Mutex<Standing>>, clock: Arc<dyn Clock>) -> Self {
         Self {
             standing: Some(standing),
+            clock: Some(clock),
             ..self
         }
     }
@@ -201,6 +204,9 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
     {
         let entries: Vec<LogEntry> = entries.into_iter().map(|entry| entry_out(&entry)).collect();
         let last = entries.last().map(|entry| entry.position);
+        if let Some(clock) = &self.clock {
+            clock.note_activity();
+        }
         let standing = self.standing.clone();
         let done: Done = Box::new(move |result| {
             if let (Ok(()), Some(last)) = (&result, last) {

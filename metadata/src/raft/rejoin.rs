@@ -115,7 +115,11 @@ impl StateMachine for MovedMachine {
 pub(super) async fn run(host: WeakHost, clock: Arc<dyn Clock>, heartbeat: Duration) {
     let (mut save_from, mut stuck_since) = (Duration::ZERO, None);
     loop {
-        clock.sleep(ROUND_HEARTBEATS * heartbeat).await;
+        let pause = |host: RaftHost| host.next_watch(ROUND_HEARTBEATS * heartbeat);
+        let Some(pause) = host.get().map(pause) else {
+            return;
+        };
+        pause.await;
         let Some(host) = host.get() else { return };
         let mut saved = host.inner.saved.lock().await;
         if host.is_stopped() {
@@ -167,6 +171,7 @@ impl RaftHost {
     /// neither votes nor acknowledges under its present incarnation. The cluster must have feature level 20.
     pub fn rejoin(&self, cause: String) {
         self.latest().standing().condemn(cause);
+        self.inner.clock.note_activity();
     }
 
     /// Lets this member seal its counters. A member that others may join needs that while it is still alone, so that a
@@ -201,6 +206,7 @@ impl RaftHost {
     #[must_use]
     pub fn is_outdated_by(&self, node: u64, counter: &[u8]) -> bool {
         let seen = wire::Mark::decode(counter);
+        self.inner.clock.note_activity();
         seen.is_ok_and(|seen| self.latest().standing().hear_stranger(node, seen.into()))
     }
 

@@ -90,6 +90,7 @@ impl RaftHost {
 
     /// Waits for the next round. Fails if the member has stopped.
     async fn pause(&self) -> Result<(), UpkeepError> {
+        self.inner.clock.note_activity();
         self.inner.clock.sleep(HOUSEKEEPING_EVERY).await;
         if self.is_stopped() || self.inner.stores.failed() {
             Err(UpkeepError("the member has stopped".into()))

@@ -141,12 +141,7 @@ impl RaftHost {
             return;
         }
         let host = self.clone();
-        let measure = move || {
-            let inner = host.inner.as_ref();
-            let snapshot = inner.stores.snapshot_expected();
-            let room = Room::on(inner.disk.as_ref(), inner.settings.keep_free, snapshot);
-            inner.room.note(inner.clock.monotonic(), room);
-        };
+        let measure = move || host.finish_measurement();
         if inner.settings.inline {
             return measure();
         }
@@ -154,6 +149,23 @@ impl RaftHost {
             biased;
             _ = tokio::task::spawn_blocking(measure) => {}
             () = inner.clock.sleep(MEASUREMENT_WITHIN) => {}
+        }
+    }
+
+    /// Measures the own disk for an idle process, which does not measure by itself. This function may block.
+    pub fn measure_room_blocking(&self) {
+        if self.inner.room.begin(self.inner.clock.monotonic()) {
+            self.finish_measurement();
+        }
+    }
+
+    fn finish_measurement(&self) {
+        let inner = self.inner.as_ref();
+        let snapshot = inner.stores.snapshot_expected();
+        let room = Room::on(inner.disk.as_ref(), inner.settings.keep_free, snapshot);
+        inner.room.note(inner.clock.monotonic(), room);
+        if room < Room::Contents {
+            inner.clock.note_activity();
         }
     }
 
@@ -171,8 +183,7 @@ impl RaftHost {
     /// About how many bytes the log and the newest snapshot have together.
     #[must_use]
     pub fn stored_len(&self) -> u64 {
-        let segments = self.inner.journal.usage().live as u64;
-        self.shelf().newest_len() + segments * self.inner.settings.journal.segment_len
+        self.shelf().newest_len() + self.inner.journal.usage().live_len
     }
 
     /// The room of each voter that answers this leader and takes its entries.

@@ -126,6 +126,7 @@ impl RaftHost {
                 let purged = self.inner.raft.trigger().purge_log(last).await;
                 purged.map_err(io::Error::other)?;
             }
+            self.inner.clock.note_activity();
             self.inner.clock.sleep(HOUSEKEEPING_EVERY).await;
         }
         Err(io::Error::other("the log could not be purged in time"))

@@ -73,7 +73,7 @@ pub(super) async fn watch(host: WeakHost) {
             );
             let _ = running.hand_over(successor).await;
         }
-        let sleep = running.inner.clock.sleep(EVERY);
+        let sleep = running.inner.clock.next_round(EVERY);
         drop(running);
         sleep.await;
     }

@@ -12,6 +12,7 @@ use cairn_world::{lock, read_lock, write_lock};
 
 use super::host::{RaftHost, WeakHost};
 use super::settings::REPORT_VALID;
+use crate::journal::LogPosition;
 
 const ROUND: Duration = Duration::from_secs(1);
 /// Rounds in which work waits without any progress, before it counts as stalled.
@@ -88,6 +89,7 @@ struct Rounds {
     commits: Standstill,
     alone: Standstill,
     term: Standstill,
+    applied: Option<LogPosition>,
     until_hand_over: u32,
     last_successor: Option<u64>,
 }
@@ -102,7 +104,7 @@ pub(super) async fn watch(host: WeakHost) {
         running.measure_room().await;
         rounds.observe(&running);
         rounds.hand_over_if_unfit(&running);
-        let sleep = running.inner.clock.sleep(ROUND);
+        let sleep = running.next_watch(ROUND);
         drop(running);
         sleep.await;
     }
@@ -134,6 +136,12 @@ impl Rounds {
         let waits = self.commits.observe(has_waiting.then_some(done)) >= STALL_ROUNDS;
         let is_alone = self.alone.observe((!has_majority).then_some(0)) >= ALONE_ROUNDS;
         (vitals.are_commits_stalled).store(waits || is_alone, Ordering::Relaxed);
+        // A snapshot changes the rows without an entry.
+        let applied = host.inner.stores.applied();
+        let has_applied = std::mem::replace(&mut self.applied, applied) != applied;
+        if has_applied || has_waiting || !has_majority || groups.is_some() {
+            host.inner.clock.note_activity();
+        }
     }
 
     /// A leader applies an entry only after it has stored it, so every commit would wait once its disk is full.

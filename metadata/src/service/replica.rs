@@ -85,7 +85,11 @@ impl Replica for Metadata {
     }
 
     fn silent(&self, sessions: &SessionsAnswer) -> Vec<u64> {
-        self.calls.silent(sessions, self.clock.monotonic())
+        let now = self.clock.monotonic();
+        if self.calls.is_any_overdue(now) {
+            self.clock.note_activity();
+        }
+        self.calls.silent(sessions, now)
     }
 
     fn forget_calls(&self) {

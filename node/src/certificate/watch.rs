@@ -35,7 +35,7 @@ impl Certificate {
         }
         let mut changes = Changes::since(self.first_read);
         loop {
-            clock.sleep(LOOK_EVERY).await;
+            clock.tick(LOOK_EVERY).await;
             let own = self.clone();
             let reading = spawn_blocking(move || PemFiles::read(&own.certificate, &own.key));
             let Ok(files) = reading.await else {
@@ -74,7 +74,7 @@ impl Certificate {
                     .map(|text| format!("{text}. This server reads it from {path}: {remedy}")),
             );
             said = warning;
-            clock.sleep(LOOK_EVERY).await;
+            clock.tick(LOOK_EVERY).await;
         }
     }
 }

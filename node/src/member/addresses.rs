@@ -36,8 +36,8 @@ use crate::{Fatal, files};
 
 /// The pause between two rounds of calls.
 const ROUND_EVERY: Duration = Duration::from_secs(2);
-/// The search begins when the metadata has not answered for this time.
-const SEARCH_AFTER: Duration = Duration::from_secs(3);
+/// The search begins when the metadata has left a query unanswered for this time.
+const SEARCH_AFTER: Duration = Duration::from_secs(2);
 /// The log says how to give new addresses when no member has answered for this time, and again at this interval.
 const ADVISE_EVERY: Duration = Duration::from_secs(20);
 /// An address that was found is forgotten if nothing confirms it for this time. The member may have moved back.
@@ -99,7 +99,7 @@ struct Network {
     endpoint: Arc<Endpoint>,
     peers: Peers,
     /// When the metadata last answered, on the monotonic clock.
-    metadata_at: Arc<Mutex<Duration>>,
+    unanswered_since: Arc<Mutex<Option<Duration>>>,
     /// The data directory with the identity of this process, as a word of a command.
     dir: String,
 }
@@ -132,7 +132,7 @@ impl Locator {
         let _ = self.network.set(Network {
             endpoint: Arc::clone(&member.endpoint),
             peers: member.peers.clone(),
-            metadata_at: Arc::clone(&member.metadata_at),
+            unanswered_since: Arc::clone(&member.unanswered_since),
             dir: member.node_dir(|node_dir| files::pasteable(node_dir.data_dir())),
         });
     }
@@ -202,8 +202,10 @@ impl Locator {
             {
                 network.update();
             }
-            let is_lost = now.saturating_sub(*lock(&network.metadata_at)) > SEARCH_AFTER;
+            let since = *lock(&network.unanswered_since);
+            let is_lost = since.is_some_and(|since| now > since + SEARCH_AFTER);
             let answers = if is_lost || self.old_address().is_some() {
+                clock.note_activity();
                 self.round(network).await
             } else {
                 Vec::new()
@@ -237,7 +239,7 @@ impl Locator {
                     "no other member answers. If the addresses of the members have changed, update `--peers`, or restart this process with `--peer HOST:PORT`, the new address of any other member"
                 );
             }
-            clock.sleep(ROUND_EVERY).await;
+            clock.next_round(ROUND_EVERY).await;
         }
     }
 

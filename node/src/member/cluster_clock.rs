@@ -4,13 +4,12 @@
 //! of the voters it serves like the others, and only reports the fault. Raft keeps using the system clock, because the
 //! voters' time is the median of these clocks.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_placement::amounts::duration;
 use cairn_world::voter_clocks::{ClockOffset, TimeBasis};
-use cairn_world::{Clock, Fault, FaultKind, FaultSource, HealthBoard, WallMillis};
+use cairn_world::{Clock, Fault, FaultKind, FaultSource, HealthBoard, Sleep, WallMillis};
 
 use super::members::Members;
 
@@ -35,8 +34,20 @@ impl Clock for ClusterClock {
         self.system.is_synchronised()
     }
 
-    fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    fn sleep(&self, duration: Duration) -> Sleep {
         self.system.sleep(duration)
+    }
+
+    fn tick(&self, interval: Duration) -> Sleep {
+        self.system.tick(interval)
+    }
+
+    fn next_round(&self, interval: Duration) -> Sleep {
+        self.system.next_round(interval)
+    }
+
+    fn note_activity(&self) {
+        self.system.note_activity();
     }
 }
 

@@ -86,7 +86,7 @@ impl Links {
     /// Watches for calls for as long as the future is polled. `on_fault` runs after each look while nobody can call.
     pub(crate) async fn watch(&self, on_fault: impl AsyncFn()) {
         loop {
-            self.clock.sleep(Self::LOOK_EVERY).await;
+            self.clock.tick(Self::LOOK_EVERY).await;
             self.look();
             if self.is_uncallable() {
                 on_fault().await;

@@ -144,6 +144,10 @@ impl Peers {
             tracing::debug!(%error, "the members could not be read");
         });
         let answer = answer.ok();
+        // Only a process with a replica sees each entry, so no other process is ever idle.
+        if own.is_none() || answer.is_none() {
+            self.clock.note_activity();
+        }
         let known = match own {
             Some(own) if answer.is_none() => own.members_applied().await,
             _ => answer.clone(),

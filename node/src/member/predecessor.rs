@@ -16,7 +16,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(3);
 /// Retires the other nodes that are registered at the address of this node, for as long as the future is polled.
 pub(crate) async fn retire(peers: &Peers, control: ClusterControl<'_>) {
     loop {
-        peers.clock.sleep(LOOK_EVERY).await;
+        peers.clock.next_round(LOOK_EVERY).await;
         let Some(own) = peers.members.own_row() else {
             continue;
         };

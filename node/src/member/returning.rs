@@ -195,7 +195,7 @@ pub(crate) async fn until_superseded(member: &Member, own: &Metadata, world: &Wo
             }
         }
         has_asked = true;
-        world.clock.sleep(ASK_EVERY).await;
+        world.clock.next_round(ASK_EVERY).await;
     }
 }
 

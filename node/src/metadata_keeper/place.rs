@@ -298,7 +298,8 @@ impl Place {
 
     /// Looks whether the journal of a complete copy is still there. Open files go on taking writes after their folder was
     /// deleted, moved or unmounted. The answer comes from the kernel's cache, so an idle disk stays asleep.
-    pub(super) fn look_for_log(&mut self, has_copy: bool) {
+    /// The same thread measures the free space for `reader`, the host that reads this directory.
+    pub(super) fn look_for_log(&mut self, has_copy: bool, reader: Option<&RaftHost>) {
         if !has_copy {
             (self.look, self.misses) = (None, 0);
             return;
@@ -310,13 +311,19 @@ impl Place {
         }
         let journal = RaftSettings::new([0; 16], 0).journal.dir;
         let journal = self.dir.join(METADATA).join(journal);
-        self.look = Some(on_thread(move || {
+        let ((result, look), reader) = (oneshot::channel(), reader.cloned());
+        self.look = Some(look);
+        // The keeper's runtime reuses its threads, and nobody waits for them at the end of the process.
+        tokio::task::spawn_blocking(move || {
             let kind = std::fs::metadata(journal).err().map(|error| error.kind());
-            matches!(
+            let _ = result.send(matches!(
                 kind,
                 Some(io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
-            )
-        }));
+            ));
+            if let Some(host) = reader {
+                host.measure_room_blocking();
+            }
+        });
     }
 
     /// Whether the files of a complete copy are no longer in this directory.

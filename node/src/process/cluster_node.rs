@@ -243,7 +243,7 @@ impl ClusterNode {
             return;
         };
         loop {
-            world.clock.sleep(SLOWNESS_CHECK_EVERY).await;
+            world.clock.next_round(SLOWNESS_CHECK_EVERY).await;
             let slow = metadata.slow_members();
             let reports = slow.get(&self.address).copied().unwrap_or(0);
             // A single report may be about one link, which the clients do not use.
@@ -291,7 +291,7 @@ pub(crate) fn check_key(metadata: &Metadata) -> Result<(), Fatal> {
 async fn watch_key(metadata: Option<&Metadata>, world: &World) -> Result<(), Fatal> {
     loop {
         metadata.map_or(Ok(()), check_key)?;
-        world.clock.sleep(KEY_CHECK_EVERY).await;
+        world.clock.next_round(KEY_CHECK_EVERY).await;
     }
 }
 

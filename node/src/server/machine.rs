@@ -147,7 +147,7 @@ async fn follow(
     let watch = async {
         let mut copied: Option<Bytes> = None;
         loop {
-            clock.sleep(REFRESH_EVERY).await;
+            clock.next_round(REFRESH_EVERY).await;
             if let Ok(stored) = users::sealed_secret(metadata, &root.access_key).await
                 && (stored.is_none() || stored != copied)
             {

@@ -249,7 +249,7 @@ impl Parts {
             set(catalog::METADATA_COPIES, self.dirs.mirror().copies.count());
             tokio::select! {
                 failure = &mut kept => return failure,
-                () = self.clock.sleep(COPIES_EVERY) => {}
+                () = self.clock.next_round(COPIES_EVERY) => {}
             }
         }
     }

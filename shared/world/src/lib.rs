@@ -9,7 +9,8 @@
 //! `cairn_rpc`, because the simulation replaces whole calls and not packets.
 //!
 //! The crate also has the functions with which all others take their locks, such as [`lock`], the rate limiter
-//! ([`token_bucket`]), the status of background tasks ([`task_board`]), and the faults of a process ([`health`]).
+//! ([`token_bucket`]), the status of background tasks ([`task_board`]), their sleep in an idle process ([`idle`]), and the
+//! faults of a process ([`health`]).
 
 pub mod aligned;
 mod alignment;
@@ -19,6 +20,7 @@ pub mod disk;
 pub mod entropy;
 mod error_message;
 pub mod health;
+pub mod idle;
 mod locks;
 mod name;
 mod pooled;
@@ -32,11 +34,12 @@ pub mod voter_clocks;
 
 pub use aligned::AlignedBuf;
 pub use buggify::buggify;
-pub use clock::{Clock, WallMillis};
+pub use clock::{Clock, Sleep, WallMillis};
 pub use disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 pub use entropy::Entropy;
 pub use error_message::{Errno, ErrorMessage, errno_of};
 pub use health::{CheckedFaults, Fault, FaultKind, FaultSource, Fitness, HealthBoard};
+pub use idle::IdleClock;
 pub use locks::{ignore_poison, lock, read_lock, write_lock};
 pub use pooled::PooledBuf;
 pub use shortage::{SHORTAGE_PAUSE, is_shortage};

@@ -120,6 +120,12 @@ impl TaskStatus {
         });
     }
 
+    /// Whether the last step has failed.
+    #[must_use]
+    pub fn is_failing(&self) -> bool {
+        lock(&self.record).is_failing
+    }
+
     /// Forgets all steps, because the task starts over.
     pub fn reset(&self) {
         *lock(&self.record) = TaskRecord::default();

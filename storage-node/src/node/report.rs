@@ -172,7 +172,7 @@ impl StorageNode {
             () = self.upload_refused.notified() => {
                 clock.sleep(earliest.saturating_sub(clock.monotonic())).await;
             }
-            () = clock.sleep(REPORT_EVERY) => {}
+            () = clock.tick(REPORT_EVERY) => {}
         }
     }
 

@@ -24,7 +24,7 @@ impl StorageNode {
             return;
         }
         loop {
-            self.clock.sleep(TICK).await;
+            self.clock.tick(TICK).await;
             self.review();
         }
     }

@@ -560,7 +560,7 @@ impl Sessions {
     pub async fn keep(&self, tasks: &TaskBoard) {
         let status = tasks.task("sessions");
         loop {
-            let tick = self.clock.sleep(tuning::KEEP_ALIVE);
+            let tick = self.clock.tick(tuning::KEEP_ALIVE);
             tokio::select! {
                 () = tick => {}
                 () = self.idle.notified() => {}

@@ -17,10 +17,11 @@ impl DataPath {
     #[boxed]
     pub async fn follow_unresponsive_disks(&self) {
         loop {
-            self.clock.sleep(tuning::DISK_STATUS_EVERY).await;
+            self.clock.next_round(tuning::DISK_STATUS_EVERY).await;
             if !self.nodes.suspects_a_disk() {
                 continue;
             }
+            self.clock.note_activity();
             let query = wire::query::Query::GetStatus(wire::GetStatus {});
             let answer = self.metadata.ask_once(query, tuning::METADATA_PATIENCE);
             if let Some(wire::answer::Answer::Status(status)) = answer.await {

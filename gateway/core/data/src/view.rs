@@ -515,7 +515,7 @@ impl Views {
     pub async fn keep(&self, tasks: &TaskBoard) {
         let status = tasks.task("cluster-view");
         loop {
-            self.clock.sleep(tuning::VIEW_REFRESH).await;
+            self.clock.next_round(tuning::VIEW_REFRESH).await;
             if buggify("view-late") {
                 self.clock.sleep(3 * tuning::VIEW_REFRESH).await;
             }

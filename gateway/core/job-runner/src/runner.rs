@@ -15,7 +15,7 @@ use cairn_telemetry::Registry;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
-use cairn_world::lock;
+use cairn_world::{idle, lock};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{Notify, mpsc, watch};
@@ -165,7 +165,7 @@ impl Jobs {
                 }
             };
             tokio::select! {
-                () = self.service.clock.sleep(pause) => {}
+                () = self.service.clock.next_round(pause) => {}
                 () = self.news.notified() => {}
             }
         }
@@ -223,6 +223,9 @@ impl Jobs {
             return self.has_work(job).await;
         }
         if job.rests_until_ms == 0 || left_ms > 0 {
+            if left_ms > 0 && Duration::from_millis(left_ms) <= idle::IDLE_ROUND {
+                clock.note_activity();
+            }
             // The job was woken or has worked, so an earlier answer of its kind no longer holds.
             lock(&self.waiting).remove(&job.name);
             return left_ms == 0;

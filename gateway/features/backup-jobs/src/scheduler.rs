@@ -41,7 +41,7 @@ impl Backups {
                 }
             }
             task.end_with(&self.start_due(jobs).await);
-            self.service.clock.sleep(tuning::SCHEDULES_EVERY).await;
+            self.service.clock.next_round(tuning::SCHEDULES_EVERY).await;
         }
     }
 

@@ -25,7 +25,7 @@ impl Import {
             if let Ok(faults) = self.blocked(service).await {
                 self.faults.set(faults);
             }
-            self.clock.sleep(CHECK_EVERY).await;
+            self.clock.next_round(CHECK_EVERY).await;
         }
     }
 

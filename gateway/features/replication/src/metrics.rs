@@ -99,7 +99,11 @@ pub(crate) async fn run(replicator: &Replicator, registry: &Registry) {
     show(registry, &[]);
     let status = replicator.service.tasks.task("replication-metrics");
     loop {
-        replicator.service.clock.sleep(tuning::METRICS_EVERY).await;
+        replicator
+            .service
+            .clock
+            .next_round(tuning::METRICS_EVERY)
+            .await;
         let rules = replicator.report_all().await;
         status.end_with(&rules);
         match rules {

@@ -232,12 +232,14 @@ impl GatewayRunner {
             let pause = if followed.is_empty() && !shares_rules {
                 tuning::LOOK_RARELY
             } else {
+                // Destinations change without an entry in this store.
+                self.replicator.service.clock.note_activity();
                 tuning::LOOK_EVERY
             };
             tokio::select! {
                 biased;
                 _ = news.changed() => {}
-                () = self.replicator.service.clock.sleep(pause) => {}
+                () = self.replicator.service.clock.next_round(pause) => {}
             }
         }
     }

@@ -56,7 +56,7 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
             tokio::select! {
                 biased;
                 () = exchange.news.notified() => {}
-                () = service.clock.sleep(exchange.pause_of_looks()) => {}
+                () = service.clock.next_round(exchange.pause_of_looks()) => {}
             }
         }
     };
@@ -86,6 +86,8 @@ async fn step(
         *holder = None;
         return Ok(());
     };
+    // A site is never idle, because it renews its lease and takes a long pause for a standstill.
+    service.clock.note_activity();
     let now = service.clock.monotonic();
     let is_needed = holder.is_none() && has_missing_connection(exchange, &members).await?;
     *needed_since = is_needed.then(|| needed_since.unwrap_or(now));

@@ -96,7 +96,7 @@ impl Exchange {
                 }
                 Err(error) => tracing::debug!(%error, "the state of the site cannot be read now"),
             }
-            self.service.clock.sleep(self.pause_of_looks()).await;
+            self.service.clock.next_round(self.pause_of_looks()).await;
         }
     }
 }

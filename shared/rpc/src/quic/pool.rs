@@ -181,7 +181,7 @@ impl Pool {
                 let clock = Arc::clone(&self.clock);
                 tokio::spawn(async move { connections.ping(number, clock.as_ref()).await });
             }
-            self.clock.sleep(PING_EVERY).await;
+            self.clock.tick(PING_EVERY).await;
         }
     }
 }
@@ -212,6 +212,7 @@ impl Connections {
                 self.last_answer().note(clock.monotonic(), connections);
             }
             Err(error) => {
+                clock.note_activity();
                 let now = clock.monotonic();
                 // A saturated link loses pings, while a member that is offline must not return as a slow one.
                 if self.last_answer().is_reachable(now) {

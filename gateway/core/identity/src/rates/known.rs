@@ -194,7 +194,7 @@ impl Identities {
     pub async fn keep_limits(&self, tasks: &TaskBoard) {
         let status = tasks.task("rate-limit-shares");
         loop {
-            self.clock.sleep(tuning::GATEWAYS_EVERY).await;
+            self.clock.next_round(tuning::GATEWAYS_EVERY).await;
             if self
                 .limits
                 .gateways

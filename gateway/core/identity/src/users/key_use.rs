@@ -61,7 +61,7 @@ impl Identities {
     pub async fn keep_uses(&self, tasks: &TaskBoard) {
         let status = tasks.task("access-key-use");
         loop {
-            self.clock.sleep(tuning::KEY_USES_EVERY).await;
+            self.clock.next_round(tuning::KEY_USES_EVERY).await;
             let recorded = self.record_uses().await;
             status.end_with(&recorded);
             if let Err(error) = recorded {
