@@ -63,6 +63,7 @@ mod healing;
 mod heartbeats;
 mod host;
 mod housekeeping;
+mod idle_heartbeats;
 mod last_time;
 mod lateness;
 mod levels;

@@ -360,6 +360,19 @@ mod tests {
     }
 
     #[test]
+    fn a_pool_starts_a_thread_only_for_a_job_that_finds_none_free() {
+        let pool = ThreadPool::new("test", 2, 8);
+        let threads = || pool.shared.state().threads.len();
+        assert_eq!(threads(), 0);
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let first = pool.send(move || released.recv()).unwrap();
+        assert_eq!(threads(), 1);
+        assert_eq!(pool.send(|| 7).unwrap().blocking_recv(), Ok(7));
+        drop((release, first));
+        assert_eq!(threads(), 2);
+    }
+
+    #[test]
     fn a_full_queue_refuses() {
         let thread_pool = ThreadPool::new("test", 1, 1);
         let (block, blocked) = std::sync::mpsc::channel::<()>();

@@ -46,6 +46,8 @@ pub(crate) struct HandWall {
     paused: PausedClock,
     pub(crate) ahead_ms: AtomicU64,
     pub(crate) is_synchronised: AtomicBool,
+    /// The timers that have ended.
+    pub(crate) timers: Arc<AtomicU64>,
 }
 
 impl HandWall {
@@ -54,6 +56,7 @@ impl HandWall {
             paused: PausedClock::new(),
             ahead_ms: ahead_ms.into(),
             is_synchronised: false.into(),
+            timers: Arc::default(),
         })
     }
 }
@@ -72,6 +75,10 @@ impl Clock for HandWall {
     }
 
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        self.paused.sleep(duration)
+        let (sleep, timers) = (self.paused.sleep(duration), Arc::clone(&self.timers));
+        Box::pin(async move {
+            sleep.await;
+            timers.fetch_add(1, Ordering::SeqCst);
+        })
     }
 }

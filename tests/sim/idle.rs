@@ -6,9 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cairn_compat_suite::Signing;
 use cairn_compat_suite::call::Call;
 use cairn_gateway::NotificationTarget;
-use cairn_world::Clock as _;
+use cairn_storage_node::upkeep;
+use cairn_world::{Clock as _, IdleClock};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -36,15 +38,19 @@ struct Store {
     machine: Machine,
     node: Node,
     clock: Arc<HandWall>,
+    /// The clock of the process, which is based on `clock`.
+    process_clock: IdleClock,
 }
 
 impl Store {
     async fn start(machine: Machine, ahead_ms: u64) -> Self {
         let clock = HandWall::new(ahead_ms);
-        let node = machine.start_at(clock.clone()).await.unwrap();
+        let process_clock = IdleClock::new(clock.clone());
+        let node = machine.start_at(Arc::new(process_clock.clone())).await;
         Self {
             machine,
-            node,
+            node: node.unwrap(),
+            process_clock,
             clock,
         }
     }
@@ -95,11 +101,18 @@ impl Store {
             storage,
         } = &self.node;
         let (_stop, stopping) = watch::channel(false);
+        let report = async {
+            loop {
+                metadata.note_status(storage.id(), upkeep::status(storage));
+                storage.until_report_is_due(&self.process_clock).await;
+            }
+        };
         let background = async {
             tokio::join!(
                 self.node.planner().1.run(stopping),
                 gateway.keep(),
-                cairn_storage_node::upkeep::keep(storage, metadata.as_ref(), self.clock.as_ref()),
+                upkeep::keep(storage, metadata.as_ref(), &self.process_clock),
+                report,
             )
         };
         tokio::select! {
@@ -133,6 +146,31 @@ impl Store {
         let ahead_ms = self.clock.wall() - START + later_ms;
         Self::start(self.machine.after_power_cut(2), ahead_ms).await
     }
+}
+
+/// About 40 loops have two rounds each, and six loops that watch for faults tick together. One loop that polls every second
+/// would exceed the limit.
+#[tokio::test(start_paused = true)]
+async fn an_idle_minute_has_few_timers_although_monitors_ask() {
+    const TIMERS_MAX: u64 = 200;
+    let store = Store::start(Machine::new(1), 0).await;
+    let test = async {
+        store.must(Call::new("PUT", "/bucket")).await;
+        for _ in 0..2 {
+            store.put().await;
+            store.must(Call::new("DELETE", "/bucket/key")).await;
+            sleep(SETTLING).await;
+            let before = store.clock.timers.load(Ordering::SeqCst);
+            for _ in 0..12 {
+                let check = Call::new("GET", "/health/ready").signing(Signing::None);
+                store.must(check).await;
+                sleep(Duration::from_secs(5)).await;
+            }
+            let timers = store.clock.timers.load(Ordering::SeqCst) - before;
+            assert!(timers <= TIMERS_MAX, "{timers} timers in a minute");
+        }
+    };
+    store.with_background(test).await;
 }
 
 #[tokio::test(start_paused = true)]

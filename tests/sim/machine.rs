@@ -208,7 +208,7 @@ impl Node {
             shards: self.storage.clone(),
             inventory: self.storage.clone(),
             rebuild: None,
-            release: None,
+            release: Some(self.storage.clone()),
         };
         let disks = Arc::new(BTreeMap::from([(disk, route)]));
         (disk, Planner::new(Arc::clone(&self.metadata), disks))

@@ -249,6 +249,7 @@ impl RaftHost {
         tokio::spawn(rejoin::run(self.weak(), inner.clock.clone(), heartbeat));
         tokio::spawn(Comparer::new(self.weak()).run());
         tokio::spawn(watch_clocks(self.weak()));
+        tokio::spawn(super::idle_heartbeats::run(self.weak()));
         tokio::spawn(stall::watch(self.weak()));
         tokio::spawn(vitals::watch(self.weak()));
         tokio::spawn(scrubbing::run(self.weak(), self.inner.clock.clone()));

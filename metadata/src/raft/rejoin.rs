@@ -33,8 +33,6 @@ use super::standing::{self, Phase, Record, Run, Secret, Standing};
 use super::types::Incarnation;
 use super::{Applied, ApplyError, Committed, StateMachine};
 
-/// The pause between two rounds, in heartbeats.
-const ROUND_HEARTBEATS: u32 = 2;
 /// The shortest time between two writes of the other members' counters, in heartbeats.
 const SAVE_HEARTBEATS: u32 = 10;
 /// How long a rejoin may lack a majority before the log says so, and then how often the log repeats it.
@@ -115,7 +113,7 @@ impl StateMachine for MovedMachine {
 pub(super) async fn run(host: WeakHost, clock: Arc<dyn Clock>, heartbeat: Duration) {
     let (mut save_from, mut stuck_since) = (Duration::ZERO, None);
     loop {
-        let pause = |host: RaftHost| host.next_watch(ROUND_HEARTBEATS * heartbeat);
+        let pause = |host: RaftHost| host.next_watch(host.inner.settings.idle_heartbeat());
         let Some(pause) = host.get().map(pause) else {
             return;
         };

@@ -163,6 +163,11 @@ impl RaftSettings {
         }
     }
 
+    /// The interval of heartbeats while the leader is idle. By default, it is that of the pings between all members.
+    pub(super) fn idle_heartbeat(&self) -> Duration {
+        self.heartbeat * 5 / 2
+    }
+
     /// Makes the host and its journal do all work on the calling task.
     #[must_use]
     pub fn inline(mut self) -> Self {

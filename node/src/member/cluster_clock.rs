@@ -49,6 +49,10 @@ impl Clock for ClusterClock {
     fn note_activity(&self) {
         self.system.note_activity();
     }
+
+    fn is_idle(&self) -> bool {
+        self.system.is_idle()
+    }
 }
 
 impl FaultSource for ClusterClock {

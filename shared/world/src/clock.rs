@@ -40,4 +40,9 @@ pub trait Clock: Send + Sync + std::fmt::Debug + 'static {
 
     /// Says that something has changed or is unfinished, so that the loops in [`Clock::next_round`] keep their intervals.
     fn note_activity(&self) {}
+
+    /// Whether no activity was noted for some time.
+    fn is_idle(&self) -> bool {
+        false
+    }
 }

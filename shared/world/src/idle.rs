@@ -1,7 +1,7 @@
 //! Lets the background loops of a process sleep while nothing happens.
 //!
 //! ```text
-//!   a request, a log entry, a fault, unfinished work ──> note_activity ──> active for 10 s
+//!   a request, a log entry, a fault, unfinished work ──> note_activity ──> active for 5 s
 //!
 //!   next_round(interval)   active: the next multiple of the interval
 //!                          idle:   the same after the next activity, or else the next multiple of 30 s
@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use crate::clock::{Clock, Sleep, WallMillis};
 
 /// How long a process stays active after its last activity.
-pub const IDLE_AFTER: Duration = Duration::from_secs(10);
+const IDLE_AFTER: Duration = Duration::from_secs(5);
 /// The interval of the rounds of an idle process.
 pub const IDLE_ROUND: Duration = Duration::from_secs(30);
 /// Activity is recorded at most this often, so that busy threads only read the shared value.
@@ -49,11 +49,6 @@ impl IdleClock {
             noted: Notify::new(),
         });
         Self { system, activity }
-    }
-
-    fn is_idle(&self) -> bool {
-        let last = Duration::from_millis(self.activity.at_ms.load(Ordering::SeqCst));
-        self.monotonic().saturating_sub(last) > IDLE_AFTER
     }
 }
 
@@ -107,6 +102,11 @@ impl Clock for IdleClock {
             activity.noted.notify_waiters();
         }
     }
+
+    fn is_idle(&self) -> bool {
+        let last = Duration::from_millis(self.activity.at_ms.load(Ordering::SeqCst));
+        self.monotonic().saturating_sub(last) > IDLE_AFTER
+    }
 }
 
 #[cfg(test)]
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn an_idle_loop_has_a_round_every_30_seconds() {
         let found = rounds(|clock| clock.next_round(4 * SECOND), &[]);
-        assert_eq!(found, [4_000, 8_000, 12_000, 30_000, 60_000, 90_000]);
+        assert_eq!(found, [4_000, 8_000, 30_000, 60_000, 90_000]);
     }
 
     #[test]

@@ -301,6 +301,70 @@ fn the_journal_grows_while_no_segment_is_free_and_shrinks_again() {
     assert_eq!(journal.state().entries, 1);
 }
 
+fn with_short_start() -> JournalSettings {
+    JournalSettings {
+        first_segment_len: 16 << 10,
+        segment_len: 128 << 10,
+        segments: 4,
+        cache_len: 0,
+        ..settings()
+    }
+}
+
+#[test]
+fn a_young_journal_has_room_to_delete_on_a_full_disk_what_it_has_stored() {
+    for stored in 0..60 {
+        let disk = SimDisk::new(8);
+        let journal = open_with(&disk, with_short_start()).unwrap();
+        assert_eq!(journal.usage().len, 64 << 10);
+        for index in 0..2 * stored {
+            if index == stored {
+                disk.set_capacity(1);
+            }
+            run(&journal, &Change::Append(vec![entry(1, index, 100)])).unwrap();
+        }
+    }
+}
+
+#[test]
+fn the_reserve_follows_a_snapshot_and_ends_with_the_usual_files() {
+    let journal = open_with(&SimDisk::new(8), with_short_start()).unwrap();
+    journal.reserve_for(1 << 20);
+    for index in 0..300 {
+        let appended = entry(1, index, 100);
+        run(&journal, &Change::Append(vec![appended.clone()])).unwrap();
+        assert_eq!(Content::of(&journal).last(), Some(appended.position));
+        run(&journal, &Change::Purge(appended.position)).unwrap();
+    }
+    let usage = journal.usage();
+    assert_eq!((usage.segments, usage.len), (4, 512 << 10));
+}
+
+#[test]
+fn a_young_journal_survives_a_crash_at_any_operation_of_its_growth() {
+    let append_all = |disk: &SimDisk| {
+        let journal = open_with(disk, with_short_start()).ok();
+        let append = |index: &u64| {
+            let change = Change::Append(vec![entry(1, *index, 100)]);
+            journal
+                .as_ref()
+                .is_some_and(|one| run(one, &change).is_ok())
+        };
+        (0..25).take_while(append).count()
+    };
+    let whole = SimDisk::new(9);
+    append_all(&whole);
+    for operation in 1..=whole.operations() {
+        let disk = SimDisk::new(9);
+        disk.crash_at(operation);
+        let acknowledged = append_all(&disk);
+        let journal = open_with(&disk.after_crash(operation), with_short_start()).unwrap();
+        let found = journal.state().entries;
+        assert!(found >= acknowledged, "operation {operation}");
+        run(&journal, &Change::Append(vec![entry(1, found as u64, 100)])).unwrap();
+    }
+}
+
 #[test]
 fn purged_files_are_kept_for_the_next_entries_up_to_a_limit() {
     let keeping = JournalSettings {
