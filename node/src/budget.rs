@@ -11,7 +11,11 @@ use rustix::process::{Resource, getrlimit};
 use crate::machine_memory;
 
 /// The least memory with which a process works.
-pub const MEMORY_MIN: u64 = 256 * MIB;
+pub const MEMORY_MIN: u64 = 128 * MIB;
+/// The memory of commands that work on the directories of a stopped process.
+const MEMORY_OFFLINE: u64 = 256 * MIB;
+/// The log may grow by its usual length for so much memory.
+const MEMORY_PER_LOG_FACTOR: u64 = 256 * MIB;
 
 /// The memory of the program and its threads, and of small tables.
 const MEMORY_FIXED: u64 = 64 * MIB;
@@ -136,7 +140,7 @@ impl ProcessBudget {
     /// A small budget for commands that work on the directories of a stopped process.
     pub(crate) fn offline() -> Self {
         Self {
-            memory: MEMORY_MIN,
+            memory: MEMORY_OFFLINE,
             files: 1_024,
             directories: 1,
             preset: Preset::Production,
@@ -282,7 +286,7 @@ impl ProcessBudget {
 
     /// How many times as long as usual the log of a large store may become. Its index needs 24 bytes for each entry.
     pub(crate) fn log_factor_max(self) -> usize {
-        count(self.memory / MEMORY_MIN, 1, LOG_FACTOR_MAX)
+        count(self.memory / MEMORY_PER_LOG_FACTOR, 1, LOG_FACTOR_MAX)
     }
 
     /// The index of one disk.
@@ -340,7 +344,12 @@ mod tests {
 
     #[test]
     fn caches_and_open_tables_follow_the_limits() {
-        for (memory, cache_mib) in [(MEMORY_MIN, 6), (4 * GIB, 206), (64 * GIB, 4_814)] {
+        for (memory, cache_mib) in [
+            (MEMORY_MIN, 1),
+            (256 * MIB, 6),
+            (4 * GIB, 206),
+            (64 * GIB, 4_814),
+        ] {
             assert_eq!(
                 budget(memory, 65_536, 1).metadata_store().cache_bytes / MIB,
                 cache_mib
@@ -355,14 +364,14 @@ mod tests {
         assert_eq!(budget(64 * GIB, 1_024, 12).open_segments(), 4);
         assert_eq!(budget(MEMORY_MIN, 524_288, 12).open_segments(), 256);
         assert_eq!(budget(4 * GIB, 1_024, 6).readers_of_disk(32), 32);
-        assert_eq!(budget(MEMORY_MIN, 1_024, 4).readers_of_disk(32), 4);
+        assert_eq!(budget(256 * MIB, 1_024, 4).readers_of_disk(32), 4);
     }
 
     #[test]
     fn further_disks_share_the_memory_for_recent_records() {
         for (memory, disks, records) in [
-            (MEMORY_MIN, 1, 16_384),
-            (MEMORY_MIN, 16, 1_024),
+            (256 * MIB, 1, 16_384),
+            (256 * MIB, 16, 1_024),
             (4 * GIB, 16, 16_384),
         ] {
             assert_eq!(budget(memory, 1_024, disks).recent_records(16_384), records);

@@ -101,7 +101,7 @@ fn slow_downloads_and_many_uploads_stay_within_the_bound() {
 
 /// Each disk has its own threads, and an allocator must not keep free buffers of every size for each of them.
 #[test]
-fn overwrites_of_many_sizes_stay_within_the_smallest_budget() {
+fn overwrites_of_many_sizes_stay_within_a_small_budget() {
     /// The budget without the pages of a release's program file. A debug build maps far more of these.
     const ANONYMOUS_MAX_KIB: u64 = (256 - 64) << 10;
     let mut site = Site::new(8);
@@ -131,7 +131,7 @@ fn overwrites_of_many_sizes_stay_within_the_smallest_budget() {
 fn too_little_memory_is_refused() {
     let mut site = Site::new(1);
     site.arguments = vec!["--memory=512".to_owned()];
-    site.refuses("at least 256MiB");
+    site.refuses("at least 128MiB");
 }
 
 fn in_parallel(count: u64, transfer: impl Fn(u64) + Sync) {
