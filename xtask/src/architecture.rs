@@ -13,6 +13,9 @@ use crate::subprocess::{cargo, on_path, run_quiet, run_shown};
 /// Names a rustc for the other architecture, such as that of a distribution, where rustup cannot add the target.
 const CROSS_RUSTC: &str = "CAIRN_CROSS_RUSTC";
 
+/// Released programs run on glibc 2.N, as in RHEL 8, Debian 10 and the wheels of `manylinux_2_28`.
+pub(crate) const RELEASE_GLIBC: u32 = 28;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Architecture {
     /// The name in Rust, GCC and qemu.
@@ -53,6 +56,32 @@ impl Architecture {
         } else {
             Toolchain::Cross(self)
         }
+    }
+
+    /// Like [`Toolchain::build`], but for the glibc of releases instead of that of this machine. Zig compiles and links.
+    pub(crate) fn build_portable(
+        self,
+        profile: &str,
+        root: &Path,
+        target: &Path,
+    ) -> Result<PathBuf, String> {
+        let mut command = cargo();
+        command.args([
+            "zigbuild",
+            "--locked",
+            "--profile",
+            profile,
+            "--package",
+            "cairn",
+        ]);
+        command.arg(format!("--target={}.2.{RELEASE_GLIBC}", self.triple()));
+        if self.toolchain() != Toolchain::Native {
+            command.env("RUSTC", cross_rustc());
+        }
+        if !run_shown(&mut command, root).success {
+            return Err(format!("the program cannot be compiled for {}", self.name));
+        }
+        Ok(target.join(self.triple()).join(profile).join("cairn"))
     }
 
     fn triple(self) -> String {

@@ -15,8 +15,8 @@
 //! cargo xtask bench-growth PROGRAM ...   compares a store of millions of objects with a small store
 //! cargo xtask bench-peers ...            compares the speed of Cairn and of other servers, see `test::peers`
 //! cargo xtask bench-repair [CASE ...]    measures repair and the latency of clients on modelled hard disks
-//! cargo xtask package [--binary FILE]    builds a tarball and a Debian package
-//! cargo xtask release [PROGRAM ...]      builds both for x86-64 and ARM64, the Helm chart and the checksums
+//! cargo xtask package [--binary FILE]    builds a tarball, a Debian package and a wheel
+//! cargo xtask release [PROGRAM ...]      builds them for x86-64 and ARM64, the Helm chart and the checksums
 //! cargo xtask sim ...                    runs seeds of the simulated cluster, see `sim`
 //! cargo xtask test                       checks, then the short run; last line `N passed, N failed, N skipped`
 //! cargo xtask test --long [PART ...]     the parts of the long run, see `test::parts`
@@ -45,7 +45,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard PROGRAM ... | guard --accept [PROGRAM] | bench-counts PROGRAM ... | bench-soak PROGRAM | bench-growth PROGRAM ... | bench-peers ... | bench-repair [CASE ...] | package [--binary FILE] | release [PROGRAM ...] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard PROGRAM ... | guard --accept [PROGRAM] | bench-counts PROGRAM ... | bench-soak PROGRAM | bench-growth PROGRAM ... | bench-peers ... | bench-repair [CASE ...] | package [--binary FILE] | release [--tag NAME] [PROGRAM ...] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -73,7 +73,7 @@ fn main() -> ExitCode {
         [test::DISK_KEEPER, directories @ ..] => test::keep_disks(directories),
         ["package"] => package::run(&repository, None),
         ["package", "--binary", file] => package::run(&repository, Some(file)),
-        ["release", programs @ ..] => package::release(&repository, programs),
+        ["release", words @ ..] => package::release(&repository, words),
         ["sim", words @ ..] => sim::run(&repository, words),
         ["test"] => test::run_short(&repository, &[]),
         ["test", "--only", only @ ..] if !only.is_empty() => test::run_short(&repository, only),

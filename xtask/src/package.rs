@@ -1,9 +1,10 @@
-//! `cargo xtask package`: builds a tarball and a Debian package.
+//! `cargo xtask package`: builds a tarball, a Debian package and a wheel.
 //!
 //! ```text
 //!   cargo build ─> cairn ─ strip ─┐
 //!      └ cairn manual, completions ├─> target/package/tree ─┬─ tar ──────> cairn-VERSION-linux-ARCHITECTURE.tar.gz
-//!   packaging/  monitoring/ ───────┘                        └─ dpkg-deb ─> cairn_VERSION-1_ARCHITECTURE.deb
+//!   packaging/  monitoring/ ───────┘                        ├─ dpkg-deb ─> cairn_VERSION-1_ARCHITECTURE.deb
+//!   clients/server ─────────────────────────────────────────┴─ hatchling ─> cairnstore_server-VERSION-py3-none-PLATFORM.whl
 //! ```
 //!
 //! `--binary FILE` packs an existing program of either architecture instead of compiling one.
@@ -11,6 +12,7 @@
 mod debian;
 mod tree;
 mod upload;
+mod wheel;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -46,9 +48,15 @@ pub(crate) fn run(repository: &Repository, binary: Option<&str>) -> bool {
     report("package", build(repository, binary.map(Path::new)))
 }
 
-/// Builds all files of a release. `programs` are already compiled.
-pub(crate) fn release(repository: &Repository, programs: &[&str]) -> bool {
-    report("release", upload::build(repository, programs))
+/// Builds all files of a release. `words` are an optional `--tag NAME`, and programs that are already compiled.
+pub(crate) fn release(repository: &Repository, words: &[&str]) -> bool {
+    let built = match words {
+        ["--tag", tag, ..] if *tag != format!("v{VERSION}") => Err(format!(
+            "the tag is {tag}, but Cargo.toml has version {VERSION}"
+        )),
+        ["--tag", _, programs @ ..] | programs => upload::build(repository, programs),
+    };
+    report("release", built)
 }
 
 fn report(command: &str, built: Done<Vec<PathBuf>>) -> bool {
@@ -92,6 +100,11 @@ fn pack(root: &Path, target: &Path, toolchain: Toolchain, binary: &Path) -> Done
     match subprocess::on_path("dpkg-deb") {
         Some(_) => packages.push(debian::pack(&release, root, &tree)?),
         None => console::say("package: no Debian package, because dpkg-deb is not installed"),
+    }
+    if wheel::has_builder(root) {
+        packages.push(wheel::pack(&release, root, &tree.join(tree::PROGRAM))?);
+    } else {
+        console::say("package: no wheel, because python3 lacks hatchling");
     }
     Ok(packages)
 }

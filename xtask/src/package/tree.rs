@@ -22,6 +22,7 @@ const FILES: [(&str, &str); 12] = [
     ("README.md", DOCUMENTS),
     ("CHANGELOG.md", DOCUMENTS),
 ];
+pub(super) const PROGRAM: &str = "usr/bin/cairn";
 const SERVICES: &str = "usr/lib/systemd/system";
 pub(super) const SETTINGS: &str = "etc/cairn";
 const EXAMPLES: &str = "usr/share/doc/cairn/examples";
@@ -42,7 +43,7 @@ const COMPLETIONS: [(&str, &str); 3] = [
 pub(super) fn lay_out(release: &Release, repository: &Path, binary: &Path) -> Done<PathBuf> {
     let tree = release.folder.join("tree");
     remove_folder(&tree)?;
-    let program = tree.join("usr/bin/cairn");
+    let program = tree.join(PROGRAM);
     copy(binary, &program, 0o755)?;
     let mut strip = Command::new(release.toolchain.tool("strip"));
     strip.args(["--strip-unneeded", "--remove-section=.comment"]);

@@ -1,4 +1,5 @@
-//! `cargo xtask release`: fills `target/upload` with the packages of all architectures, the Helm chart and `SHA256SUMS`.
+//! `cargo xtask release`: fills `target/upload` with the packages of all architectures, the Helm chart and `SHA256SUMS`,
+//! and `target/image` with the programs for the container image.
 //!
 //! The builds take long, so the tools, the arguments and the chart are checked first. The folder gets its name last, so it
 //! never has a part of a release or the files of two runs.
@@ -7,20 +8,28 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::tree::{copy, remove_folder, write};
-use super::{Done, PROFILE, VERSION, output, pack};
-use crate::architecture::{Architecture, Toolchain};
+use super::tree::{self, copy, remove_folder, write};
+use super::{Done, PROFILE, VERSION, output, pack, wheel};
+use crate::architecture::{Architecture, RELEASE_GLIBC, Toolchain};
 use crate::repository::Repository;
 use crate::subprocess::on_path;
 use crate::test::target_folder;
 
 const CHART: &str = "kubernetes/chart";
-const TOOLS: [&str; 5] = ["dpkg-deb", "dpkg-shlibdeps", "helm", "sha256sum", "strip"];
+const TOOLS: [&str; 6] = [
+    "dpkg-deb",
+    "dpkg-shlibdeps",
+    "helm",
+    "readelf",
+    "sha256sum",
+    "strip",
+];
+const PYTHON_TOOLS: &str = "run `pip install -r packaging/release-tools.txt` first";
 
 /// Where the program of an architecture comes from.
 #[derive(Debug)]
 struct Source {
-    toolchain: Toolchain,
+    architecture: Architecture,
     prebuilt: Option<PathBuf>,
 }
 
@@ -32,6 +41,8 @@ pub(super) fn build(repository: &Repository, programs: &[&str]) -> Done<Vec<Path
     let (unfinished, finished) = (target.join("package/upload"), target.join("upload"));
     remove_folder(&unfinished)?;
     remove_folder(&finished)?;
+    let image = target.join("image");
+    remove_folder(&image)?;
 
     let mut helm = Command::new("helm");
     helm.args(["package", CHART, "--version", VERSION]);
@@ -40,17 +51,26 @@ pub(super) fn build(repository: &Repository, programs: &[&str]) -> Done<Vec<Path
 
     let mut versions = Vec::new();
     for Source {
-        toolchain,
+        architecture,
         prebuilt,
     } in sources
     {
-        let program = prebuilt.map_or_else(|| toolchain.build(PROFILE, root, &target), Ok)?;
+        let toolchain = architecture.toolchain();
+        let program =
+            prebuilt.map_or_else(|| architecture.build_portable(PROFILE, root, &target), Ok)?;
+        check_glibc(&program)?;
         versions.push(version(toolchain, &program, root)?);
         check_versions(&versions)?;
         for package in pack(root, &target, toolchain, &program)? {
             let name = package.file_name().unwrap_or_default();
             copy(&package, &unfinished.join(name), 0o644)?;
         }
+        let stripped = target.join("package/tree").join(tree::PROGRAM);
+        copy(
+            &stripped,
+            &image.join(architecture.debian_name).join("cairn"),
+            0o755,
+        )?;
     }
     let sums = output(
         Command::new("sha256sum").args(names(&unfinished)?),
@@ -67,20 +87,20 @@ pub(super) fn build(repository: &Repository, programs: &[&str]) -> Done<Vec<Path
 /// Assigns the programs to their architectures.
 fn sources(programs: &[&str]) -> Done<Vec<Source>> {
     let mut sources = Architecture::ALL.map(|architecture| Source {
-        toolchain: architecture.toolchain(),
+        architecture,
         prebuilt: None,
     });
     for program in programs {
         let path = std::path::absolute(program).map_err(|why| why.to_string())?;
-        let toolchain = Architecture::of_program(&path)?.map(Architecture::toolchain);
+        let architecture = Architecture::of_program(&path)?;
         let Some(source) = sources
             .iter_mut()
-            .find(|source| Some(source.toolchain) == toolchain)
+            .find(|source| Some(source.architecture) == architecture)
         else {
             return Err(format!("{program} is not a program for x86-64 or ARM64"));
         };
         if source.prebuilt.replace(path).is_some() {
-            let name = source.toolchain.architecture_name();
+            let name = source.architecture.name;
             return Err(format!("{program} is the second program for {name}"));
         }
     }
@@ -92,15 +112,36 @@ fn check_prerequisites(sources: &[Source], root: &Path) -> Done {
     if !missing.is_empty() {
         return Err(format!("install {} first", missing.join(", ")));
     }
+    if !wheel::has_builder(root) {
+        return Err(format!("python3 lacks hatchling: {PYTHON_TOOLS}"));
+    }
     let mut versions = Vec::new();
     for source in sources {
-        source.toolchain.check_tools()?;
+        let toolchain = source.architecture.toolchain();
+        toolchain.check_tools()?;
         match &source.prebuilt {
-            Some(program) => versions.push(version(source.toolchain, program, root)?),
-            None => source.toolchain.check_rust(root)?,
+            Some(program) => {
+                check_glibc(program)?;
+                versions.push(version(toolchain, program, root)?);
+            }
+            None if on_path("cargo-zigbuild").is_none() => {
+                return Err(format!("cargo-zigbuild is missing: {PYTHON_TOOLS}"));
+            }
+            None => toolchain.check_rust(root)?,
         }
     }
     check_versions(&versions)
+}
+
+/// Refuses a program that would not run on the oldest supported distributions.
+fn check_glibc(program: &Path) -> Done {
+    match wheel::needed_glibc(program)? {
+        ..=RELEASE_GLIBC => Ok(()),
+        needed => Err(format!(
+            "{} needs glibc 2.{needed}, but a release must run on 2.{RELEASE_GLIBC}: leave it out, and it is compiled for that",
+            program.display()
+        )),
+    }
 }
 
 /// Returns a line such as `cairn 0.3.0 (1a2b3c4d)`.
@@ -143,7 +184,7 @@ mod tests {
         for source in sources(&[own]).unwrap() {
             assert_eq!(
                 source.prebuilt.is_some(),
-                source.toolchain == Toolchain::Native
+                source.architecture.toolchain() == Toolchain::Native
             );
         }
         assert!(sources(&[own, own]).unwrap_err().contains("second program"));
