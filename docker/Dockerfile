@@ -9,7 +9,7 @@
 #   podman and buildah keep the health check only in images with `--format docker`.
 #
 #   build ────┐
-#             ├─ BINARY ─> binary ──┐
+#   released ─┼─ BINARY ─> binary ──┐
 #   prebuilt ─┘                     ├─> the image, on BASE (tools)
 #                         layout ───┘
 
@@ -17,7 +17,7 @@
 ARG RUST=rust:1.95-slim-bookworm
 # The base image. Its glibc must not be older than that of the compiler. It does not need a shell.
 ARG BASE=tools
-# The stage that has the binary: `build` or `prebuilt`.
+# The stage that has the binary: `build`, `prebuilt` or `released`.
 ARG BINARY=build
 
 FROM ${RUST} AS build
@@ -29,13 +29,21 @@ COPY . .
 ARG CAIRN_COMMIT=
 # The builds for several architectures run at the same time, and must not share their output.
 ARG TARGETARCH
+# Cargo compares the times of files, and COPY keeps them. Without `touch`, it would take the cached output of a checkout that
+# was built later for the output of this one. Only the dependencies are reused.
 RUN --mount=type=cache,id=cairn-registry-${TARGETARCH},target=/usr/local/cargo/registry \
-    --mount=type=cache,id=cairn-target-${TARGETARCH},target=/source/target \
-    cargo build --locked --release --package cairn \
+    --mount=type=cache,id=cairn-target-${TARGETARCH},target=/source/target,sharing=locked \
+    find . -path ./target -prune -o -type f -exec touch {} + \
+    && cargo build --locked --release --package cairn \
     && install -D target/release/cairn /cairn
 
 FROM scratch AS prebuilt
 COPY cairn /cairn
+
+# The context is target/image of `cargo xtask release`. Artifacts of a workflow lose their permissions.
+FROM scratch AS released
+ARG TARGETARCH
+COPY --chmod=755 ${TARGETARCH}/cairn /cairn
 
 FROM ${BINARY} AS binary
 
