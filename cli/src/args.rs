@@ -375,6 +375,7 @@ impl ServeArgs {
         let vault = self.vault_url;
         ServeSettings {
             takeover: None,
+            development: None,
             listen: self.listen,
             certificate,
             tls_min_version: self.tls_min_version,
@@ -468,7 +469,7 @@ pub(crate) struct ScrubArgs {
 /// The option for memory, which all processes of a cluster have.
 #[derive(Debug, Parser)]
 pub(crate) struct MemoryArgs {
-    /// Memory budget of the process, for example 512MiB (minimum 256MiB). Cache sizes, buffers and the limits on
+    /// Memory budget of the process, for example 512MiB (minimum 128MiB). Cache sizes, buffers and the limits on
     /// connections and uploads are derived from it. Defaults to the limit of the container or service, or half of the
     /// machine's memory
     #[arg(long, value_name = "SIZE", env = "CAIRN_MEMORY", value_parser = Setting(parse::memory))]
@@ -750,6 +751,8 @@ impl GatewayArgs {
 pub(crate) enum DevCommand {
     /// Run a disposable S3 server for development and CI, with the keys test/test and minioadmin/minioadmin
     Server(Box<dev_server::DevServerArgs>),
+    /// Delete all buckets, users and settings of a running development server, and create the declared ones again
+    Reset(ConnectArgs),
     /// Run a multi-process cluster on this machine until you press Ctrl-C
     Cluster(DevClusterArgs),
 }

@@ -15,7 +15,8 @@ use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use rustix::process::{Pid, Signal};
 
-use crate::args::DevClusterArgs;
+use crate::args::{ConnectArgs, DevClusterArgs};
+use crate::client::Client;
 use crate::{Fatal, console};
 use children::Children;
 use plan::{Plan, Record};
@@ -54,7 +55,14 @@ pub(crate) fn follow_parent() -> Result<(), Fatal> {
 pub(crate) fn server(settings: ServerSettings) -> Result<(), Fatal> {
     crate::directories::check(&settings.dirs)?;
     let mut temporary = None;
-    crate::block_on(development::run(settings, &mut temporary))
+    crate::block_on(development::run(settings, &mut temporary, console::flush))
+}
+
+/// Deletes everything in a development server, and waits until the server is ready again.
+pub(crate) fn reset(args: &ConnectArgs) -> Result<(), Fatal> {
+    let client = Client::new(args)?;
+    client.call("POST", "/v1/dev/reset", Vec::new())?;
+    client.ask("/health/live").map(drop)
 }
 
 /// Runs a cluster until SIGINT or SIGTERM.
@@ -210,7 +218,7 @@ fn show(record: &Record, credentials: &Credentials) {
         ));
     }
     console::line(format_args!(
-        "\n  export AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={} AWS_DEFAULT_REGION=us-east-1\n",
+        "\n  export AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={} AWS_DEFAULT_REGION=us-east-1 AWS_REGION=us-east-1\n",
         credentials.access_key, credentials.secret_key
     ));
     if let Some(gateway) = record.gateways.first() {

@@ -81,6 +81,7 @@ fn main() -> ExitCode {
         Command::Completions(arguments) => manual::completions(arguments.shell),
         Command::Manual(arguments) => manual::pages(&arguments.dir),
         Command::Dev(DevCommand::Server(arguments)) => arguments.settings().and_then(dev::server),
+        Command::Dev(DevCommand::Reset(arguments)) => dev::reset(&arguments),
         Command::Dev(DevCommand::Cluster(arguments)) => dev::cluster(&arguments),
         Command::Admin(arguments) => admin::run(arguments),
         Command::Snapshot(arguments) => admin::bucket_snapshots::run(arguments),

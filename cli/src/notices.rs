@@ -296,13 +296,15 @@ fn exports(
     let trust = match certificate {
         Some(own) if own.is_self_signed => {
             let path = std::path::absolute(&own.certificate).unwrap_or_default();
-            let path = path.display();
-            format!("\n  export AWS_CA_BUNDLE={path} CURL_CA_BUNDLE={path}")
+            let path = files::pasteable(&path);
+            format!(
+                "\n  export AWS_CA_BUNDLE={path} CURL_CA_BUNDLE={path} NODE_EXTRA_CA_CERTS={path}"
+            )
         }
         _ => String::new(),
     };
     hold(format_args!(
-        "\n  export AWS_ACCESS_KEY_ID={access_key} AWS_SECRET_ACCESS_KEY={secret_key} AWS_DEFAULT_REGION=us-east-1{trust}\
+        "\n  export AWS_ACCESS_KEY_ID={access_key} AWS_SECRET_ACCESS_KEY={secret_key} AWS_DEFAULT_REGION=us-east-1 AWS_REGION=us-east-1{trust}\
          \n  export AWS_ENDPOINT_URL={endpoint} CAIRN_ENDPOINT={endpoint}\n"
     ));
 }

@@ -8,9 +8,10 @@ use clap::CommandFactory as _;
 use crate::args::Args;
 
 /// The variables that no option has: those of the log and the clock, and secrets, which other users would see on a command line.
-const WITHOUT_OPTION: [&str; 22] = [
+const WITHOUT_OPTION: [&str; 23] = [
     "CAIRN_CONSOLE_OIDC_SECRET",
     "CAIRN_CLOCK_SYNCHRONISED",
+    "CAIRN_DEV_RESTARTED",
     "CAIRN_LDAP_BIND_PASSWORD",
     "CAIRN_LOG",
     "CAIRN_LOG_FORMAT",

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use axum::body::Body;
 use bytes::Bytes;
-use cairn_admin::{AdminState, Console, ConsoleSettings};
+use cairn_admin::{AdminState, Console, ConsoleSettings, StoreReset};
 use cairn_backup_jobs::{Archiver, Backups};
 use cairn_boxed::boxed;
 use cairn_bucket_snapshots::BucketSnapshotsJob;
@@ -46,9 +46,10 @@ use tokio::task::JoinSet;
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
 use crate::metrics::Metrics;
-use crate::settings::Settings;
+use crate::request_log::Asked;
+use crate::settings::{Preset, Settings};
 use crate::state::AppState;
-use crate::{app, grpc, job_logs, loopback, tuning};
+use crate::{app, grpc, host_aliases, job_logs, loopback, tuning};
 
 /// A gateway. Clones are cheap and share the same state.
 #[derive(Clone, Debug)]
@@ -174,6 +175,7 @@ fn admin_state(
         history: Arc::clone(&metrics.history),
         certificate_warning: std::sync::Mutex::default(),
         trace_listeners: cairn_admin::TraceListeners::default(),
+        reset: OnceLock::new(),
     }
 }
 
@@ -211,7 +213,11 @@ impl Gateway {
         };
         let service = Arc::new(Service::new(parts, &registry));
         let metrics = Metrics::new(registry);
-        let hosts = Hosts::new(settings.domains.iter().map(String::as_str));
+        let mut hosts = Hosts::new(settings.domains.iter().map(String::as_str));
+        if settings.preset == Preset::Development {
+            hosts = hosts.with_aliases();
+            service.path.views.enable_acls_by_default();
+        }
         let admin = admin_state(&settings, &hosts, &service, &metrics, notifications, import);
         let inner = Arc::new(AppState {
             hosts,
@@ -288,6 +294,11 @@ impl Gateway {
         self.inner.exchange.connect(network);
     }
 
+    /// Lets clients reset the store of a development server.
+    pub fn allow_reset(&self, reset: Arc<StoreReset>) {
+        self.inner.admin.reset.get_or_init(|| reset);
+    }
+
     /// Lets the gateway take complete backups. It must come before [`Gateway::keep`].
     pub fn connect_archiver(&self, archiver: Arc<dyn Archiver>) {
         self.inner.admin.backups.connect(archiver);
@@ -323,6 +334,12 @@ impl Gateway {
         }
         if cairn_grpc::is_call(&request) {
             return grpc::answer(self, request).await;
+        }
+        if self.inner.settings.preset == Preset::Development
+            && let Some(name) = self.inner.hosts.possible_alias(Asked::of(&request).host())
+        {
+            let (method, uri) = (request.method().clone(), request.uri().clone());
+            host_aliases::decide(&self.inner, name, method, uri).await;
         }
         app::respond(&self.inner, &self.router, request).await
     }

@@ -30,6 +30,7 @@ mod cors;
 mod gateway;
 mod grpc;
 mod health;
+mod host_aliases;
 mod iam;
 mod job_logs;
 mod loopback;
@@ -61,7 +62,7 @@ mod entry_points;
 mod fakes;
 
 pub use cairn_admin::minio_admin::DISABLED_TAG;
-pub use cairn_admin::{BaseUrl, ConsoleSettings, ProviderSettings, typed};
+pub use cairn_admin::{BaseUrl, ConsoleSettings, ProviderSettings, ResetStep, StoreReset, typed};
 pub use cairn_data::memory::RequestMemory;
 pub use cairn_identity::iam::IamError;
 pub use cairn_identity::iam::PERSONAL_KEY_DAYS_MAX;

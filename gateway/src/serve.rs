@@ -32,7 +32,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use cairn_admin::Console;
+use cairn_admin::{Console, ResetStep, StoreReset};
 use cairn_boxed::boxed;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -140,13 +140,19 @@ impl Gateway {
             self.inner.is_stopping.store(true, Ordering::Relaxed);
             self.inner.clock.sleep(leave).await;
         };
-        tokio::select! {
-            () = port.accept(&listener, &stopping) => {}
-            () = accept_console(console.as_ref(), &stopping) => {}
-            () = leaving => {}
-        }
+        let reset = tokio::select! {
+            () = port.accept(&listener, &stopping) => None,
+            () = accept_console(console.as_ref(), &stopping) => None,
+            () = leaving => None,
+            reset = self.until_reset() => Some(reset),
+        };
         drop((listener, console, stopping));
         stop.send_replace(true);
+        if let Some(reset) = reset {
+            port.disconnect_for(reset).await;
+            // The process restarts now, and an orderly stop would only delay that.
+            return std::future::pending().await;
+        }
         tokio::select! {
             // Each connection holds a receiver until it ends.
             () = stop.closed() => {}
@@ -165,6 +171,15 @@ impl Gateway {
         keeper.abort();
         self.finish_audit_log().await;
         Ok(())
+    }
+
+    async fn until_reset(&self) -> &StoreReset {
+        let Some(reset) = self.inner.admin.reset.get() else {
+            return std::future::pending().await;
+        };
+        reset.until(ResetStep::Recorded).await;
+        self.inner.is_stopping.store(true, Ordering::Relaxed);
+        reset
     }
 }
 
@@ -197,6 +212,23 @@ impl Port {
             ..self.clone()
         };
         Some((port, console.take_listener()?))
+    }
+
+    /// Lets the handler of a reset respond when all other connections are closed, so that no client reuses one.
+    async fn disconnect_for(&self, reset: &StoreReset) {
+        let inner = &self.gateway.inner;
+        let all = u32::try_from(inner.settings.connections.clients).unwrap_or(u32::MAX);
+        let until_closed = async |count: u32| {
+            tokio::select! {
+                _ = self.connections.acquire_many(count) => {}
+                () = inner.clock.sleep(tuning::RESET_PATIENCE) => {}
+            }
+        };
+        until_closed(all.saturating_sub(1)).await;
+        self.gateway.finish_audit_log().await;
+        reset.reach(ResetStep::Disconnected);
+        until_closed(all).await;
+        reset.reach(ResetStep::Responded);
     }
 
     /// Accepts connections up to the limit. It never returns.

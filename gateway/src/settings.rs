@@ -1,9 +1,9 @@
 //! The settings of a gateway. This module does not parse arguments or environment variables.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_data::memory::RequestMemory;
+use cairn_identity::TransientKeys;
 use cairn_identity::iam::documents::ProviderDocument;
 use cairn_model::limits;
 use cairn_policy::AddressRange;
@@ -19,7 +19,7 @@ use crate::metrics::names::MetricsToken;
 pub enum Preset {
     /// Real data.
     Production,
-    /// Tests: well-known keys, CORS for local pages, and little reserved disk space.
+    /// Tests: well-known keys, access control lists, CORS for local pages, and little reserved disk space.
     Development,
 }
 
@@ -28,8 +28,8 @@ pub enum Preset {
 pub struct Settings {
     /// What the process is used for.
     pub preset: Preset,
-    /// Access keys of root with their secrets, which are never stored.
-    pub transient_keys: BTreeMap<String, String>,
+    /// The well-known keys of a development server.
+    pub transient_keys: TransientKeys,
     /// The region of all buckets. Requests can be signed for any region.
     pub region: String,
     /// The base domains. A host `bucket.domain` names a bucket. Without base domains, all requests are in path style.
@@ -110,7 +110,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             preset: Preset::Production,
-            transient_keys: BTreeMap::new(),
+            transient_keys: TransientKeys::default(),
             region: "us-east-1".to_owned(),
             domains: Vec::new(),
             website_domains: Vec::new(),

@@ -42,6 +42,8 @@ pub(crate) const DRAIN: Duration = Duration::from_secs(25);
 /// The maximum time for sessions to end after the requests. Supervisors kill a gateway after 40 s, as set in
 /// `docker/compose.yaml` and `docs/deployment/install.md`.
 pub(crate) const SESSIONS_END: Duration = Duration::from_secs(10);
+/// How long a reset waits for other requests to end, and then for its own response to be sent.
+pub(crate) const RESET_PATIENCE: Duration = Duration::from_millis(250);
 /// After an early response, the server reads and discards the rest of the request until the client sends nothing for
 /// this time.
 pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(5);

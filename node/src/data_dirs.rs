@@ -19,6 +19,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cairn_gateway::Preset;
 use cairn_metadata::Machine;
 use cairn_metadata::raft::{FormerGeneration, RaftHost, RaftSettings, RaftTransport, StoreFactory};
 use cairn_model::{DiskId, limits};
@@ -31,8 +32,8 @@ use cairn_storage_node::{
 };
 use cairn_store::lsm_engine::FormerStore;
 use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
-use cairn_world::Disk;
 use cairn_world::real::RealDisk;
+use cairn_world::{Disk, Space};
 
 use crate::budget::ProcessBudget;
 use crate::files::{self, PRIVATE};
@@ -142,6 +143,24 @@ pub fn settings(smallest: u64, keep_free: u8) -> StorageSettings {
     }
 }
 
+/// The settings for the segments of a running process, whose smallest file system has this space.
+fn settings_for(preset: Preset, smallest: Space, keep_free: u8) -> StorageSettings {
+    let usual = settings(smallest.total, keep_free);
+    match preset {
+        Preset::Production => usual,
+        // The disks of laptops and CI runners are often nearly full. A segment still has room for a usual chunk.
+        Preset::Development => StorageSettings {
+            segment_len: (smallest.free / 8 / limits::MIB * limits::MIB).clamp(
+                limits::CHUNK_LEN_DEFAULT + 2 * limits::MIB,
+                usual.segment_len,
+            ),
+            headroom_max: (smallest.free / 8).max(16 * limits::MIB),
+            preallocates: false,
+            ..usual
+        },
+    }
+}
+
 /// The length of a segment: a sixteenth of the disk, but at least room for the longest chunk and at most the default.
 /// Two segments stay free for deletes and repair, so on a small disk they must be short.
 fn segment_len(disk: u64) -> u64 {
@@ -179,12 +198,12 @@ pub(crate) async fn raft_host<T: RaftTransport>(
 ) -> Result<RaftHost, cairn_metadata::raft::OpenError> {
     let disk = Arc::clone(&place.disk);
     let space = disk.space()?;
-    if budget.preset == cairn_gateway::Preset::Development {
-        // The first start fills these files with zeros.
-        settings.journal.segment_len = limits::MIB;
+    if budget.preset == Preset::Development {
+        // Longer files would take most of a small disk.
+        settings.journal.segment_len = settings.journal.first_segment_len;
     }
     space_out_snapshots(&mut settings, space.total, budget.log_factor_max());
-    settings.keep_free = self::settings(space.total, keep_free).metadata_room(space.total);
+    settings.keep_free = settings_for(budget.preset, space, keep_free).metadata_room(space.total);
     settings.journal.cache_len = settings.journal.cache_len.min(budget.metadata_cache());
     settings.restore_dir = damaged_metadata::shell_word(&place.restore_dir);
     let stores = Arc::new(StoreGenerations {

@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use cairn_world::real::io_errors;
+use cairn_world::real::{flushes, io_errors};
 
 use crate::Fatal;
 
@@ -38,7 +38,7 @@ fn write_and_rename(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
         .mode(mode)
         .open(&temporary)?;
     file.write_all(bytes)?;
-    file.sync_all()?;
+    flushes::sync_all(&file)?;
     std::fs::rename(&temporary, path)?;
     sync_parent(path)
 }
@@ -107,7 +107,7 @@ pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     let parent = path
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty());
-    std::fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+    flushes::sync_all(&std::fs::File::open(parent.unwrap_or(Path::new(".")))?)
 }
 
 /// Creates a directory that only its owner can access, because it will contain secret keys or user data. An existing

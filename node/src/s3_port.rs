@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use cairn_gateway::tls::TlsVersion;
-use cairn_gateway::{Gateway, WebSocketOpener};
+use cairn_gateway::{Gateway, StoreReset, WebSocketOpener};
 use cairn_rpc::quic::SitePort;
 use cairn_rpc::sockets;
 use cairn_world::real::RealClock;
@@ -26,6 +26,7 @@ pub(crate) struct S3Port {
     tls_min_version: TlsVersion,
     audit_log: Option<AuditFile>,
     sites: Option<SitePort>,
+    reset: Option<Arc<StoreReset>>,
     /// The port of the web console.
     pub(crate) console: ConsolePort,
 }
@@ -47,6 +48,15 @@ fn site_port(settings: &ServeSettings) -> Result<Option<SitePort>, Fatal> {
     Ok(Some(port.with_tunnels(Arc::new(WebSocketOpener))))
 }
 
+pub(crate) fn bind_listener(listen: SocketAddr) -> Result<std::net::TcpListener, Fatal> {
+    sockets::bind_tcp(listen).map_err(|error| {
+        Fatal::new(
+            format!("cannot listen on {listen} (--listen sets another address)"),
+            error,
+        )
+    })
+}
+
 impl S3Port {
     /// Binds the port with those of the web console and for other sites, and opens the audit log. A start does this first,
     /// because a port that is already in use is the most common mistake.
@@ -60,19 +70,22 @@ impl S3Port {
                 "the port serves plain HTTP: add --tls-cert and --tls-key, or --tls-self-signed",
             ));
         }
-        let listen = settings.listen;
-        let listener = sockets::listen(listen).map_err(|error| {
-            Fatal::new(
-                format!("cannot listen on {listen} (--listen sets another address)"),
-                error,
-            )
-        })?;
+        let listener = match &settings.development {
+            Some(port) => port.listener.try_clone(),
+            None => Ok(bind_listener(settings.listen)?),
+        };
+        let listener = listener.and_then(TcpListener::from_std);
+        let listener = listener.map_err(|error| Fatal::new("listen", error))?;
         let address = listener.local_addr();
         let address = address.map_err(|error| Fatal::new("listen", error))?;
         let console = ConsolePort::bind(settings, address.port())?;
         let audit_log = settings.audit_log.as_deref().map(AuditFile::open);
         Ok(Self {
             sites: site_port(settings)?,
+            reset: settings
+                .development
+                .as_ref()
+                .map(|port| Arc::clone(&port.reset)),
             listener,
             address,
             tls_min_version,
@@ -97,6 +110,9 @@ impl S3Port {
         }
         if let Some(port) = self.sites {
             gateway.connect_sites(Arc::new(port));
+        }
+        if let Some(reset) = self.reset {
+            gateway.allow_reset(reset);
         }
         self.console.open(gateway);
         let clock = RealClock::new();

@@ -23,6 +23,8 @@ pub use cairn_wire::metadata::BuildName;
 pub struct ServeSettings {
     /// The address of the S3 port.
     pub listen: SocketAddr,
+    /// The port of a development server, which is bound already.
+    pub development: Option<Arc<crate::server::development::ResettablePort>>,
     /// The UDP address for other sites. Without it or `gateway.answers_sites`, the gateway takes no part in their exchange.
     pub site_listen: Option<SocketAddr>,
     /// The certificate of the S3 port.

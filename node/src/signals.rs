@@ -13,7 +13,15 @@ pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hangup: Signal,
+    on_hangup: OnHangup,
     stop: watch::Sender<bool>,
+}
+
+/// What SIGHUP does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnHangup {
+    ReloadCertificate,
+    Stop,
 }
 
 impl Signals {
@@ -29,23 +37,31 @@ impl Signals {
     /// # Errors
     /// A signal that the process cannot handle.
     pub fn listen() -> Result<Self, Fatal> {
+        Self::listen_with(OnHangup::ReloadCertificate)
+    }
+
+    pub(crate) fn listen_with(on_hangup: OnHangup) -> Result<Self, Fatal> {
         let listen = |kind| signal(kind).map_err(|error| Fatal::new("signals", error));
         Ok(Self {
             terminate: listen(SignalKind::terminate())?,
             interrupt: listen(SignalKind::interrupt())?,
             hangup: listen(SignalKind::hangup())?,
+            on_hangup,
             stop: watch::Sender::new(false),
         })
     }
 
-    /// Returns at SIGTERM or SIGINT. At SIGHUP, it reads the certificate again.
+    /// Returns at SIGTERM or SIGINT. At SIGHUP, it usually reads the certificate again.
     #[boxed]
     pub async fn until_stop(&mut self, certificate: Option<&Certificate>) {
         // The files of the certificate may be on a disk that hangs, which must not delay a stop.
         let reloads = async {
             loop {
                 self.hangup.recv().await;
-                reload(certificate).await;
+                match self.on_hangup {
+                    OnHangup::ReloadCertificate => reload(certificate).await,
+                    OnHangup::Stop => return,
+                }
             }
         };
         tokio::select! {

@@ -30,6 +30,8 @@ pub struct Settings {
     /// segments are always left free, because deletes, compaction and repair need them to free
     /// space.
     pub keep_free: u8,
+    /// The most bytes that client writes leave free, whatever `keep_free` and the length of segments ask for.
+    pub headroom_max: u64,
     /// The folders beside the folder of a disk whose files are reported as metadata, and not as files of other programs.
     pub metadata_folders: &'static [&'static str],
     /// Reader threads per disk.
@@ -65,6 +67,7 @@ impl Default for Settings {
             segment_len: 256 << 20,
             preallocates: true,
             keep_free: KEEP_FREE_PERCENT,
+            headroom_max: u64::MAX,
             metadata_folders: &[],
             readers: 4,
             readers_max: 32,
@@ -138,7 +141,8 @@ impl Settings {
     #[must_use]
     pub fn headroom(&self, total: u64) -> u64 {
         let share = total / 100 * u64::from(self.keep_free);
-        share.max(KEEP_FREE_SEGMENTS * self.segment_len)
+        let wanted = share.max(KEEP_FREE_SEGMENTS * self.segment_len);
+        wanted.min(self.headroom_max)
     }
 
     /// The bytes that repair leaves free too, a quarter of the headroom. They are reserved for the

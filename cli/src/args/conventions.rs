@@ -53,6 +53,7 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
     ),
     ("dev", "server cluster", &[]),
     ("", "cat", &[Store]),
+    ("dev", "reset", &[Store]),
     (
         "",
         "token root-keys restore export doctor verify",

@@ -20,6 +20,9 @@ pub(crate) struct DevServerArgs {
     /// Bootstrap file (TOML) with users, buckets and settings
     #[arg(long, value_name = "FILE")]
     bootstrap: Option<PathBuf>,
+    /// Accept every access key and secret as root, like moto. The keys that clients create are still checked
+    #[arg(long)]
+    accept_any_key: bool,
 }
 
 impl DevServerArgs {
@@ -27,6 +30,7 @@ impl DevServerArgs {
         let ldap = self.serve.ldap.clone();
         let mut serve = self.serve.settings(ConsoleAddress::Default);
         minio::add_identity(&mut serve, ldap)?;
+        serve.gateway.transient_keys.accepts_any = self.accept_any_key;
         Ok(ServerSettings {
             dirs: Vec::from_iter(self.dir),
             // The disks of laptops and CI runners are often nearly full.

@@ -98,8 +98,12 @@ const GROUPS: [Group; 6] = [
                 "`true` or `false`: whether to treat the system clock as synchronised. By default, Cairn asks the operating system.",
             ),
             (
+                "CAIRN_DEV_RESTARTED",
+                "Set by `cairn dev server` for itself during a reset.",
+            ),
+            (
                 "CAIRN_PARENT_PID",
-                "Set by `cairn dev cluster`, so that its child processes exit with it.",
+                "Set by `cairn dev cluster` and the pytest plugin, so that their child processes exit with them.",
             ),
             (
                 "TOKIO_WORKER_THREADS",

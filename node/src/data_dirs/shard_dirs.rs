@@ -19,10 +19,10 @@ use cairn_storage_node::{
 use cairn_store::LsmSettings;
 use cairn_wire::metadata::DiskKind;
 use cairn_world::real::RealDisk;
-use cairn_world::{Disk as _, is_shortage};
+use cairn_world::{Disk as _, Space, is_shortage};
 
 use super::index_dirs::{self, SegmentIndex};
-use super::{INDEX, SHARDS, has_log, made, settings};
+use super::{INDEX, SHARDS, has_log, made, settings_for};
 use crate::Fatal;
 use crate::budget::ProcessBudget;
 use crate::dir_probe::{self, HUNG};
@@ -61,17 +61,20 @@ pub(crate) fn storage_node(
 ) -> Result<Arc<StorageNode>, Fatal> {
     let has_one = |found: &[Option<Result<_, _>>]| found.iter().flatten().any(Result::is_ok);
     let found = dir_probe::on_each(&directories.paths, shards_in, has_one);
-    let sizes = found.iter().flatten().flatten().map(|(_, total)| *total);
+    let sizes = found.iter().flatten().flatten().map(|(_, space)| *space);
+    let smallest = sizes.min_by_key(|space| space.total).unwrap_or(Space {
+        total: u64::MAX,
+        free: u64::MAX,
+    });
     let settings = StorageSettings {
         scrub_period,
-        preallocates: budget.preset == cairn_gateway::Preset::Production,
         upload_memory: budget.uploads_of_disk(),
         download_memory: budget.downloads_of_disk(),
         open_uploads: budget.open_uploads_of_disk(),
         open_segments: budget.open_segments(),
         recent_records: budget.recent_records(StorageSettings::default().recent_records),
         readers_max: budget.readers_of_disk(StorageSettings::default().readers_max),
-        ..settings(sizes.min().unwrap_or(u64::MAX), keep_free)
+        ..settings_for(budget.preset, smallest, keep_free)
     };
     let (cluster, id, first) = (directories.cluster, directories.node, directories.first()?);
     let node = StorageNode::open_available(
@@ -125,7 +128,7 @@ impl ShardDirs {
     /// Starts the thread of each directory. `found` has the folders of shards of the directories in use.
     fn start(
         self: &Arc<Self>,
-        found: Vec<Option<Result<(RealDisk, u64), Fatal>>>,
+        found: Vec<Option<Result<(RealDisk, Space), Fatal>>>,
     ) -> Result<Receiver<FirstAttempt>, Fatal> {
         let (sender, attempts) = channel();
         let mut found = found.into_iter();
@@ -157,7 +160,7 @@ impl ShardDirs {
         &self,
         position: usize,
         dir: &Path,
-        disk: Result<(RealDisk, u64), Fatal>,
+        disk: Result<(RealDisk, Space), Fatal>,
         attempts: &Sender<FirstAttempt>,
     ) -> bool {
         let opened = disk.and_then(|(disk, _)| self.add(position, dir, disk));
@@ -342,12 +345,12 @@ fn device_of(dir: &Path) -> Option<(u64, DiskKind)> {
     Some((number, crate::disk_kind::detect(dir)))
 }
 
-/// Opens the segments in a data directory. Returns the disk and the size of its file system.
-fn shards_in(dir: &Path) -> Result<(RealDisk, u64), Fatal> {
+/// Opens the segments in a data directory. Returns the disk and the space of its file system.
+fn shards_in(dir: &Path) -> Result<(RealDisk, Space), Fatal> {
     let fail = |error| Fatal::caused_by(dir.display(), error);
     let disk = RealDisk::open_even_read_only(made(&dir.join(SHARDS))?).map_err(fail)?;
     let space = disk.space().map_err(fail)?;
-    Ok((disk, space.total))
+    Ok((disk, space))
 }
 
 /// The bytes of all segment files in a data directory.

@@ -7,8 +7,10 @@ pub mod clock;
 mod cpu_load;
 pub mod disk;
 pub mod entropy;
+pub mod flushes;
 pub mod io_errors;
 mod process;
+pub mod signals;
 mod thread_progress;
 mod time_service;
 

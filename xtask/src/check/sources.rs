@@ -30,6 +30,7 @@ const RESERVED: [(&str, &[&str], &str); 5] = [
             "shared/digest/src/md5/kernel.rs",
             "shared/digest/src/sha256/kernel.rs",
             "shared/erasure/src/gf256.rs",
+            "shared/world/src/real/signals.rs",
             "shared/world/src/real/time_service.rs",
             "tests/sim_cluster/seeded.rs",
             "xtask/src/check/sources.rs",

@@ -39,6 +39,7 @@ mod release;
 mod repair;
 mod replication;
 mod replication_targets;
+mod reset;
 mod restore;
 mod routes;
 mod sites;

@@ -21,6 +21,7 @@ mod problems;
 mod space;
 mod space_problem;
 mod state;
+mod store_reset;
 mod trace_listeners;
 
 pub use cairn_api::typed;
@@ -28,4 +29,5 @@ pub use console::{BaseUrl, Console, ConsoleSettings, ProviderSettings};
 pub use own_gateway::{OwnGateway, RequestHandler};
 pub use space::ContentSurvey;
 pub use state::AdminState;
+pub use store_reset::{ResetStep, StoreReset};
 pub use trace_listeners::TraceListeners;

@@ -63,4 +63,6 @@ pub struct AdminState {
     pub certificate_warning: Mutex<Option<String>>,
     /// Who watches the requests live.
     pub trace_listeners: TraceListeners,
+    /// Only a development server can be reset.
+    pub reset: OnceLock<Arc<crate::StoreReset>>,
 }

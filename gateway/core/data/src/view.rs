@@ -5,7 +5,7 @@
 //! refreshed regularly, and at once when a node reports that it is stale.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, OnceLock, RwLock};
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
@@ -25,6 +25,7 @@ use crate::{error, tuning};
 
 /// The setting with the CORS origins of buckets without rules, separated by commas.
 pub const CORS_ORIGINS: &str = "defaults.cors_origins";
+const OBJECT_OWNERSHIP: &str = "defaults.object_ownership";
 
 /// Returns the default CORS origins in the settings of a cluster.
 #[must_use]
@@ -167,7 +168,7 @@ impl View {
         Ok(Self {
             group: u16::try_from(answer.group).map_err(|_| MALFORMED)?,
             location_constraints: answer.location_constraints,
-            object_ownership: setting(&answer.extra, "defaults.object_ownership")
+            object_ownership: setting(&answer.extra, OBJECT_OWNERSHIP)
                 .unwrap_or("BucketOwnerEnforced")
                 .to_owned(),
             blocks_public_access: setting(&answer.extra, "defaults.block_public_access")
@@ -375,6 +376,8 @@ pub struct Views {
     clock: Arc<dyn Clock>,
     current: RwLock<Option<Arc<View>>>,
     reading: tokio::sync::Mutex<()>,
+    /// The object ownership that applies instead of that of AWS, if the store has no setting.
+    assumed_ownership: OnceLock<&'static str>,
 }
 
 impl Views {
@@ -384,7 +387,14 @@ impl Views {
             clock,
             current: RwLock::default(),
             reading: tokio::sync::Mutex::default(),
+            assumed_ownership: OnceLock::new(),
         }
+    }
+
+    /// Enables access control lists where neither the store nor the bucket has a setting. Nothing is stored, so this holds
+    /// only for this process. It must come before the first view is read.
+    pub fn enable_acls_by_default(&self) {
+        self.assumed_ownership.get_or_init(|| "ObjectWriter");
     }
 
     /// Returns the view that was read last.
@@ -417,9 +427,15 @@ impl Views {
         {
             return Ok(view);
         }
-        let view = Arc::new(View::read(
-            self.metadata.cluster(wire::GetCluster {}).await?,
-        )?);
+        let mut answer = self.metadata.cluster(wire::GetCluster {}).await?;
+        // A stored setting comes first in the list.
+        answer
+            .extra
+            .extend(self.assumed_ownership.get().map(|value| wire::Header {
+                name: OBJECT_OWNERSHIP.to_owned(),
+                value: (*value).to_owned(),
+            }));
+        let view = Arc::new(View::read(answer)?);
         *write_lock(&self.current) = Some(Arc::clone(&view));
         Ok(view)
     }

@@ -32,7 +32,6 @@ pub mod trail;
 pub mod tuning;
 pub mod users;
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use cairn_data::documents::DocumentStore;
@@ -53,6 +52,7 @@ pub use caller::{
 };
 pub use display_names::DisplayNames;
 pub use rates::RateLimits;
+pub use users::TransientKeys;
 pub use users::User;
 
 use crate::cache::Cache;
@@ -75,7 +75,7 @@ pub struct Identities {
     /// The cached users by access key.
     users: Cache<Arc<User>>,
     /// Keys of root that only this process accepts.
-    transient_keys: OnceLock<BTreeMap<String, String>>,
+    transient_keys: OnceLock<TransientKeys>,
     /// The cached display names of accounts by ID.
     names: Cache<String>,
     /// The users of temporary credentials by access key.

@@ -5,6 +5,8 @@ mod key_use;
 mod secrets;
 mod transient_keys;
 
+pub use transient_keys::TransientKeys;
+
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
@@ -120,7 +122,9 @@ impl Identities {
             sealed: true,
         };
         let answer = self.metadata.user(query).await;
-        let found = match answer.map_err(error::of_query)?.users.pop() {
+        let stored = answer.map_err(error::of_query)?.users.pop();
+        let is_secret_unknown = stored.is_none() && self.accepts_any_key();
+        let found = match stored {
             Some(stored) => Some(stored),
             None => self.transient_user(access_key).await?,
         };
@@ -130,7 +134,10 @@ impl Identities {
                 let policies = self.root_policies(&row).await?;
                 let limits = self.limits_of(&row, &identity).await?;
                 let expires = self.expiry_of(&row, &identity).await?;
-                let user = User::from(self.open(row).await?);
+                let mut user = User::from(self.open(row).await?);
+                if is_secret_unknown {
+                    user.secret = user.secret.accepting_any_signature();
+                }
                 Some(Arc::new(User {
                     identity,
                     policies,

@@ -8,6 +8,9 @@
 //! The path is split before it is decoded, and decoded once, so that `%2F` in a key cannot change
 //! the bucket. Keys are opaque: `.` and `..` have no special meaning.
 
+use std::collections::BTreeSet;
+use std::sync::{Arc, RwLock};
+
 use cairn_objects::names::CHUNK_API;
 pub use cairn_objects::names::{BucketName, ObjectKey};
 
@@ -49,7 +52,12 @@ pub enum Kind {
 pub struct Hosts {
     /// The domains in lower case, without a port.
     bases: Vec<String>,
+    /// The names before a base domain that stand for the service. Only a development server has any. Clones share them.
+    aliases: Option<Arc<RwLock<BTreeSet<String>>>>,
 }
+
+/// How many aliases are remembered. Each request decides again about its own host.
+const ALIASES_MAX: usize = 256;
 
 impl Hosts {
     /// Creates the list from domains in any letter case.
@@ -60,12 +68,50 @@ impl Hosts {
             .map(|base| base.trim_matches('.').to_ascii_lowercase());
         Self {
             bases: bases.filter(|base| !base.is_empty()).collect(),
+            aliases: None,
+        }
+    }
+
+    /// Allows [`Hosts::set_alias`].
+    #[must_use]
+    pub fn with_aliases(self) -> Self {
+        Self {
+            aliases: Some(Arc::default()),
+            ..self
+        }
+    }
+
+    /// Returns the name before the base domain in lower case, if it could be an alias of the service.
+    #[must_use]
+    pub fn possible_alias(&self, host: &str) -> Option<String> {
+        self.aliases.as_ref()?;
+        self.label_of(host).map(str::to_ascii_lowercase)
+    }
+
+    /// Decides whether this name before a base domain stands for the service, and not for a bucket.
+    pub fn set_alias(&self, name: String, is_alias: bool) {
+        let Some(Ok(mut aliases)) = self.aliases.as_ref().map(|all| all.write()) else {
+            return;
+        };
+        aliases.remove(&name);
+        if is_alias {
+            if aliases.len() >= ALIASES_MAX {
+                aliases.pop_first();
+            }
+            aliases.insert(name);
         }
     }
 
     /// Returns the bucket in a host below a base domain. If several base domains match, the longest
     /// one applies.
     pub(crate) fn bucket_of<'h>(&self, host: &'h str) -> Option<&'h str> {
+        let label = self.label_of(host)?;
+        let aliases = self.aliases.as_ref().and_then(|all| all.read().ok());
+        let is_alias = aliases.is_some_and(|all| all.contains(&label.to_ascii_lowercase()));
+        (!is_alias).then_some(label)
+    }
+
+    fn label_of<'h>(&self, host: &'h str) -> Option<&'h str> {
         if self.bases.is_empty() {
             return None;
         }
@@ -107,7 +153,7 @@ impl Hosts {
     #[must_use]
     pub fn meant<'h>(&self, host: &'h str) -> Option<Meant<'h>> {
         let host = without_port(host).unwrap_or(host);
-        let is_known = self.bucket_of(host).is_some()
+        let is_known = self.label_of(host).is_some()
             || (self.bases.iter()).any(|base| base.eq_ignore_ascii_case(host));
         let is_address = host.starts_with('[') || host.parse::<std::net::Ipv4Addr>().is_ok();
         if is_known || is_address {

@@ -1,5 +1,6 @@
 //! File operations with errors that name the file.
 
+use cairn_world::real::flushes;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -36,7 +37,7 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let write = || {
         let mut file = File::create(path)?;
         file.write_all(bytes)?;
-        file.sync_all()
+        flushes::sync_all(&file)
     };
     at(path, write())
 }
@@ -97,7 +98,7 @@ pub(super) fn create_dir(path: &Path) -> io::Result<()> {
 pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
     #[cfg(test)]
     tests::SYNCED.with_borrow_mut(|synced| synced.insert(dir.to_owned()));
-    at(dir, File::open(dir).and_then(|dir| dir.sync_all()))
+    at(dir, File::open(dir).and_then(|dir| flushes::sync_all(&dir)))
 }
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ impl RealDisk {
 
     fn sync_directory(&self, path: &Path) -> io::Result<()> {
         match File::open(path) {
-            Ok(directory) => directory.sync_all(),
+            Ok(directory) => super::flushes::sync_all(&directory),
             // Callers take every error of a sync for a failure of the disk. This is slower, but opens nothing.
             Err(error) if is_shortage(&error) => Ok(rustix::fs::syncfs(&self.root_handle)?),
             Err(error) => Err(error),
@@ -116,7 +116,9 @@ impl Disk for RealDisk {
         };
         // The file is first created without `O_DIRECT`, because a file system that refuses the flag
         // may leave the file behind.
-        let direct = (access == Access::Direct && self.capabilities.direct)
+        let is_direct = access == Access::Direct && self.capabilities.direct;
+        // A direct write waits for the disk like a flush.
+        let direct = (is_direct && !super::flushes::are_skipped())
             .then(|| open_direct(&path))
             .transpose()?
             .flatten();

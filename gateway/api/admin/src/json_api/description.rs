@@ -54,6 +54,7 @@ const PARTS: &[fn() -> utoipa::openapi::OpenApi] = &[
     super::cors::Description::openapi,
     super::jobs::Description::openapi,
     super::objects::Description::openapi,
+    super::reset::Description::openapi,
     super::restore::Description::openapi,
     super::disks::Description::openapi,
     super::imports::Description::openapi,

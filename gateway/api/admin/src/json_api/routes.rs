@@ -11,7 +11,7 @@ use super::{
     accounts, anonymous, archive, backup, bucket_snapshots, caller, catalog, change_log,
     claim_mappings, clock, cluster, codings, commit, complete_backups, compression, cors,
     description, disks, imports, jobs, keys, limits, load, lost, nodes, objects, personal_keys,
-    receipts, release, repair, replication, replication_targets, restore, sites, space,
+    receipts, release, repair, replication, replication_targets, reset, restore, sites, space,
     storage_classes, targets, trace, usage, users, witness,
 };
 use crate::gzip;
@@ -248,6 +248,7 @@ routes! {
     post "/v1/clock/accept" [Operator(ManageCluster)] clock::accept;
     get "/v1/restore/release" [Operator(ReadCluster)] release::show;
     post "/v1/restore/release" [Operator(ManageCluster)] release::release;
+    post "/v1/dev/reset" [Operator(ManageCluster)] reset::reset;
 }
 
 /// Creates the router of the JSON API, without the change feed. A request for an archive needs the extension

@@ -190,7 +190,10 @@ impl Identities {
         if let Some(known) = known.filter(|known| *known.token == *token && now < known.end) {
             return Ok(known.user);
         }
-        let opened = self.open_token(access_key, token).await?;
+        let opened = match self.open_token(access_key, token).await {
+            Ok(opened) => opened,
+            Err(refusal) => return self.despite_token(access_key, refusal).await,
+        };
         let content = SessionToken::decode(opened.content.as_slice());
         let mut content = content.map_err(|_| S3Error::new(Code::InvalidToken))?;
         let end = Timestamp::from_millis(content.end_ms);

@@ -6,6 +6,7 @@ use crate::aligned::AlignedBuf;
 use crate::clock::Clock as _;
 use crate::disk::{Access, Capabilities, DiskFile};
 use crate::real::clock::RealClock;
+use crate::real::flushes;
 use crate::real::io_errors;
 use crate::{alignment, read_lock, write_lock};
 use rustix::fs::{Advice, FallocateFlags};
@@ -181,6 +182,9 @@ impl DiskFile for RealFile {
     }
 
     fn sync(&self) -> io::Result<()> {
+        if flushes::are_skipped() {
+            return Ok(());
+        }
         // This is called only once, whatever the result. An interrupted or failed call must not be
         // repeated.
         self.noting(rustix::fs::fdatasync(&self.file).map_err(io::Error::from))
@@ -189,7 +193,7 @@ impl DiskFile for RealFile {
     fn sync_early(&self) -> io::Result<()> {
         // The kernel reports a failed write once to each open file, so `sync` still gets the error after
         // this one. That is only true if they use different ones.
-        let Some(cached) = &self.cached else {
+        let Some(cached) = self.cached.as_ref().filter(|_| !flushes::are_skipped()) else {
             return Ok(());
         };
         self.early_syncs.run(|| {
