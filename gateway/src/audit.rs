@@ -122,7 +122,7 @@ impl Audit {
         loop {
             tokio::select! {
                 () = self.added.notified() => {}
-                () = self.clock.sleep(tuning::AUDIT_EVERY) => {}
+                () = self.clock.tick(tuning::AUDIT_EVERY) => {}
             }
             status.begin();
             status.end(self.write(self.clock.monotonic()).await);

@@ -351,6 +351,12 @@ impl Gateway {
         self.inner.metrics.registry()
     }
 
+    /// Returns the clock of the gateway, whose timers share their wake-ups.
+    #[must_use]
+    pub fn clock(&self) -> &dyn Clock {
+        self.inner.clock.as_ref()
+    }
+
     /// Returns the tasks that `cairn admin job list --system` shows for this gateway. Other parts of the process can add
     /// their own.
     #[must_use]

@@ -115,7 +115,6 @@ impl S3Port {
             gateway.allow_reset(reset);
         }
         self.console.open(gateway);
-        let clock = RealClock::new();
         let served = match certificate {
             Some(certificate) => {
                 let tls = Arc::clone(&certificate.tls);
@@ -124,7 +123,7 @@ impl S3Port {
                 tokio::select! {
                     // The metric of the certificate exists before the first request.
                     biased;
-                    never = certificate.watch(gateway, &clock) => match never {},
+                    never = certificate.watch(gateway, gateway.clock()) => match never {},
                     served = gateway.serve_tls(self.listener, tls, shutdown) => served,
                 }
             }

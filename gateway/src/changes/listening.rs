@@ -72,7 +72,7 @@ impl Wanted {
     fn parse(query: &Query) -> Result<Self, S3Error> {
         let events: Vec<String> = query.all(minio::EVENTS).map(str::to_owned).collect();
         if let Some(unknown) = events.iter().find(|event| !is_known(event)) {
-            let message = "This event does not exist.";
+            let message = "A specified event is not supported for notifications.";
             return Err(S3Error::argument(minio::EVENTS, unknown, message));
         }
         let text = |name: &str| query.get(name).unwrap_or_default().to_owned();

@@ -152,7 +152,7 @@ impl TraceExporter {
     #[boxed]
     pub async fn keep(&self, status: Option<TaskStatus>) {
         loop {
-            self.clock.sleep(EVERY).await;
+            self.clock.tick(EVERY).await;
             let sent = self.send_with(&PAUSES).await;
             // A turn without spans says nothing about the collector.
             if let Some(status) = status.as_ref().filter(|_| sent != Ok(0)) {

@@ -110,7 +110,7 @@ impl Vault {
             if let Err(why) = renewed {
                 tracing::warn!(why, "the gateway is not logged in to Vault");
             }
-            self.clock.sleep(tuning::VAULT_LOOK_EVERY).await;
+            self.clock.tick(tuning::VAULT_LOOK_EVERY).await;
         }
     }
 

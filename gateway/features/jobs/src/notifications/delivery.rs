@@ -110,8 +110,15 @@ impl<'a> Delivery<'a> {
 
     /// Waits, but not longer than until the gateway stops, or the target has taken a test message.
     async fn rest(&mut self, pause: Duration) {
+        let clock = &self.channel.clock;
+        // Only an entry can bring the next event. All other pauses are for deliveries that are not finished.
+        let timer = if pause == tuning::NOTIFY_EVERY {
+            clock.next_round(pause)
+        } else {
+            clock.sleep(pause)
+        };
         tokio::select! {
-            () = self.channel.clock.sleep(pause) => {}
+            () = timer => {}
             () = stopped(&mut self.stop) => {}
             () = self.channel.works.notified() => self.failures = 0,
         }
