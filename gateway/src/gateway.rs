@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -173,7 +173,7 @@ fn admin_state(
         receipts,
         content_survey: cairn_admin::ContentSurvey::default(),
         history: Arc::clone(&metrics.history),
-        certificate_warning: std::sync::Mutex::default(),
+        certificate_warning: Mutex::default(),
         trace_listeners: cairn_admin::TraceListeners::default(),
         reset: OnceLock::new(),
     }
@@ -445,8 +445,22 @@ impl Gateway {
         }
     }
 
-    /// Updates the metrics of the cluster regularly, from the status of a metadata replica.
+    /// Updates the metrics of the cluster, and adds to the history of the load, which has no gaps in an idle process.
     async fn watch_status(&self) {
+        let (inner, last_owed) = (self.inner.as_ref(), Mutex::default());
+        let sample = async {
+            loop {
+                let now = Timestamp::from_millis(inner.clock.wall());
+                let owed = *cairn_world::lock(&last_owed);
+                inner.metrics.sample(now, inner.service.transferred(), owed);
+                inner.clock.tick(tuning::STATUS_EVERY).await;
+            }
+        };
+        tokio::join!(self.show_status(&last_owed), sample);
+    }
+
+    /// Reads the status of a metadata replica regularly. `last_owed` gets the number of chunks that wait for repair.
+    async fn show_status(&self, last_owed: &Mutex<Option<u64>>) {
         let AppState {
             service,
             metrics,
@@ -481,9 +495,8 @@ impl Gateway {
                 None
             };
             metrics.show_repair(cluster.as_ref());
-            let now = Timestamp::from_millis(clock.wall());
-            metrics.sample(now, service.transferred(), owed);
-            clock.tick(tuning::STATUS_EVERY).await;
+            *cairn_world::lock(last_owed) = owed;
+            clock.next_round(tuning::STATUS_EVERY).await;
         }
     }
 

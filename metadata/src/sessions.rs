@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_model::format_version::gateway_level;
 use cairn_model::limits;
 use cairn_wire::metadata::SessionsAnswer;
+use cairn_world::idle::IDLE_ROUND;
 use cairn_world::lock;
 
 #[derive(Clone, Copy, Debug)]
@@ -55,9 +56,9 @@ impl Sessions {
         sessions.open.iter().filter(is_silent).copied().collect()
     }
 
-    /// Whether a session has been silent for half of the time after which it expires.
+    /// Whether a silent session could expire before the next round of an idle process.
     pub(crate) fn is_any_overdue(&self, now: Duration) -> bool {
-        let limit = Duration::from_secs(limits::SESSION_EXPIRY_SECS) / 2;
+        let limit = Duration::from_secs(limits::SESSION_EXPIRY_SECS).saturating_sub(IDLE_ROUND);
         let known = self.known();
         known.values().any(|known| now > known.called + limit)
     }

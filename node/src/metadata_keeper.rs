@@ -28,7 +28,7 @@ use cairn_metadata::raft::{Impairment, RaftHost};
 use cairn_model::limits;
 use cairn_world::real::io_errors;
 use cairn_world::{Clock, Fault, FaultSource, Space, lock};
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::Fatal;
@@ -146,13 +146,7 @@ impl MetadataKeeper {
         // A disk that hangs can block every thread of the process's runtime, and its timers with them.
         let failure = on_thread(move || {
             let own = Builder::new_current_thread().enable_time().build().ok()?;
-            let failure = own.block_on(async {
-                tokio::select! {
-                    biased;
-                    _ = dropped => None,
-                    failure = keeper.keep(runtime) => Some(failure),
-                }
-            });
+            let failure = keeper.keep(&own, runtime, dropped);
             own.shutdown_background();
             failure
         });
@@ -200,15 +194,33 @@ impl MetadataKeeper {
         }
     }
 
-    async fn keep(&self, runtime: Handle) -> Fatal {
+    /// Runs rounds on the runtime `own` until the sender of `dropped` is dropped, or the metadata fails.
+    fn keep(
+        &self,
+        own: &Runtime,
+        runtime: Handle,
+        mut dropped: oneshot::Receiver<()>,
+    ) -> Option<Fatal> {
         let mut rounds = self.first_rounds(runtime);
         loop {
-            if let Err(failure) = rounds.round().await {
+            let outcome = own.block_on(async {
+                tokio::select! {
+                    biased;
+                    _ = &mut dropped => None,
+                    outcome = rounds.round() => Some(outcome),
+                }
+            });
+            if let Err(failure) = outcome? {
                 let source = self.mirror().source;
                 *lock(&self.faults) = vec![faults::failed_for_good(&source, &failure)];
-                return failure;
+                return Some(failure);
             }
-            self.clock().sleep(ROUND).await;
+            // A timer of the runtime wakes this thread three times. Only a suspended host has tasks that need it.
+            if own.metrics().num_alive_tasks() == 0 {
+                std::thread::sleep(ROUND);
+            } else {
+                own.block_on(self.clock().sleep(ROUND));
+            }
         }
     }
 

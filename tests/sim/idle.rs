@@ -148,7 +148,7 @@ impl Store {
     }
 }
 
-/// About 40 loops have two rounds each, and six loops that watch for faults tick together. One loop that polls every second
+/// About 40 loops have one round each, and six loops that watch for faults tick together. One loop that polls every second
 /// would exceed the limit.
 #[tokio::test(start_paused = true)]
 async fn an_idle_minute_has_few_timers_although_monitors_ask() {

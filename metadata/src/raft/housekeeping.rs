@@ -69,6 +69,8 @@ impl Housekeeper {
         loop {
             tokio::select! {
                 () = self.clock.next_round(HOUSEKEEPING_EVERY) => {}
+                // After the last entry, the sync and the checkpoints that give space back are still due.
+                () = self.clock.sleep(COMPARE_SPACE_EVERY) => {}
                 _ = self.stop.changed() => return,
             }
             if *self.stop.borrow() {

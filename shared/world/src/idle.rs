@@ -4,11 +4,11 @@
 //!   a request, a log entry, a fault, unfinished work ──> note_activity ──> active for 5 s
 //!
 //!   next_round(interval)   active: the next multiple of the interval
-//!                          idle:   the same after the next activity, or else the next multiple of 30 s
+//!                          idle:   the same after the next activity, or else the next full minute
 //!   tick(interval)         always the next multiple of the interval
 //! ```
 //!
-//! Timers that end at the same multiples share a wake-up. The round after 30 seconds serves deadlines that are hours or days
+//! Timers that end at the same multiples share a wake-up. The round of each minute serves deadlines that are hours or days
 //! away, such as the expiry of a lease. A loop with an earlier deadline notes activity until then.
 
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::clock::{Clock, Sleep, WallMillis};
 /// How long a process stays active after its last activity.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 /// The interval of the rounds of an idle process.
-pub const IDLE_ROUND: Duration = Duration::from_secs(30);
+pub const IDLE_ROUND: Duration = Duration::from_secs(60);
 /// Activity is recorded at most this often, so that busy threads only read the shared value.
 const RECORDED_EVERY_MS: u64 = 250;
 
@@ -138,9 +138,9 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_loop_has_a_round_every_30_seconds() {
+    fn an_idle_loop_has_a_round_every_minute() {
         let found = rounds(|clock| clock.next_round(4 * SECOND), &[]);
-        assert_eq!(found, [4_000, 8_000, 30_000, 60_000, 90_000]);
+        assert_eq!(found, [4_000, 8_000, 60_000]);
     }
 
     #[test]

@@ -41,7 +41,12 @@ impl Backups {
                 }
             }
             task.end_with(&self.start_due(jobs).await);
-            self.service.clock.next_round(tuning::SCHEDULES_EVERY).await;
+            let clock = &self.service.clock;
+            if watched.is_empty() {
+                clock.next_round(tuning::SCHEDULES_EVERY).await;
+            } else {
+                clock.tick(tuning::SCHEDULES_EVERY).await;
+            }
         }
     }
 
