@@ -10,6 +10,7 @@ use std::time::Duration;
 use cairn_api::cluster::{Cluster, ClusterOverview};
 use cairn_api::replication::{RuleReport, RuleReports};
 use cairn_api::sites::{PeerReport, Report};
+use cairn_api::states::{DiskLeaving, HealthState};
 use cairn_api::status::{
     LESS_TOLERANT, Problem, ProblemKind, REMOVED_MEMBER, Severity, StoreStatus, sentence,
 };
@@ -187,16 +188,16 @@ impl StatusReport {
                 .overview
                 .iter()
                 .flat_map(|overview| &overview.cluster.disks)
-                .any(|disk| disk.leaving.as_deref() == Some("lost") && disk.partitions > 0);
-        let problem = match self.health.status.as_deref() {
+                .any(|disk| disk.leaving == Some(DiskLeaving::Lost) && disk.partitions > 0);
+        let problem = match &self.health.status {
             _ if !self.health.members.is_empty() => Some(Problem::new(
                 Severity::Critical,
                 "No quorum",
                 sentence(&without_majority(&self.health.members).to_string()),
             )),
-            Some("ok") => None,
-            Some("degraded") if is_explained => None,
-            Some("degraded") if self.is_degraded_by_move() => {
+            Some(HealthState::Ok) => None,
+            Some(HealthState::Degraded) if is_explained => None,
+            Some(HealthState::Degraded) if self.is_degraded_by_move() => {
                 let is_noted = self
                     .problems
                     .iter()
@@ -209,20 +210,20 @@ impl StatusReport {
                     )
                 })
             }
-            Some("degraded") => Some(Problem::new(
+            Some(HealthState::Degraded) => Some(Problem::new(
                 Severity::Warning,
                 "The store is degraded",
                 reason,
             )),
-            Some("read-only") => Some(refusal(reason)),
+            Some(HealthState::ReadOnly) => Some(refusal(reason)),
             _ => Some(Problem::new(
                 Severity::Critical,
                 "This server is not ready",
                 reason,
             )),
         };
-        let also_refused = match (self.health.status.as_deref(), &self.health.write_error) {
-            (Some("degraded"), Some(why)) => Some(refusal(explain(why))),
+        let also_refused = match (&self.health.status, &self.health.write_error) {
+            (Some(HealthState::Degraded), Some(why)) => Some(refusal(explain(why))),
             _ => None,
         };
         for problem in problem.into_iter().chain(also_refused) {
@@ -252,7 +253,7 @@ impl StatusReport {
     }
 
     fn refuses_writes(&self) -> bool {
-        self.health.status.as_deref() == Some("read-only") || self.health.write_error.is_some()
+        self.health.status == Some(HealthState::ReadOnly) || self.health.write_error.is_some()
     }
 
     fn is_less_tolerant(&self) -> bool {

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
+use cairn_api::states::HealthState;
 use cairn_data::ack::AckRule;
 use cairn_model::{DiskId, limits};
 use cairn_placement::Writable;
@@ -212,7 +213,10 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
     leader.lacks_voter |= inner.has_rejoining_voter();
     let (code, (status, reason)) = match judged.reads.clone().and(ready) {
         Ok(()) => (StatusCode::OK, summary::status(&judged, &leader)),
-        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, ("unavailable", Some(why))),
+        Err(why) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            (HealthState::Unavailable, Some(why)),
+        ),
     };
     let mut summary = json!({
         "status": status,

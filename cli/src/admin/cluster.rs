@@ -7,6 +7,7 @@ use cairn_api::cluster::{
     Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, DiskDeparture, DiskKindSetting,
     Node, NodeLoss,
 };
+use cairn_api::states::{BuildState, DiskRollback, DiskTrouble, HealthState};
 use cairn_placement::amounts::size;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ use crate::{Fatal, console, status};
 /// The state of a gateway, as its health check shows it.
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Health {
-    pub(crate) status: Option<String>,
+    pub(crate) status: Option<HealthState>,
     pub(crate) reason: Option<String>,
     /// Why writes fail.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -65,7 +66,7 @@ fn describe(client: &Client) -> Result<String, Fatal> {
     let answer = client.call("GET", "/v1/cluster", Vec::new());
     answer.map_err(|error| {
         let Health { status, reason, .. } = health(client);
-        match reason.filter(|_| status.as_deref() == Some("unavailable")) {
+        match reason.filter(|_| status == Some(HealthState::Unavailable)) {
             Some(reason) => Fatal::new(error.to_string().trim_end_matches('.'), printable(&reason)),
             None => error,
         }
@@ -334,7 +335,7 @@ fn roles(node: &Node) -> String {
 /// Why deletion is frozen, if it is.
 fn deletion_line(cluster: &Cluster) -> Option<String> {
     let generation = cluster.frozen_since?;
-    let is_ahead = |disk: &Disk| disk.rollback.as_deref() == Some("ahead");
+    let is_ahead = |disk: &Disk| disk.rollback == Some(DiskRollback::Ahead);
     Some(if cluster.disks.iter().any(is_ahead) {
         "deletion\tfrozen until an operator has decided, because the metadata is older than a disk"
             .to_owned()
@@ -387,11 +388,11 @@ fn version(build: Option<&Build>) -> String {
         let commit = build.commit.as_deref().unwrap_or("unknown commit");
         return printable(&format!("{version} ({commit})"));
     }
-    let reason = match build.state.as_str() {
-        "unreported" => UNREPORTED,
-        "away" => "version unknown: the process is away",
-        "unknown" => "version unknown: a metadata node of 0.1.0 or older answered",
-        _ => "version unknown",
+    let reason = match build.state {
+        BuildState::Unreported => UNREPORTED,
+        BuildState::Away => "version unknown: the process is away",
+        BuildState::Unknown => "version unknown: a metadata node of 0.1.0 or older answered",
+        BuildState::Reported | BuildState::Unrecognized(_) => "version unknown",
     };
     reason.to_owned()
 }
@@ -404,10 +405,14 @@ fn word(text: &Option<String>) -> String {
 fn disk_line(cluster: &Cluster, disk: &Disk) -> String {
     let node = cluster.nodes.iter().find(|node| node.id == disk.node);
     let silent = node.and_then(|node| node.silent_ms);
-    let state = match (disk.leaving.as_deref(), disk.ready) {
-        (Some(leaving), _) => leaving.to_owned(),
-        (None, Some(true)) => disk.rollback.as_deref().unwrap_or("ready").to_owned(),
-        (None, Some(false)) if disk.condition.as_deref() == Some("unresponsive") => {
+    let state = match (&disk.leaving, disk.ready) {
+        (Some(leaving), _) => leaving.to_string(),
+        (None, Some(true)) => disk
+            .rollback
+            .as_ref()
+            .map_or("ready", DiskRollback::name)
+            .to_owned(),
+        (None, Some(false)) if disk.condition == Some(DiskTrouble::Unresponsive) => {
             "unresponsive".to_owned()
         }
         (None, Some(false)) => "failed".to_owned(),

@@ -3,6 +3,7 @@
 use cairn_api::caller::Caller;
 use cairn_api::imports::{Omission, OtherBuckets, OtherStore};
 use cairn_api::jobs::{Job, JobList, NewJob};
+use cairn_api::states::JobState;
 use cairn_gateway::MINIO_VOLUME;
 use cairn_node::text;
 use serde_json::{Value, json};
@@ -115,7 +116,7 @@ fn copy(importer: &Importer<'_>) -> Result<(), Fatal> {
 fn is_stranded(job: &Job, caller: Option<&str>) -> bool {
     let is_foreign = caller.is_some() && job.submitter.as_deref() != caller;
     is_live(job)
-        && matches!(job.status.as_str(), "paused" | "resting")
+        && matches!(job.status, JobState::Paused | JobState::Resting)
         && (job.problem.is_some() || is_foreign)
 }
 
@@ -245,7 +246,7 @@ impl Importer<'_> {
             job.kind == kind && is_of_use && ["from", "bucket", "to", "prefix"].iter().all(agrees)
         };
         if let Some(job) = self.earlier.iter().find(is_same) {
-            if matches!(job.status.as_str(), "pausing" | "paused") || job.problem.is_some() {
+            if matches!(job.status, JobState::Pausing | JobState::Paused) || job.problem.is_some() {
                 warn_of_old_keys(job);
             }
             return Ok(job.clone());
@@ -322,7 +323,7 @@ mod tests {
             (false, "paused", Some("denied"), Some("root"), false),
         ] {
             let job = Job {
-                status: status.to_owned(),
+                status: JobState::named(status),
                 submitter: Some("app".to_owned()),
                 specification: json!({ "live": live }),
                 problem: problem.map(str::to_owned),

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use cairn_api::imports::{FoundOmissions, Omission, OmissionKind};
 use cairn_api::jobs::Job;
+use cairn_api::states::JobState;
 
 use self::failures::Differences;
 use self::page::{Outcome, Page};
@@ -186,9 +187,9 @@ impl Move<'_> {
             differences = Differences::read(self.importer.client.download(&path)?)?;
         }
         let outcome = &mut bucket.outcome;
-        if job.status != "done" {
+        if job.status != JobState::Done {
             let problem = job.problem.clone();
-            let problem = problem.unwrap_or_else(|| job.status.clone());
+            let problem = problem.unwrap_or_else(|| job.status.to_string());
             outcome.problems.push(format!("{}: {problem}", job.name));
         }
         if job.kind == "import" {
@@ -201,7 +202,7 @@ impl Move<'_> {
             bucket.stage = Stage::Waiting;
             return Ok(());
         }
-        outcome.is_compared = job.status == "done";
+        outcome.is_compared = job.status == JobState::Done;
         outcome.comparison.clone_from(&job.name);
         outcome.same = job.objects;
         outcome.same_bytes = job.bytes;

@@ -6,6 +6,7 @@ mod text;
 mod waiting;
 
 use cairn_api::jobs::{Job, JobList, NewJob, ReportDestination};
+use cairn_api::states::JobState;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
@@ -209,7 +210,7 @@ fn conclude(client: &Client, job: &Job) -> Result<(), Fatal> {
         }
     }
     report::explain(client, job);
-    if job.status == "done" && job.failures == 0 {
+    if job.status == JobState::Done && job.failures == 0 {
         Ok(())
     } else {
         Err(Fatal::new(&job.name, text::result(job)))

@@ -2,6 +2,7 @@
 
 use cairn_api::imports::{AcceptedOmissions, FoundOmissions, Omission, OmissionKind, OmissionList};
 use cairn_api::jobs::Job;
+use cairn_api::states::JobState;
 use serde_json::json;
 
 use super::{Client, printable};
@@ -101,7 +102,7 @@ pub(super) fn unlisted(job: &str, failures: u64, entries: &[Omission]) -> Option
 pub(super) fn follow(client: &Client, name: &str) -> Result<(), Fatal> {
     let ended = super::jobs::follow(client, name);
     let job: Job = client.fetch(&format!("/v1/jobs/{}", super::usage::encoded(name)))?;
-    if job.status != "done" {
+    if job.status != JobState::Done {
         return ended;
     }
     let mut entries = fetch(client)?;

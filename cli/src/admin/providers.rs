@@ -7,6 +7,7 @@ use cairn_api::providers::{
     ClaimMapping, ClaimMappings, DeletedPersonalKey, NewClaimMapping, PersonalKey, PersonalKeys,
     Revocation, Revoked,
 };
+use cairn_api::states::PersonalKeyState;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{Client, printable};
@@ -131,12 +132,12 @@ fn explain_name(client: &Client, revoked: &Revoked, before: &[PersonalKey]) -> R
     }
     let was_active = |key: &PersonalKey| {
         let mut before = before.iter();
-        before.any(|old| old.access_key == key.access_key && old.status == "active")
+        before.any(|old| old.access_key == key.access_key && old.status == PersonalKeyState::Active)
     };
     let after = keys(client)?.keys;
     let stopped = after
         .iter()
-        .filter(|key| key.status == "suspended" && was_active(key));
+        .filter(|key| key.status == PersonalKeyState::Suspended && was_active(key));
     for subject in stopped
         .map(|key| &key.person.subject)
         .collect::<BTreeSet<_>>()
@@ -201,7 +202,7 @@ fn print_keys(keys: &[PersonalKey]) {
         let policies = key.policies.join(",");
         let cells = [
             &key.access_key,
-            &key.status,
+            key.status.name(),
             &key.expires,
             name,
             subject,

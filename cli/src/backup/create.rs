@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 
 use cairn_api::backups::{Details, NewBackup, Phase, PruneRequest, Pruned, TargetChoice};
 use cairn_api::jobs::Job;
+use cairn_api::states::JobState;
 use cairn_archive::Target;
 use cairn_node::text;
 use cairn_objects::Timestamp;
@@ -179,12 +180,12 @@ fn follow(
     ));
     let job = jobs::wait(client, name, progress)?;
     console::report(&job, print_result);
-    let why = match (job.status.as_str(), &job.problem) {
-        ("done", _) => return Ok(()),
-        ("failed", Some(problem)) => {
+    let why = match (&job.status, &job.problem) {
+        (JobState::Done, _) => return Ok(()),
+        (JobState::Failed, Some(problem)) => {
             printable(problem.strip_prefix("InvalidRequest: ").unwrap_or(problem))
         }
-        (status, _) => status.to_owned(),
+        (status, _) => status.to_string(),
     };
     Err(Fatal::new(name, why))
 }
@@ -194,8 +195,8 @@ fn details(job: &Job) -> Details {
 }
 
 fn progress(job: &Job) -> String {
-    if job.status != "running" {
-        return job.status.clone();
+    if job.status != JobState::Running {
+        return job.status.to_string();
     }
     if let Some(problem) = &job.problem {
         return printable(problem);

@@ -3,6 +3,7 @@
 use cairn_api::backups::{
     BackupFailure, BackupSchedule, BackupStatus, BackupTargetStatus, Details, Phase, RunningBackup,
 };
+use cairn_api::states::JobState;
 use cairn_placement::amounts::{duration, rate, size};
 
 use crate::Fatal;
@@ -139,7 +140,7 @@ fn schedule_text(schedule: &BackupSchedule) -> String {
 
 fn running_text(running: &RunningBackup) -> String {
     let mut parts = vec![format!("job {} {}", running.job, running.status)];
-    if running.status == "running" {
+    if running.status == JobState::Running {
         parts.push(doing(&running.details));
     }
     let held = running.hold_seconds.map(duration);

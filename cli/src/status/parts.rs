@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cairn_api::cluster::{Cluster, Disk, Node};
 use cairn_api::names::PartNames;
+use cairn_api::states::{DiskLeaving, DiskRollback, DiskTrouble};
 use cairn_placement::amounts::size;
 
 use super::screen::{Detail, Screen, ScreenLine};
@@ -166,11 +167,12 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
 }
 
 pub(crate) fn disk_state(disk: &Disk) -> &str {
-    match (disk.leaving.as_deref(), disk.ready) {
-        (Some(state @ ("lost" | "emptied")), _) | (Some(state), Some(true)) => state,
+    match (&disk.leaving, disk.ready) {
+        (Some(state @ (DiskLeaving::Lost | DiskLeaving::Emptied)), _)
+        | (Some(state), Some(true)) => state.name(),
         (None, Some(true)) if disk.free == Some(0) => "full",
-        (None, Some(true)) => disk.rollback.as_deref().unwrap_or(ONLINE),
-        (_, Some(false)) if disk.condition.as_deref() == Some("unresponsive") => "unresponsive",
+        (None, Some(true)) => disk.rollback.as_ref().map_or(ONLINE, DiskRollback::name),
+        (_, Some(false)) if disk.condition == Some(DiskTrouble::Unresponsive) => "unresponsive",
         (_, Some(false)) if disk.directory.is_some() => "failed",
         (_, Some(false) | None) => "offline",
     }

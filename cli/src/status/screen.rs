@@ -2,6 +2,7 @@
 
 use cairn_api::backups::BackupTargetStatus;
 use cairn_api::cluster::ClusterOverview;
+use cairn_api::states::HealthState;
 use cairn_api::status::{Problem, Severity};
 use cairn_placement::amounts::{duration, size};
 use textwrap::{Options, WordSplitter};
@@ -209,7 +210,7 @@ fn last_backup(target: &BackupTargetStatus) -> String {
             format!(
                 "; job {} is {}",
                 job.job,
-                console::standard_term(&job.status)
+                console::standard_term(job.status.name())
             )
         })
         .unwrap_or_default();
@@ -219,13 +220,13 @@ fn last_backup(target: &BackupTargetStatus) -> String {
 fn verdict(report: &StatusReport) -> (Tone, String) {
     let cluster = report.overview.as_ref().map(|overview| &overview.cluster);
     let lost = cluster.and_then(|cluster| cluster.repair.as_ref()?.lost_bytes);
-    let (tone, word) = match report.health.status.as_deref() {
+    let (tone, word) = match &report.health.status {
         _ if lost > Some(0) => (Tone::Bad, "Data loss"),
-        Some("ok") if cluster.is_none() => (Tone::Warning, "Online"),
-        Some("ok") if report.needs_attention() => (Tone::Warning, "Needs attention"),
-        Some("ok") => (Tone::Good, "Healthy"),
-        Some("degraded") => (Tone::Warning, "Degraded"),
-        Some("read-only") => (Tone::Bad, "Read-only"),
+        Some(HealthState::Ok) if cluster.is_none() => (Tone::Warning, "Online"),
+        Some(HealthState::Ok) if report.needs_attention() => (Tone::Warning, "Needs attention"),
+        Some(HealthState::Ok) => (Tone::Good, "Healthy"),
+        Some(HealthState::Degraded) => (Tone::Warning, "Degraded"),
+        Some(HealthState::ReadOnly) => (Tone::Bad, "Read-only"),
         None if report
             .problems
             .iter()

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use cairn_api::states::HealthState;
 use cairn_api::status::LESS_TOLERANT;
 use cairn_model::{DiskId, limits};
 use cairn_service::cluster::RepairInfo;
@@ -78,8 +79,8 @@ impl LeaderReport {
 pub(super) fn status(
     judged: &Judged,
     leader: &LeaderReport,
-) -> (&'static str, Option<Cow<'static, str>>) {
-    let degraded = |why: &'static str| ("degraded", Some(why.into()));
+) -> (HealthState, Option<Cow<'static, str>>) {
+    let degraded = |why: &'static str| (HealthState::Degraded, Some(why.into()));
     // The leader knows where the data is, and the gateway only where it could be.
     let is_counted = judged.away.is_subset(&leader.counted_away);
     if leader.has_damaged_rows {
@@ -91,7 +92,7 @@ pub(super) fn status(
     } else if leader.least_spare.is_some_and(i32::is_negative) {
         degraded(DATA_UNREADABLE)
     } else if let Err(why) = &judged.writes {
-        ("read-only", Some(why.clone()))
+        (HealthState::ReadOnly, Some(why.clone()))
     } else if judged.is_cut_off {
         degraded(CUT_OFF)
     } else if leader.has_faults {
@@ -99,7 +100,7 @@ pub(super) fn status(
     } else if leader.least_spare.is_some() || leader.lacks_voter || !judged.away.is_empty() {
         degraded(LESS_TOLERANT)
     } else {
-        ("ok", None)
+        (HealthState::Ok, None)
     }
 }
 

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::states::JobState;
+
 /// Starts a backup.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -190,7 +192,8 @@ pub struct RunningBackup {
     /// The name of the job.
     pub job: String,
     /// The status of the job.
-    pub status: String,
+    #[schema(value_type = String)]
+    pub status: JobState,
     /// The progress.
     pub details: Details,
     /// The bytes that were written to the target.

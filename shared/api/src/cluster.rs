@@ -5,6 +5,7 @@ use utoipa::ToSchema;
 
 use crate::backups::BackupStatus;
 use crate::repair::Repair;
+use crate::states::{BuildState, DiskLeaving, DiskRollback, DiskTrouble, ProcessState};
 
 /// The cluster, with the state of its backups and sites.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -125,7 +126,8 @@ pub struct Node {
 pub struct Process {
     /// `reported`, or `unknown` if the other fields are null: the process is offline, or the process or the responding
     /// metadata node runs 0.2.0 or older.
-    pub state: String,
+    #[schema(value_type = String)]
+    pub state: ProcessState,
     /// When the process started, in milliseconds since 1970.
     pub started_ms: Option<u64>,
     /// User and system CPU time since the start.
@@ -143,7 +145,8 @@ pub struct Process {
 pub struct Build {
     /// `reported` if there is a version. Otherwise `unreported` if the process runs 0.1.0 or older, `away` if it has been
     /// unresponsive for 10 seconds, or `unknown` if the responding metadata node runs 0.1.0 or older.
-    pub state: String,
+    #[schema(value_type = String)]
+    pub state: BuildState,
     /// The version.
     pub version: Option<String>,
     /// The commit, if the program knows it.
@@ -164,14 +167,17 @@ pub struct Disk {
     /// The partitions that have a slot on the disk, or that move one there.
     pub partitions: usize,
     /// `leaving` while the disk drains, then `emptied`; or `lost`.
-    pub leaving: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub leaving: Option<DiskLeaving>,
     /// Whether the disk is in use. Null if its node is unresponsive.
     pub ready: Option<bool>,
     /// `unresponsive` if the disk hangs or is slow, `filled` if other files have taken its space, and `left-out` if its
     /// directory could not be opened.
-    pub condition: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub condition: Option<DiskTrouble>,
     /// `stale` while a disk is rechecked after a rollback, and `ahead` if the metadata is older than the disk.
-    pub rollback: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub rollback: Option<DiskRollback>,
     /// The free bytes of its file system.
     pub free: Option<u64>,
     /// The size of its file system.

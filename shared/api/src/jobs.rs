@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::states::JobState;
+
 /// Submits a job.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -41,7 +43,8 @@ pub struct Job {
     /// The kind.
     pub kind: String,
     /// `waiting`, `running`, `resting`, `pausing`, `paused`, `cancelled`, `done` or `failed`.
-    pub status: String,
+    #[schema(value_type = String)]
+    pub status: JobState,
     /// The bucket that the job works on, if there is one. For a copy or a fork, this is the source.
     #[serde(default)]
     pub bucket: Option<String>,

@@ -32,6 +32,7 @@ pub mod replication;
 pub mod restore;
 pub mod sites;
 pub mod space;
+pub mod states;
 pub mod status;
 pub mod trace;
 pub mod typed;

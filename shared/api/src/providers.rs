@@ -5,6 +5,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::caller::Person;
+use crate::states::PersonalKeyState;
 
 /// Lets a claim of a provider name policies.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -95,7 +96,8 @@ pub struct PersonalKey {
     /// Whether a policy of the key limits those policies.
     pub has_own_policy: bool,
     /// `active`, `inactive`, `suspended` or `expired`.
-    pub status: String,
+    #[schema(value_type = String)]
+    pub status: PersonalKeyState,
     /// When the key was created.
     pub created: String,
     /// When the key expires.

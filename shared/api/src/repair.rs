@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::states::RebuildState;
+
 /// The redundancy of the data, and the work that is left.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Repair {
@@ -110,7 +112,8 @@ pub struct OfflineDisk {
     pub away_seconds: u64,
     /// `unknown`, `waiting`, `emptying`, `emptied`, `switched_off`, `maintenance`, `several_domains`, `too_few_domains`,
     /// `no_room`, `restore` or `old_level`.
-    pub remedy: String,
+    #[schema(value_type = String)]
+    pub remedy: RebuildState,
     /// With the remedy `waiting`: when the rebuild begins.
     pub begins_in_seconds: Option<u64>,
     /// With the remedy `no_room`: the free space that the other disks lack.

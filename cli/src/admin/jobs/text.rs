@@ -1,6 +1,7 @@
 //! Jobs and background tasks as text.
 
 use cairn_api::jobs::{Job, Task};
+use cairn_api::states::JobState;
 use cairn_placement::amounts::{duration, rate, size};
 use serde_json::Value;
 
@@ -43,7 +44,7 @@ pub(crate) fn progress(job: &Job) -> String {
             size(bytes),
             console::either("remaining", "to go")
         )];
-        if job.status == "running" && bytes > 0 {
+        if job.status == JobState::Running && bytes > 0 {
             parts.push(rate(job.bytes_per_second as u64));
         }
         let end = job.seconds_left.map(duration);
@@ -158,7 +159,7 @@ pub(super) fn lines(job: &Job, reader: Reader) -> Vec<String> {
             .map(|value| format!("{name}\t{}", printable(value)))
     };
     let is_stalled = job.problem.is_some() && job.objects_per_second + job.bytes_per_second <= 0.0;
-    let rate = (job.status == "running" && !is_stalled).then(|| {
+    let rate = (job.status == JobState::Running && !is_stalled).then(|| {
         format!(
             "rate\t{} objects/s, {}",
             job.objects_per_second,
@@ -195,7 +196,7 @@ pub(super) fn lines(job: &Job, reader: Reader) -> Vec<String> {
         Some(format!("kind\t{}", job.kind)),
         Some(format!(
             "status\t{}",
-            console::either(console::standard_term(&job.status), &job.status)
+            console::either(console::standard_term(job.status.name()), job.status.name())
         )),
         text("gateway", &job.gateway),
         text("submitter", &job.submitter),

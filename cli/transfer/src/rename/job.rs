@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_api::jobs::{Job, NewJob};
+use cairn_api::states::JobState;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
@@ -27,7 +28,7 @@ pub(super) fn new_name() -> String {
 fn state(job: &Job) -> String {
     match &job.problem {
         Some(problem) => format!("{} ({problem})", job.status),
-        None => job.status.clone(),
+        None => job.status.to_string(),
     }
 }
 
@@ -88,8 +89,8 @@ impl MoveOrder<'_> {
         if job.undercounted {
             output.note(&format!("{name} was interrupted, and may have moved and replaced more objects than it has counted"));
         }
-        let problem =
-            (job.status != "done").then(|| format!("the job {name} has ended as {}", state(&job)));
+        let problem = (job.status != JobState::Done)
+            .then(|| format!("the job {name} has ended as {}", state(&job)));
         Ok(MovedFolder {
             objects: job.objects,
             bytes: job.bytes,
@@ -116,7 +117,7 @@ impl MoveOrder<'_> {
             if job.ended.is_some() {
                 return Ok(job);
             }
-            let is_paused = job.status == "paused";
+            let is_paused = job.status == JobState::Paused;
             if is_paused && !was_paused {
                 output.note(&format!(
                     "the job is paused until `cairn admin job resume {name}`"

@@ -6,6 +6,7 @@ use cairn_api::backups::BackupTargetStatus;
 use cairn_api::cluster::{Cluster, ClusterFault, ClusterOverview, Disk, Node};
 use cairn_api::names::PartNames;
 pub(crate) use cairn_api::shell_word;
+use cairn_api::states::{DiskLeaving, DiskRollback, DiskTrouble, JobState, RebuildState};
 use cairn_api::status::Severity::{Critical, Notice, Warning};
 use cairn_api::status::{Problem, ProblemKind, sentence};
 use cairn_placement::Survival;
@@ -72,9 +73,9 @@ impl NamedCluster<'_> {
         offline
             .filter(|disk| disk.disk == id || disk.node.as_deref() == Some(id))
             // A disk without data has no obstacle, and so does not speak for its machine.
-            .min_by_key(|disk| matches!(disk.remedy.as_str(), "waiting" | "emptied"))
+            .min_by_key(|disk| matches!(disk.remedy, RebuildState::Waiting | RebuildState::Emptied))
             .map(|disk| {
-                let ends_by_itself = disk.lost && disk.remedy == "emptying";
+                let ends_by_itself = disk.lost && disk.remedy == RebuildState::Emptying;
                 paragraph(&[
                     &sentence(&disk.explanation),
                     if ends_by_itself {
@@ -165,9 +166,9 @@ impl NamedCluster<'_> {
             return None;
         }
         let (name, argument) = (self.names.get(&disk.id), self.names.argument(&disk.id));
-        let state = match (disk.leaving.as_deref(), disk.ready) {
-            (Some("lost"), _) if disk.partitions == 0 => return None,
-            (Some("lost"), _) => {
+        let state = match (&disk.leaving, disk.ready) {
+            (Some(DiskLeaving::Lost), _) if disk.partitions == 0 => return None,
+            (Some(DiskLeaving::Lost), _) => {
                 let text = paragraph(&[
                     &self.rebuild(&disk.id),
                     &self.metadata_fault(&disk.node, disk.path()),
@@ -178,7 +179,7 @@ impl NamedCluster<'_> {
                     text,
                 ));
             }
-            (Some("emptied"), _) => {
+            (Some(DiskLeaving::Emptied), _) => {
                 let problem = ProblemKind::DiskDrained.problem(
                     Notice,
                     format!("Disk drained: {name}"),
@@ -186,7 +187,7 @@ impl NamedCluster<'_> {
                 );
                 return Some(problem.with_command(format!("cairn admin disk remove {argument}")));
             }
-            (_, Some(true)) if disk.rollback.as_deref() == Some("stale") => {
+            (_, Some(true)) if disk.rollback == Some(DiskRollback::Stale) => {
                 let text = "The disk has gone back in time, for example to a snapshot. It is being checked and repaired. No action is needed.";
                 return Some(ProblemKind::DiskStale.problem(
                     Warning,
@@ -195,7 +196,7 @@ impl NamedCluster<'_> {
                 ));
             }
             (_, Some(true)) => return None,
-            (_, Some(false)) if disk.condition.as_deref() == Some("unresponsive") => "hung or slow",
+            (_, Some(false)) if disk.condition == Some(DiskTrouble::Unresponsive) => "hung or slow",
             (_, Some(false)) if disk.directory.is_some() => "failed",
             (_, Some(false) | None) => "offline",
         };
@@ -242,19 +243,21 @@ impl NamedCluster<'_> {
     fn is_included(&self, fault: &ClusterFault) -> bool {
         let path = Some(fault.part.as_str());
         let is_metadata = fault.kind == "metadata-disk";
-        let has_problem = |disk: &Disk| match disk.leaving.as_deref() {
+        let has_problem = |disk: &Disk| match disk.leaving {
             _ if disk.ready != Some(false) || disk.node != fault.node || disk.path() != path => {
                 false
             }
-            Some("emptied") => false,
+            Some(DiskLeaving::Emptied) => false,
             // A lost disk is only a warning, which must not stand for metadata that is out of service.
-            Some("lost") => disk.partitions > 0 && (!is_metadata || lacks_only_copy(fault)),
+            Some(DiskLeaving::Lost) => {
+                disk.partitions > 0 && (!is_metadata || lacks_only_copy(fault))
+            }
             _ => true,
         };
         let is_under_lost_disk = |disk: &Disk| {
             disk.node == fault.node
                 && disk.path() == path
-                && disk.leaving.as_deref() == Some("lost")
+                && disk.leaving == Some(DiskLeaving::Lost)
                 && disk.partitions > 0
         };
         let has_shard_fault = is_metadata
@@ -318,7 +321,8 @@ impl NamedCluster<'_> {
     fn is_consequence(&self, warning: &str) -> bool {
         let cluster = self.cluster;
         let is_named = |disk: &Disk| {
-            let has_problem = disk.ready != Some(true) || disk.rollback.as_deref() == Some("stale");
+            let has_problem =
+                disk.ready != Some(true) || disk.rollback == Some(DiskRollback::Stale);
             has_problem && warning.contains(&disk.id)
         };
         let mut offline = cluster.repair.iter().flat_map(|repair| &repair.away);
@@ -327,7 +331,7 @@ impl NamedCluster<'_> {
             || (warning.starts_with("Nothing is balanced or released")
                 && cluster.frozen_since.is_some())
             || (warning.starts_with("No slot can move")
-                && offline.any(|disk| disk.remedy == "too_few_domains"))
+                && offline.any(|disk| disk.remedy == RebuildState::TooFewDomains))
     }
 
     fn of_repair(&self) -> Vec<Problem> {
@@ -479,7 +483,7 @@ fn of_store(overview: &ClusterOverview) -> Vec<Problem> {
         && cluster
             .disks
             .iter()
-            .all(|disk| disk.rollback.as_deref() != Some("ahead"))
+            .all(|disk| disk.rollback != Some(DiskRollback::Ahead))
     {
         let text = "It resumes once all disks have been checked. If a disk is permanently gone, declare it lost.";
         found.push(ProblemKind::CollectionPaused.problem(
@@ -558,7 +562,7 @@ fn of_backup(status: &BackupTargetStatus) -> Option<Problem> {
         (None, Some(running)) => {
             let state = format!("The job {} is {}.", running.job, running.status);
             let cause = sentence(running.problem.as_deref().unwrap_or_default());
-            let action = if running.status == "paused" {
+            let action = if running.status == JobState::Paused {
                 "resume"
             } else {
                 "show"

@@ -2,6 +2,7 @@
 
 use cairn_api::cluster::{Cluster, ClusterOverview, Disk};
 use cairn_api::names::PartNames;
+use cairn_api::states::DiskTrouble;
 use cairn_api::status::{Problem, ProblemKind, Severity};
 use cairn_placement::amounts::size;
 use cairn_service::cluster::ClusterInfo;
@@ -14,7 +15,7 @@ const ALMOST_FULL_DIVISOR: u64 = 10;
 
 /// Whether other files have taken the space of a disk. The problem of this module stands for the fault that its node reports.
 pub(crate) fn is_filled(disk: &Disk) -> bool {
-    disk.condition.as_deref() == Some("filled") && disk.leaving.is_none()
+    disk.condition == Some(DiskTrouble::Filled) && disk.leaving.is_none()
 }
 
 /// Returns the disks that are almost full, each after its free bytes and its size.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_api::states::JobState;
 use cairn_model::{DomainId, limits};
 use cairn_service::account_shares::Place;
 use futures_util::{StreamExt as _, stream};
@@ -111,7 +112,7 @@ struct JobWatch {
 impl JobWatch {
     /// Waits until the job has changed. Returns `None` after it has ended.
     async fn next(mut self) -> Result<Option<(Job, Self)>, Status> {
-        while !matches!(self.last.status.as_str(), "cancelled" | "done" | "failed") {
+        while !JobState::named(&self.last.status).has_ended() {
             self.sender.service.clock.sleep(LOOK_EVERY).await;
             if self.sender.host.is_stopping() {
                 return Err(reply::stopping());

@@ -4,6 +4,7 @@ use cairn_api::backups::{
     BackupFailure, BackupSchedule, BackupStatus, BackupTargetStatus, Details, LastBackup,
     RunningBackup,
 };
+use cairn_api::states::JobState;
 use cairn_boxed::boxed;
 use cairn_job_runner::{JobInfo, JobStatus, describe_unchecked};
 use cairn_objects::{S3Error, Timestamp};
@@ -42,7 +43,7 @@ fn running(job: JobInfo, now_ms: u64) -> RunningBackup {
     let details = details.unwrap_or_default();
     let seconds_since = |since_ms: u64| now_ms.saturating_sub(since_ms) / 1_000;
     RunningBackup {
-        status: job.status.name().to_owned(),
+        status: JobState::named(job.status.name()),
         bytes: job.bytes,
         hold_seconds: details.hold_since_ms.map(seconds_since),
         details,

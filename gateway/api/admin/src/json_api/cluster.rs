@@ -8,6 +8,7 @@ use cairn_api::cluster::{
     Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, MetadataAudit, Node, Process,
     Survival, Tolerance, UnusableSpace,
 };
+use cairn_api::states::{BuildState, DiskLeaving, DiskRollback, DiskTrouble, ProcessState};
 use cairn_api::status::StoreStatus;
 use cairn_identity::OperatorAction;
 use cairn_service::cluster::{
@@ -200,12 +201,12 @@ fn render_node(node: &NodeInfo) -> Node {
 
 fn render_process(usage: Option<ProcessUsage>) -> Process {
     let state = if usage.is_some() {
-        "reported"
+        ProcessState::Reported
     } else {
-        "unknown"
+        ProcessState::Unknown
     };
     Process {
-        state: state.to_owned(),
+        state,
         started_ms: usage.map(|usage| usage.started_ms),
         cpu_ms: usage.map(|usage| usage.cpu_ms),
         resident_bytes: usage.map(|usage| usage.resident_bytes),
@@ -217,13 +218,12 @@ fn render_process(usage: Option<ProcessUsage>) -> Process {
 fn render_build(build: &BuildInfo) -> Build {
     let (state, version, commit) = match build {
         BuildInfo::Reported { version, commit } => {
-            ("reported", Some(version.clone()), commit.clone())
+            (BuildState::Reported, Some(version.clone()), commit.clone())
         }
-        BuildInfo::Unreported => ("unreported", None, None),
-        BuildInfo::Away => ("away", None, None),
-        BuildInfo::Unknown => ("unknown", None, None),
+        BuildInfo::Unreported => (BuildState::Unreported, None, None),
+        BuildInfo::Away => (BuildState::Away, None, None),
+        BuildInfo::Unknown => (BuildState::Unknown, None, None),
     };
-    let state = state.to_owned();
     Build {
         state,
         version,
@@ -246,20 +246,20 @@ fn render_disk(disk: &DiskInfo) -> Disk {
         kind: Some(disk.kind.name().to_owned()),
         partitions: disk.partitions,
         leaving: disk.leaving.map(|leaving| match leaving {
-            Leaving::Moving => "leaving".to_owned(),
-            Leaving::Emptied => "emptied".to_owned(),
-            Leaving::Lost => "lost".to_owned(),
+            Leaving::Moving => DiskLeaving::Leaving,
+            Leaving::Emptied => DiskLeaving::Emptied,
+            Leaving::Lost => DiskLeaving::Lost,
         }),
         ready: disk.is_ready,
         condition: report.and_then(|report| match report.condition {
-            DiskCondition::Unresponsive => Some("unresponsive".to_owned()),
-            DiskCondition::Filled => Some("filled".to_owned()),
-            DiskCondition::LeftOut => Some("left-out".to_owned()),
+            DiskCondition::Unresponsive => Some(DiskTrouble::Unresponsive),
+            DiskCondition::Filled => Some(DiskTrouble::Filled),
+            DiskCondition::LeftOut => Some(DiskTrouble::LeftOut),
             DiskCondition::Normal | DiskCondition::ReadOnly => None,
         }),
         rollback: match disk.rollback {
-            Rollback::Stale => Some("stale".to_owned()),
-            Rollback::Ahead => Some("ahead".to_owned()),
+            Rollback::Stale => Some(DiskRollback::Stale),
+            Rollback::Ahead => Some(DiskRollback::Ahead),
             Rollback::None | Rollback::Rechecked => None,
         },
         free: report.map(|report| report.free),

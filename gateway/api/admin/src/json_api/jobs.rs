@@ -8,6 +8,7 @@ use bytes::Bytes;
 use cairn_api::jobs::{
     DryRun, DryRunPage, Job, JobList, NewJob, PlannedAction, PlannedChange, PlannedTotals,
 };
+use cairn_api::states::JobState;
 use cairn_identity::{OperatorAction, Origin, Scope};
 use cairn_jobs::{Accuracy, Destination, Effect, JobError, JobInfo, Steer, Tally};
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
@@ -82,7 +83,7 @@ pub(super) fn render(job: &JobInfo) -> Job {
     Job {
         name: job.name.clone(),
         kind: job.kind.clone(),
-        status: job.status.name().to_owned(),
+        status: JobState::named(job.status.name()),
         bucket: bucket_of(&job.specification),
         gateway: job.gateway.clone(),
         submitter: job.submitter.clone(),

@@ -8,6 +8,7 @@ use cairn_api::providers::{
     CreatedPersonalKey, DeletedPersonalKey, NewPersonalKey, PersonalKey, PersonalKeys, Revocation,
     Revoked,
 };
+use cairn_api::states::PersonalKeyState;
 use cairn_iam::{QueryError, check_session};
 use cairn_identity::iam::{self, KeysOf, PERSONAL_KEY_DAYS_MAX};
 use cairn_identity::ldap::Dn;
@@ -32,10 +33,10 @@ fn time(millis: u64) -> String {
 /// Describes a key. `policies` has the names of the policies of its person, unless the person has no access.
 fn render(key: iam::PersonalKey, policies: Option<Vec<String>>, now_ms: u64) -> PersonalKey {
     let status = match policies {
-        _ if key.end_ms <= now_ms => "expired",
-        _ if key.is_inactive => "inactive",
-        None => "suspended",
-        Some(_) => "active",
+        _ if key.end_ms <= now_ms => PersonalKeyState::Expired,
+        _ if key.is_inactive => PersonalKeyState::Inactive,
+        None => PersonalKeyState::Suspended,
+        Some(_) => PersonalKeyState::Active,
     };
     PersonalKey {
         access_key: key.access_key,
@@ -44,7 +45,7 @@ fn render(key: iam::PersonalKey, policies: Option<Vec<String>>, now_ms: u64) -> 
         person: describe_person(&key.person),
         policies: policies.unwrap_or_default(),
         has_own_policy: key.policy.is_some(),
-        status: status.to_owned(),
+        status,
         created: time(key.created_ms),
         expires: time(key.end_ms),
     }

@@ -8,6 +8,7 @@ use cairn_api::repair::{
     Maintenance, NewMaintenance, NewRepairSettings, OfflineDisk, OldCoding, Protection, Repair,
     RepairSettings,
 };
+use cairn_api::states::RebuildState;
 use cairn_model::typed;
 use cairn_requests::json;
 use cairn_s3::Timestamp;
@@ -217,7 +218,7 @@ fn render_away(away: &AwayInfo) -> OfflineDisk {
         place: away.place.clone(),
         lost: disk.lost,
         away_seconds: disk.away_ms / 1_000,
-        remedy: away.remedy().to_owned(),
+        remedy: RebuildState::named(away.remedy()),
         begins_in_seconds: (disk.remedy() == Remedy::Waiting).then(|| seconds(disk.begins_in_ms)),
         lacking_bytes: (disk.remedy() == Remedy::NoRoom).then_some(disk.lacking),
         explanation: away.explanation(),
