@@ -1,6 +1,5 @@
 //! The type [`Gateway`], with which a process creates and runs a gateway.
 
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -29,19 +28,16 @@ use cairn_requests::Authenticator;
 use cairn_rpc::sites::SiteNetwork;
 use cairn_rpc::trace::Recorder;
 use cairn_rpc::{MetadataService, ShardRoutes};
+use cairn_s3::Hosts;
 use cairn_s3::digest::EtagKind;
 use cairn_s3::sigv4::Verifier;
 use cairn_s3::website::Sites;
-use cairn_s3::{Hosts, Timestamp};
-use cairn_service::usage::Holders;
 use cairn_service::{Parts, Service};
 use cairn_telemetry::{Registry, RequestIds};
-use cairn_wire::metadata as wire;
-use cairn_world::{Clock, Entropy, HealthBoard, StepOutcome};
+use cairn_world::{Clock, Entropy, HealthBoard};
 use http::{Request, Response};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
@@ -49,7 +45,7 @@ use crate::metrics::Metrics;
 use crate::request_log::Asked;
 use crate::settings::{Preset, Settings};
 use crate::state::AppState;
-use crate::{app, grpc, host_aliases, job_logs, loopback, tuning};
+use crate::{app, grpc, host_aliases, job_logs};
 
 /// A gateway. Clones are cheap and share the same state.
 #[derive(Clone, Debug)]
@@ -362,191 +358,5 @@ impl Gateway {
     #[must_use]
     pub fn tasks(&self) -> &cairn_world::TaskBoard {
         &self.inner.service.tasks
-    }
-
-    /// Replaces and ends sessions, refreshes the view of the cluster, records the use of access keys, delivers
-    /// notifications, stays logged in to Vault, works on jobs, starts scheduled backups, replicates, exchanges with other sites,
-    /// updates metrics, and writes the audit log and the access logs of buckets, for as long as the future is polled.
-    #[boxed]
-    pub async fn keep(&self) {
-        let tasks = &self.inner.service.tasks;
-        tokio::join!(
-            self.inner.service.sessions.keep(tasks),
-            self.inner.service.path.views.keep(tasks),
-            self.inner.service.path.follow_unresponsive_disks(),
-            self.inner.service.identities.keep_uses(tasks),
-            self.inner.service.identities.keep_limits(tasks),
-            self.inner.service.identities.keep_ldap_owners(tasks),
-            self.keep_jobs(),
-            self.keep_contacts(),
-            self.keep_audit_log(),
-            self.inner.access_logs.keep(&self.inner.service),
-            self.keep_vault(),
-            self.watch_status(),
-            crate::health::keep_checking(&self.inner),
-            crate::health::watch_providers(&self.inner),
-            self.watch_usage()
-        );
-    }
-
-    /// Runs every loop that contacts other servers in the name of the store, apart from jobs. A store that was restored
-    /// from a complete backup begins them only after its release, because the original may still run.
-    async fn keep_contacts(&self) {
-        self.inner.service.path.views.until_released().await;
-        tokio::join!(
-            self.keep_replication(),
-            self.inner.import.watch_blocked(&self.inner.service),
-            self.inner.exchange.keep(self.registry()),
-            self.inner.notifications.keep(&self.inner.service),
-            self.inner
-                .admin
-                .backups
-                .keep(&self.inner.jobs, self.registry()),
-        );
-    }
-
-    /// Works on jobs in a task of its own. They compute digests, and must not delay the keep-alives of sessions.
-    async fn keep_jobs(&self) {
-        let inner = Arc::clone(&self.inner);
-        let mut tasks = JoinSet::new();
-        tasks.spawn(async move { inner.jobs.keep().await });
-        // The task is aborted when this future is dropped.
-        tasks.join_next().await;
-    }
-
-    async fn keep_replication(&self) {
-        let registry = self.inner.metrics.registry();
-        let replicator = &self.inner.replicator;
-        replicator.keep(loopback::of(&self.inner), registry).await;
-    }
-
-    async fn keep_vault(&self) {
-        if let Some(vault) = &self.inner.vault {
-            vault.keep(&self.inner.service.tasks).await;
-        }
-    }
-
-    async fn keep_audit_log(&self) {
-        if let Some(audit) = self.inner.audit.get() {
-            audit.keep(&self.inner.service.tasks).await;
-        }
-    }
-
-    /// Writes the last lines of the audit log.
-    pub(crate) async fn finish_audit_log(&self) {
-        let Some(audit) = self.inner.audit.get() else {
-            return;
-        };
-        tokio::select! {
-            () = audit.finish() => {}
-            () = self.inner.clock.sleep(tuning::AUDIT_END) => {
-                tracing::warn!("the last lines of the audit log could not be written in time");
-            }
-        }
-    }
-
-    /// Updates the metrics of the cluster, and adds to the history of the load, which has no gaps in an idle process.
-    async fn watch_status(&self) {
-        let (inner, last_owed) = (self.inner.as_ref(), Mutex::default());
-        let sample = async {
-            loop {
-                let now = Timestamp::from_millis(inner.clock.wall());
-                let owed = *cairn_world::lock(&last_owed);
-                inner.metrics.sample(now, inner.service.transferred(), owed);
-                inner.clock.tick(tuning::STATUS_EVERY).await;
-            }
-        };
-        tokio::join!(self.show_status(&last_owed), sample);
-    }
-
-    /// Reads the status of a metadata replica regularly. `last_owed` gets the number of chunks that wait for repair.
-    async fn show_status(&self, last_owed: &Mutex<Option<u64>>) {
-        let AppState {
-            service,
-            metrics,
-            clock,
-            ..
-        } = self.inner.as_ref();
-        let metadata = &service.path.metadata;
-        let task = service.tasks.task("cluster-metrics");
-        loop {
-            let answers = metadata.answers_within(tuning::READY_PATIENCE).await;
-            let mut owed = None;
-            let status = metadata.status(wire::GetStatus {}).await;
-            task.end_with(&status);
-            match status {
-                Ok(mut status) => {
-                    owed = status.work.as_ref().map(|work| work.owed);
-                    // A leader that has lost its majority still reports itself as the leader.
-                    if !answers {
-                        status.leader = 0;
-                    }
-                    metrics.show_cluster(&status, &self.addresses().await);
-                }
-                Err(_) => {
-                    metrics.no_status();
-                    let own = self.inner.own_health();
-                    metrics.show_faults(own.as_slice(), &self.addresses().await);
-                }
-            }
-            let cluster = if answers {
-                service.cluster().cluster_info().await.ok()
-            } else {
-                None
-            };
-            metrics.show_repair(cluster.as_ref());
-            *cairn_world::lock(last_owed) = owed;
-            clock.next_round(tuning::STATUS_EVERY).await;
-        }
-    }
-
-    async fn addresses(&self) -> BTreeMap<NodeId, String> {
-        let view = self.inner.service.path.views.get().await;
-        view.map(|view| view.addresses().clone())
-            .unwrap_or_default()
-    }
-
-    /// Updates the metrics of the largest buckets and accounts regularly.
-    async fn watch_usage(&self) {
-        let AppState {
-            service,
-            metrics,
-            clock,
-            ..
-        } = self.inner.as_ref();
-        let task = service.tasks.task("usage-metrics");
-        // A gateway that has just started may not reach the metadata yet.
-        clock.sleep(tuning::STATUS_EVERY).await;
-        loop {
-            let mut outcome = StepOutcome::Idle;
-            for holders in [Holders::Buckets, Holders::Accounts] {
-                match service.largest(holders, tuning::USAGE_SERIES).await {
-                    Ok(usages) => metrics.show_usage(holders, &usages),
-                    Err(error) => {
-                        tracing::debug!(%error, "the usage cannot be read now");
-                        outcome = StepOutcome::Failed(error.to_string());
-                    }
-                }
-            }
-            task.end(outcome);
-            clock.next_round(tuning::USAGE_EVERY).await;
-        }
-    }
-
-    /// Stops notifications, replication and jobs, writes the access logs of buckets, refuses new uploads and reads, and ends each
-    /// session after its last request. It waits as long as these requests take, so the caller must limit the time.
-    #[boxed]
-    pub async fn close(&self) {
-        self.inner.notifications.stop().await;
-        self.inner.replicator.stop().await;
-        self.inner.exchange.stop().await;
-        self.inner.jobs.stop().await;
-        tokio::select! {
-            () = self.inner.access_logs.finish(&self.inner.service) => {}
-            () = self.inner.clock.sleep(tuning::ACCESS_LOGS_END) => {
-                tracing::warn!("the last lines of access logs could not be written in time");
-            }
-        }
-        self.inner.service.sessions.close().await;
     }
 }

@@ -21,6 +21,7 @@ mod access_log;
 mod admin;
 mod app;
 mod audit;
+mod background;
 mod backoff;
 mod call;
 mod cas;
