@@ -5,7 +5,7 @@ use cairn_api::names::PartNames;
 use cairn_api::states::DiskTrouble;
 use cairn_api::status::{Problem, ProblemKind, Severity};
 use cairn_placement::amounts::size;
-use cairn_service::cluster::ClusterInfo;
+use cairn_service::cluster::{ClusterInfo, RepairInfo};
 
 use crate::space;
 use crate::state::AdminState;
@@ -55,10 +55,19 @@ pub(crate) fn of_free_space(overview: &ClusterOverview, names: &PartNames) -> Op
         Severity::Warning
     };
     let title = format!("Low on free space: {}{others}", names.get(&disk.id));
+    let mut warnings = overview
+        .cluster
+        .repair
+        .iter()
+        .flat_map(|repair| &repair.warnings);
+    // The open segments of a filled disk still have space, which no object can use without its metadata.
+    let left = if warnings.any(|warning| warning == RepairInfo::METADATA_FULL) {
+        "A disk with the metadata is full, so no space is left".to_owned()
+    } else {
+        format!("{} of {} is left", size(free), size(total))
+    };
     let text = format!(
-        "{} of {} is left for uploads, which cannot use the reserve (--keep-free). To add space, {growth}. `cairn admin space` shows what holds the space.",
-        size(free),
-        size(total)
+        "{left} for uploads, which cannot use the reserve (--keep-free). To add space, {growth}. `cairn admin space` shows what holds the space."
     );
     Some(ProblemKind::Space.problem(severity, title, text))
 }

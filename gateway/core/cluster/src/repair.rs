@@ -256,13 +256,14 @@ impl RepairInfo {
         all.chain(obstacles).collect()
     }
 
+    /// The warning while the metadata has no room for any object.
+    pub const METADATA_FULL: &str = "a disk with the metadata is full, so all new objects are refused: free space on it, delete objects, or lower --keep-free";
+
     /// Which writes are refused because the metadata has no room, and the remedy.
     #[must_use]
     pub fn metadata_full(state: &wire::RepairAnswer) -> Option<&'static str> {
         if state.refuses_objects {
-            Some(
-                "a disk with the metadata is full, so all new objects are refused: free space on it, delete objects, or lower --keep-free",
-            )
+            Some(Self::METADATA_FULL)
         } else if state.refuses_small_objects {
             Some(
                 "a disk with the metadata is nearly full, so objects of up to 4 KiB are refused: free space on it, delete objects, or lower --keep-free",

@@ -196,3 +196,14 @@ fn little_free_space_is_one_problem() {
         problems_after(|store| (0..200).for_each(|disk| store["disks"][disk]["free"] = json!(3)));
     assert_eq!(kinds(&found), [(ProblemKind::Space, Warning)]);
 }
+
+#[test]
+fn the_open_segments_of_a_filled_disk_are_no_space_while_the_metadata_is_full() {
+    let found = problems_after(|store| {
+        store["disks"][3]["condition"] = json!("filled");
+        store["repair"] = repair(&[cairn_service::cluster::RepairInfo::METADATA_FULL]);
+    });
+    let is_space = |problem: &&Problem| problem.kind == ProblemKind::Space;
+    let text = &found.iter().find(is_space).unwrap().text;
+    assert!(text.contains("metadata is full, so no space"), "{text}");
+}
