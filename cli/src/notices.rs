@@ -298,7 +298,7 @@ fn exports(
             let path = std::path::absolute(&own.certificate).unwrap_or_default();
             let path = files::pasteable(&path);
             format!(
-                "\n  export AWS_CA_BUNDLE={path} CURL_CA_BUNDLE={path} NODE_EXTRA_CA_CERTS={path}"
+                "\n  export AWS_CA_BUNDLE={path} CURL_CA_BUNDLE={path} NODE_EXTRA_CA_CERTS={path} CAIRN_CACERT={path}"
             )
         }
         _ => String::new(),

@@ -19,7 +19,7 @@ mod reopening;
 mod voter;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use cairn_metadata::keys::Keys;
@@ -143,10 +143,11 @@ impl MetadataKeeper {
     pub(crate) async fn run(self: &Arc<Self>) -> Fatal {
         let (keeper, runtime) = (Arc::clone(self), Handle::current());
         let (_until_dropped, dropped) = oneshot::channel::<()>();
+        let (_until_dropped_too, pause) = mpsc::channel::<()>();
         // A disk that hangs can block every thread of the process's runtime, and its timers with them.
         let failure = on_thread(move || {
             let own = Builder::new_current_thread().enable_time().build().ok()?;
-            let failure = keeper.keep(&own, runtime, dropped);
+            let failure = keeper.keep(&own, runtime, dropped, &pause);
             own.shutdown_background();
             failure
         });
@@ -194,12 +195,13 @@ impl MetadataKeeper {
         }
     }
 
-    /// Runs rounds on the runtime `own` until the sender of `dropped` is dropped, or the metadata fails.
+    /// Runs rounds on the runtime `own` until the senders of `dropped` and `pause` are dropped, or the metadata fails.
     fn keep(
         &self,
         own: &Runtime,
         runtime: Handle,
         mut dropped: oneshot::Receiver<()>,
+        pause: &mpsc::Receiver<()>,
     ) -> Option<Fatal> {
         let mut rounds = self.first_rounds(runtime);
         loop {
@@ -217,7 +219,7 @@ impl MetadataKeeper {
             }
             // A timer of the runtime wakes this thread three times. Only a suspended host has tasks that need it.
             if own.metrics().num_alive_tasks() == 0 {
-                std::thread::sleep(ROUND);
+                let _ = pause.recv_timeout(ROUND);
             } else {
                 own.block_on(self.clock().sleep(ROUND));
             }

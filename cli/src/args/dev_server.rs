@@ -20,7 +20,7 @@ pub(crate) struct DevServerArgs {
     /// Bootstrap file (TOML) with users, buckets and settings
     #[arg(long, value_name = "FILE")]
     bootstrap: Option<PathBuf>,
-    /// Accept every access key and secret as root, like moto. The keys that clients create are still checked
+    /// Accept every access key and secret as root, like moto. Stored keys, and temporary keys with their token, are still checked
     #[arg(long)]
     accept_any_key: bool,
 }

@@ -244,6 +244,21 @@ fn no_leniency_outlasts_the_preset() {
 }
 
 #[test]
+fn a_reset_is_refused_while_the_bootstrap_file_would_stop_the_next_start() {
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("start.toml");
+    std::fs::write(&file, "").unwrap();
+    let (server, [test, _]) = start(&mut cairn(home.path(), "dev server --bootstrap start.toml"));
+    assert_eq!(status(&test, &Call::new("PUT", "kept")), 200);
+    std::fs::write(&file, "[[bucket]]\nname = \"X_\"\n").unwrap();
+    assert_eq!(status(&test, &reset()), 409);
+    std::fs::remove_file(&file).unwrap();
+    assert_eq!(status(&test, &reset()), 409);
+    assert_eq!(status(&test, &Call::new("GET", "kept")), 200);
+    stop(server, Signal::TERM);
+}
+
+#[test]
 fn a_name_below_localhost_is_a_bucket_only_while_that_exists() {
     let home = tempfile::tempdir().unwrap();
     let (server, [test, _]) = start(&mut cairn(home.path(), "dev server"));

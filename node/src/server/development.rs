@@ -12,6 +12,7 @@ use std::sync::Arc;
 use cairn_gateway::{Preset, ResetStep, StoreReset};
 use cairn_world::real::flushes;
 
+use crate::bootstrap::Bootstrap;
 use crate::credentials::Credentials;
 use crate::data_dirs::{INDEX, METADATA, SHARDS};
 use crate::member::node_dir;
@@ -60,9 +61,11 @@ pub async fn run(
             temporary.insert(restart.temporary_store()?).data_dir()
         }
     };
+    let bootstrap = settings.bootstrap.clone();
+    let check = move || bootstrap.as_deref().map_or(Ok(()), check_bootstrap);
     let port = Arc::new(ResettablePort {
         listener: restart.listener(settings.serve.listen)?,
-        reset: Arc::default(),
+        reset: Arc::new(StoreReset::new(Box::new(check))),
     });
     claim(&dir)?;
     if finish_reset(&dir).map_err(|error| Fatal::new(dir.display(), error))? {
@@ -87,6 +90,16 @@ pub async fn run(
         served = Box::pin(super::run_until_stopped(settings, Some(signals))) => served,
         Err(error) = reset => Err(Fatal::new("the store could not be reset", error)),
     }
+}
+
+/// The start after a reset reads the file again, and it may have been edited.
+fn check_bootstrap(file: &Path) -> Result<(), String> {
+    if !file.is_file() {
+        return Err(format!("{} is missing, or no regular file", file.display()));
+    }
+    Bootstrap::read(file)
+        .map(drop)
+        .map_err(|error| error.to_string())
 }
 
 fn apply_preset(serve: &mut ServeSettings) -> Result<(), Fatal> {

@@ -25,6 +25,7 @@ class ServerError(Exception):
 class DevServer:
     """A development server on a free port. `arguments` are further options of `cairn dev server`.
 
+    Paths in them are relative to `cwd`.
     The server is ready when the constructor returns. Use it as a context manager, or call `stop`.
     """
 
@@ -33,7 +34,7 @@ class DevServer:
     environment: dict[str, str]
     """The variables that lead SDKs and `cairn` to this server."""
 
-    def __init__(self, arguments: Sequence[str] = ()) -> None:
+    def __init__(self, arguments: Sequence[str] = (), cwd: str | os.PathLike[str] | None = None) -> None:
         self._program = find_program()
         named = {argument.partition("=")[0] for argument in arguments}
         defaults = [f"{option}={value}" for option, value in _DEFAULT_OPTIONS.items() if option not in named]
@@ -43,7 +44,13 @@ class DevServer:
             variables["CAIRN_PARENT_PID"] = str(os.getpid())
         command = [str(self._program), "dev", "server", *defaults, *arguments]
         self._process = subprocess.Popen(
-            command, env=variables, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, errors="replace"
+            command,
+            cwd=cwd,
+            env=variables,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            text=True,
+            errors="replace",
         )
         exports: Future[dict[str, str]] = Future()
         threading.Thread(target=_read_output, args=(self._process.stdout, exports), daemon=True).start()
@@ -79,8 +86,6 @@ class DevServer:
         if (status := self._process.poll()) is not None:
             raise ServerError(f"the server has ended with status {status}")
         command = [str(self._program), "dev", "reset"]
-        if bundle := self.environment.get("AWS_CA_BUNDLE"):
-            command += ["--cacert", bundle]
         # The variables of the test could lead the command to another store.
         reset = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
         if reset.returncode != 0:

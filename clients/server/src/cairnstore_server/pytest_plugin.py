@@ -34,9 +34,9 @@ def cairn_args(pytestconfig: pytest.Config) -> list[str]:
 
 
 @pytest.fixture(scope="session")
-def cairn_server(cairn_args: list[str]) -> Iterator[DevServer]:
+def cairn_server(cairn_args: list[str], pytestconfig: pytest.Config) -> Iterator[DevServer]:
     """The running server, with whatever earlier tests have stored."""
-    with DevServer(cairn_args) as server:
+    with DevServer(cairn_args, cwd=pytestconfig.rootpath) as server:
         yield server
 
 

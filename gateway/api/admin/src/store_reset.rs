@@ -20,25 +20,48 @@ pub enum ResetStep {
     Responded,
 }
 
+/// Says why the server could not start again.
+type StartCheck = dyn Fn() -> Result<(), String> + Send + Sync;
+
 /// The reset of a development store.
-#[derive(Debug, Default)]
-pub struct StoreReset(watch::Sender<ResetStep>);
+pub struct StoreReset {
+    step: watch::Sender<ResetStep>,
+    check: Box<StartCheck>,
+}
+
+impl std::fmt::Debug for StoreReset {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("StoreReset").finish_non_exhaustive()
+    }
+}
 
 impl StoreReset {
+    /// A reset that is refused if `check` fails.
+    #[must_use]
+    pub fn new(check: Box<StartCheck>) -> Self {
+        let step = watch::Sender::default();
+        Self { step, check }
+    }
+
+    /// Begins the reset, unless the server could not start again.
+    pub(crate) fn request(&self) -> Result<(), String> {
+        (self.check)().map(|()| self.reach(ResetStep::Requested))
+    }
+
     /// Notes that the reset has reached `step`.
     pub fn reach(&self, step: ResetStep) {
-        self.0.send_modify(|now| *now = step.max(*now));
+        self.step.send_modify(|now| *now = step.max(*now));
     }
 
     /// Whether the reset has reached `step`.
     #[must_use]
     pub fn has_reached(&self, step: ResetStep) -> bool {
-        *self.0.borrow() >= step
+        *self.step.borrow() >= step
     }
 
     /// Waits until the reset has reached `step`.
     pub async fn until(&self, step: ResetStep) {
         // The sender outlives this call, so the wait cannot fail.
-        let _ = self.0.subscribe().wait_for(|now| *now >= step).await;
+        let _ = self.step.subscribe().wait_for(|now| *now >= step).await;
     }
 }

@@ -14,6 +14,7 @@ const PREFIX: &str = "cairn-dev-";
 /// The file that tells such a directory from one that a user has named.
 const MARKER: &str = "temporary-store";
 const DATA: &str = "data";
+const ATTEMPTS_MAX: usize = 10;
 
 /// A temporary directory with a store. It is removed when this is dropped.
 #[derive(Debug)]
@@ -59,7 +60,13 @@ impl Drop for TemporaryStore {
 
 /// Removes a directory. This follows no links.
 fn remove(dir: &Path) {
-    if let Err(error) = fs::remove_dir_all(dir) {
+    // The last merge of a store can still create a file. It fails once its folder is gone.
+    let is_final = |removed: &io::Result<()>| !matches!(removed, Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty);
+    let mut attempts = std::iter::repeat_with(|| fs::remove_dir_all(dir)).take(ATTEMPTS_MAX);
+    if let Err(error) = attempts
+        .find(is_final)
+        .unwrap_or_else(|| fs::remove_dir_all(dir))
+    {
         tracing::warn!(%error, "the temporary directory {} could not be removed", dir.display());
     }
 }

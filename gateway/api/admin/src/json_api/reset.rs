@@ -48,7 +48,11 @@ pub(crate) async fn reset(
             message,
         ));
     }
-    reset.reach(ResetStep::Requested);
+    reset.request().map_err(|why| {
+        let message =
+            format!("nothing was deleted, because the server could not start again: {why}");
+        ApiError::new(StatusCode::CONFLICT, "CannotRestart", message)
+    })?;
     reset.until(ResetStep::Disconnected).await;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
