@@ -209,6 +209,6 @@ fn print_keys(keys: &[PersonalKey]) {
             source,
             &policies,
         ];
-        console::line(cells.map(|cell| printable(cell)).join("\t"));
+        console::line(cells.map(printable).join("\t"));
     }
 }
