@@ -119,8 +119,8 @@ impl RaftHost {
         });
         let response = answered.await.map_err(failed)?;
         let mut appended = messages::write_appended(&response.map_err(failed)?);
-        // The response to a heartbeat has the result of the measurement that is made every second.
-        if has_entries {
+        // An idle member responds to a heartbeat with the measurement that it makes every second.
+        if has_entries || !self.inner.clock.is_idle() {
             self.measure_room().await;
         }
         appended.lack = self.own_room().lack();
