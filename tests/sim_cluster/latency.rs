@@ -47,7 +47,8 @@ pub(crate) async fn phase(
         counts.sort_by(f64::total_cmp);
         tracing::info!("round trips of {name}: {counts:.1?}");
         let median = counts.get(usize::from(SAMPLES / 2));
-        if median.is_none_or(|median| median.round() > most) {
+        // The fraction is the wait for a heartbeat in flight, which takes less than a round trip, and about half on average.
+        if median.is_none_or(|median| median.floor() > most) {
             wrong.push(format!("{name} takes {counts:.1?} round trips, not {most}"));
         }
     }
