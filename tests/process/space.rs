@@ -313,7 +313,7 @@ fn the_advice_finds_the_files_of_another_program() {
         let store = Store::start(&site);
         let file = disk.path().join("other-program");
         std::fs::write(&file, vec![1; (100 << 20) + 500_000]).unwrap();
-        // The 64 MiB of the journal are no part of it.
+        // The journal is no part of it.
         let advice = store.await_advice("other programs' files, about 100");
         assert!(advice.text.contains("--keep-free"), "{}", advice.text);
 
@@ -353,7 +353,7 @@ fn the_free_space_can_be_uploaded_when_another_program_has_taken_the_reserve() {
         assert!(store.add(Holder::Current));
         let mut fill = Command::new("fallocate");
         must_run(
-            fill.args(["-l", "280M"])
+            fill.args(["-l", "340M"])
                 .arg(disk.path().join("other-program")),
         );
         let free = store.await_free_bytes(|free| free < 100 << 20);
@@ -381,7 +381,7 @@ fn the_free_space_can_be_uploaded_when_another_program_has_taken_the_reserve() {
 fn three_directories_on_one_disk_can_fill_the_free_space_and_leave_the_reserve() {
     const RESERVE: u64 = 144 << 20;
     const OBJECT_LEN: usize = 512 << 10;
-    on_disk(400, |disk, mut site| {
+    on_disk(220, |disk, mut site| {
         site.directories = ["d1", "d2", "d3"].map(|name| disk.path().join(name)).into();
         let store = Store::start(&site);
         store.make_bucket(Holder::Current);

@@ -148,11 +148,12 @@ impl Store {
     }
 }
 
-/// About 40 loops have one round each, and six loops that watch for faults tick together. One loop that polls every second
-/// would exceed the limit.
+/// About 40 loops have one round each, six loops that watch for faults tick together, and routine maintenance wakes all
+/// loops every six minutes. One loop that polls every second would exceed the limit.
 #[tokio::test(start_paused = true)]
 async fn an_idle_minute_has_few_timers_although_monitors_ask() {
     const TIMERS_MAX: u64 = 200;
+    const MINUTES: u64 = 12;
     let store = Store::start(Machine::new(1), 0).await;
     let test = async {
         store.must(Call::new("PUT", "/bucket")).await;
@@ -161,12 +162,12 @@ async fn an_idle_minute_has_few_timers_although_monitors_ask() {
             store.must(Call::new("DELETE", "/bucket/key")).await;
             sleep(SETTLING).await;
             let before = store.clock.timers.load(Ordering::SeqCst);
-            for _ in 0..12 {
+            for _ in 0..12 * MINUTES {
                 let check = Call::new("GET", "/health/ready").signing(Signing::None);
                 store.must(check).await;
                 sleep(Duration::from_secs(5)).await;
             }
-            let timers = store.clock.timers.load(Ordering::SeqCst) - before;
+            let timers = (store.clock.timers.load(Ordering::SeqCst) - before) / MINUTES;
             assert!(timers <= TIMERS_MAX, "{timers} timers in a minute");
         }
     };

@@ -125,6 +125,8 @@ fn expected(operation: &Value) -> u16 {
         // The operator is no person, and nobody has a personal key.
         "createPersonalKey" => 403,
         "deletePersonalKey" => 404,
+        // The gateway is no development server.
+        "resetDevelopmentStore" => 403,
         // The bucket has no such object.
         "restoreVersion" | "editMetadata" | "objectPlacement" => 404,
         // Only a real leader plans tables.
