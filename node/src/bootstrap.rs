@@ -134,6 +134,9 @@ impl Bootstrap {
             if user.id.is_empty() {
                 return Err("a user needs an id".to_owned());
             }
+            if user.id == ROOT {
+                return Err("the id \"root\" is reserved: choose another id".to_owned());
+            }
             if !(shortest..=longest).contains(&user.access_key.len()) {
                 return Err(format!(
                     "user {}: access keys are {shortest} to {longest} characters",

@@ -104,12 +104,6 @@ pub(crate) async fn apply_bootstrap(
     entropy: &dyn Entropy,
 ) -> Result<(), Fatal> {
     for user in bootstrap.users() {
-        if user.id == ROOT {
-            return Err(Fatal::new(
-                "bootstrap",
-                "the id \"root\" is reserved: choose another id",
-            ));
-        }
         ensure(metadata, user, entropy).await?;
     }
     let now = startup_calls::cluster(metadata).await?;

@@ -250,8 +250,13 @@ fn a_reset_is_refused_while_the_bootstrap_file_would_stop_the_next_start() {
     std::fs::write(&file, "").unwrap();
     let (server, [test, _]) = start(&mut cairn(home.path(), "dev server --bootstrap start.toml"));
     assert_eq!(status(&test, &Call::new("PUT", "kept")), 200);
-    std::fs::write(&file, "[[bucket]]\nname = \"X_\"\n").unwrap();
-    assert_eq!(status(&test, &reset()), 409);
+    for invalid in [
+        "[[bucket]]\nname = \"X_\"\n",
+        "[[user]]\nid = \"root\"\naccess_key = \"another\"\nsecret_key = \"another-secret\"\n",
+    ] {
+        std::fs::write(&file, invalid).unwrap();
+        assert_eq!(status(&test, &reset()), 409, "{invalid}");
+    }
     std::fs::remove_file(&file).unwrap();
     assert_eq!(status(&test, &reset()), 409);
     assert_eq!(status(&test, &Call::new("GET", "kept")), 200);
