@@ -48,11 +48,12 @@ fn the_second_of_two_servers_serves_with_a_wrong_clock_and_is_named() {
     let two = second.start();
     wait_for(&one, "health", &["degraded", "a part is faulty"]);
     two.wait_for_writes();
-    must_put(&two.client, "first/key", b"signed with the right time");
     two.wait_for_status("one clock is named", |shown| {
         let named = shown.matches("system clock: it is 20m ahead of the time of the voters");
         named.count() == 1
     });
+    // New voters compare their clocks within two seconds. Before that, nobody can tell which clock is right.
+    must_put(&two.client, "first/key", b"signed with the right time");
     wait_for(&two, "metrics", &["cairn_fault{", r#"kind="clock""#]);
 
     let operator = Operator::of(&one);
