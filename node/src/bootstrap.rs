@@ -10,7 +10,7 @@ use cairn_gateway::typed;
 use cairn_model::kms_key::is_key_id;
 use cairn_model::limits;
 use cairn_service::cluster::CORS_ORIGINS;
-use cairn_wire::metadata::{Header, PutSettings, User};
+use cairn_wire::metadata::{ClusterAnswer, Header, PutSettings, User};
 use serde::Deserialize;
 
 use crate::buckets::{BucketDeclaration, BucketEntry};
@@ -194,6 +194,23 @@ impl Bootstrap {
                 return Err(format!(
                     "bucket {name}: the owner {owner:?} is neither root nor the id of a user in this file"
                 ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that an empty store with the settings of the file would create its buckets.
+    pub(crate) fn check_for_empty_store(&self) -> Result<(), Fatal> {
+        let cluster = ClusterAnswer {
+            feature_level: u32::MAX,
+            extra: self.further_settings(),
+            ..ClusterAnswer::default()
+        };
+        let is_blocked = self.defaults.block_public_access == Some(true);
+        for bucket in &self.buckets {
+            if let Err(why) = bucket.creation(&cluster, is_blocked) {
+                let subject = format!("bucket {}", bucket.name.as_str());
+                return Err(Fatal::new(subject, why.message()));
             }
         }
         Ok(())

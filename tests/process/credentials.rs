@@ -62,12 +62,12 @@ fn a_refused_bootstrap_file_does_not_hide_them() {
     let mut site = Site::new(1);
     site.credentials_given = false;
     let file = site.home().join("bootstrap.toml");
-    let user =
-        "[[user]]\nid = \"root\"\naccess_key = \"ANOTHERKEY\"\nsecret_key = \"another-secret\"\n";
-    std::fs::write(&file, user).expect("the bootstrap file can be written");
+    // This file is refused only when it is applied.
+    let text = "[defaults]\nblock_public_access = true\n[[bucket]]\nname = \"media\"\nanonymous = \"read\"\n";
+    std::fs::write(&file, text).expect("the bootstrap file can be written");
     let file = file.to_string_lossy().into_owned();
     site.arguments = vec!["--bootstrap".to_owned(), file];
-    site.refuses("the id \"root\" is reserved");
+    site.refuses("declared as public, but block_public_access is set");
     let directory = site.directories.first().expect("the directory exists");
     let place = directory.join("root-credentials").display().to_string();
     let printed = site.printed();

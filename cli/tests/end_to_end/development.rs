@@ -252,6 +252,7 @@ fn a_reset_is_refused_while_the_bootstrap_file_would_stop_the_next_start() {
     assert_eq!(status(&test, &Call::new("PUT", "kept")), 200);
     for invalid in [
         "[[bucket]]\nname = \"X_\"\n",
+        "[defaults]\nblock_public_access = true\n[[bucket]]\nname = \"media\"\nanonymous = \"read\"\n",
         "[[user]]\nid = \"root\"\naccess_key = \"another\"\nsecret_key = \"another-secret\"\n",
     ] {
         std::fs::write(&file, invalid).unwrap();

@@ -98,7 +98,7 @@ fn check_bootstrap(file: &Path) -> Result<(), String> {
         return Err(format!("{} is missing, or no regular file", file.display()));
     }
     Bootstrap::read(file)
-        .map(drop)
+        .and_then(|bootstrap| bootstrap.check_for_empty_store())
         .map_err(|error| error.to_string())
 }
 
