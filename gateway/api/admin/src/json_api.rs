@@ -78,6 +78,15 @@ async fn admit(gateway: &Arc<AdminState>, request: Request<Body>) -> Result<Byte
     Ok(document)
 }
 
+/// Refuses the body of a request that takes none.
+fn require_empty(document: &[u8]) -> Result<(), ApiError> {
+    if document.is_empty() {
+        Ok(())
+    } else {
+        Err(ApiError::invalid("this request takes no document"))
+    }
+}
+
 /// As [`admit`], and also returns the origin.
 async fn admit_caller(
     gateway: &Arc<AdminState>,

@@ -61,12 +61,13 @@ impl Drop for TemporaryStore {
 /// Removes a directory. This follows no links.
 fn remove(dir: &Path) {
     // The last merge of a store can still create a file. It fails once its folder is gone.
-    let is_final = |removed: &io::Result<()>| !matches!(removed, Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty);
-    let mut attempts = std::iter::repeat_with(|| fs::remove_dir_all(dir)).take(ATTEMPTS_MAX);
-    if let Err(error) = attempts
-        .find(is_final)
-        .unwrap_or_else(|| fs::remove_dir_all(dir))
-    {
+    let mut removed = fs::remove_dir_all(dir);
+    for _ in 1..ATTEMPTS_MAX {
+        if matches!(&removed, Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty) {
+            removed = fs::remove_dir_all(dir);
+        }
+    }
+    if let Err(error) = removed {
         tracing::warn!(%error, "the temporary directory {} could not be removed", dir.display());
     }
 }

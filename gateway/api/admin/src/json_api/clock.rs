@@ -9,7 +9,7 @@ use cairn_service::cluster::ClockInfo;
 use http::{Request, Response, StatusCode};
 use utoipa::OpenApi;
 
-use super::{admit, reply};
+use super::{admit, reply, require_empty};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
@@ -39,9 +39,7 @@ pub(crate) async fn accept(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    if !admit(&gateway, request).await?.is_empty() {
-        return Err(ApiError::invalid("this request takes no document"));
-    }
+    require_empty(&admit(&gateway, request).await?)?;
     answer(gateway.service.cluster().accept_clock().await?)
 }
 

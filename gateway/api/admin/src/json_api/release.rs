@@ -42,9 +42,7 @@ pub(crate) async fn release(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
-    if !document.is_empty() {
-        return Err(ApiError::invalid("this request takes no document"));
-    }
+    super::require_empty(&document)?;
     if gateway.service.path.views.is_unreleased().await? {
         gateway.service.cluster().release_restore().await?;
     }

@@ -9,7 +9,7 @@ use axum::response::IntoResponse as _;
 use http::{Request, Response, StatusCode};
 use utoipa::OpenApi;
 
-use super::admit;
+use super::{admit, require_empty};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 use crate::store_reset::ResetStep;
@@ -29,9 +29,7 @@ pub(crate) async fn reset(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    if !admit(&gateway, request).await?.is_empty() {
-        return Err(ApiError::invalid("this request takes no document"));
-    }
+    require_empty(&admit(&gateway, request).await?)?;
     let Some(reset) = gateway.reset.get() else {
         let message = "only `cairn dev server` can be reset, and this is an ordinary server";
         return Err(ApiError::new(
