@@ -41,8 +41,6 @@ use crate::args::{AdminArgs, AdminCommand, ClockCommand, NodeCommand, Waiting};
 use crate::client::Client;
 use crate::{Fatal, console};
 
-pub(crate) use self::replication::printable;
-
 /// Runs one command.
 pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
     args.format.select();

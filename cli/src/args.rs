@@ -2,7 +2,7 @@
 
 mod accounts;
 mod admin;
-mod backup;
+pub(crate) mod backup;
 mod backup_contents;
 mod backup_jobs;
 mod backup_restore;
@@ -45,9 +45,10 @@ use std::time::Duration;
 use cairn_gateway::tls::TlsVersion;
 use cairn_gateway::{AddressRange, Collector, Settings, VaultNamespace, VaultSettings};
 use cairn_model::{Coding, typed};
+use cairn_node::member::settings::{JoinSettings, TokenRequest, TokenSource};
 use cairn_node::settings::{
-    CertificateSource, ConsoleAddress, FoundingSettings, GatewaySettings, JoinSettings,
-    ServeSettings, ServerSettings, StorageNodeSettings, TokenRequest, TokenSource, TraceSettings,
+    CertificateSource, ConsoleAddress, FoundingSettings, GatewaySettings, ServeSettings,
+    ServerSettings, StorageNodeSettings, TraceSettings,
 };
 use cairn_objects::digest::EtagKind;
 use cairn_placement::DomainLevel;
@@ -79,6 +80,7 @@ pub(crate) use codings::{CodingCommand, SetCodingArgs};
 pub(crate) use connection::{AccessArgs, ConnectArgs};
 pub(crate) use console::ConsoleArgs;
 pub(crate) use cp::{CpArgs, LsArgs, OutputArgs, Place, SyncArgs, TransferArgs};
+pub(crate) use dev_server::DevServerArgs;
 pub(crate) use export::ExportArgs;
 pub(crate) use find::{DuArgs, FindArgs, SearchArgs};
 pub(crate) use format::{FormatArgs, SizeArgs};
@@ -750,7 +752,7 @@ impl GatewayArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum DevCommand {
     /// Run a disposable S3 server for development and CI, with the keys test/test and minioadmin/minioadmin
-    Server(Box<dev_server::DevServerArgs>),
+    Server(Box<DevServerArgs>),
     /// Delete all buckets, users and settings of a running development server, and create the declared ones again
     Reset(ConnectArgs),
     /// Run a multi-process cluster on this machine until you press Ctrl-C

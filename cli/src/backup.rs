@@ -7,19 +7,16 @@ mod recover;
 mod release;
 mod restore;
 mod schedule;
-mod status;
 mod verify;
 
-use cairn_archive::{Archive, ArchiveError};
+use cairn_archive::Archive;
 use cairn_keys::MasterKey;
 use cairn_node::master_key;
 
-use crate::admin::printable;
+use crate::args::backup::fatal;
 use crate::args::{BackupCommand, OpenTargetArgs, ReadBackupsArgs};
-use crate::console::counted;
-use crate::{Fatal, block_on, console};
-
-pub(crate) use self::status::status_lines;
+use crate::console::{self, counted};
+use crate::{Fatal, block_on};
 
 pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
     command.format().select();
@@ -35,11 +32,6 @@ pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
         BackupCommand::Restore(args) => block_on(restore::run(args)),
         BackupCommand::Release(args) => release::run(&args),
     }
-}
-
-/// The text can contain the words of another store, and the names of foreign files.
-pub(crate) fn fatal(error: ArchiveError) -> Fatal {
-    Fatal::new("backup", printable(&error.to_string()))
 }
 
 async fn open(args: &ReadBackupsArgs) -> Result<Archive, Fatal> {

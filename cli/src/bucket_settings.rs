@@ -6,11 +6,11 @@ use cairn_objects::Code;
 use cairn_objects::settings::{Kind, Setting};
 use cairn_s3::Head;
 use cairn_s3::api::{Response, bucket_setting};
-use cairn_transfer::{HeaderList, RemoteStore, StoreAnswer};
+use cairn_transfer::{HeaderList, RemoteStore, StoreAnswer, TransferError};
 use ureq::http;
 
 use crate::Fatal;
-use crate::cp::fatal;
+use crate::console::printable;
 
 /// A bucket of a store.
 #[derive(Clone, Copy)]
@@ -96,4 +96,8 @@ impl RemoteBucket<'_> {
 pub(crate) fn render(setting: Option<&Setting>) -> Result<Option<Response>, Fatal> {
     let rendered = setting.map(bucket_setting::render).transpose();
     rendered.map_err(|why| Fatal::new("invalid setting", why))
+}
+
+pub(crate) fn fatal(error: &TransferError) -> Fatal {
+    Fatal::refused(printable(&error.what), printable(&error.why))
 }

@@ -39,8 +39,8 @@ pub(crate) use self::settings::StoreSettings;
 pub(crate) use self::sources::AwsUse;
 pub(crate) use self::trust::{StoreStream, StoreTrust};
 use crate::Fatal;
-use crate::admin::printable;
 use crate::args::ConnectArgs;
+use crate::console::printable;
 
 /// The code of the error for a plain HTTP request to an HTTPS port.
 pub(crate) const EXPECTS_HTTPS: &str = "HttpsRequired";

@@ -402,6 +402,18 @@ pub(crate) fn error(error: &Fatal) {
     notice(format_args!("cairn: {error}"));
 }
 
+/// Returns a key without characters that would end its column or control the terminal.
+pub(crate) fn printable(key: &str) -> String {
+    let escaped = |one: char| {
+        if one.is_control() {
+            one.escape_default().to_string()
+        } else {
+            one.to_string()
+        }
+    };
+    key.chars().map(escaped).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::process::ExitStatusExt as _;

@@ -33,9 +33,10 @@ pub(crate) use self::find::{entry_line, find, show_sizes};
 pub(crate) use self::ls::{bucket_line, lines_of, list, print};
 pub(crate) use self::mv::rename;
 pub(crate) use self::output::TerminalOutput;
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::{AccessArgs, CpArgs, Place, SyncArgs, TransferArgs};
-use crate::{Fatal, console};
+use crate::bucket_settings::fatal;
+use crate::console::{self};
 
 /// No more is read of a file with a key.
 const KEY_FILE_LEN_MAX: u64 = 1_024;
@@ -114,10 +115,6 @@ fn store_options(args: &AccessArgs, line: &SignedLine, version_id: Option<String
         as_of: args.as_of.clone(),
         version_id,
     }
-}
-
-pub(crate) fn fatal(error: &TransferError) -> Fatal {
-    Fatal::refused(printable(&error.what), printable(&error.why))
 }
 
 fn check_failures(command: &str, failures: u64) -> Result<(), Fatal> {

@@ -9,15 +9,14 @@ use std::time::Duration;
 
 use cairn_node::credentials::Credentials;
 use cairn_node::server::development;
-use cairn_node::settings::ServerSettings;
 use cairn_node::{borrowed_identity, files};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use rustix::process::{Pid, Signal};
 
-use crate::args::{ConnectArgs, DevClusterArgs};
+use crate::args::{ConnectArgs, DevClusterArgs, DevServerArgs};
 use crate::client::Client;
-use crate::{Fatal, console};
+use crate::{Fatal, console, minio};
 use children::Children;
 use plan::{Plan, Record};
 
@@ -52,7 +51,10 @@ pub(crate) fn follow_parent() -> Result<(), Fatal> {
 }
 
 /// Runs a development server until SIGINT or SIGTERM.
-pub(crate) fn server(settings: ServerSettings) -> Result<(), Fatal> {
+pub(crate) fn server(arguments: DevServerArgs) -> Result<(), Fatal> {
+    let ldap = arguments.serve.ldap.clone();
+    let mut settings = arguments.settings();
+    minio::add_identity(&mut settings.serve, ldap)?;
     crate::directories::check(&settings.dirs)?;
     let mut temporary = None;
     crate::block_on(development::run(settings, &mut temporary, console::flush))

@@ -12,10 +12,10 @@ use cairn_node::recovery::export::{self, CompleteBackup, ExportOutput, ExportSet
 use cairn_node::signals::Signals;
 use cairn_transfer::TransferOutput;
 
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::ExportArgs;
+use crate::console::{self, printable};
 use crate::cp::TerminalOutput;
-use crate::{Fatal, console};
 
 impl ExportOutput for TerminalOutput {
     fn note(&self, text: &str) {

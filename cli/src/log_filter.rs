@@ -5,7 +5,6 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 use crate::Fatal;
-use crate::args::{Command, DevCommand};
 
 /// The name of the variable.
 pub(crate) const VARIABLE: &str = "CAIRN_LOG";
@@ -27,14 +26,6 @@ const LIBRARIES: [&str; 14] = [
     "rustls",
     "tower",
 ];
-
-/// Returns the filter of a command for which the variable is not set.
-pub(crate) fn default_for(command: &Command) -> &'static str {
-    match command {
-        Command::Dev(DevCommand::Server(_)) => "warn",
-        _ => "info",
-    }
-}
 
 /// Returns the filter for the value of the variable, by default `info`.
 ///

@@ -80,7 +80,7 @@ fn main() -> ExitCode {
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Completions(arguments) => manual::completions(arguments.shell),
         Command::Manual(arguments) => manual::pages(&arguments.dir),
-        Command::Dev(DevCommand::Server(arguments)) => arguments.settings().and_then(dev::server),
+        Command::Dev(DevCommand::Server(arguments)) => dev::server(*arguments),
         Command::Dev(DevCommand::Reset(arguments)) => dev::reset(&arguments),
         Command::Dev(DevCommand::Cluster(arguments)) => dev::cluster(&arguments),
         Command::Admin(arguments) => admin::run(arguments),
@@ -141,7 +141,7 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
     // An export runs the code of a start on copies. Its log would tell of repairs that do not happen to the store.
     if !matches!(command, Command::Export(_)) || std::env::var_os(log_filter::VARIABLE).is_some() {
         let is_json = matches!(command, Command::Server(server) if server.json);
-        console::init_logs(is_json, log_filter::default_for(command))?;
+        console::init_logs(is_json, default_log_filter(command))?;
     }
     if cfg!(debug_assertions) && matches!(command, Command::Server(_)) {
         tracing::warn!(
@@ -171,4 +171,12 @@ fn block_on<T>(process: impl Future<Output = Result<T, Fatal>>) -> Result<T, Fat
     // Dropping the runtime would wait without limit for a file or a pipe that takes no more data.
     runtime.shutdown_timeout(BLOCKED_MAX);
     outcome
+}
+
+/// Returns the filter of a command for which `CAIRN_LOG` is not set.
+fn default_log_filter(command: &Command) -> &'static str {
+    match command {
+        Command::Dev(DevCommand::Server(_)) => "warn",
+        _ => "info",
+    }
 }

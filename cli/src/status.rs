@@ -1,6 +1,8 @@
 //! `cairn status`: the verdict of `/health` and the problems of `/v1/status`, on one screen.
 
-mod parts;
+pub(crate) mod backups;
+pub(crate) mod health;
+pub(crate) mod parts;
 mod screen;
 #[cfg(test)]
 mod tests;
@@ -19,9 +21,9 @@ use serde::de::DeserializeOwned;
 
 pub(crate) use self::parts::disk_state;
 use self::screen::{Detail, Screen};
-use crate::admin::cluster::{Health, without_majority};
 use crate::args::StatusArgs;
 use crate::client::{Client, EXPECTS_HTTPS};
+use crate::status::health::{Health, without_majority};
 use crate::{Fatal, console};
 
 /// The title of the problem of a server that runs, but was called with the wrong scheme.

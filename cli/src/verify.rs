@@ -15,10 +15,10 @@ use cairn_tlog::content::{Cut, Digest, is_as_long_as_its_hashes, likely_cuts};
 use cairn_tlog::{Checkpoint, Entry, Policy, Purpose, Receipt, Verifier};
 
 use self::facts::Fact;
-use crate::admin::printable;
 use crate::args::VerifyArgs;
+use crate::console::{self, printable};
 use crate::log_files::{LogFolder, read_statement, read_text};
-use crate::{Fatal, console, cp};
+use crate::{Fatal, cp};
 
 const READ_AT_ONCE: usize = 1 << 20;
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::Body;
+use cairn_model::capacity::Preset;
 use cairn_s3::settings::{Cors, CorsRequest};
 use cairn_s3::{BucketName, Code, Head, Hosts, Kind, S3Error, Target, cors};
 use cairn_service::settings::BucketSettings;
@@ -13,7 +14,6 @@ use cairn_wire::metadata::Bucket;
 use http::{Extensions, HeaderMap, Method, Request, Response};
 
 use crate::request_log::Asked;
-use crate::settings::Preset;
 use crate::state::AppState;
 
 /// How long a response waits for the rules of its bucket. After that, the rules that were read last

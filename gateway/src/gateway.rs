@@ -16,6 +16,7 @@ use cairn_data::key_service::KeyService;
 use cairn_exchange::Exchange;
 use cairn_import::{Compare, Import, ImportSettings, Recovery};
 use cairn_jobs::{Jobs, Kind, Notifications};
+use cairn_model::capacity::Preset;
 use cairn_model::{NodeId, limits};
 use cairn_receipts::{Receipts, ReceiptsJob};
 use cairn_remote::Vault;
@@ -43,7 +44,7 @@ use crate::access_log::AccessLogs;
 use crate::audit::Audit;
 use crate::metrics::Metrics;
 use crate::request_log::Asked;
-use crate::settings::{Preset, Settings};
+use crate::settings::Settings;
 use crate::state::AppState;
 use crate::{app, grpc, host_aliases, job_logs};
 

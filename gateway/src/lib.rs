@@ -62,7 +62,6 @@ mod entry_points;
 #[cfg(test)]
 mod fakes;
 
-pub use cairn_admin::minio_admin::DISABLED_TAG;
 pub use cairn_admin::{BaseUrl, ConsoleSettings, ProviderSettings, ResetStep, StoreReset, typed};
 pub use cairn_data::memory::RequestMemory;
 pub use cairn_identity::iam::IamError;
@@ -76,7 +75,6 @@ pub use cairn_remote::{
     Collector, OutboundProxy, ProxyMode, TraceExporter, VaultNamespace, VaultSettings,
 };
 pub use gateway::Gateway;
-pub use members::{MemberState, MemberWatch};
 pub use metrics::names::MetricsToken;
-pub use settings::{ConnectionLimits, Preset, Settings};
+pub use settings::Settings;
 pub use takeover::OwnRequest;

@@ -2,11 +2,10 @@
 //! answer.
 
 use std::borrow::Cow;
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use cairn_api::status::REMOVED_MEMBER;
-use cairn_service::cluster::ClusterControl;
+use cairn_service::cluster::{ClusterControl, MemberState, MemberWatch};
 use cairn_world::FaultKind;
 use serde_json::{Value, json};
 
@@ -24,30 +23,6 @@ const SILENT_WHILE_REJOINING: &str = "metadata does not answer, and a voter has 
 /// Anybody can read this text, so it does not name the directory.
 const SILENT_WITH_FAULTY_DISK: &str = "metadata does not answer, and a metadata disk of this server is faulty. The \
     server's log and /metrics name the disk, and docs/runbooks/failed-disk.md has the next steps";
-
-/// A member that other processes call.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberState {
-    /// Its address.
-    pub address: String,
-    /// Whether it is a voter.
-    pub votes: bool,
-    /// Whether it has answered recently.
-    pub answers: bool,
-    /// Whether it cannot vote for now, because its metadata was outdated or damaged and is rebuilt from the other voters.
-    pub rejoins: bool,
-}
-
-/// Knows which members answer.
-pub trait MemberWatch: Debug + Send + Sync {
-    /// All members that have an address.
-    fn members(&self) -> Vec<MemberState>;
-
-    /// Whether the other members refuse this process, whose list of members is then outdated.
-    fn is_removed(&self) -> bool {
-        false
-    }
-}
 
 impl Gateway {
     /// Lets health checks name the voters that do not answer. A gateway has one watch, so a second call has no effect.

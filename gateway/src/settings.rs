@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_data::memory::RequestMemory;
 use cairn_identity::TransientKeys;
 use cairn_identity::iam::documents::ProviderDocument;
-use cairn_model::limits;
+use cairn_model::capacity::{ConnectionLimits, Preset};
 use cairn_policy::AddressRange;
 use cairn_remote::VaultSettings;
 use cairn_remote::ldap::LdapSettings;
@@ -13,15 +13,6 @@ use cairn_remote::notifications::NotificationTarget;
 use cairn_s3::digest::EtagKind;
 
 use crate::metrics::names::MetricsToken;
-
-/// What a process is used for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Preset {
-    /// Real data.
-    Production,
-    /// Tests: well-known keys, access control lists, CORS for local pages, and little reserved disk space.
-    Development,
-}
 
 /// The settings of a gateway process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,30 +71,6 @@ pub struct Settings {
     pub memory: RequestMemory,
     /// How many clients are served at the same time.
     pub connections: ConnectionLimits,
-}
-
-/// How many connections a gateway serves. Further ones wait in the queue of their port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ConnectionLimits {
-    /// The connections to the S3 port.
-    pub clients: usize,
-    /// The connections to the web console.
-    pub console: usize,
-    /// The HTTP/2 requests on all connections. Further ones get `SlowDown`.
-    pub streams: usize,
-    /// The connections that get large buffers. Further ones get small buffers.
-    pub large_buffers: usize,
-}
-
-impl Default for ConnectionLimits {
-    fn default() -> Self {
-        Self {
-            clients: limits::CONNECTIONS_MAX,
-            console: limits::CONSOLE_CONNECTIONS_MAX,
-            streams: limits::STREAMS_MAX,
-            large_buffers: limits::CONNECTIONS_MAX,
-        }
-    }
 }
 
 impl Default for Settings {

@@ -18,13 +18,13 @@ use cairn_rpc::trace::Recorder;
 use cairn_s3::Hosts;
 use cairn_s3::website::Sites;
 use cairn_service::Service;
+use cairn_service::cluster::MemberWatch;
 use cairn_telemetry::RequestIds;
 use cairn_world::{CheckedFaults, Clock};
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
 use crate::health::RecentChecks;
-use crate::members::MemberWatch;
 use crate::metrics::Metrics;
 use crate::settings::Settings;
 use crate::stop_check::LastStopCheck;

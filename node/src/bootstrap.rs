@@ -6,21 +6,18 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use cairn_gateway::typed;
+use cairn_api::typed;
+use cairn_cluster::CORS_ORIGINS;
 use cairn_model::kms_key::is_key_id;
 use cairn_model::limits;
-use cairn_service::cluster::CORS_ORIGINS;
 use cairn_wire::metadata::{ClusterAnswer, Header, PutSettings, User};
 use serde::Deserialize;
 
-use crate::buckets::{BucketDeclaration, BucketEntry};
+use crate::buckets::{BLOCK_PUBLIC_ACCESS, BucketDeclaration, BucketEntry};
 use crate::{Fatal, ROOT, text};
 
 /// The setting by which users need the permission of their own account to assume roles of other accounts, as on AWS.
 const ROLES_NEED_CONSENT: &str = "defaults.roles_need_consent";
-
-/// The setting by which new buckets begin with a public access block.
-pub(crate) const BLOCK_PUBLIC_ACCESS: &str = "defaults.block_public_access";
 
 /// The settings that a new cluster begins with. Clusters without this setting may have users that rely on that.
 pub(crate) fn first_settings() -> PutSettings {

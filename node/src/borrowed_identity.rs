@@ -14,9 +14,10 @@ use cairn_rpc::sockets::ANY_ADDRESS;
 use zeroize::Zeroizing;
 
 use crate::credentials::{Credentials, KeySource};
-use crate::member::node_dir::{NodeDir, State};
-use crate::member::{Member, Members, World, members_of};
-use crate::storage_node::founding::TokenIssuer;
+use crate::identity::node_dir::{NodeDir, State};
+use crate::member::tokens::TokenIssuer;
+use crate::member::{Member, Members, members_of};
+use crate::world::World;
 use crate::{Fatal, identity, users};
 
 fn open(dir: &Path) -> Result<NodeDir, Fatal> {

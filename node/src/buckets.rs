@@ -15,10 +15,9 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{GetBucket, Refusal};
 
-use crate::bootstrap::BLOCK_PUBLIC_ACCESS;
-use crate::data_dirs::{INDEX, METADATA, SHARDS};
-use crate::member::node_dir;
-use crate::{Fatal, certificate, startup_calls};
+use crate::identity::node_dir;
+use crate::layout::{self, INDEX, METADATA, SHARDS};
+use crate::{Fatal, startup_calls};
 
 pub use cairn_service::buckets::BucketDeclaration;
 pub use entry::BucketEntry;
@@ -40,9 +39,9 @@ pub fn parse_name(text: &str) -> Result<BucketName, String> {
 /// MinIO create buckets with `mkdir` before each start.
 #[must_use]
 pub fn take_folders(dir: &Path) -> Vec<BucketName> {
-    const OWN: [&str; 5] = [INDEX, METADATA, SHARDS, node_dir::DIR, certificate::FOLDER];
+    const OWN: [&str; 5] = [INDEX, METADATA, SHARDS, node_dir::DIR, layout::TLS];
     // These folders are the empty buckets of a real MinIO. The start refuses its directory.
-    if dir.join(crate::new_store::OF_MINIO).exists() {
+    if dir.join(crate::identity::new_store::OF_MINIO).exists() {
         return Vec::new();
     }
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
@@ -149,6 +148,9 @@ fn differs(
         || (wanted.default_retention.is_some()
             && wanted.default_retention != bucket.default_retention)
 }
+
+/// The setting by which new buckets begin with a public access block.
+pub(crate) const BLOCK_PUBLIC_ACCESS: &str = "defaults.block_public_access";
 
 #[cfg(test)]
 mod tests {

@@ -2,7 +2,8 @@
 //!
 //! The numbers of requests and the caches grow with the memory. Write buffers stop at the size that suits a large machine.
 
-use cairn_gateway::{ConnectionLimits, Preset, RequestMemory, Settings as S3Settings};
+use cairn_data::memory::RequestMemory;
+use cairn_model::capacity::{ConnectionLimits, Preset};
 use cairn_model::limits::{self, GIB, KIB, MIB};
 use cairn_rpc::quic::TransportLimits;
 use cairn_store::LsmSettings;
@@ -223,19 +224,19 @@ impl ProcessBudget {
         }
     }
 
-    /// Sets the limits of a gateway.
-    pub(crate) fn limit_gateway(self, settings: &mut S3Settings) {
+    /// The limits of a gateway.
+    pub(crate) fn of_gateway(self) -> (ConnectionLimits, RequestMemory) {
         // One account must be able to send the longest document.
         let least = limits::JOB_SUBMISSION_LEN_MAX as usize * 4 / 3;
-        settings.connections = self.connections();
-        settings.memory = RequestMemory {
+        let connections = self.connections();
+        let memory = RequestMemory {
             uploads: self.share(UPLOADS),
             read_ahead: self.share(READ_AHEAD),
             fast_downloads: self.share(FAST_DOWNLOADS),
             documents: count(self.share(DOCUMENTS), least, usize::MAX),
-            open_uploads: settings.connections.streams.max(limits::UPLOADS_MAX),
+            open_uploads: connections.streams.max(limits::UPLOADS_MAX),
         };
-        let clients = settings.connections.clients;
+        let clients = connections.clients;
         let with_any_files = Self {
             files: u64::MAX,
             ..self
@@ -246,6 +247,7 @@ impl ProcessBudget {
                 self.files
             );
         }
+        (connections, memory)
     }
 
     /// The memory that holds the shards for one disk.

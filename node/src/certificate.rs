@@ -17,13 +17,10 @@ use cairn_gateway::tls::{SelfSigned, Tls, self_signed};
 use cairn_world::Clock;
 use zeroize::Zeroizing;
 
+use crate::layout::{CERTIFICATE, KEY, TLS, certificate_paths};
 use crate::settings::{CertificateSource, ServeSettings};
 use crate::{Fatal, files, text};
 
-/// Directory of a self-signed certificate in a data directory.
-pub(crate) const FOLDER: &str = "tls";
-const CERTIFICATE: &str = "certificate.pem";
-pub(crate) const KEY: &str = "key.pem";
 /// The comment line before a self-signed certificate starts with this text, and the names follow.
 const NAMES: &str = "Cairn self-signed for: ";
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
@@ -109,9 +106,9 @@ impl Certificate {
     /// outlast the loss of a disk.
     fn self_signed_in_all(dirs: &[PathBuf], names: &Names, now_ms: u64) -> Result<Self, Fatal> {
         // A new disk lacks the folder. If only its files are missing, the operator wants new ones.
-        let was_used = |dir: &&PathBuf| dir.join(FOLDER).exists();
+        let was_used = |dir: &&PathBuf| dir.join(TLS).exists();
         let is_damaged = |dir: &Path| {
-            let (_, certificate, key) = places(dir);
+            let (_, certificate, key) = certificate_paths(dir);
             certificate.exists() && Self::read(&certificate, &key).is_err()
         };
         let used = || dirs.iter().filter(was_used);
@@ -121,7 +118,7 @@ impl Certificate {
         let source = source.or(dirs.first());
         let source = source.ok_or_else(|| Fatal::new("certificate", "no directory"))?;
         if is_damaged(source) {
-            let (folder, certificate, key) = places(source);
+            let (folder, certificate, key) = certificate_paths(source);
             tracing::error!(dir = %folder.display(), "the self-signed certificate or its key is damaged, and no directory has an intact copy. A new certificate is created: give it to all clients");
             files::keep_damaged(&key);
             files::keep_damaged(&certificate);
@@ -136,7 +133,7 @@ impl Certificate {
     }
 
     fn copy_to(&self, dir: &Path) -> Result<(), Fatal> {
-        let (folder, certificate, key) = places(dir);
+        let (folder, certificate, key) = certificate_paths(dir);
         files::create_dir(&folder)?;
         for (from, to, mode) in [
             (&self.key, key, files::SECRET),
@@ -154,7 +151,7 @@ impl Certificate {
     /// Reads the self-signed certificate in a data directory. Creates it if there is none. Creates a new one with the
     /// same key if its names are not enough.
     fn self_signed(dir: &Path, names: &Names, now_ms: u64) -> Result<Self, Fatal> {
-        let (folder, certificate, key) = places(dir);
+        let (folder, certificate, key) = certificate_paths(dir);
         let kept = kept(&certificate)?;
         if let Some(kept) = kept.as_ref().filter(|kept| names.can_keep(kept)) {
             let missing = names.missing_in(kept).join(" ");
@@ -264,19 +261,6 @@ impl Names {
     }
 }
 
-/// The path of the self-signed certificate in a data directory, if there is one.
-#[must_use]
-pub fn self_signed_below(dir: &Path) -> Option<PathBuf> {
-    let (_, certificate, _) = places(dir);
-    Some(certificate).filter(|certificate| certificate.exists())
-}
-
-fn places(dir: &Path) -> (PathBuf, PathBuf, PathBuf) {
-    let folder = dir.join(FOLDER);
-    let (certificate, key) = (folder.join(CERTIFICATE), folder.join(KEY));
-    (folder, certificate, key)
-}
-
 fn shown(certificate: &Path, key: &Path) -> String {
     format!("{} with {}", certificate.display(), key.display())
 }
@@ -320,6 +304,7 @@ fn write(folder: &Path, line: &str, made: &SelfSigned, new_key: bool) -> std::io
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::layout::self_signed_below;
     use std::os::unix::fs::PermissionsExt as _;
 
     const NOW: u64 = 1_795_000_000_000;
@@ -368,7 +353,7 @@ mod tests {
                 found.unwrap().tls.fingerprint()
             };
             let first = start(&dirs);
-            let path = dirs[0].join(FOLDER).join(name);
+            let path = dirs[0].join(TLS).join(name);
             std::fs::write(&path, damaged).unwrap();
             assert_eq!(start(&dirs), first);
             assert_eq!(start(&dirs[..1]), first);

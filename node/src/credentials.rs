@@ -314,6 +314,9 @@ impl Credentials {
     }
 }
 
+/// The id of the root user.
+pub const ROOT: &str = "root";
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,19 +17,21 @@ use cairn_metadata::raft::{
     StateMachine as _, StoreFactory, is_rejoining, rejoins_after,
 };
 use cairn_objects::Timestamp;
-use cairn_rpc::quic::Role;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::node::NodeKey;
 use cairn_state::query;
 use cairn_store::{OrderedStore, StoreError, View};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::Node;
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk, ErrorMessage, lock};
 
-use crate::data_dirs::{self, METADATA, StoreGenerations, StoreIn};
-use crate::identity::{self, Directories};
-use crate::member::node_dir::{NodeDir, State};
-use crate::metadata_keeper::others_can_rebuild;
-use crate::{Fatal, dir_probe, fast_dirs, files, rollback, server};
+use crate::files::{self, shell_word};
+use crate::identity::node_dir::{NodeDir, State};
+use crate::identity::{self};
+use crate::layout::METADATA;
+use crate::metadata_files::{self, StoreGenerations};
+use crate::{Fatal, dir_probe, fast_dirs};
 
 /// The folder beside the metadata in which a store is opened for an examination.
 const EXAMINED: &str = "metadata-examined";
@@ -61,51 +63,6 @@ pub struct StoredFacts {
     pub(crate) key_check: Option<Bytes>,
     /// Whether the store is a cluster, so that a start needs the identity of a member.
     pub(crate) has_nodes: bool,
-}
-
-/// Reads all metadata that a start with the data directories `data` would need, and notes what it finds in `facts`.
-///
-/// # Errors
-/// The start would fail, with this message.
-pub fn examine(data: &[PathBuf], facts: &mut StoredFacts) -> Result<MetadataState, Fatal> {
-    let found = data
-        .iter()
-        .find_map(|dir| Some((dir, Directories::existing(dir).ok()?)));
-    let Some((first, owner)) = found else {
-        return Ok(MetadataState::Absent);
-    };
-    let member = data
-        .iter()
-        .find_map(|dir| NodeDir::open(dir).ok().flatten());
-    if member
-        .as_ref()
-        .is_some_and(|member| !member.profile.roles.has(Role::MetadataVoter))
-    {
-        return Ok(MetadataState::Absent);
-    }
-    let settings = RaftSettings::new(owner.cluster, owner.node.0);
-    let copies = FoundCopies::find(data, &settings)?;
-    let has_metadata = data_dirs::has_metadata(&copies.dirs, &settings);
-    if member.as_ref().is_some_and(others_can_rebuild)
-        && (!has_metadata || matches!(copies.complete(&settings), Err(MirrorError::Missing)))
-    {
-        return Ok(MetadataState::Rejoins("no directory has a current copy. The start will rebuild the metadata from the other voters. If a disk is only unmounted, mount it first".to_owned()));
-    }
-    if !has_metadata {
-        let state = member.as_ref().map(NodeDir::state);
-        let had_metadata = match state {
-            Some(state) => state == State::Member,
-            None => matches!(data_dirs::store_in(data), Some(StoreIn::Server(_))),
-        };
-        if had_metadata {
-            return Err(server::lost(first, state));
-        }
-        return Ok(MetadataState::Absent);
-    }
-    if member.is_none() {
-        rollback::check(&copies, data, &settings)?;
-    }
-    copies.examine_unless_used(data, &settings, facts)
 }
 
 fn is_in_use(dir: &Path, settings: &RaftSettings) -> bool {
@@ -151,12 +108,12 @@ pub(crate) fn metadata_home(dir: &Path) -> PathBuf {
     // The disk of another store may be mounted in the place of an SSD.
     dirs.retain(|one| fast.contains(one) || data.contains(one));
     // Beside a complete copy, the files in `dir` are an old copy, or what a crash has left of its removal.
-    let has_log = data_dirs::has_log(std::slice::from_ref(&own), &settings);
+    let has_log = metadata_files::has_log(std::slice::from_ref(&own), &settings);
     if dirs.contains(&own) || (dirs.is_empty() && has_log) {
         return own;
     }
     let has_metadata =
-        |one: &PathBuf| data_dirs::has_metadata(std::slice::from_ref(one), &settings);
+        |one: &PathBuf| metadata_files::has_metadata(std::slice::from_ref(one), &settings);
     dirs.into_iter()
         .chain(fast)
         .find(has_metadata)
@@ -195,7 +152,7 @@ impl FoundCopies {
             }
         }
         match failed {
-            Some(error) if !data_dirs::has_log(&dirs, settings) => Err(error),
+            Some(error) if !metadata_files::has_log(&dirs, settings) => Err(error),
             _ => Ok(Self { dirs, disks }),
         }
     }
@@ -203,17 +160,18 @@ impl FoundCopies {
     /// The copies that have every acknowledged write, or else those that have snapshots or a store without a journal. A
     /// copy with a store comes first.
     pub(crate) fn complete(&self, settings: &RaftSettings) -> Result<Self, MirrorError> {
-        let places = mirror::complete_copies(&self.disks, &data_dirs::folders(settings))?;
+        let places = mirror::complete_copies(&self.disks, &metadata_files::folders(settings))?;
         let all = self.dirs.iter().zip(&self.disks).enumerate();
         let is_used = |at: &usize, dir: &PathBuf| {
             places.contains(at)
-                || places.is_empty() && data_dirs::has_metadata(std::slice::from_ref(dir), settings)
+                || places.is_empty()
+                    && metadata_files::has_metadata(std::slice::from_ref(dir), settings)
         };
         let mut used: Vec<_> = all
             .filter(|(at, (dir, _))| is_used(at, dir))
             .map(|(_, (dir, disk))| (dir.clone(), Arc::clone(disk)))
             .collect();
-        used.sort_by_key(|(dir, _)| data_dirs::stores_in(&dir.join(METADATA)).is_empty());
+        used.sort_by_key(|(dir, _)| metadata_files::stores_in(&dir.join(METADATA)).is_empty());
         let (dirs, disks) = used.into_iter().unzip();
         Ok(Self { dirs, disks })
     }
@@ -299,10 +257,10 @@ impl FoundCopies {
         data: &[PathBuf],
         settings: &RaftSettings,
     ) -> Fatal {
-        let has_log = |dir: &&PathBuf| data_dirs::has_log(std::slice::from_ref(dir), settings);
+        let has_log = |dir: &&PathBuf| metadata_files::has_log(std::slice::from_ref(dir), settings);
         // `cairn restore` finds the SSDs of a data directory that has no copy.
         let is_on_ssds =
-            |dir: &&PathBuf| data_dirs::has_log(&fast_dirs::sole_metadata_dirs(dir), settings);
+            |dir: &&PathBuf| metadata_files::has_log(&fast_dirs::sole_metadata_dirs(dir), settings);
         let old = data.iter().find(has_log);
         match (&error, old.or_else(|| data.iter().find(is_on_ssds))) {
             (MirrorError::Diverged(..), _) => {
@@ -387,7 +345,7 @@ impl StoreFactory for LinkedStores {
     }
 
     fn existing(&self) -> Vec<String> {
-        data_dirs::stores_in(&self.original)
+        metadata_files::stores_in(&self.original)
     }
 }
 
@@ -449,10 +407,28 @@ pub fn describe(loss: &Loss) -> String {
     }
 }
 
-/// The absolute path, in quotes if a shell needs them.
-pub(crate) fn shell_word(dir: &Path) -> String {
-    let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf());
-    files::pasteable(&absolute)
+/// The error if the metadata of an existing store is missing. New, empty metadata would treat all objects as garbage.
+pub(crate) fn lost(dir: &Path, state: Option<State>) -> Fatal {
+    let command = format!("`cairn restore --backup BACKUP {}`", shell_word(dir));
+    let why = if state.is_some() {
+        format!(
+            "its metadata is lost, and it knows too few other voters to rebuild it: name the directories that hold it too. Otherwise follow the runbook \"Lost quorum\" on another voter, or, if none is left, restore a complete backup or a metadata backup with {command}"
+        )
+    } else {
+        format!(
+            "its metadata is lost. The objects are still in the shards: name the directories that hold it too, or restore a complete backup or a metadata backup with {command}"
+        )
+    };
+    Fatal::new(dir.display(), why)
+}
+
+/// Whether the other voters that a member knows are a majority without it.
+pub(crate) fn others_can_rebuild(member: &NodeDir) -> bool {
+    let is_other_voter = |node: &&Node| {
+        node.node != member.profile.node.0 && node.roles & wire::Role::Metadata as u32 != 0
+    };
+    let nodes = member.members().unwrap_or_default().nodes;
+    member.state() == State::Member && nodes.iter().filter(is_other_voter).count() >= 2
 }
 
 #[cfg(test)]

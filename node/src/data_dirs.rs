@@ -8,54 +8,37 @@
 //!
 //! `--metadata-dir` and `--index-dir` name other places, see `fast_dirs`.
 
-mod copy_rule;
 mod index_dirs;
 mod metadata_dirs;
 mod shard_dirs;
-mod table_reads;
-mod worker_gate;
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_gateway::Preset;
 use cairn_metadata::Machine;
-use cairn_metadata::raft::{FormerGeneration, RaftHost, RaftSettings, RaftTransport, StoreFactory};
+use cairn_metadata::raft::{RaftHost, RaftSettings, RaftTransport};
+use cairn_model::capacity::Preset;
 use cairn_model::{DiskId, limits};
 use cairn_placement::survival::{Part, Survival};
-use cairn_state::keyspace::KeyKind;
-use cairn_state::keyspace::object::InlineKey;
 use cairn_state::query;
 use cairn_storage_node::{
     Settings as StorageSettings, StorageNode, VolumeIdentity, restore_identity,
 };
-use cairn_store::lsm_engine::FormerStore;
-use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Space};
 
+use crate::Fatal;
 use crate::budget::ProcessBudget;
 use crate::files::{self, PRIVATE};
-use crate::identity::Directories;
-use crate::member::{World, node_dir};
-use crate::server::cluster::default_coding;
-use crate::{Fatal, damaged_metadata};
+use crate::first_placement::default_coding;
+use crate::identity::{Directories, node_dir};
+use crate::layout::{INDEX, METADATA, SHARDS};
+use crate::metadata_files::StoreGenerations;
+use crate::world::World;
 
-pub(crate) use copy_rule::{CopyRule, FastDevices};
-pub(crate) use index_dirs::has_index_of;
-pub(crate) use metadata_dirs::{
-    MetadataDirs, OpenMirror, folders, has_log, has_metadata, metadata_in, remove_stores, stores_in,
-};
+pub(crate) use metadata_dirs::{MetadataDirs, OpenMirror, metadata_in};
 pub(crate) use shard_dirs::storage_node;
-pub(crate) use table_reads::TableReads;
-
-/// Subdirectory for metadata: journal, ordered stores, snapshots.
-pub(crate) const METADATA: &str = "metadata";
-/// Subdirectory for segments.
-pub(crate) const SHARDS: &str = "shards";
-/// Subdirectory for the index of the segments, which can be rebuilt from them.
-pub(crate) const INDEX: &str = "index";
 
 /// Rebuilds the lost identities of disks that no index confirms, but that the metadata knows. Returns whether there are
 /// disks that can be opened now.
@@ -188,13 +171,13 @@ fn space_out_snapshots(settings: &mut RaftSettings, disk: u64, factor_max: usize
 }
 
 /// Opens a metadata replica. The caller decides whether it may be empty.
-pub(crate) async fn raft_host<T: RaftTransport>(
+pub(crate) async fn raft_host(
     place: &MetadataDirs,
     keep_free: u8,
     budget: ProcessBudget,
     mut settings: RaftSettings,
     world: &World,
-    transport: T,
+    transport: Arc<dyn RaftTransport>,
 ) -> Result<RaftHost, cairn_metadata::raft::OpenError> {
     let disk = Arc::clone(&place.disk);
     let space = disk.space()?;
@@ -205,7 +188,7 @@ pub(crate) async fn raft_host<T: RaftTransport>(
     space_out_snapshots(&mut settings, space.total, budget.log_factor_max());
     settings.keep_free = settings_for(budget.preset, space, keep_free).metadata_room(space.total);
     settings.journal.cache_len = settings.journal.cache_len.min(budget.metadata_cache());
-    settings.restore_dir = damaged_metadata::shell_word(&place.restore_dir);
+    settings.restore_dir = files::shell_word(&place.restore_dir);
     let stores = Arc::new(StoreGenerations {
         dir: place.source.join(METADATA),
         budget,
@@ -251,91 +234,6 @@ fn made(dir: &Path) -> Result<&Path, Fatal> {
         }
     }
     Ok(dir)
-}
-
-/// The ordered stores of a metadata replica, beside its journal.
-#[derive(Debug)]
-pub(crate) struct StoreGenerations {
-    pub(crate) dir: PathBuf,
-    budget: ProcessBudget,
-    reads: Arc<TableReads>,
-}
-
-impl StoreGenerations {
-    /// The stores in `dir`, for a command that works without a server.
-    pub(crate) fn offline(dir: PathBuf) -> Self {
-        let (budget, reads) = (ProcessBudget::offline(), Arc::default());
-        Self { dir, budget, reads }
-    }
-
-    fn settings(&self) -> LsmSettings {
-        LsmSettings {
-            apart: Some(InlineKey::PREFIX),
-            ..self.budget.metadata_store()
-        }
-    }
-}
-
-impl StoreFactory for StoreGenerations {
-    fn open(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        let store = LsmStore::open(self.dir.join(name), self.settings())?;
-        Ok(self.reads.watch(store))
-    }
-
-    fn import(
-        &self,
-        name: &str,
-        image: &dyn ImageSource,
-        former: FormerGeneration<'_>,
-    ) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        let former = FormerStore {
-            path: &self.dir.join(former.name),
-            is_trusted: former.is_trusted,
-        };
-        let store = LsmStore::import(&self.dir.join(name), self.settings(), image, former)?;
-        Ok(self.reads.watch(store))
-    }
-
-    fn existing(&self) -> Vec<String> {
-        stores_in(&self.dir)
-    }
-
-    fn existing_in(&self, folder: &str) -> Vec<String> {
-        stores_in(&self.dir.join(folder))
-    }
-
-    fn rename(&self, from: &str, to: &str) -> Result<(), StoreError> {
-        let (from, to) = (self.dir.join(from), self.dir.join(to));
-        if !from.exists() {
-            return Ok(());
-        }
-        remove_store(&to)?;
-        // The caller syncs both folders.
-        std::fs::rename(&from, &to)
-            .map_err(|error| cairn_store::access::named(&from, &error).into())
-    }
-
-    fn is_closed(&self, name: &str) -> bool {
-        LsmStore::is_closed(&self.dir.join(name))
-    }
-
-    fn remove(&self, name: &str) -> Result<(), StoreError> {
-        remove_store(&self.dir.join(name))
-    }
-
-    fn row_cache_len(&self) -> usize {
-        self.budget.metadata_cache()
-    }
-}
-
-fn remove_store(path: &Path) -> Result<(), StoreError> {
-    match std::fs::remove_dir_all(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            // The path tells the caller whether a permission is missing, which must not count as a damaged store.
-            Err(cairn_store::access::named(path, &error).into())
-        }
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]

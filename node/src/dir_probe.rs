@@ -14,9 +14,6 @@ use std::time::Duration;
 use cairn_world::lock;
 use rustix::fs::{Mode, OFlags};
 
-use crate::data_dirs::{METADATA, SHARDS};
-use crate::new_store;
-
 /// Why a directory that hangs is left out.
 pub(crate) const HUNG: &str = "its file system does not respond";
 /// The waits are counted in steps, so that a pause of the whole machine does not use them up.
@@ -25,44 +22,9 @@ const STEP: Duration = Duration::from_millis(100);
 const STEPS_UNTIL_TOLD: u32 = 30;
 /// The steps without any answer after which the start may go on. A sleeping hard disk wakes up within 20 seconds.
 const STEPS_MAX: u32 = 200;
-/// The most entries of a folder that [`preload`] looks at, and the longest file that it reads.
-const PRELOADED_FILES: usize = 64;
-const PRELOADED_LEN: u64 = 16 << 10;
 
 /// The directories that the start has left behind. The thread that waits for one has the other end of its `Weak`.
 static LEFT_BEHIND: Mutex<BTreeMap<PathBuf, Weak<()>>> = Mutex::new(BTreeMap::new());
-
-/// Which directories a start cannot do without.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Needed {
-    /// Any one that belongs to the store.
-    Any,
-    /// The first one.
-    First,
-}
-
-/// Removes the data directories that hang from `dirs`, and returns them. A first start waits for all of them.
-pub(crate) fn take_out_hung(dirs: &mut Vec<PathBuf>, needed: Needed) -> Vec<PathBuf> {
-    let has_store = |dir: &Path| {
-        probe(dir);
-        preload(dir);
-        !new_store::lacks_identity(dir)
-    };
-    let answers = on_each(dirs, has_store, |answers| match needed {
-        Needed::Any => answers.contains(&Some(true)),
-        Needed::First => answers.first() == Some(&Some(true)),
-    });
-    let mut hung = Vec::new();
-    for (dir, answer) in std::mem::take(dirs).into_iter().zip(answers) {
-        if answer.is_some() {
-            dirs.push(dir);
-        } else {
-            tracing::error!(dir = %dir.display(), error = HUNG, "going on without this directory");
-            hung.push(dir);
-        }
-    }
-    hung
-}
 
 /// Whether a directory that the start can do without responds. It is waited for only once.
 pub(crate) fn responds(dir: &Path) -> bool {
@@ -94,28 +56,9 @@ fn absolute(dir: &Path) -> PathBuf {
 }
 
 /// Reads and writes a directory. Errors are answers too, and are reported by the code that uses the directory.
-fn probe(dir: &Path) {
+pub(crate) fn probe(dir: &Path) {
     let _ = std::fs::read_dir(dir).map(|mut entries| entries.next());
     let _ = write(dir);
-}
-
-/// Brings the small files of a data directory into the page cache. The decisions of a start compare them one directory
-/// after the other, and would otherwise wait for each disk in turn.
-fn preload(dir: &Path) {
-    if new_store::lacks_identity(dir) {
-        return;
-    }
-    for folder in [dir.to_path_buf(), dir.join(SHARDS), dir.join(METADATA)] {
-        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-        for entry in entries.take(PRELOADED_FILES) {
-            let found = entry.metadata();
-            if found
-                .is_ok_and(|found| found.is_file() && (1..=PRELOADED_LEN).contains(&found.len()))
-            {
-                let _ = std::fs::read(entry.path());
-            }
-        }
-    }
 }
 
 /// Writes and syncs a file without a name.
@@ -258,14 +201,5 @@ mod tests {
             dir.to_path_buf()
         });
         assert_eq!(results, dirs);
-    }
-
-    #[test]
-    fn directories_that_answer_stay_and_are_not_changed() {
-        let home = tempfile::tempdir().unwrap();
-        let mut dirs = vec![home.path().to_path_buf(), home.path().join("missing")];
-        assert!(take_out_hung(&mut dirs, Needed::Any).is_empty());
-        assert_eq!(dirs.len(), 2);
-        assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0);
     }
 }

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 use cairn_model::typed;
 
-use crate::{Fatal, files, from_minio, text};
+use crate::identity::new_store;
+use crate::{Fatal, files, text};
 
 /// Name of the file in the directories of a server and of a gateway.
 const FILE: &str = "cairn-endpoint";
@@ -84,7 +85,7 @@ impl Endpoint {
 /// Whether a server or a gateway has written its address to `dir`, and this user may read it.
 #[must_use]
 pub fn is_noted(dir: &Path) -> bool {
-    std::fs::File::open(from_minio::store_dir(dir).join(FILE)).is_ok()
+    std::fs::File::open(new_store::store_dir(dir).join(FILE)).is_ok()
 }
 
 /// Writes the server's address to `dir`. The file has the same permissions as the root credentials, which are useless

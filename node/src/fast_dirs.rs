@@ -23,13 +23,11 @@ use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Fault, FaultKind, FaultSource, HealthBoard};
 use serde::{Deserialize, Serialize};
 
-use crate::data_dirs::{CopyRule, FastDevices};
-use crate::identity::{self, Directories, NEW_DISK};
-use crate::settings::{FastDirChoice, FastDirSettings};
-use crate::{Fatal, data_dirs, dir_probe, file_permissions, files, new_store};
+use crate::copy_rule::{CopyRule, FastDevices};
+use crate::identity::{self, Directories, NEW_DISK, new_store};
+use crate::layout::{self, OWNER};
+use crate::{Fatal, dir_probe, file_permissions, files, index_pointer, metadata_files};
 
-/// The file that marks a directory as used.
-pub(crate) const OWNER: &str = "cairn-owner";
 const STARTS: &str = "cairn-starts";
 const NOTE: &str = "cairn-fast-dirs";
 /// How often a missing `--index-dir` is looked for.
@@ -143,8 +141,7 @@ impl FastDirs {
                 continue;
             }
             let is_data = |other: &PathBuf| identity::place(other) == identity::place(dir);
-            let has_disk =
-                dir.join(identity::FILE).exists() || dir.join(data_dirs::SHARDS).exists();
+            let has_disk = dir.join(identity::FILE).exists() || dir.join(layout::SHARDS).exists();
             if data.iter().any(is_data) || has_disk {
                 let why = "it is a data directory: --metadata-dir and --index-dir need another one, which may be on the same disk";
                 return Err(Fatal::new(dir.display(), why));
@@ -410,7 +407,7 @@ fn known_starts(metadata: &FastMetadataDirs, data: &[PathBuf]) -> Result<u64, Fa
     let fast = || metadata.current.iter().chain(&metadata.former);
     let noted = data.iter().filter_map(|dir| any_note_in(dir));
     let noted = noted.map(|note| note.starts).max();
-    if !data_dirs::has_log(data, &RaftSettings::new([0; 16], 0)) {
+    if !metadata_files::has_log(data, &RaftSettings::new([0; 16], 0)) {
         // No metadata can be replaced. The counters of the disks show whether the data directories are older.
         return Ok(fast()
             .map(|dir| starts_in(dir))
@@ -446,9 +443,9 @@ fn check_age(dir: &Path, starts: u64) -> Result<(), Fatal> {
 /// the first use of `fast` has no note either, but its metadata was not.
 fn are_in_step(fast: &Path, data: &Path) -> bool {
     let open = |dir: &Path| {
-        Some(Arc::new(RealDisk::open(dir.join(data_dirs::METADATA)).ok()?) as Arc<dyn Disk>)
+        Some(Arc::new(RealDisk::open(dir.join(layout::METADATA)).ok()?) as Arc<dyn Disk>)
     };
-    let folders = data_dirs::folders(&RaftSettings::new([0; 16], 0));
+    let folders = metadata_files::folders(&RaftSettings::new([0; 16], 0));
     open(fast)
         .zip(open(data))
         .is_some_and(|disks| mirror::are_in_step(&disks.into(), &folders))
@@ -528,7 +525,7 @@ fn is_usable(
     let is_ours = owner_of(dir)
         .map(|found| found == owner(directories))
         .or_else(|| Some(identity::of_journal(dir)? == directories.identity()))
-        .or_else(|| data_dirs::has_index_of(dir, &directories.paths).then_some(true));
+        .or_else(|| index_pointer::has_index_of(dir, &directories.paths).then_some(true));
     match is_ours {
         Some(true) => file_permissions::check(&[dir.to_path_buf()])?,
         Some(false) if was_used => {
@@ -551,4 +548,27 @@ fn is_usable(
         },
     }
     Ok(true)
+}
+
+/// The directories on fast disks.
+#[derive(Clone, Debug, Default)]
+pub struct FastDirSettings {
+    /// The directories that get the first copies of the metadata, which is read from the first of them.
+    pub metadata: FastDirChoice<Vec<PathBuf>>,
+    /// The number of directories with a copy. `None` keeps the last choice.
+    pub metadata_copies: Option<usize>,
+    /// The directory with the indexes of all data directories.
+    pub index: FastDirChoice,
+}
+
+/// What the operator says about a directory on a fast disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum FastDirChoice<Dirs = PathBuf> {
+    /// Nothing, so the last choice holds.
+    #[default]
+    AsBefore,
+    /// Its contents belong into the data directories.
+    Off,
+    /// This directory, or these.
+    At(Dirs),
 }

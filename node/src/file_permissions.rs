@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{getegid, geteuid};
 
-use crate::data_dirs::{INDEX, METADATA, SHARDS};
-use crate::member::node_dir;
-use crate::{Fatal, certificate, dir_probe, fast_dirs, identity};
+use crate::identity::{self, node_dir};
+use crate::layout::{self, INDEX, METADATA, SHARDS};
+use crate::{Fatal, dir_probe};
 
 /// A file that the process may not open.
 #[derive(Debug)]
@@ -84,18 +84,6 @@ pub fn refused(dir: &Path) -> Option<(PathBuf, String)> {
     Some((path, format!("{error}: {advice}")))
 }
 
-/// Adds the likely cause to a message that ends with `EROFS` under systemd, whose sandbox makes a healthy disk look
-/// read-only. This concerns every path that a service writes: data, SSDs and logs.
-pub(crate) fn with_sandbox_advice(mut message: String) -> String {
-    let read_only = io::Error::from(rustix::io::Errno::ROFS).to_string();
-    if message.ends_with(&read_only) && std::env::var_os("INVOCATION_ID").is_some() {
-        message.push_str(
-            ". If the path is writable outside this systemd service, add its parent directory to ReadWritePaths= with `systemctl edit`",
-        );
-    }
-    message
-}
-
 /// The owner of a directory, if this process runs as root and the owner is another user.
 #[must_use]
 pub fn owner_before_root(dir: &Path) -> Option<u32> {
@@ -114,14 +102,14 @@ fn look(dir: &Path) -> Result<(), Refused> {
         may_add(dir)?;
     }
     // The directory of a gateway has no such subdirectories. If there are any, they belong to another program.
-    if is_known || dir.join(fast_dirs::OWNER).exists() {
+    if is_known || dir.join(layout::OWNER).exists() {
         for name in [SHARDS, INDEX, METADATA] {
             open_all(dir.join(name), Use::Write)?;
         }
     }
     // Only these two files are checked, because the operator may keep other certificates and keys beside them.
-    if let Some(certificate) = certificate::self_signed_below(dir) {
-        let key = certificate.with_file_name(certificate::KEY);
+    if let Some(certificate) = layout::self_signed_below(dir) {
+        let key = certificate.with_file_name(layout::KEY);
         for path in [certificate, key] {
             denied(&path, File::open(&path))?;
         }

@@ -125,6 +125,12 @@ pub(crate) fn temporary(path: &Path) -> PathBuf {
     name.into()
 }
 
+/// The absolute path, in quotes if a shell needs them.
+pub(crate) fn shell_word(dir: &Path) -> String {
+    let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf());
+    pasteable(&absolute)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

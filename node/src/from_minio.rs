@@ -27,22 +27,18 @@ use cairn_model::limits::{JOBS_MAX, MIB};
 use rustix::fs::Access;
 
 pub use self::cors::CORS_VARIABLE;
-pub(crate) use self::record::FILES as RECORD_FILES;
 use self::record::{Record, Stage};
 use crate::credentials::Credentials;
+use crate::identity::new_store::{self, OVER_NETWORK, STORE, advice, store_dir};
 use crate::import_iam::{SkippedRecord, iam_scope, retried_scope};
 use crate::settings::{ServeSettings, ServerSettings};
-use crate::{Fatal, ROOT, data_dirs, dir_probe, files, new_store};
+use crate::{Fatal, ROOT, data_dirs, dir_probe};
 
-/// The folder of the store in the volume. MinIO ignores it, because no bucket can have this name.
-const STORE: &str = ".cairn";
 /// Each bucket needs a job, and the store has jobs of its own.
 const BUCKETS_MAX: usize = JOBS_MAX - 100;
 /// The space that is planned for an empty store, and for the rows of each version.
 const STORE_LEN: u64 = 256 * MIB;
 const VERSION_LEN: u64 = 2 << 10;
-/// How to leave a MinIO whose volume cannot be taken over.
-const OVER_NETWORK: &str = "keep MinIO running, start Cairn on an empty directory with --import-private-addresses, set CAIRN_SOURCE_ACCESS_KEY and CAIRN_SOURCE_SECRET_KEY to the keys of MinIO, and run `cairn admin import --from http://MINIO:9000 --all --dir NEW_DIRECTORY`";
 
 /// The volume on which a server has started.
 #[derive(Debug)]
@@ -52,23 +48,6 @@ pub struct Takeover {
     record: Record,
     /// Keeps a second server from writing the record.
     _lock: File,
-}
-
-impl From<Unreadable> for Fatal {
-    fn from(error: Unreadable) -> Self {
-        Self::from_text(error.to_string())
-    }
-}
-
-/// Returns the data directory that `dir` stands for: the store inside a volume of MinIO, or `dir` itself.
-#[must_use]
-pub fn store_dir(dir: &Path) -> PathBuf {
-    let store = dir.join(STORE);
-    if store.is_dir() && new_store::lacks_identity(dir) {
-        store
-    } else {
-        dir.to_owned()
-    }
 }
 
 /// Whether MinIO, and not Cairn, has created a data directory, and MinIO's files still matter.
@@ -91,14 +70,6 @@ fn is_emptied(dir: &Path) -> bool {
         && keys
             .keys()
             .all(|bucket| matches!(dir.join(bucket).try_exists(), Ok(false)))
-}
-
-/// Says what to do with a directory that has the files of MinIO.
-pub(crate) fn advice(dir: &Path) -> String {
-    format!(
-        "it has the data of MinIO ({SYSTEM_FOLDER}). If this is MinIO's only drive, stop MinIO and run `cairn server {} --from-minio`, which serves and imports the data without changing MinIO's files. Otherwise {OVER_NETWORK}",
-        files::pasteable(dir)
-    )
 }
 
 /// Adapts the settings of a server without `--from-minio`. The option is needed until MinIO's files are removed.
@@ -161,7 +132,7 @@ pub fn open(settings: &mut ServerSettings) -> Result<(), Fatal> {
             let survey = volume
                 .survey()
                 .map_err(|problems| refusal(&dir, &problems))?;
-            volume.check_unused()?;
+            volume.check_unused().map_err(unreadable)?;
             let stage = match &earlier {
                 Some(earlier) => earlier.resume(&survey, &store)?,
                 None if is_new => {
@@ -193,7 +164,7 @@ pub fn open(settings: &mut ServerSettings) -> Result<(), Fatal> {
     match record.stage {
         Stage::Preparing => {
             // Object Lock is chosen when a bucket is created, so the takeover must create these buckets.
-            let buckets = volume.buckets()?;
+            let buckets = volume.buckets().map_err(unreadable)?;
             settings.buckets.retain(|one| !buckets.contains(&one.name));
         }
         Stage::Serving => settings.forbids_new_store = true,
@@ -423,12 +394,12 @@ impl Takeover {
             .set_cors_origins(&origins)
             .await
             .map_err(|error| Fatal::new("the CORS origins", error))?;
-        let buckets = self.volume.buckets()?;
+        let buckets = self.volume.buckets().map_err(unreadable)?;
         for bucket in &buckets {
             let taken = gateway.take_over(bucket, ROOT).await;
             taken.map_err(|error| Fatal::new(format!("bucket {}", bucket.as_str()), error))?;
         }
-        self.volume.check_unused()?;
+        self.volume.check_unused().map_err(unreadable)?;
         let record = Record {
             stage: Stage::Serving,
             skipped,
@@ -442,4 +413,8 @@ impl Takeover {
         );
         Ok(())
     }
+}
+
+fn unreadable(error: Unreadable) -> Fatal {
+    Fatal::from_text(error.to_string())
 }

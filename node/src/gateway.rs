@@ -9,12 +9,13 @@ use cairn_rpc::quic::{Role, Roles, TcpPort};
 use cairn_rpc::sockets::ANY_ADDRESS;
 
 use crate::budget::ProcessBudget;
-use crate::member::node_dir::NodeAddresses;
-use crate::member::{IfUnreached, Newcomer, World, join};
+use crate::identity::node_dir::NodeAddresses;
+use crate::member::{IfUnreached, Newcomer, join};
 use crate::process::{Backend, ClientPort, ClusterNode, Duties, GatewayRole, NodePort, Process};
 use crate::settings::GatewaySettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
+use crate::world::World;
 use crate::{Fatal, Notice, endpoint, file_permissions};
 
 /// Runs a gateway until it receives SIGTERM or SIGINT.
@@ -30,7 +31,7 @@ async fn run_until_stopped(settings: GatewaySettings) -> Result<(), Fatal> {
     let mut signals = Signals::listen()?;
     let mut gateway = GatewayRole::bind(&settings.serve).await?;
     let budget = ProcessBudget::establish(settings.memory, 0);
-    budget.limit_gateway(&mut gateway.settings);
+    (gateway.settings.connections, gateway.settings.memory) = budget.of_gateway();
     let world = World::real().within(budget);
     let dirs = std::slice::from_ref(&settings.dir);
     file_permissions::check(dirs)?;

@@ -8,6 +8,8 @@ mod file;
 #[cfg(test)]
 mod lost_file_tests;
 mod majority;
+pub mod new_store;
+pub(crate) mod node_dir;
 mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,9 +20,8 @@ use cairn_model::NodeId;
 use cairn_storage_node::VolumeIdentity;
 use cairn_world::Entropy;
 
-use crate::data_dirs::SHARDS;
-use crate::member::node_dir;
-use crate::{Fatal, dir_probe, files, new_store};
+use crate::layout::SHARDS;
+use crate::{Fatal, dir_probe, files};
 use file::{FileState, read};
 pub(crate) use file::{Identity, find, of_journal};
 pub(crate) use majority::{Owners, check_first};
@@ -40,7 +41,7 @@ pub(crate) const FILE: &str = "cairn-directory.toml";
 const FILE_NEW: &str = "cairn-directory.toml.new";
 /// What a directory of Cairn can contain before it has any data.
 pub(crate) const BEFORE_DATA: [&str; 7] = [
-    crate::server::development::MARKER,
+    crate::layout::DEVELOPMENT_MARKER,
     FILE,
     FILE_NEW,
     NEW_DISK,

@@ -26,9 +26,9 @@ mod target;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_api::imports::{IamRecord, IamRecordKind, Omission, OmissionKind};
-use cairn_gateway::{DISABLED_TAG, iam_name_digest};
+use cairn_gateway::iam_name_digest;
 use cairn_objects::Timestamp;
-use cairn_policy::minio::{self as policies, Converted, of_user};
+use cairn_policy::minio::{self as policies, Converted, DISABLED_TAG, of_user};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde_json::{Map, Value, json};

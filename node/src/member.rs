@@ -1,13 +1,12 @@
 //! A process as a member of a cluster.
 //!
 //! ```text
-//!   node_dir       the identity of the process on its own disk
 //!   discovery      asks the peers for a join token, or decides to found the cluster
 //!   invitation     gives such a token to a peer; only on voters
 //!   joining        has the process checked, and exchanges a join token for a certificate
 //!   admission      answers a process that joins; only on voters
 //!   returning      stops a former voter after a restore, and gets it its role back
-//!   arrival        keeps a server unready until the cluster can rely on it
+//!   tokens         creates and registers join tokens; only on voters
 //!   predecessor    removes the former node of an emptied machine
 //!   members        the nodes of the cluster, read from the metadata every second
 //!   addresses      finds members at new addresses, also without a quorum
@@ -21,7 +20,6 @@
 
 mod addresses;
 mod admission;
-pub(crate) mod arrival;
 mod clients;
 mod clones;
 mod cluster_clock;
@@ -31,13 +29,14 @@ mod invitation;
 mod joining;
 mod links;
 mod members;
-pub(crate) mod node_dir;
 mod peers;
 pub(crate) mod predecessor;
 mod quic;
 mod registration;
 pub(crate) mod returning;
+pub mod settings;
 pub mod timeouts;
+pub(crate) mod tokens;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -46,19 +45,15 @@ use std::time::Duration;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
 use cairn_rpc::MetadataService;
-use cairn_rpc::quic::{
-    Dispatcher, Endpoint, LocalNode, Pool, Resources, TransportLimits, Versions,
-};
+use cairn_rpc::quic::{Dispatcher, Endpoint, LocalNode, Pool, Resources, Versions};
 use cairn_wire::metadata::{BuildName, MembersAnswer};
-use cairn_world::real::{OsEntropy, RealClock};
-use cairn_world::{Clock, Entropy, HealthBoard, IdleClock, lock};
+use cairn_world::lock;
 
 use crate::Fatal;
-use crate::budget::ProcessBudget;
-use crate::descriptors::DESCRIPTORS;
+use crate::identity::node_dir::NodeDir;
+use crate::world::World;
 use cluster_clock::ClusterClock;
 use links::Links;
-use node_dir::NodeDir;
 
 pub(crate) use addresses::Locator;
 pub(crate) use admission::{VoterAdmission, digest};
@@ -87,41 +82,6 @@ pub(crate) struct Member {
     endpoint: Arc<Endpoint>,
     /// Since when the metadata has been asked for the members without a response.
     unanswered_since: Arc<Mutex<Option<Duration>>>,
-}
-
-/// The clock, the randomness and the health of a process.
-#[derive(Clone, Debug)]
-pub(crate) struct World {
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) entropy: Arc<dyn Entropy>,
-    pub(crate) health: Arc<HealthBoard>,
-    /// The limits of the connections to other members.
-    pub(crate) transport: TransportLimits,
-}
-
-impl World {
-    /// The clock and the randomness of the operating system.
-    pub(crate) fn real() -> Self {
-        let health = Arc::<HealthBoard>::default();
-        health.watch(&*DESCRIPTORS);
-        if let Ok(meter) = cairn_world::real::ProcessMeter::start() {
-            health.meter.get_or_init(|| meter);
-        }
-        Self {
-            clock: Arc::new(IdleClock::new(Arc::new(RealClock::new()))),
-            entropy: Arc::new(OsEntropy),
-            health,
-            transport: TransportLimits::default(),
-        }
-    }
-
-    /// Returns this world with the connections that the budget allows.
-    pub(crate) fn within(&self, budget: ProcessBudget) -> Self {
-        Self {
-            transport: budget.transport(),
-            ..self.clone()
-        }
-    }
 }
 
 fn local_node(

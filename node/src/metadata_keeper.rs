@@ -32,12 +32,13 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::Fatal;
-use crate::data_dirs::{self, CopyRule, MetadataDirs, OpenMirror};
+use crate::copy_rule::CopyRule;
+use crate::data_dirs::{self, MetadataDirs, OpenMirror};
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
 use place::{Obstacle, Place, PlaceKind, Probed, Refill, on_thread};
 use reopening::Departure;
-pub(crate) use voter::{Voter, others_can_rebuild};
+pub(crate) use voter::Voter;
 
 /// Durations of faults are counted in rounds, so that a pause of the whole machine is none.
 const ROUND: Duration = Duration::from_secs(1);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use cairn_model::{Coding, DiskId, NodeId};
 use cairn_placement::{DomainLevel, Survival};
 
+use crate::bootstrap::Bootstrap;
 use crate::certificate::Certificate;
 use crate::credentials::{Credentials, Origin};
 
@@ -80,4 +81,12 @@ pub enum Notice<'a> {
     DiskAdded(DiskId),
     /// The bootstrap file has settings that are stored but have no effect yet.
     WithoutEffect(&'a [String]),
+}
+
+/// Names the settings of an applied bootstrap file that have no effect yet.
+pub(crate) fn without_effect(bootstrap: &Bootstrap, notify: Notify) {
+    let idle = bootstrap.without_effect();
+    if !idle.is_empty() {
+        notify(&Notice::WithoutEffect(&idle));
+    }
 }

@@ -25,9 +25,9 @@ use cairn_gateway::Gateway;
 use tokio::sync::watch;
 
 use crate::Fatal;
-use crate::member::World;
 use crate::signals::Signals;
 use crate::traces::Traces;
+use crate::world::World;
 
 pub(crate) use cluster_node::{ClusterNode, NodePort, check_key};
 pub(crate) use gateway_role::{ClientPort, GatewayRole};

@@ -15,10 +15,11 @@ use cairn_storage_node::{RecordedCounter, VolumeIdentity};
 use cairn_wire::metadata::DiskCounter;
 use cairn_wire::rollbacks::Standing;
 use cairn_world::Disk;
+use cairn_world::real::RealDisk;
 
-use crate::damaged_metadata::{FoundCopies, LinkedStores, StoredFacts, shell_word};
-use crate::data_dirs::{METADATA, SHARDS};
-use crate::recovery::restore::highest_fence;
+use crate::damaged_metadata::{FoundCopies, LinkedStores, StoredFacts};
+use crate::files::shell_word;
+use crate::layout::{METADATA, SHARDS};
 use crate::{Fatal, dir_probe};
 
 /// The counter of the disk in a data directory.
@@ -201,4 +202,15 @@ fn read_copy(
 ) -> Option<StoredCounters> {
     let files: Arc<dyn Disk> = Arc::new(ReadOnlyCopies::new(std::slice::from_ref(files))?);
     StoredCounters::read(settings, &files, &LinkedStores::of(dir), wanted).ok()
+}
+
+/// The highest generation that the disks in these data directories have heard of.
+pub(crate) fn highest_fence(data: &[PathBuf]) -> u16 {
+    let fence = |dir: &PathBuf| {
+        let disk = RealDisk::open(dir.join(SHARDS)).ok()?;
+        let counter = CountedDisk::read(dir).and_then(|disk| disk.recorded.counter);
+        let counted = counter.and_then(|counter| u16::try_from(counter.generation).ok());
+        cairn_storage_node::read_fence(&disk).ok().max(counted)
+    };
+    data.iter().filter_map(fence).max().unwrap_or(0)
 }

@@ -16,32 +16,31 @@ mod membership;
 mod parts;
 mod survival;
 
-pub(crate) use parts::lost;
-
 use std::future::pending;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cairn_gateway::{Gateway, Preset};
+use cairn_gateway::Gateway;
 use cairn_metadata::Metadata;
+use cairn_model::capacity::Preset;
 use cairn_world::Entropy;
 
 use crate::bootstrap::Bootstrap;
 use crate::budget::ProcessBudget;
 use crate::credentials::{Credentials, Origin, REMAINING_ACCESS};
-use crate::dir_probe::{self, Needed};
 use crate::fast_dirs::FastDirs;
-use crate::identity::Directories;
-use crate::member::{World, node_dir};
+use crate::hung_dirs::{self, Needed};
+use crate::identity::{Directories, new_store, node_dir};
 use crate::process::{Backend, ClientPort, Duties, GatewayRole, LocalServices, Process};
 use crate::settings::ServerSettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
+use crate::world::World;
 use crate::{
-    Fatal, Notice, buckets, endpoint, file_permissions, master_key, new_store, outdated_options,
-    startup_calls, users,
+    Fatal, Notice, buckets, dir_probe, endpoint, file_permissions, master_key, notice,
+    outdated_options, startup_calls, users,
 };
 use cluster::FirstCoding;
 use machine::Machine;
@@ -66,7 +65,7 @@ async fn run_until_stopped(
 ) -> Result<(), Fatal> {
     Signals::outlive_hangup()?;
     crate::damaged_metadata::refuse_if_locked(&settings.dirs)?;
-    let hung = dir_probe::take_out_hung(&mut settings.dirs, Needed::Any);
+    let hung = hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any);
     let world = World::real();
     let mut gateway = GatewayRole::bind(&settings.serve).await?;
     let master_key = master_key::given_for(settings.master_key_file.as_deref(), &settings.dirs)?;
@@ -88,7 +87,7 @@ async fn run_until_stopped(
     gateway.load_certificate(&settings.serve, &directories.paths, &world)?;
     let mut budget = ProcessBudget::establish(settings.memory, directories.count());
     budget.preset = settings.serve.gateway.preset;
-    budget.limit_gateway(&mut gateway.settings);
+    (gateway.settings.connections, gateway.settings.memory) = budget.of_gateway();
     let (services, parts) =
         parts::open(&directories, &settings, member, budget, master_key, &world).await?;
     let directories = directories.responding();
@@ -174,7 +173,7 @@ fn open_directories(
         return Directories::open(&settings.dirs, world.entropy.as_ref());
     };
     // A directory may have begun to hang while the server waited for the other members.
-    let hung = dir_probe::take_out_hung(&mut settings.dirs, Needed::Any);
+    let hung = hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any);
     let (cluster, node) = (member.profile.cluster.0, member.profile.node);
     Ok(Directories::of_machine(&settings.dirs, cluster, node)?.with_hung(hung))
 }
@@ -298,7 +297,7 @@ async fn prepare(
 fn check_directories(settings: &ServerSettings) -> Result<(), Fatal> {
     let dirs = &settings.dirs;
     dirs.iter()
-        .try_for_each(|dir| crate::recovery::restore::refuse_unfinished(dir))?;
+        .try_for_each(|dir| crate::restore_mark::refuse_unfinished(dir))?;
     if settings.forbids_new_store && dirs.iter().all(|dir| new_store::lacks_identity(dir)) {
         return Err(new_store::forbidden(dirs));
     }
@@ -314,7 +313,8 @@ async fn fill(
     entropy: &dyn Entropy,
 ) -> Result<(), Fatal> {
     if let Some(bootstrap) = bootstrap {
-        users::apply_bootstrap(metadata, bootstrap, settings.notify, entropy).await?;
+        users::apply_bootstrap(metadata, bootstrap, entropy).await?;
+        notice::without_effect(bootstrap, settings.notify);
     }
     buckets::ensure(metadata, &settings.buckets).await
 }

@@ -7,13 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_gateway::tls::TlsVersion;
-use cairn_gateway::{Collector, ConsoleSettings, Settings as S3Settings};
+use cairn_gateway::{Collector, ConsoleSettings, Settings as S3Settings, StoreReset};
 use cairn_model::Coding;
 use cairn_placement::DomainLevel;
-use cairn_rpc::quic::{Roles, TcpPort};
+use cairn_rpc::quic::TcpPort;
 
 use crate::buckets::BucketDeclaration;
+use crate::fast_dirs::FastDirSettings;
 use crate::from_minio::Takeover;
+use crate::member::settings::{JoinSettings, PeerSettings, TokenRequest};
 use crate::{Fatal, Notify};
 
 pub use cairn_wire::metadata::BuildName;
@@ -24,7 +26,7 @@ pub struct ServeSettings {
     /// The address of the S3 port.
     pub listen: SocketAddr,
     /// The port of a development server, which is bound already.
-    pub development: Option<Arc<crate::server::development::ResettablePort>>,
+    pub development: Option<Arc<ResettablePort>>,
     /// The UDP address for other sites. Without it or `gateway.answers_sites`, the gateway takes no part in their exchange.
     pub site_listen: Option<SocketAddr>,
     /// The certificate of the S3 port.
@@ -170,38 +172,6 @@ pub struct MachineSettings {
     pub issue: Vec<TokenRequest>,
 }
 
-/// The machines that form a cluster by themselves.
-#[derive(Clone, Debug)]
-pub struct PeerSettings {
-    /// The advertised addresses of all machines, including this one.
-    pub addresses: BTreeSet<String>,
-    /// The file with the cluster secret.
-    pub secret_file: PathBuf,
-}
-
-/// The directories on fast disks.
-#[derive(Clone, Debug, Default)]
-pub struct FastDirSettings {
-    /// The directories that get the first copies of the metadata, which is read from the first of them.
-    pub metadata: FastDirChoice<Vec<PathBuf>>,
-    /// The number of directories with a copy. `None` keeps the last choice.
-    pub metadata_copies: Option<usize>,
-    /// The directory with the indexes of all data directories.
-    pub index: FastDirChoice,
-}
-
-/// What the operator says about a directory on a fast disk.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum FastDirChoice<Dirs = PathBuf> {
-    /// Nothing, so the last choice holds.
-    #[default]
-    AsBefore,
-    /// Its contents belong into the data directories.
-    Off,
-    /// This directory, or these.
-    At(Dirs),
-}
-
 /// The settings of a storage node.
 #[derive(Clone, Debug)]
 pub struct StorageNodeSettings {
@@ -244,24 +214,6 @@ pub struct StorageNodeSettings {
     pub notify: Notify,
 }
 
-/// How a process finds its cluster.
-#[derive(Clone, Debug, Default)]
-pub struct JoinSettings {
-    /// The join token of a process that is not a member yet.
-    pub token: Option<TokenSource>,
-    /// Addresses (host:port) of members, in case those in the token or in the data directory are out of date.
-    pub peers: Vec<String>,
-}
-
-/// The source of a join token.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TokenSource {
-    /// The text of the token.
-    Text(String),
-    /// A file. If it does not exist yet, the process waits for it.
-    File(PathBuf),
-}
-
 /// The properties of a new cluster.
 #[derive(Clone, Debug)]
 pub struct FoundingSettings {
@@ -275,15 +227,6 @@ pub struct FoundingSettings {
     pub buckets: Vec<BucketDeclaration>,
     /// Join tokens that the founder writes for the other members.
     pub issue: Vec<TokenRequest>,
-}
-
-/// A join token that is to be written to a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TokenRequest {
-    /// The roles that the new member may have.
-    pub roles: Roles,
-    /// The file that receives the token.
-    pub file: PathBuf,
 }
 
 /// The settings of a gateway.
@@ -303,4 +246,11 @@ pub struct GatewaySettings {
     pub build: BuildName,
     /// Receives what the operator is told.
     pub notify: Notify,
+}
+
+/// The S3 port, which stays open during a reset.
+#[derive(Debug)]
+pub struct ResettablePort {
+    pub(crate) listener: std::net::TcpListener,
+    pub(crate) reset: Arc<StoreReset>,
 }

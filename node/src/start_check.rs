@@ -4,14 +4,16 @@
 use std::path::{Path, PathBuf};
 
 use cairn_metadata::KeyError;
+use cairn_metadata::mirror::MirrorError;
+use cairn_metadata::raft::RaftSettings;
 use cairn_rpc::quic::Role;
 
-use crate::damaged_metadata::StoredFacts;
-use crate::fast_dirs::FastDirs;
-use crate::identity::{self, Survey};
-use crate::member::node_dir::{self, NodeDir};
-use crate::settings::FastDirSettings;
-use crate::{Fatal, master_key};
+use crate::damaged_metadata::{self, FoundCopies, MetadataState, StoredFacts, others_can_rebuild};
+use crate::data_dirs::{self, StoreIn};
+use crate::fast_dirs::{FastDirSettings, FastDirs};
+use crate::identity::node_dir::{self, NodeDir, State};
+use crate::identity::{self, Directories, Survey};
+use crate::{Fatal, master_key, metadata_files, rollback};
 
 /// What a start that succeeds would find.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -76,4 +78,49 @@ pub fn check(
         )),
     }
     Ok(outlook)
+}
+
+/// Reads all metadata that a start with the data directories `data` would need, and notes what it finds in `facts`.
+///
+/// # Errors
+/// The start would fail, with this message.
+pub fn examine(data: &[PathBuf], facts: &mut StoredFacts) -> Result<MetadataState, Fatal> {
+    let found = data
+        .iter()
+        .find_map(|dir| Some((dir, Directories::existing(dir).ok()?)));
+    let Some((first, owner)) = found else {
+        return Ok(MetadataState::Absent);
+    };
+    let member = data
+        .iter()
+        .find_map(|dir| NodeDir::open(dir).ok().flatten());
+    if member
+        .as_ref()
+        .is_some_and(|member| !member.profile.roles.has(Role::MetadataVoter))
+    {
+        return Ok(MetadataState::Absent);
+    }
+    let settings = RaftSettings::new(owner.cluster, owner.node.0);
+    let copies = FoundCopies::find(data, &settings)?;
+    let has_metadata = metadata_files::has_metadata(&copies.dirs, &settings);
+    if member.as_ref().is_some_and(others_can_rebuild)
+        && (!has_metadata || matches!(copies.complete(&settings), Err(MirrorError::Missing)))
+    {
+        return Ok(MetadataState::Rejoins("no directory has a current copy. The start will rebuild the metadata from the other voters. If a disk is only unmounted, mount it first".to_owned()));
+    }
+    if !has_metadata {
+        let state = member.as_ref().map(NodeDir::state);
+        let had_metadata = match state {
+            Some(state) => state == State::Member,
+            None => matches!(data_dirs::store_in(data), Some(StoreIn::Server(_))),
+        };
+        if had_metadata {
+            return Err(damaged_metadata::lost(first, state));
+        }
+        return Ok(MetadataState::Absent);
+    }
+    if member.is_none() {
+        rollback::check(&copies, data, &settings)?;
+    }
+    copies.examine_unless_used(data, &settings, facts)
 }

@@ -13,6 +13,7 @@ pub(crate) mod founding;
 use std::future::pending;
 use std::path::PathBuf;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use cairn_gateway::Gateway;
@@ -20,11 +21,11 @@ use cairn_metadata::raft::RaftSettings;
 use cairn_rpc::quic::{Role, Roles};
 
 use crate::budget::ProcessBudget;
-use crate::dir_probe::{self, Needed};
 use crate::fast_dirs::FastDirs;
-use crate::identity::Directories;
-use crate::member::node_dir::{NodeAddresses, NodeDir, State};
-use crate::member::{IfUnreached, Newcomer, World, join, returning};
+use crate::hung_dirs::{self, Needed};
+use crate::identity::node_dir::{NodeAddresses, NodeDir, State};
+use crate::identity::{self, Directories, new_store};
+use crate::member::{IfUnreached, Newcomer, join, returning};
 use crate::metadata_keeper::Voter;
 use crate::process::{
     Backend, ClientPort, ClusterNode, Duties, LocalServices, NodePort, OpenReplica, Process,
@@ -34,9 +35,8 @@ use crate::recovery::restore;
 use crate::settings::StorageNodeSettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
-use crate::{
-    Fatal, data_dirs, file_permissions, identity, master_key, new_store, outdated_options,
-};
+use crate::world::World;
+use crate::{Fatal, data_dirs, file_permissions, master_key, outdated_options};
 
 /// Why a voter without a journal does not start.
 const VOTE_LOST: &str = "its metadata is lost, and it knows too few other voters to rebuild it. Remove the node from the cluster, empty the directory, and join again";
@@ -52,7 +52,7 @@ pub fn run(settings: StorageNodeSettings) -> Pin<Box<dyn Future<Output = Result<
 
 async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fatal> {
     crate::damaged_metadata::refuse_if_locked(&settings.dirs)?;
-    let hung = dir_probe::take_out_hung(&mut settings.dirs, Needed::First);
+    let hung = hung_dirs::take_out_hung(&mut settings.dirs, Needed::First);
     let world = World::real();
     let mut signals = Signals::listen()?;
     file_permissions::check(&settings.dirs)?;
@@ -235,7 +235,7 @@ async fn open_replica(
         data: first.paths.clone(),
         keep_free: options.keep_free,
         budget: services.budget,
-        raft: services.raft.clone(),
+        raft: Arc::new(services.raft.clone()),
         world: world.clone(),
     };
     let (host, place) = voter.open(fast, Some(node_dir)).await?;

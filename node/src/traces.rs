@@ -7,8 +7,8 @@ use cairn_model::NodeId;
 use cairn_rpc::trace::Recorder;
 use tokio::task::JoinHandle;
 
-use crate::member::World;
 use crate::settings::TraceSettings;
+use crate::world::World;
 
 /// The traces of a process that sends any.
 #[derive(Debug)]

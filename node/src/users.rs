@@ -16,12 +16,9 @@ use cairn_wire::metadata::{
 use cairn_world::Entropy;
 
 use crate::bootstrap::Bootstrap;
-use crate::credentials::{Credentials, KeySource};
+use crate::credentials::{Credentials, KeySource, ROOT};
 use crate::startup_calls::{self, ask, command};
-use crate::{Fatal, Notice, Notify, buckets};
-
-/// The id of the root user.
-pub const ROOT: &str = "root";
+use crate::{Fatal, buckets};
 
 async fn root_row(metadata: &dyn MetadataService) -> Result<Option<User>, Fatal> {
     let all = Asked::ListUsers(ListUsers { sealed: true });
@@ -96,11 +93,10 @@ pub(crate) async fn ensure_root(
     ensure(metadata, user, entropy).await
 }
 
-/// Applies a bootstrap file and reports the settings that have no effect yet.
+/// Applies a bootstrap file.
 pub(crate) async fn apply_bootstrap(
     metadata: &dyn MetadataService,
     bootstrap: &Bootstrap,
-    notify: Notify,
     entropy: &dyn Entropy,
 ) -> Result<(), Fatal> {
     for user in bootstrap.users() {
@@ -119,12 +115,7 @@ pub(crate) async fn apply_bootstrap(
     for id in bootstrap.kms_keys() {
         ensure_kms_key(metadata, id, entropy).await?;
     }
-    buckets::ensure(metadata, &bootstrap.buckets).await?;
-    let idle = bootstrap.without_effect();
-    if !idle.is_empty() {
-        notify(&Notice::WithoutEffect(&idle));
-    }
-    Ok(())
+    buckets::ensure(metadata, &bootstrap.buckets).await
 }
 
 /// Creates a KMS key unless there is one with this ID.

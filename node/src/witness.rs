@@ -20,8 +20,8 @@ use cairn_tlog::witness::{Refusal, SUBMIT, Submission, TEXT, is_origin_hash, ori
 use cairn_tlog::{Checkpoint, Policy, Purpose, Signer, Verifier};
 use cairn_world::{Clock, lock};
 
-use crate::member::World;
 use crate::signals::Signals;
+use crate::world::World;
 use crate::{Fatal, files, text};
 
 /// The settings of a witness.

@@ -279,7 +279,7 @@ async fn metadata(clock: &Arc<dyn Clock>) -> Metadata {
         Arc::new(SimEntropy::new(4)),
         Arc::new(MemoryStores::default()),
         Box::new(Machine),
-        NoPeers,
+        Arc::new(NoPeers),
     );
     let host = host.await.unwrap();
     let member = Member {

@@ -172,9 +172,17 @@ impl Machine {
         settings.snapshot_entries = 17;
         let stores = Arc::new(self.generations.clone());
         let machine = Box::new(StateMachine);
-        let host = RaftHost::open(settings, disk, clock, entropy, stores, machine, NoPeers)
-            .await
-            .map_err(|error| error.to_string())?;
+        let host = RaftHost::open(
+            settings,
+            disk,
+            clock,
+            entropy,
+            stores,
+            machine,
+            Arc::new(NoPeers),
+        )
+        .await
+        .map_err(|error| error.to_string())?;
         if !host.is_initialized() {
             let member = Member {
                 id: NODE,

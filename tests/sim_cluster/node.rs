@@ -109,7 +109,7 @@ impl Node {
                     Box::new(LimitedMachine {
                         level: tuning.level,
                     }),
-                    lines,
+                    Arc::new(lines),
                 );
                 let host = host.await.map_err(|error| error.to_string())?;
                 let file = voter.key.clone();

@@ -293,7 +293,7 @@ pub(super) fn remove_user(account: &Account<'_>, name: &str) -> Result<(), Fatal
         .list("ListUsers", &below, "Users")
         .unwrap_or_default()
     {
-        let left = super::printable(text_of(&left, "UserName"));
+        let left = console::printable(text_of(&left, "UserName"));
         console::notice(format_args!(
             "The service account {left} no longer works. `cairn admin user remove {left} --account {id}` removes it."
         ));

@@ -18,9 +18,10 @@ use serde_json::{Value, json};
 
 use self::applied_secret::Fingerprint;
 use self::declaration::{Declaration, Policy, User};
+use super::Client;
 use super::accounts::{self, Account, text_of};
-use super::{Client, printable};
-use crate::{Fatal, console};
+use crate::Fatal;
+use crate::console::{self, printable};
 
 /// The number of versions that IAM keeps of a policy.
 const POLICY_VERSIONS_MAX: usize = 5;

@@ -9,9 +9,10 @@ use cairn_api::jobs::{Job, NewJob};
 use cairn_transfer::escaped;
 use serde_json::{Value, json};
 
-use super::{Client, jobs, printable};
+use super::{Client, jobs};
+use crate::Fatal;
 use crate::args::{AdminArgs, BucketSnapshotArgs, BucketSnapshotCommand, Waiting};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
     args.format.select();

@@ -140,10 +140,10 @@ fn line(
         key, change, error, ..
     }: &RestoredKey,
 ) -> String {
-    let mut line = format!("{}\t{}", change.name(), super::printable(key));
+    let mut line = format!("{}\t{}", change.name(), console::printable(key));
     if let Some(error) = error {
         line.push('\t');
-        line.push_str(&super::printable(error));
+        line.push_str(&console::printable(error));
     }
     line
 }

@@ -6,9 +6,10 @@ use cairn_api::compression::{BucketCompression, CompressionSetting, Savings};
 use cairn_placement::amounts::size;
 
 use super::usage::encoded;
-use super::{Client, jobs, printable};
+use super::{Client, jobs};
+use crate::Fatal;
 use crate::args::{WaitArgs, Waiting};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 /// Shows the compression of a bucket, after turning it on or off if that is asked for.
 pub(super) fn of_bucket(

@@ -8,9 +8,10 @@ use cairn_gateway::MINIO_VOLUME;
 use cairn_node::text;
 use serde_json::{Value, json};
 
-use super::{Client, import_all, jobs, omissions, printable};
+use super::{Client, import_all, jobs, omissions};
+use crate::Fatal;
 use crate::args::{ImportArgs, MissingKeys, Waiting};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 /// What the refusal of an import begins with if KMS keys are missing.
 const MISSING_KEY: &str = "KMS.NotFoundException: ";

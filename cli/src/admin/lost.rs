@@ -3,9 +3,10 @@
 use cairn_api::repair::{LostObject, LostPage};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::{Client, printable};
+use super::Client;
+use crate::Fatal;
 use crate::args::LostArgs;
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 /// A page takes up to five seconds, so a long search prints its position about once a minute.
 const PAGES_PER_NOTICE: u64 = 12;

@@ -5,9 +5,10 @@ use cairn_api::jobs::Job;
 use cairn_api::states::JobState;
 use serde_json::json;
 
-use super::{Client, printable};
+use super::Client;
+use crate::Fatal;
 use crate::args::OmissionCommand;
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 const PATH: &str = "/v1/import/omissions";
 /// The entries that the end of an import shows.

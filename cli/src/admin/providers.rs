@@ -10,10 +10,11 @@ use cairn_api::providers::{
 use cairn_api::states::PersonalKeyState;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::{Client, printable};
+use super::Client;
+use crate::Fatal;
 use crate::args::ProviderCommand;
 use crate::client::read;
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 const MAPPINGS: &str = "/v1/claim-mappings";
 const KEYS: &str = "/v1/personal-keys";

@@ -6,11 +6,12 @@ use cairn_api::receipts::{
 };
 use cairn_node::text;
 
+use super::Client;
 use super::usage::{encoded, read};
-use super::{Client, printable};
+use crate::Fatal;
 use crate::args::{LogArgs, ReceiptsCommand, WitnessCommand};
+use crate::console::{self, printable};
 use crate::log_files::read_statement;
-use crate::{Fatal, console};
 
 const WITNESSES: &str = "/v1/receipts/witnesses";
 

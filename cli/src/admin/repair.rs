@@ -9,9 +9,11 @@ use cairn_placement::amounts::{duration, rate, size};
 use serde_json::Value;
 
 use super::cluster::print_status;
-use super::{Client, jobs, printable};
+use super::{Client, jobs};
+use crate::Fatal;
 use crate::args::{MaintenanceArgs, RepairArgs, WaitArgs, Waiting};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
+use crate::status::parts::work_left;
 
 /// Changes the settings that are given, and shows the state.
 pub(super) fn run(client: &Client, args: &RepairArgs) -> Result<(), Fatal> {
@@ -69,44 +71,6 @@ pub(super) fn await_recoding(client: &Client, waiting: WaitArgs) -> Result<(), F
 pub(super) fn progress(repair: &Repair) -> String {
     let parts = repair.progress.iter().chain(&repair.warnings);
     printable(&parts.map(String::as_str).collect::<Vec<_>>().join("; "))
-}
-
-/// The work that is left, for people.
-pub(crate) fn work_left(repair: &Repair) -> Option<String> {
-    let kinds = [
-        (repair.repair_bytes, "to rebuild"),
-        (repair.balance_bytes, "to rebalance"),
-        (repair.recoding_bytes, "to re-encode"),
-        (repair.waiting_bytes, "waiting for offline disks"),
-    ];
-    let mut parts: Vec<String> = kinds
-        .into_iter()
-        .filter_map(|(bytes, kind)| {
-            Some(format!(
-                "{} {kind}",
-                size(bytes.filter(|bytes| *bytes > 0)?)
-            ))
-        })
-        .collect();
-    if parts.is_empty() {
-        return repair
-            .progress
-            .as_ref()
-            .map(|_| "counting the data to move".to_owned());
-    }
-    if repair.bytes_per_second > 0 {
-        parts.push(rate(repair.bytes_per_second));
-    }
-    parts.extend(
-        repair
-            .seconds_left
-            .or(repair.repair_seconds_left)
-            .map(|left| format!("about {} left", duration(left))),
-    );
-    if repair.paused {
-        parts.push("rebalancing is paused".to_owned());
-    }
-    Some(parts.join(", "))
 }
 
 /// The lines for `cairn admin cluster`. There are none without work.

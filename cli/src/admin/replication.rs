@@ -8,8 +8,9 @@ use cairn_api::replication::{FailurePage, PassPurpose, PassReport, RuleReport, R
 
 use super::usage::encoded;
 use super::{Client, jobs, targets};
+use crate::Fatal;
 use crate::args::{ReplicationCommand, SizeArgs, WaitArgs, Waiting};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 fn path(bucket: &str, rest: &str) -> String {
     format!("/v1/buckets/{}/replication{rest}", encoded(bucket))
@@ -195,18 +196,6 @@ fn line(rule: &RuleReport, sizes: SizeArgs) -> String {
         sizes.format(rule.bytes_per_second),
         state(rule)
     )
-}
-
-/// Returns a key without characters that would end its column or control the terminal.
-pub(crate) fn printable(key: &str) -> String {
-    let escaped = |one: char| {
-        if one.is_control() {
-            one.escape_default().to_string()
-        } else {
-            one.to_string()
-        }
-    };
-    key.chars().map(escaped).collect()
 }
 
 fn failures(client: &Client, bucket: &str) -> Result<(), Fatal> {

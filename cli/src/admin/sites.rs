@@ -13,13 +13,13 @@ use cairn_api::sites::{
 };
 use cairn_placement::amounts::size;
 
-use super::replication::printable;
 use super::usage::{encoded, read};
 use super::{Client, jobs};
+use crate::Fatal;
 use crate::args::{
     AdminArgs, ConflictPolicy, SiteCommand, SiteOptionsArgs, SizeArgs, WaitArgs, Waiting,
 };
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 fn of_bucket(bucket: &str, rest: &str) -> String {
     format!("/v1/buckets/{}/{rest}", encoded(bucket))

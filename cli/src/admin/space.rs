@@ -10,9 +10,10 @@ use serde::Deserialize;
 use serde_json::json;
 use ureq::http::StatusCode;
 
-use super::{Client, printable};
+use super::Client;
+use crate::Fatal;
 use crate::args::{AbortUploadsArgs, SizeArgs};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 /// Shows what holds the space.
 pub(super) fn show(client: &Client, sizes: SizeArgs) -> Result<(), Fatal> {

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use cairn_api::cluster::{StopCheck, StopVerdict};
 
-use super::{Client, printable};
-use crate::{Fatal, console};
+use super::Client;
+use crate::Fatal;
+use crate::console::{self, printable};
 
 /// The pause between two checks.
 const PAUSE: Duration = Duration::from_secs(1);

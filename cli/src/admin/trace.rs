@@ -5,9 +5,10 @@ use std::io::{BufRead as _, BufReader, ErrorKind, Write as _};
 use cairn_api::trace::{TraceLine, TracedRequest};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::{Client, printable};
+use super::Client;
 use crate::args::LiveTraceArgs;
-use crate::{Fatal, client, console};
+use crate::console::{self, printable};
+use crate::{Fatal, client};
 
 /// Prints requests until the server ends the trace or the output is closed.
 pub(super) fn run(client: &Client, args: &LiveTraceArgs) -> Result<(), Fatal> {

@@ -5,8 +5,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::accounts::{Account, text_of};
-use super::printable;
-use crate::{Fatal, console};
+use crate::Fatal;
+use crate::console::{self, printable};
 
 /// The elements of a statement that follow its effect, each with the words that introduce it.
 const ELEMENTS: [(&str, &str); 5] = [

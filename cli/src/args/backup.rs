@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cairn_archive::{Connection, Secret, Target};
+use cairn_archive::{ArchiveError, Connection, Secret, Target};
 use cairn_keys::MasterKey;
 use cairn_node::text;
 use cairn_world::real::{OsEntropy, RealClock};
@@ -17,7 +17,7 @@ use super::backup_restore::{ReleaseArgs, RestoreBackupArgs};
 use super::proxy::ProxyArgs;
 use super::{FormatArgs, OutputArgs, parse, setting};
 use crate::Fatal;
-use crate::backup::fatal;
+use crate::console::printable;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
@@ -175,4 +175,9 @@ pub(crate) struct VerifyBackupArgs {
     pub(crate) output: OutputArgs,
     #[command(flatten)]
     pub(crate) format: FormatArgs,
+}
+
+/// The text can contain the words of another store, and the names of foreign files.
+pub(crate) fn fatal(error: ArchiveError) -> Fatal {
+    Fatal::new("backup", printable(&error.to_string()))
 }

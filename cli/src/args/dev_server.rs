@@ -3,18 +3,19 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cairn_node::settings::{ConsoleAddress, FastDirSettings, MachineSettings, ServerSettings};
+use cairn_node::fast_dirs::FastDirSettings;
+use cairn_node::settings::{ConsoleAddress, MachineSettings, ServerSettings};
 use clap::Parser;
 
 use super::{NewStoreArgs, ServeArgs};
-use crate::{Fatal, minio, notices, version};
+use crate::{notices, version};
 
 #[derive(Debug, Parser)]
 pub(crate) struct DevServerArgs {
     /// Directory that keeps the data between runs. Defaults to a temporary directory, which is removed on exit
     dir: Option<PathBuf>,
     #[command(flatten)]
-    serve: ServeArgs,
+    pub(crate) serve: ServeArgs,
     #[command(flatten)]
     new_store: NewStoreArgs,
     /// Bootstrap file (TOML) with users, buckets and settings
@@ -26,12 +27,10 @@ pub(crate) struct DevServerArgs {
 }
 
 impl DevServerArgs {
-    pub(crate) fn settings(self) -> Result<ServerSettings, Fatal> {
-        let ldap = self.serve.ldap.clone();
+    pub(crate) fn settings(self) -> ServerSettings {
         let mut serve = self.serve.settings(ConsoleAddress::Default);
-        minio::add_identity(&mut serve, ldap)?;
         serve.gateway.transient_keys.accepts_any = self.accept_any_key;
-        Ok(ServerSettings {
+        ServerSettings {
             dirs: Vec::from_iter(self.dir),
             // The disks of laptops and CI runners are often nearly full.
             keep_free: 0,
@@ -48,6 +47,6 @@ impl DevServerArgs {
             master_key_file: None,
             build: version::build_name(),
             notify: notices::show_development,
-        })
+        }
     }
 }

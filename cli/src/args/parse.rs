@@ -8,7 +8,7 @@ use std::time::Duration;
 use cairn_gateway::{AddressRange, NotificationTarget};
 use cairn_model::{Coding, typed};
 use cairn_node::budget::MEMORY_MIN;
-use cairn_node::settings::TokenRequest;
+use cairn_node::member::settings::TokenRequest;
 use cairn_objects::digest::EtagKind;
 use cairn_placement::DomainLevel;
 use cairn_rpc::quic::{Role, Roles, TcpPort};

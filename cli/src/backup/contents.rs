@@ -9,10 +9,10 @@ use cairn_service::storage_classes;
 use cairn_transfer::ListedObject;
 use cairn_wire::metadata as wire;
 
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::ListContentsArgs;
+use crate::console::{self, printable};
 use crate::cp::{bucket_line, entry_line, lines_of, print};
-use crate::{Fatal, console};
 
 fn fatal(error: S3Error) -> Fatal {
     Fatal::new("backup", printable(error.message()))

@@ -12,11 +12,13 @@ use cairn_placement::amounts::{duration, rate, size};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{fatal, status};
-use crate::admin::{jobs, printable};
+use crate::Fatal;
+use crate::admin::jobs;
+use crate::args::backup::fatal;
 use crate::args::{BucketArgs, CreateBackupArgs, PruneBackupsArgs, WaitArgs, Waiting};
 use crate::client::Client;
-use crate::{Fatal, console};
+use crate::console::{self, printable};
+use crate::status::backups;
 
 pub(super) fn create(args: &CreateBackupArgs) -> Result<(), Fatal> {
     let client = Client::new(&args.client.store)?;
@@ -93,7 +95,7 @@ fn print_pruned(pruned: &Pruned, verb: &str) {
         console::notice(format_args!("warning: {}", Pruned::VERSIONING_WARNING));
     }
     if pruned.retained > 0 {
-        console::line(status::retained_text(pruned.retained));
+        console::line(backups::retained_text(pruned.retained));
     }
     if let Some(refusal) = &pruned.refusal {
         console::notice(format_args!(
@@ -126,7 +128,7 @@ pub(super) fn describe(
 ) -> Result<TargetChoice, Fatal> {
     let name = name_of(target)?;
     let is_described = bucket.are_given() || text::setting("CAIRN_TARGET_ACCESS_KEY")?.is_some();
-    if !is_described && name.contains("://") && status::is_known(client, &name)? {
+    if !is_described && name.contains("://") && backups::is_known(client, &name)? {
         return Ok(TargetChoice::Known(name));
     }
     let (target, secret) = bucket.read(target)?;
@@ -202,7 +204,7 @@ fn progress(job: &Job) -> String {
         return printable(problem);
     }
     let details = details(job);
-    let doing = status::doing(&details);
+    let doing = backups::doing(&details);
     if !matches!(details.phase, Phase::Rows | Phase::Chunks) {
         return doing;
     }

@@ -5,10 +5,10 @@ use cairn_objects::Timestamp;
 use cairn_placement::amounts::size;
 use serde_json::json;
 
-use super::fatal;
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::ListBackupsArgs;
-use crate::{Fatal, console};
+use crate::args::backup::fatal;
+use crate::console::{self, printable};
 
 pub(super) async fn run(args: &ListBackupsArgs) -> Result<(), Fatal> {
     let archive = super::open(&args.source).await?;

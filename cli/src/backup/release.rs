@@ -2,10 +2,10 @@
 
 use cairn_api::backups::RestoreRelease;
 
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::ReleaseArgs;
 use crate::client::{self, Client};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 const PATH: &str = "/v1/restore/release";
 

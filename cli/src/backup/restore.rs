@@ -12,10 +12,10 @@ use cairn_placement::amounts::size;
 use cairn_transfer::TransferOutput;
 use serde_json::json;
 
-use crate::admin::printable;
 use crate::args::RestoreBackupArgs;
+use crate::console::{self, printable};
 use crate::cp::TerminalOutput;
-use crate::{Fatal, console, directories};
+use crate::{Fatal, directories};
 
 impl RestoreOutput for TerminalOutput {
     fn note(&self, text: &str) {

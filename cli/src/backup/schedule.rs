@@ -4,9 +4,9 @@ use cairn_api::backups::{BackupStatus, NewBackupSchedule};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::create::{describe, name_of, warn_of_private_directory};
-use super::status_lines;
 use crate::args::{ForgetTargetArgs, ScheduleBackupsArgs};
 use crate::client::{self, Client};
+use crate::status::backups::status_lines;
 use crate::{Fatal, console};
 
 pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {

@@ -12,11 +12,11 @@ use cairn_world::{Clock as _, lock};
 use serde_json::{Value, json};
 
 use super::counted;
-use super::fatal;
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::VerifyBackupArgs;
+use crate::args::backup::fatal;
+use crate::console::{self, printable};
 use crate::cp::TerminalOutput;
-use crate::{Fatal, console};
 
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 

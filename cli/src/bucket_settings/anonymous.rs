@@ -5,9 +5,9 @@ use cairn_objects::settings::{Kind, PublicAccessBlock, Setting};
 use cairn_policy::{AnonymousLevel, MAIN_ACTIONS};
 
 use super::RemoteBucket;
-use crate::admin::printable;
-use crate::cp::fatal;
-use crate::{Fatal, console};
+use crate::Fatal;
+use crate::bucket_settings::fatal;
+use crate::console::{self, printable};
 
 /// Why the report can be missing.
 pub(crate) const NO_REPORT: &str = "the store does not report anonymous access, which needs s3:GetBucketPolicy and Cairn 0.5.0 or later";

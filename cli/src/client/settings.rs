@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use aws_credential_types::Credentials as SigningKeys;
 use cairn_node::credentials::Credentials;
 use cairn_node::endpoint::Endpoint;
-use cairn_node::{certificate, files, text};
+use cairn_node::{files, layout, text};
 
 use super::keys::KeySource;
 use super::profiles::{AwsProfiles, with_home};
@@ -37,7 +37,10 @@ impl StoreSettings {
     }
 
     pub(crate) fn find(args: &ConnectArgs, aws_use: AwsUse) -> Result<Self, Fatal> {
-        let store = args.dir.as_deref().map(cairn_node::from_minio::store_dir);
+        let store = args
+            .dir
+            .as_deref()
+            .map(cairn_node::identity::new_store::store_dir);
         let dir = store.as_deref();
         let given = Given {
             profile: args.profile.is_some(),
@@ -63,7 +66,7 @@ impl StoreSettings {
         let bundle = profiles.setting(&["AWS_CA_BUNDLE"], "ca_bundle")?;
         let bundle = bundle.or(profiles.variable(&["REQUESTS_CA_BUNDLE"])?);
         let found = || {
-            let own = dir.and_then(certificate::self_signed_below);
+            let own = dir.and_then(layout::self_signed_below);
             let found = own.or_else(|| bundle.as_deref().map(with_home));
             found.filter(|_| endpoint.url.contains("https://"))
         };

@@ -4,11 +4,11 @@ use cairn_api::anonymous::AnonymousReport;
 use cairn_node::buckets::anonymous::{LevelError, WiderStatements, with_level};
 
 use super::objects::with_store;
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::bucket_settings::{AnonymousCommand, SetAnonymousArgs};
 use crate::bucket_settings::RemoteBucket;
 use crate::bucket_settings::anonymous::{NO_REPORT, summary};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 pub(super) fn run(command: &AnonymousCommand) -> Result<(), Fatal> {
     let target = match command {

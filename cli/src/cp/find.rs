@@ -10,10 +10,11 @@ use serde_json::json;
 use super::connection::SignedLine;
 use super::ls::{listed_time, print};
 use super::output::TerminalOutput;
-use super::{fatal, store_options};
-use crate::admin::printable;
+use super::store_options;
+use crate::Fatal;
 use crate::args::{DuArgs, FindArgs, FormatArgs, SearchArgs, SizeArgs};
-use crate::{Fatal, console};
+use crate::bucket_settings::fatal;
+use crate::console::{self, printable};
 
 /// What a search is for.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -6,10 +6,10 @@ use cairn_transfer::BucketVersioning;
 use serde_json::{Map, Value, json};
 
 use super::objects::with_store;
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::bucket_settings::{ExpireArgs, LifecycleCommand};
 use crate::bucket_settings::RemoteBucket;
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 pub(super) fn run(command: &LifecycleCommand) -> Result<(), Fatal> {
     let (name, format, access) = match command {

@@ -7,10 +7,11 @@ use serde_json::json;
 
 use super::connection::SignedLine;
 use super::output::TerminalOutput;
-use super::{fatal, store_options};
-use crate::admin::printable;
+use super::store_options;
+use crate::Fatal;
 use crate::args::{FormatArgs, LsArgs, SizeArgs};
-use crate::{Fatal, console};
+use crate::bucket_settings::fatal;
+use crate::console::{self, printable};
 
 /// Prints the buckets, or the objects with a prefix.
 pub(crate) fn list(args: &LsArgs) -> Result<(), Fatal> {

@@ -5,10 +5,11 @@ use serde_json::json;
 
 use super::connection::SignedLine;
 use super::output::TerminalOutput;
-use super::{fatal, store_options};
-use crate::admin::printable;
+use super::store_options;
+use crate::Fatal;
 use crate::args::{MvArgs, Place, Waiting};
-use crate::{Fatal, console};
+use crate::bucket_settings::fatal;
+use crate::console::{self, printable};
 
 /// Renames an object or moves a folder. It is an error if an object stays behind.
 pub(crate) fn rename(args: &MvArgs) -> Result<(), Fatal> {

@@ -10,15 +10,16 @@ use cairn_transfer::{
 use serde_json::json;
 
 use super::output::TerminalOutput;
-use super::{SignedLine, check_failures, customer_key, fatal, presign, stat, store_options};
-use crate::admin::printable;
+use super::{SignedLine, check_failures, customer_key, presign, stat, store_options};
+use crate::Fatal;
 use crate::args::FormatArgs;
 use crate::args::objects::{
     CatArgs, DeletionArgs, ObjectCommand, OneBucketArgs, PresentAccessArgs, RbArgs, RmArgs,
     UndoArgs, VersioningCommand,
 };
+use crate::bucket_settings::fatal;
 use crate::client::Client;
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 pub(crate) fn run(command: &ObjectCommand) -> Result<(), Fatal> {
     match command {

@@ -4,9 +4,8 @@ use std::io::IsTerminal as _;
 
 use cairn_transfer::{TransferChange, TransferError, TransferOutput};
 
-use crate::admin::printable;
 use crate::args::{OutputArgs, TransferArgs};
-use crate::console;
+use crate::console::{self, printable};
 
 #[derive(Default, PartialEq, Eq)]
 enum StatusStyle {

@@ -8,12 +8,13 @@ use cairn_transfer::{BucketStatus, ObjectName, ObjectStatus, TransferOutput as _
 use serde::Serialize;
 use serde_json::json;
 
+use super::check_failures;
 use super::objects::{Reading, read};
-use super::{check_failures, fatal};
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::objects::StatArgs;
 use crate::bucket_settings::anonymous::summary;
-use crate::{Fatal, console};
+use crate::bucket_settings::fatal;
+use crate::console::{self, printable};
 
 pub(super) fn run(args: &StatArgs) -> Result<(), Fatal> {
     args.format.select();

@@ -152,8 +152,12 @@ fn directory(clock: &RealClock, path: &Path) -> Directory {
     Directory {
         path: path.to_owned(),
         above: (there != path).then_some(there),
-        refused: file_permissions::refused(path)
-            .or_else(|| Some((path.to_path_buf(), cairn_node::new_store::obstacle(path)?))),
+        refused: file_permissions::refused(path).or_else(|| {
+            Some((
+                path.to_path_buf(),
+                cairn_node::identity::new_store::obstacle(path)?,
+            ))
+        }),
         owner_before_root: file_permissions::owner_before_root(path),
         probed,
     }

@@ -1,6 +1,7 @@
 //! Whatever in the metadata would stop a start, in the words of the start.
 
-use cairn_node::damaged_metadata::{self, MetadataState, StoredFacts};
+use cairn_node::damaged_metadata::{MetadataState, StoredFacts};
+use cairn_node::start_check;
 
 use super::facts::Facts;
 use super::{Finding, Verdict};
@@ -16,7 +17,7 @@ pub(super) fn finding(
     if facts.directories.iter().any(|one| one.refused.is_some()) {
         return None;
     }
-    let (verdict, says) = match damaged_metadata::examine(&args.dirs, stored) {
+    let (verdict, says) = match start_check::examine(&args.dirs, stored) {
         Ok(MetadataState::Absent) => return None,
         Ok(MetadataState::InUse) => (
             Verdict::Fine,

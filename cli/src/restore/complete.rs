@@ -9,10 +9,10 @@ use cairn_node::recovery::restore::in_place::{self, InPlaceSettings, Refilled};
 use cairn_node::recovery::restore::{Clock, RestoredBackup};
 use cairn_placement::amounts::size;
 
-use crate::admin::printable;
+use crate::Fatal;
 use crate::args::{OutputArgs, RestoreArgs};
+use crate::console::{self, printable};
 use crate::cp::TerminalOutput;
-use crate::{Fatal, console};
 
 /// Whether the command names a complete backup. In a directory with both kinds, that takes `--backup-id`.
 pub(super) fn is_named(args: &RestoreArgs) -> bool {

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use cairn_api::cluster::{Cluster, Disk, Node};
 use cairn_api::names::PartNames;
+use cairn_api::repair::Repair;
 use cairn_api::states::{DiskLeaving, DiskRollback, DiskTrouble};
-use cairn_placement::amounts::size;
+use cairn_placement::amounts::{duration, rate, size};
 
 use super::screen::{Detail, Screen, ScreenLine};
-use crate::admin::cluster::Member;
-use crate::admin::printable;
+use crate::console::printable;
+use crate::status::health::Member;
 
 /// The rows of each table that fit on one screen.
 const ROWS_MAX: usize = 6;
@@ -188,4 +189,42 @@ fn free(disk: &Disk) -> Option<u64> {
 
 fn amount(bytes: Option<u64>) -> String {
     bytes.map_or_else(|| "-".to_owned(), size)
+}
+
+/// The work that is left, for people.
+pub(crate) fn work_left(repair: &Repair) -> Option<String> {
+    let kinds = [
+        (repair.repair_bytes, "to rebuild"),
+        (repair.balance_bytes, "to rebalance"),
+        (repair.recoding_bytes, "to re-encode"),
+        (repair.waiting_bytes, "waiting for offline disks"),
+    ];
+    let mut parts: Vec<String> = kinds
+        .into_iter()
+        .filter_map(|(bytes, kind)| {
+            Some(format!(
+                "{} {kind}",
+                size(bytes.filter(|bytes| *bytes > 0)?)
+            ))
+        })
+        .collect();
+    if parts.is_empty() {
+        return repair
+            .progress
+            .as_ref()
+            .map(|_| "counting the data to move".to_owned());
+    }
+    if repair.bytes_per_second > 0 {
+        parts.push(rate(repair.bytes_per_second));
+    }
+    parts.extend(
+        repair
+            .seconds_left
+            .or(repair.repair_seconds_left)
+            .map(|left| format!("about {} left", duration(left))),
+    );
+    if repair.paused {
+        parts.push("rebalancing is paused".to_owned());
+    }
+    Some(parts.join(", "))
 }

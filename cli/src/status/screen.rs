@@ -8,8 +8,7 @@ use cairn_placement::amounts::{duration, size};
 use textwrap::{Options, WordSplitter};
 
 use super::{StatusReport, parts};
-use crate::admin::{printable, repair};
-use crate::console::{self, Tone};
+use crate::console::{self, Tone, printable};
 
 pub(super) const WIDTH: usize = 100;
 /// Once so many lines are used, further problems are only counted.
@@ -144,7 +143,7 @@ impl Screen {
                 }
             }
         }
-        if let Some(work) = cluster.repair.as_ref().and_then(repair::work_left) {
+        if let Some(work) = cluster.repair.as_ref().and_then(parts::work_left) {
             self.field("Repair", &work);
         }
         match overview

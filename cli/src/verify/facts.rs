@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::admin::printable;
+use crate::console::printable;
 
 #[derive(Debug, Serialize)]
 #[serde(tag = "fact", rename_all = "snake_case")]

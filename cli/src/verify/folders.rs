@@ -12,8 +12,8 @@ use cairn_world::real::RealClock;
 
 use super::{Fact, check_extends, signed_facts};
 use crate::Fatal;
-use crate::admin::printable;
 use crate::args::VerifyArgs;
+use crate::console::printable;
 use crate::log_files::{LogFolder, read_statement};
 
 pub(super) fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<Fact>, Fatal> {

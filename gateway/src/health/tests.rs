@@ -1,5 +1,6 @@
 use bytes::Bytes;
 use cairn_model::NodeId;
+use cairn_service::cluster::{MemberState, MemberWatch};
 use cairn_world::{Fault, FaultKind, FaultSource, HealthBoard};
 use http::Request;
 
@@ -179,9 +180,9 @@ async fn full_disks_are_named_as_the_reason_why_nothing_can_be_written() {
 #[derive(Debug)]
 struct SilentLearner;
 
-impl members::MemberWatch for SilentLearner {
-    fn members(&self) -> Vec<members::MemberState> {
-        vec![members::MemberState {
+impl MemberWatch for SilentLearner {
+    fn members(&self) -> Vec<MemberState> {
+        vec![MemberState {
             address: "m2:9100".to_owned(),
             votes: true,
             answers: false,

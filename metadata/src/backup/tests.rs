@@ -93,7 +93,15 @@ async fn a_voter_that_is_made_of_a_backup_has_all_rows_of_its_time() {
     let (clock, store) = (world.clock.clone(), OneStore::default());
     let (stores, machine) = (Arc::new(store.clone()), Box::new(Machine));
     let entropy = Arc::new(entropy);
-    let host = RaftHost::open(settings, disk, clock, entropy, stores, machine, NoPeers);
+    let host = RaftHost::open(
+        settings,
+        disk,
+        clock,
+        entropy,
+        stores,
+        machine,
+        Arc::new(NoPeers),
+    );
     let host = host.await.unwrap();
     assert!(host.wait_ready(Duration::from_secs(60)).await);
     let restored = Metadata::new(host, world.clock.clone());

@@ -95,7 +95,7 @@ pub(crate) async fn world_on(
         entropy,
         stores,
         machine,
-        NoPeers,
+        Arc::new(NoPeers),
     );
     let host = host.await.unwrap();
     let member = Member {

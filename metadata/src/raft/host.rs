@@ -139,21 +139,21 @@ impl RaftHost {
     ///
     /// # Errors
     /// See [`OpenError`]. The member has neither voted nor acknowledged anything.
-    pub async fn open<T: RaftTransport>(
+    pub async fn open(
         settings: RaftSettings,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,
         stores: Arc<dyn StoreFactory>,
         machine: Box<dyn StateMachine>,
-        transport: T,
+        transport: Arc<dyn RaftTransport>,
     ) -> Result<Self, OpenError> {
         let resources = Resources {
             disk,
             clock,
             entropy,
             stores,
-            transport: Arc::new(transport),
+            transport,
         };
         Self::start(settings, resources, machine).await
     }

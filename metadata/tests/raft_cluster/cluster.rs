@@ -127,7 +127,7 @@ impl Cluster {
             Arc::new(SimEntropy::new((now << 24) + self.seed * 1_000 + id)),
             Arc::new(machine.stores.clone()),
             with,
-            self.exchange.from(id),
+            Arc::new(self.exchange.from(id)),
         )
         .await
     }

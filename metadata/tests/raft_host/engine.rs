@@ -75,7 +75,7 @@ async fn try_start(dir: &Path) -> Result<RaftHost, OpenError> {
         Arc::new(OsEntropy),
         Arc::new(Directory(dir.join("stores"))),
         Box::<Counter>::default(),
-        NoPeers,
+        Arc::new(NoPeers),
     )
     .await
 }

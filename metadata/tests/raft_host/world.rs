@@ -280,7 +280,7 @@ impl Machine {
             Arc::new(SimEntropy::new(5)),
             Arc::new(self.stores.clone()),
             machine,
-            NoPeers,
+            Arc::new(NoPeers),
         )
         .await
     }

@@ -6,7 +6,7 @@ use cairn_wire::metadata::{MembersAnswer, Node};
 use cairn_world::real::OsEntropy;
 
 use super::*;
-use crate::member::node_dir::Profile;
+use crate::identity::node_dir::Profile;
 
 const PATIENCE: Duration = Duration::from_secs(5);
 const SHORT: Duration = Duration::from_millis(500);

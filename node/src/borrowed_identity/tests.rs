@@ -11,8 +11,9 @@ use cairn_wire::metadata::{Answer, ClusterAnswer, MembersAnswer, Node, Query, Re
 use cairn_world::real::OsEntropy;
 
 use super::*;
+use crate::credentials;
+use crate::identity::node_dir::Profile;
 use crate::member::GROUP;
-use crate::member::node_dir::Profile;
 
 /// A fake metadata replica. It returns the members and records the commands that it receives.
 #[derive(Debug, Default)]
@@ -98,7 +99,7 @@ async fn a_voters_directory_gives_root_new_keys() {
         panic!("{told:?}");
     };
     let root = put.user.clone().unwrap();
-    assert!(root.root && root.id == users::ROOT, "{}", root.id);
+    assert!(root.root && root.id == credentials::ROOT, "{}", root.id);
     let kept = Credentials::read(dir.path()).unwrap().unwrap();
     let (access_key, secret_key) = (root.access_key, root.secret_key);
     assert_eq!(

@@ -18,13 +18,13 @@ use cairn_store::{LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::lock;
 use tempfile::TempDir;
 
-use super::{INDEX, remove_store};
 use crate::fast_dirs::FastDir;
-use crate::member::World;
+use crate::index_pointer::{POINTER, is_name, pointer_of};
+use crate::layout::INDEX;
+use crate::metadata_files::remove_store;
+use crate::world::World;
 use crate::{dir_probe, files};
 
-/// The file with the name of the index in `--index-dir`.
-const POINTER: &str = "cairn-index";
 /// The folder of a data directory with an index that is arriving, or being deleted.
 const MOVING: &str = "index-moving";
 
@@ -151,22 +151,6 @@ impl IndexEngine for SegmentIndex {
             if place.exists() { Err(error) } else { Ok(()) }
         })
     }
-}
-
-fn is_name(name: &str) -> bool {
-    name.len() == 16 && name.bytes().all(|digit| digit.is_ascii_hexdigit())
-}
-
-fn pointer_of(data: &Path) -> Option<String> {
-    fs::read_to_string(data.join(POINTER))
-        .ok()
-        .filter(|name| is_name(name))
-}
-
-/// Whether `root` has the index of one of the data directories.
-pub(crate) fn has_index_of(root: &Path, data: &[PathBuf]) -> bool {
-    let mut names = data.iter().filter_map(|dir| pointer_of(dir));
-    names.any(|name| root.join(INDEX).join(name).exists())
 }
 
 /// Removes the indexes that none of the data directories names: those of replaced disks, and what moves have left.

@@ -7,20 +7,22 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Once};
 
 use cairn_metadata::journal::{self, JournalError};
+use cairn_metadata::mirror;
 use cairn_metadata::mirror::MirrorError;
 use cairn_metadata::raft::{
-    ForceError, OpenError, RaftSettings, SET_ASIDE, generation_number, give_up_files, is_rejoining,
-    look_at_log,
+    ForceError, OpenError, RaftSettings, give_up_files, is_rejoining, look_at_log,
 };
-use cairn_metadata::{mirror, snapshot};
 use cairn_model::limits;
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Entropy, is_shortage, lock};
 
-use super::{CopyRule, METADATA, TableReads, made};
+use super::made;
+use crate::copy_rule::CopyRule;
 use crate::damaged_metadata::{self, FoundCopies, StoredFacts};
 use crate::fast_dirs::{FastDirs, FastMetadataDirs};
+use crate::layout::METADATA;
 use crate::master_key::{self, KeyDirs};
+use crate::metadata_files::{TableReads, folders, has_log, has_metadata, remove_stores, stores_in};
 use crate::{Fatal, credentials, dir_probe, file_system, identity};
 
 /// The mirror that a voter uses.
@@ -359,14 +361,6 @@ pub(crate) fn metadata_in(directory: &Path) -> Result<Arc<dyn Disk>, Fatal> {
     Ok(Arc::new(disk))
 }
 
-/// The folders that the mirror copies.
-pub(crate) fn folders(settings: &RaftSettings) -> mirror::Folders {
-    mirror::Folders {
-        log: settings.journal.dir.clone(),
-        snapshots: settings.snapshot_dir.clone(),
-    }
-}
-
 /// Gives each complete copy what only the others have intact, before one of them is chosen.
 fn mend(complete: &FoundCopies, settings: &RaftSettings) {
     if let Err(error) = journal::mend(&complete.disks, &settings.journal) {
@@ -387,47 +381,5 @@ fn end_of_log(
         Err(ForceError::Empty) => Ok((0, 0)),
         Err(ForceError::Journal(JournalError::Damaged { .. })) => Ok((0, 1 + u64::from(has_store))),
         Err(error) => Err(error.to_string()),
-    }
-}
-
-fn names_in(folder: &Path) -> impl Iterator<Item = String> + use<> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().into_string().ok())
-}
-
-/// Whether any of the directories has a journal of the metadata.
-pub(crate) fn has_log(directories: &[PathBuf], settings: &RaftSettings) -> bool {
-    let log = Path::new(METADATA).join(&settings.journal.dir);
-    let has_files =
-        |dir: &PathBuf| names_in(&dir.join(&log)).any(|name| journal::is_journal_file(&name));
-    directories.iter().any(has_files)
-}
-
-/// Whether any of the directories has a journal, a snapshot or a store, or has set them aside.
-pub(crate) fn has_metadata(directories: &[PathBuf], settings: &RaftSettings) -> bool {
-    let has_state = |dir: &PathBuf| {
-        let folder = dir.join(METADATA);
-        let mut snapshots = names_in(&folder.join(&settings.snapshot_dir));
-        snapshots.any(|name| snapshot::is_finished_file(&name))
-            || !stores_in(&folder).is_empty()
-            || folder.join(SET_ASIDE).is_dir()
-    };
-    has_log(directories, settings) || directories.iter().any(has_state)
-}
-
-/// The names of the ordered stores in a folder of the metadata.
-pub(crate) fn stores_in(folder: &Path) -> Vec<String> {
-    let stores = names_in(folder).filter(|name| generation_number(name).is_some());
-    stores.collect()
-}
-
-/// Removes the ordered stores of a copy that is not read any more. They are rebuilt from the journal and the snapshots
-/// if this copy is read again.
-pub(crate) fn remove_stores(dir: &Path) {
-    let folder = dir.join(METADATA);
-    for path in stores_in(&folder).into_iter().map(|name| folder.join(name)) {
-        if let Err(error) = std::fs::remove_dir_all(&path) {
-            tracing::warn!(path = %path.display(), %error, "an old store could not be removed");
-        }
     }
 }

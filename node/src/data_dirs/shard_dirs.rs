@@ -4,6 +4,7 @@
 //! its own shards.
 
 use std::collections::BTreeSet;
+use std::error::Error as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -22,13 +23,15 @@ use cairn_world::real::RealDisk;
 use cairn_world::{Disk as _, Space, is_shortage};
 
 use super::index_dirs::{self, SegmentIndex};
-use super::{INDEX, SHARDS, has_log, made, settings_for};
+use super::{made, settings_for};
 use crate::Fatal;
 use crate::budget::ProcessBudget;
 use crate::dir_probe::{self, HUNG};
 use crate::fast_dirs::{FastDir, FastDirs};
 use crate::identity::{self, Directories};
-use crate::member::World;
+use crate::layout::{INDEX, SHARDS};
+use crate::metadata_files::has_log;
+use crate::world::World;
 
 /// The interval that [`StorageNode::review`] needs.
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
@@ -105,7 +108,7 @@ pub(crate) fn storage_node(
         let has_metadata = has_log(&fast.with_metadata(&responding), &raft);
         let is_in_use = |error: &Fatal| {
             matches!(
-                error.source.as_ref().and_then(|cause| cause.downcast_ref()),
+                error.source().and_then(|cause| cause.downcast_ref()),
                 Some(OpenError::InUse)
             )
         };
@@ -166,7 +169,7 @@ impl ShardDirs {
         let opened = disk.and_then(|(disk, _)| self.add(position, dir, disk));
         if let Err(error) = &opened {
             tracing::error!(%error, "going on without this directory");
-            self.note(position, dir, &error.text);
+            self.note(position, dir, &error.to_string());
         }
         let is_open = opened.is_ok();
         if attempts.send((position, opened)).is_err() && is_open {
@@ -242,7 +245,7 @@ impl ShardDirs {
                 });
             match opened {
                 Ok(()) => return self.note_arrival(dir),
-                Err(error) => self.note(position, dir, &error.text),
+                Err(error) => self.note(position, dir, &error.to_string()),
             }
         }
     }

@@ -27,7 +27,7 @@ pub(super) fn origins(volume: &Volume, omissions: &mut Vec<Omission>) -> Vec<Str
 fn read(volume: &Volume, omissions: &mut Vec<Omission>) -> Result<Vec<String>, Fatal> {
     let list = match text::setting(CORS_VARIABLE)? {
         Some(list) => list,
-        None => volume.cors_origins()?,
+        None => volume.cors_origins().map_err(super::unreadable)?,
     };
     if list.is_empty() {
         return Ok(vec!["*".to_owned()]);

@@ -153,7 +153,10 @@ pub(super) async fn import(
         outage: OnceCell::new(),
     };
     let imported = tokio::task::spawn_blocking(move || {
-        let export = Export::of_volume(volume.iam()?, &account.root.access_key)?;
+        let export = Export::of_volume(
+            volume.iam().map_err(super::unreadable)?,
+            &account.root.access_key,
+        )?;
         let outcome = match &skipped {
             None => import_iam::run(&account, &export, RemovedRecords::Leave)?,
             Some(skipped) => import_iam::retry(&account, &export, skipped)?,

@@ -7,11 +7,8 @@ use cairn_minio::{KeyCounts, Survey};
 use serde::{Deserialize, Serialize};
 
 use crate::import_iam::SkippedRecord;
+use crate::layout::TAKEOVER_RECORD;
 use crate::{Fatal, files, text};
-
-const FILE: &str = "from-minio";
-/// The file and its temporary name, which can exist before the store does.
-pub(crate) const FILES: [&str; 2] = [FILE, "from-minio.new"];
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -41,7 +38,7 @@ pub(super) struct Record {
 
 impl Record {
     pub(super) fn read(store: &Path) -> Result<Option<Self>, Fatal> {
-        let path = store.join(FILE);
+        let path = store.join(TAKEOVER_RECORD);
         let record = text::find(&path)?.map(|text| serde_json::from_str(&text));
         record.transpose().map_err(|error| {
             let why = format!("the file is damaged ({error}). Remove the file if this store has served clients, and otherwise its whole folder");
@@ -51,7 +48,7 @@ impl Record {
 
     pub(super) fn write(&self, store: &Path) -> Result<(), Fatal> {
         files::create_dir(store)?;
-        let path = store.join(FILE);
+        let path = store.join(TAKEOVER_RECORD);
         let write = || {
             files::sync_parent(store)?;
             files::replace(&path, &serde_json::to_vec(self)?, files::SECRET)
@@ -67,7 +64,7 @@ impl Record {
             );
             return Ok(self.stage);
         }
-        let [folder, file] = [store, &store.join(FILE)].map(files::pasteable);
+        let [folder, file] = [store, &store.join(TAKEOVER_RECORD)].map(files::pasteable);
         let advice = match self.stage {
             Stage::Preparing => {
                 format!("Cairn has served no client yet: remove {folder} and start again")

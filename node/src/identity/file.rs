@@ -15,8 +15,8 @@ use cairn_world::real::RealDisk;
 use serde::{Deserialize, Serialize};
 
 use super::FILE;
-use crate::data_dirs::{METADATA, SHARDS};
-use crate::{Fatal, fast_dirs, files};
+use crate::layout::{self, METADATA, SHARDS};
+use crate::{Fatal, files};
 
 /// The store and the process that a directory belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +83,7 @@ pub(super) fn state(dir: &Path) -> Result<FileState, Fatal> {
 /// # Errors
 /// A directory that cannot be read, and files that disagree.
 pub(crate) fn find(dir: &Path) -> Result<Option<Identity>, Fatal> {
-    crate::recovery::restore::refuse_unfinished(dir)?;
+    crate::restore_mark::refuse_unfinished(dir)?;
     let shards = dir.join(SHARDS);
     let of_shards = VolumeIdentity::read(&shards).map(|found| Identity {
         cluster: found.cluster,
@@ -92,7 +92,7 @@ pub(crate) fn find(dir: &Path) -> Result<Option<Identity>, Fatal> {
     let other: Option<(PathBuf, Identity)> = match state(dir)? {
         FileState::Intact(identity) => Some((dir.join(FILE), identity)),
         // `--metadata-dir` has a journal too, but is no data directory.
-        FileState::Missing if dir.join(fast_dirs::OWNER).exists() => None,
+        FileState::Missing if dir.join(layout::OWNER).exists() => None,
         FileState::Damaged | FileState::Missing => {
             of_journal(dir).map(|identity| (dir.join(METADATA), identity))
         }

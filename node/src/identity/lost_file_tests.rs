@@ -10,9 +10,8 @@ use cairn_world::real::{OsEntropy, RealDisk};
 
 use super::*;
 use crate::damaged_metadata::StoredFacts;
-use crate::data_dirs::METADATA;
-use crate::fast_dirs::{self, FastDirs};
-use crate::settings::{FastDirChoice, FastDirSettings};
+use crate::fast_dirs::{FastDirChoice, FastDirSettings, FastDirs};
+use crate::layout::{self, METADATA};
 use crate::start_check;
 
 /// A way to damage a file, and whether anything is left of the file.
@@ -191,7 +190,7 @@ fn the_files_of_a_fast_directory_are_rebuilt() {
     start();
     add_journal(&fast, &store);
     let (mark, note) = (
-        fast.join(fast_dirs::OWNER),
+        fast.join(layout::OWNER),
         store.paths[0].join("cairn-fast-dirs"),
     );
     let before = std::fs::read(&mark).unwrap();

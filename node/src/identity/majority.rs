@@ -9,7 +9,7 @@ use super::check_unused;
 use super::file::{self, Identity};
 use super::survey::has_store;
 use crate::Fatal;
-use crate::member::node_dir::NodeDir;
+use crate::identity::node_dir::NodeDir;
 
 /// The directories that have one identity.
 #[derive(Debug)]

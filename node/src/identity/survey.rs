@@ -17,8 +17,8 @@ use super::{
     Directories, FILE, NEW_DISK, Owners, check_unused, names, note_seen, of_another_command, place,
     seen,
 };
-use crate::data_dirs::SHARDS;
-use crate::member::node_dir;
+use crate::identity::node_dir;
+use crate::layout::SHARDS;
 use crate::{Fatal, files};
 
 /// What a start will do with its directories.
@@ -122,7 +122,7 @@ impl Survey {
         ours: Identity,
         owners: &Owners,
     ) -> Result<Option<Fatal>, Fatal> {
-        crate::recovery::restore::refuse_unfinished(dir)?;
+        crate::restore_mark::refuse_unfinished(dir)?;
         let mut own_names = names(dir).into_iter().chain([place(dir)]);
         let was_seen = own_names.any(|name| self.seen.contains(&name));
         match file::read(dir) {

@@ -4,7 +4,7 @@
 //! `mc idp ldap`.
 
 use cairn_api::imports::{IamRecordKind, OmissionKind};
-use cairn_gateway::PERSONAL_KEY_DAYS_MAX;
+use cairn_identity::iam::PERSONAL_KEY_DAYS_MAX;
 use cairn_policy::minio as policies;
 use cairn_remote::ldap::Dn;
 use serde_json::{Value, json};

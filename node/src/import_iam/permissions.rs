@@ -4,7 +4,7 @@
 //! who still lacks such a policy is disabled.
 
 use cairn_api::imports::IamRecordKind;
-use cairn_gateway::substitute_policy_name;
+use cairn_identity::person::substitute_policy_name;
 use cairn_policy::minio::{self as policies, of_user};
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cairn_gateway::{MemberState, MemberWatch};
+use cairn_cluster::{MemberState, MemberWatch};
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::{
     DiskRoute, Distance, MetadataService, Replica, Replicas, ShardRoutes, ShardService,

@@ -12,9 +12,10 @@ use cairn_rpc::quic::{Endpoint, Identified};
 use cairn_rpc::sockets;
 use cairn_world::Clock;
 
-use super::node_dir::NodeDir;
-use super::{Members, World, local_node};
+use super::{Members, local_node};
 use crate::Fatal;
+use crate::identity::node_dir::NodeDir;
+use crate::world::World;
 
 /// Every real change of an address waits this long, because nobody responds at the old address.
 const RESPONSE_WITHIN: Duration = Duration::from_secs(2);

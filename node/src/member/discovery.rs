@@ -30,9 +30,10 @@ use cairn_world::Clock;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
-use super::node_dir::{NodeAddresses, NodeDir};
-use super::{Newcomer, World, joining};
-use crate::settings::PeerSettings;
+use super::{Newcomer, joining};
+use crate::identity::node_dir::{NodeAddresses, NodeDir};
+use crate::member::settings::PeerSettings;
+use crate::world::World;
 use crate::{Fatal, master_key, text};
 use verdict::{Answers, Verdict};
 

@@ -11,7 +11,7 @@ use cairn_wire::control::peer_answer::State;
 
 use super::Peers;
 use super::discovery::PeerList;
-use crate::storage_node::founding::{self, TokenIssuer};
+use crate::member::tokens::{self, TokenIssuer};
 
 /// The lifetime of a token, which is far longer than one attempt to join.
 const TOKEN_MS: u64 = 10 * 60_000;
@@ -48,7 +48,7 @@ impl PeerResponder for Inviter {
             Roles::of(&Role::ALL),
         );
         tokio::select! {
-            stored = founding::put_token(metadata.as_ref(), &secret, roles, TOKEN_MS) => {
+            stored = tokens::put_token(metadata.as_ref(), &secret, roles, TOKEN_MS) => {
                 if let Err(error) = stored {
                     return State::Unavailable(error.to_string());
                 }

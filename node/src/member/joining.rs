@@ -14,9 +14,9 @@ use cairn_rpc::quic::{NodeKey, Role, Roles};
 use cairn_wire::control::Join;
 use cairn_wire::metadata::Node;
 
-use super::World;
-use super::node_dir::{NodeAddresses, NodeDir, Profile, State};
-use crate::settings::{JoinSettings, TokenSource};
+use crate::identity::node_dir::{NodeAddresses, NodeDir, Profile, State};
+use crate::member::settings::{JoinSettings, TokenSource};
+use crate::world::World;
 use crate::{Fatal, text};
 
 /// Pause between two attempts.

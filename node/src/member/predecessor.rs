@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use cairn_cluster::{ClusterControl, ClusterError, LoseNode};
 use cairn_model::NodeId;
-use cairn_service::cluster::{ClusterControl, ClusterError, LoseNode};
 use cairn_wire::metadata::{AwayDisk, Disk, Remedy, RepairAnswer};
 
 use super::Peers;

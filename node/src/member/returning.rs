@@ -28,8 +28,9 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use zeroize::Zeroizing;
 
-use super::node_dir::{NodeDir, State};
-use super::{Member, World, clones, digest, joining};
+use super::{Member, clones, digest, joining};
+use crate::identity::node_dir::{NodeDir, State};
+use crate::world::World;
 use crate::{Fatal, files, startup_calls};
 
 /// The pause between two questions to the voters that refuse calls or are offline.

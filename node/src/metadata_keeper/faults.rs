@@ -10,7 +10,8 @@ use cairn_world::{Fault, FaultKind};
 
 use super::place::{Obstacle, Place, PlaceKind};
 use super::{FAULT_ROUNDS, MOVE_LEN_MAX, MetadataKeeper, Rounds, VANISHED};
-use crate::data_dirs::{METADATA, OpenMirror};
+use crate::data_dirs::OpenMirror;
+use crate::layout::METADATA;
 use crate::{Fatal, fast_dirs, files};
 
 /// Rounds after which a nearly full disk is named, or a copy that is missing although no error is known.

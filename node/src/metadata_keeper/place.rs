@@ -16,8 +16,10 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::pace::Pace;
 use crate::credentials::{Credentials, KeySource};
-use crate::data_dirs::{self, METADATA, OpenMirror, TableReads};
+use crate::data_dirs::{self, OpenMirror};
 use crate::identity::{self, Directories};
+use crate::layout::METADATA;
+use crate::metadata_files::{self, TableReads};
 use crate::{dir_probe, fast_dirs, files, master_key};
 
 /// How long after its beginning the result of a probe counts.
@@ -101,7 +103,7 @@ impl Opener {
         let folder = self.dir.join(METADATA);
         let is_open = |store: &String| files::is_locked(&folder.join(store).join("lock"));
         let has_store_open = |(host, _): &(RaftHost, Arc<TableReads>)| {
-            !host.is_released() || data_dirs::stores_in(&folder).iter().any(is_open)
+            !host.is_released() || metadata_files::stores_in(&folder).iter().any(is_open)
         };
         self.retired.iter().all(|old| {
             old.copies.release(old.place) && !old.host.as_ref().is_some_and(has_store_open)
@@ -159,14 +161,14 @@ impl Refill {
         let refilled = refilled.map_err(Obstacle::from);
         if copies.state(place) == CopyState::Spare {
             // A directory that was read before still has its store, which may be what keeps the disk full.
-            data_dirs::remove_stores(dir);
+            metadata_files::remove_stores(dir);
         }
         refilled
     }
 
     /// Gives a directory what a start expects beside a complete copy. Old credentials there would replace those of root.
     fn prepare(&self, dir: &Path) -> io::Result<()> {
-        data_dirs::remove_stores(dir);
+        metadata_files::remove_stores(dir);
         if let Some(held) = self.keys.held().filter(|held| !held.is_given)
             && !matches!(master_key::read(dir), Ok(Some(_)))
         {

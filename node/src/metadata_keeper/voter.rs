@@ -1,28 +1,21 @@
 //! Opens the metadata of a voter, at the start and again after its disk has failed.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use cairn_metadata::journal::JournalError;
-use cairn_metadata::raft::{OpenError, RaftHost, RaftSettings};
-use cairn_wire::metadata::{Node, Role};
+use cairn_metadata::raft::{OpenError, RaftHost, RaftSettings, RaftTransport};
 use cairn_world::{Errno, errno_of, is_shortage};
 use tokio::runtime::Handle;
 
 use crate::Fatal;
 use crate::budget::ProcessBudget;
-use crate::data_dirs::{self, CopyRule, MetadataDirs, OpenMirror};
+use crate::copy_rule::CopyRule;
+use crate::damaged_metadata::others_can_rebuild;
+use crate::data_dirs::{self, MetadataDirs, OpenMirror};
 use crate::fast_dirs::FastDirs;
-use crate::member::node_dir::{NodeDir, State};
-use crate::member::{RaftClient, World};
-
-/// Whether the other voters that a member knows are a majority without it.
-pub(crate) fn others_can_rebuild(member: &NodeDir) -> bool {
-    let is_other_voter = |node: &&Node| {
-        node.node != member.profile.node.0 && node.roles & Role::Metadata as u32 != 0
-    };
-    let nodes = member.members().unwrap_or_default().nodes;
-    member.state() == State::Member && nodes.iter().filter(is_other_voter).count() >= 2
-}
+use crate::identity::node_dir::NodeDir;
+use crate::world::World;
 
 /// Whether another disk, or the same one later, may not have this error.
 fn is_of_disk(error: &OpenError) -> bool {
@@ -49,14 +42,14 @@ pub(super) enum ReopenError {
 }
 
 /// What it takes to open the metadata of this process.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Voter {
     pub(crate) settings: RaftSettings,
     /// The data directories that the start uses for the metadata.
     pub(crate) data: Vec<PathBuf>,
     pub(crate) keep_free: u8,
     pub(crate) budget: ProcessBudget,
-    pub(crate) raft: RaftClient,
+    pub(crate) raft: Arc<dyn RaftTransport>,
     pub(crate) world: World,
 }
 

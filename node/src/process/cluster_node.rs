@@ -18,15 +18,15 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::LocalServices;
+use crate::identity::node_dir::{NodeAddresses, NodeDir, State};
 use crate::member::discovery::PeerList;
-use crate::member::node_dir::{NodeAddresses, NodeDir, State};
 use crate::member::{
     ConsensusHandler, GROUP, Inviter, LateDiskClients, Locator, Member, Members, Peers,
-    VoterAdmission, World, arrival, register, returning,
+    VoterAdmission, register, returning, tokens,
 };
 use crate::settings::BuildName;
-use crate::storage_node::founding;
-use crate::{Fatal, Notice, Notify, data_dirs};
+use crate::world::World;
+use crate::{Fatal, Notice, Notify, arrival, data_dirs};
 
 /// Time that a stopping node waits for the counters of its disks. The voters may have stopped before it.
 const LAST_COUNT_WITHIN: Duration = Duration::from_millis(500);
@@ -329,7 +329,7 @@ fn voter(
     peers: &Arc<OnceLock<Peers>>,
 ) -> Result<Dispatcher, Fatal> {
     let service: Arc<dyn MetadataService> = Arc::clone(metadata) as _;
-    let issuer = founding::TokenIssuer::of(node_dir)?;
+    let issuer = tokens::TokenIssuer::of(node_dir)?;
     let admission = VoterAdmission {
         inviter: peer_list.map(|list| Inviter {
             list,

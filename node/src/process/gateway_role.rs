@@ -9,10 +9,10 @@ use cairn_gateway::{Gateway, Settings as S3Settings};
 
 use super::Backend;
 use crate::certificate::{self, Certificate};
-use crate::member::World;
 use crate::s3_port::S3Port;
 use crate::settings::ServeSettings;
-use crate::{Fatal, dir_probe, endpoint, fast_dirs, identity, metrics_token, notifications, vault};
+use crate::world::World;
+use crate::{Fatal, dir_probe, endpoint, identity, layout, metrics_token, notifications, vault};
 
 /// Where clients reach a process.
 pub(crate) struct ClientPort {
@@ -77,7 +77,7 @@ impl GatewayRole {
             Backend::Cluster(node) => node.gateway(self.settings, world),
         };
         // A complete backup must not be written into a directory of a store.
-        let archiver = StoreArchiver::new(&[identity::FILE, fast_dirs::OWNER], self.data_devices);
+        let archiver = StoreArchiver::new(&[identity::FILE, layout::OWNER], self.data_devices);
         gateway.connect_archiver(Arc::new(archiver));
         (gateway, self.clients)
     }

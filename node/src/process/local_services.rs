@@ -12,9 +12,10 @@ use crate::data_dirs::MetadataDirs;
 use crate::fast_dirs::{FastDirs, MissingIndexDir};
 use crate::identity::Directories;
 use crate::master_key;
-use crate::member::{RaftClient, World};
+use crate::member::RaftClient;
 use crate::metadata_keeper::{MetadataKeeper, Voter};
 use crate::settings::BuildName;
+use crate::world::World;
 
 /// The open disks of a process, and its replica of the metadata if it has one.
 #[derive(Debug)]

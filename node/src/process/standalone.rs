@@ -12,7 +12,7 @@ use cairn_world::Clock;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::member::World;
+use crate::world::World;
 use crate::{Fatal, data_dirs};
 
 /// How long a start or a stop waits for the counters of the disks.

@@ -23,7 +23,7 @@ use cairn_model::limits::{CHECKPOINT_MANIFEST_LEN_MAX, WIRE_PAYLOAD_MAX};
 use cairn_world::real::{OsEntropy, RealDisk};
 use cairn_world::{Disk, DiskLock, Entropy as _, ErrorMessage, is_shortage};
 
-use crate::data_dirs::SHARDS;
+use crate::layout::SHARDS;
 use crate::recovery::backup_file::BackupFile;
 use crate::{Fatal, files};
 

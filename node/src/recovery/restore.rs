@@ -36,17 +36,16 @@ use cairn_world::real::{OsEntropy, RealClock, RealDisk};
 use cairn_world::{Clock as _, Disk, WallMillis};
 
 use crate::damaged_metadata::{FoundCopies, metadata_home};
-use crate::data_dirs::{self, METADATA};
+use crate::identity::node_dir::{self, NodeDir, State};
 use crate::identity::{self, Directories};
-use crate::member::node_dir::{self, NodeDir, State};
+use crate::layout::METADATA;
 use crate::recovery::backup::MetadataBackup;
-use crate::{Fatal, file_permissions, files, master_key};
+use crate::rollback::highest_fence;
+use crate::{Fatal, data_dirs, file_permissions, files, master_key};
 use backup_target::BackupRows;
 
 pub use cairn_metadata::raft::LogPosition;
-pub(crate) use complete::refuse_unfinished;
 pub use rejoin::{refuse_beside_majority, rejoin};
-pub(crate) use salvage::highest_fence;
 pub use salvage::{Restored, Salvaged};
 
 /// The name that the metadata directory of a former voter gets.
@@ -447,7 +446,7 @@ mod tests {
     use cairn_rpc::quic::{ClusterId, NodeKey, Roles};
 
     use super::*;
-    use crate::member::node_dir::Profile;
+    use crate::identity::node_dir::Profile;
 
     fn refused(dir: &Path) -> String {
         let restored = restore_cluster(dir, 0, None, Clock::MustBeRight);

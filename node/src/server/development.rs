@@ -9,32 +9,24 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 
-use cairn_gateway::{Preset, ResetStep, StoreReset};
+use cairn_gateway::{ResetStep, StoreReset};
+use cairn_model::capacity::Preset;
 use cairn_world::real::flushes;
 
 use crate::bootstrap::Bootstrap;
 use crate::credentials::Credentials;
-use crate::data_dirs::{INDEX, METADATA, SHARDS};
-use crate::member::node_dir;
-use crate::settings::{ServeSettings, ServerSettings};
+use crate::identity::{self, new_store, node_dir};
+use crate::layout::{DEVELOPMENT_MARKER, INDEX, METADATA, SHARDS};
+use crate::settings::{ResettablePort, ServeSettings, ServerSettings};
 use crate::signals::{OnHangup, Signals};
-use crate::{Fatal, files, identity, new_store};
+use crate::{Fatal, files};
 use restart::Restart;
 pub use temporary::TemporaryStore;
 
-/// The file that marks a directory which only development servers have used.
-pub(crate) const MARKER: &str = "development-store";
 /// The content of the marker from the request for a reset until the store is deleted.
 const TO_BE_DELETED: &[u8] = b"reset";
 /// The secret of each of these access keys is the access key itself.
 const KEYS: [&str; 2] = ["test", "minioadmin"];
-
-/// The S3 port, which stays open during a reset.
-#[derive(Debug)]
-pub struct ResettablePort {
-    pub(crate) listener: std::net::TcpListener,
-    pub(crate) reset: Arc<StoreReset>,
-}
 
 /// Runs a development server. Without a directory in `settings`, it puts a new one into `temporary`. The caller drops
 /// that after the runtime, whose tasks could still write to it. `flush_output` runs before a reset replaces the process.
@@ -80,7 +72,7 @@ pub async fn run(
     let reset = async {
         port.reset.until(ResetStep::Requested).await;
         restart.release_signals();
-        files::replace(&dir.join(MARKER), TO_BE_DELETED, files::SECRET)?;
+        files::replace(&dir.join(DEVELOPMENT_MARKER), TO_BE_DELETED, files::SECRET)?;
         port.reset.reach(ResetStep::Recorded);
         port.reset.until(ResetStep::Responded).await;
         flush_output();
@@ -119,7 +111,7 @@ fn apply_preset(serve: &mut ServeSettings) -> Result<(), Fatal> {
 
 /// Marks an empty directory, and refuses one that has no mark.
 fn claim(dir: &Path) -> Result<(), Fatal> {
-    let marker = dir.join(MARKER);
+    let marker = dir.join(DEVELOPMENT_MARKER);
     if marker.exists() && !node_dir::is_node_dir(dir) {
         return Ok(());
     }
@@ -137,7 +129,7 @@ fn claim(dir: &Path) -> Result<(), Fatal> {
 
 /// Deletes the store if a reset was requested, and returns whether it was. The identity, the keys and the certificate stay.
 fn finish_reset(dir: &Path) -> std::io::Result<bool> {
-    let marker = dir.join(MARKER);
+    let marker = dir.join(DEVELOPMENT_MARKER);
     if marker.metadata()?.len() != TO_BE_DELETED.len() as u64
         || std::fs::read(&marker)? != TO_BE_DELETED
     {
@@ -158,7 +150,7 @@ fn finish_reset(dir: &Path) -> std::io::Result<bool> {
 
 /// Makes a store an ordinary one, because it may get real data from now on.
 pub(super) fn unmark(dir: &Path) {
-    let marker = dir.join(MARKER);
+    let marker = dir.join(DEVELOPMENT_MARKER);
     if !marker.exists() {
         return;
     }

@@ -17,10 +17,10 @@ use tokio::sync::{Notify, mpsc};
 use super::membership::Membership;
 use super::{OpenServer, survival};
 use crate::credentials::{self, Credentials};
-use crate::member::{REFRESH_EVERY, arrival, predecessor};
+use crate::member::{REFRESH_EVERY, predecessor};
 use crate::process::{ClientPort, ClusterNode, Duties, NodePort};
 use crate::traces::Traces;
-use crate::{Fatal, background_files, buckets, outdated_options, users};
+use crate::{Fatal, arrival, background_files, buckets, outdated_options, users};
 
 /// How long the start waits for the cluster, so that `cairn admin --dir` and `--buckets` work once the server is ready.
 const CLUSTER_WITHIN: Duration = Duration::from_secs(3);

@@ -20,12 +20,15 @@ use cairn_rpc::sockets;
 use super::OpenServer;
 use super::cluster::FirstCoding;
 use super::parts::Parts;
+use crate::identity::node_dir::{NodeAddresses, NodeDir, Profile, State};
+use crate::identity::{self, new_store};
 use crate::member::discovery::{Contents, Discovered, PeerList};
-use crate::member::node_dir::{NodeAddresses, NodeDir, Profile, State};
-use crate::member::{IfUnreached, Newcomer, World, join, returning};
+use crate::member::tokens::TokenIssuer;
+use crate::member::{IfUnreached, Newcomer, join, returning};
 use crate::settings::{MachineSettings, ServerSettings};
-use crate::storage_node::founding::{self, TokenIssuer};
-use crate::{Fatal, dir_probe, identity, master_key, new_store, startup_calls};
+use crate::storage_node::founding;
+use crate::world::World;
+use crate::{Fatal, dir_probe, master_key, startup_calls};
 
 /// How long the first node waits for the feature level. After a restore, older gateways get half a minute to call.
 const LEVEL_WITHIN: Duration = Duration::from_secs(120);

@@ -1,6 +1,5 @@
 //! Opens the disks and the metadata of a server.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,17 +17,17 @@ use cairn_world::Clock;
 
 use super::survival;
 use crate::budget::ProcessBudget;
-use crate::damaged_metadata::{FoundCopies, shell_word};
-use crate::data_dirs::MetadataDirs;
+use crate::damaged_metadata::{FoundCopies, lost, others_can_rebuild};
+use crate::data_dirs::{self, MetadataDirs};
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
-use crate::member::World;
-use crate::member::node_dir::{NodeDir, State};
-use crate::metadata_keeper::{MetadataKeeper, Voter, others_can_rebuild};
+use crate::identity::node_dir::{NodeDir, State};
+use crate::metadata_keeper::{MetadataKeeper, Voter};
 use crate::process::{LocalServices, OpenReplica, Standalone};
 use crate::recovery::restore;
 use crate::settings::ServerSettings;
-use crate::{Fatal, Notify, data_dirs, dir_probe, rollback};
+use crate::world::World;
+use crate::{Fatal, Notify, dir_probe, metadata_files, rollback};
 
 /// Interval at which the metrics of the metadata's copies are updated.
 const COPIES_EVERY: Duration = Duration::from_secs(1);
@@ -136,7 +135,9 @@ async fn open_replica(
     // This check comes before any file is created. If the missing metadata comes back later, it must not look older
     // than a new one.
     let may_rejoin = member.is_some_and(others_can_rebuild);
-    if !may_rejoin && !data_dirs::has_metadata(&fast.with_metadata(&directories.paths), &settings) {
+    if !may_rejoin
+        && !metadata_files::has_metadata(&fast.with_metadata(&directories.paths), &settings)
+    {
         check_new().await?;
     }
     let voter = Voter {
@@ -144,7 +145,7 @@ async fn open_replica(
         data: directories.paths.clone(),
         keep_free: server.keep_free,
         budget: services.budget,
-        raft: services.raft.clone(),
+        raft: Arc::new(services.raft.clone()),
         world: world.clone(),
     };
     let (host, dirs) = voter.open(fast, member).await?;
@@ -160,21 +161,6 @@ async fn open_replica(
         }
     }
     Ok((voter, host, dirs))
-}
-
-/// The error if the metadata of an existing store is missing. New, empty metadata would treat all objects as garbage.
-pub(crate) fn lost(dir: &Path, state: Option<State>) -> Fatal {
-    let command = format!("`cairn restore --backup BACKUP {}`", shell_word(dir));
-    let why = if state.is_some() {
-        format!(
-            "its metadata is lost, and it knows too few other voters to rebuild it: name the directories that hold it too. Otherwise follow the runbook \"Lost quorum\" on another voter, or, if none is left, restore a complete backup or a metadata backup with {command}"
-        )
-    } else {
-        format!(
-            "its metadata is lost. The objects are still in the shards: name the directories that hold it too, or restore a complete backup or a metadata backup with {command}"
-        )
-    };
-    Fatal::new(dir.display(), why)
 }
 
 async fn holds_shards(node: &StorageNode) -> Result<bool, Fatal> {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_cluster::ClusterInfo;
 use cairn_rpc::MetadataService;
-use cairn_service::cluster::ClusterInfo;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{GetRepair, GetStatus};

@@ -13,27 +13,23 @@ use cairn_metadata::raft::Member as Replica;
 use cairn_model::{Coding, NodeId, limits};
 use cairn_placement::DomainLevel;
 use cairn_rpc::MetadataService;
-use cairn_rpc::quic::join::JoinToken;
-use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, PublicKey, Role, Roles};
+use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, Role, Roles};
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{
-    InitCluster, MembersAnswer, Node as Row, PutJoinToken, RegisterNode, StorageClass,
-};
+use cairn_wire::metadata::{InitCluster, MembersAnswer, Node as Row, RegisterNode, StorageClass};
 use cairn_world::Entropy;
-use zeroize::Zeroizing;
 
 use crate::bootstrap::first_settings;
 use crate::credentials::{Credentials, KeySource, Origin};
+use crate::first_placement::GENERATION;
 use crate::identity::Directories;
-use crate::member::node_dir::{NodeDir, Profile, State};
-use crate::member::{World, digest};
+use crate::identity::node_dir::{NodeDir, Profile, State};
+use crate::member::digest;
+use crate::member::settings::TokenRequest;
+use crate::member::tokens::{TOKEN_MS, TokenIssuer, cluster_of_token, put_token};
 use crate::process::ClusterNode;
-use crate::server::cluster::GENERATION;
-use crate::settings::{StorageNodeSettings, TokenRequest};
-use crate::{Fatal, Notice, Notify, buckets, files, startup_calls, users};
-
-/// Lifetime of the join tokens that a founder writes.
-const TOKEN_MS: u64 = 24 * 3_600_000;
+use crate::settings::StorageNodeSettings;
+use crate::world::World;
+use crate::{Fatal, Notice, Notify, buckets, notice, startup_calls, users};
 
 /// Refuses to found a second cluster in the place of the first.
 ///
@@ -124,7 +120,8 @@ pub(super) async fn found(
     }
     if let Some(bootstrap) = &founding.bootstrap {
         let bootstrap = crate::bootstrap::Bootstrap::read(bootstrap)?;
-        users::apply_bootstrap(metadata, &bootstrap, notify, entropy).await?;
+        users::apply_bootstrap(metadata, &bootstrap, entropy).await?;
+        notice::without_effect(&bootstrap, notify);
     }
     buckets::ensure(metadata, &founding.buckets).await?;
     let issuer = node.member.node_dir(|node_dir| TokenIssuer::of(node_dir))?;
@@ -200,91 +197,12 @@ pub(crate) async fn introduce(
     startup_calls::members(metadata).await
 }
 
-/// Registers a join token.
-pub(crate) async fn put_token(
-    metadata: &dyn MetadataService,
-    secret: &[u8; 32],
-    roles: Roles,
-    lifetime_ms: u64,
-) -> Result<(), Fatal> {
-    let command = Command::PutJoinToken(PutJoinToken {
-        digest: digest(secret),
-        roles: roles.bits(),
-        lifetime_ms,
-    });
-    startup_calls::command(metadata, command).await.map(drop)
-}
-
-/// What a voter needs to create join tokens.
-#[derive(Debug)]
-pub(crate) struct TokenIssuer {
-    cluster: ClusterId,
-    authority: PublicKey,
-}
-
-impl TokenIssuer {
-    /// Reads it from the identity of a voter.
-    pub(crate) fn of(node_dir: &NodeDir) -> Result<Self, Fatal> {
-        Ok(Self {
-            cluster: node_dir.profile.cluster,
-            authority: node_dir.authority()?.key().public(),
-        })
-    }
-
-    /// Creates and registers a join token. It contains the addresses at which the new member can ask.
-    pub(crate) async fn make_token(
-        &self,
-        metadata: &dyn MetadataService,
-        addresses: Vec<String>,
-        roles: Roles,
-        lifetime_ms: u64,
-        entropy: &dyn Entropy,
-    ) -> Result<Zeroizing<String>, Fatal> {
-        let mut secret = Zeroizing::new([0; 32]);
-        entropy.fill(secret.as_mut_slice());
-        put_token(metadata, &secret, roles, lifetime_ms).await?;
-        Ok(self.token(secret, addresses).text())
-    }
-
-    /// The token with a secret that is registered.
-    pub(crate) fn token(&self, secret: Zeroizing<[u8; 32]>, addresses: Vec<String>) -> JoinToken {
-        JoinToken {
-            cluster: self.cluster,
-            authority: self.authority,
-            secret,
-            addresses,
-        }
-    }
-
-    /// Writes a join token to a file, where the new member waits for it. A token of this cluster stays; a token of an
-    /// earlier cluster is useless and is replaced.
-    pub(crate) async fn write_token(
-        &self,
-        metadata: &dyn MetadataService,
-        address: &str,
-        issue: &TokenRequest,
-        entropy: &dyn Entropy,
-    ) -> Result<(), Fatal> {
-        if cluster_of_token(&issue.file) == Some(self.cluster) {
-            return Ok(());
-        }
-        let addresses = vec![address.to_owned()];
-        let text = self
-            .make_token(metadata, addresses, issue.roles, TOKEN_MS, entropy)
-            .await?;
-        files::replace(&issue.file, text.as_bytes(), files::SECRET)
-            .map_err(|error| Fatal::new(issue.file.display(), error))
-    }
-}
-
-/// The cluster of the join token in a file.
-fn cluster_of_token(file: &Path) -> Option<ClusterId> {
-    let text = std::fs::read_to_string(file).ok()?;
-    text.parse().ok().map(|token: JoinToken| token.cluster)
-}
-
 #[cfg(test)]
 mod tests {
+    use cairn_rpc::quic::PublicKey;
+    use cairn_rpc::quic::join::JoinToken;
+    use zeroize::Zeroizing;
+
     use super::*;
 
     #[test]

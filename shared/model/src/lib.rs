@@ -6,6 +6,7 @@
 
 mod account_number;
 pub mod bucket_snapshot;
+pub mod capacity;
 pub mod chunk;
 pub mod coding;
 pub mod digest_kind;

@@ -10,9 +10,9 @@ use cairn_transfer::{BucketVersioning, RemoteStore, StoreOptions};
 use super::lockout::exempting;
 use super::{Client, Outcome};
 use crate::Fatal;
-use crate::admin::printable;
-use crate::bucket_settings::{RemoteBucket, render};
-use crate::cp::{TerminalOutput, fatal};
+use crate::bucket_settings::{RemoteBucket, fatal, render};
+use crate::console::printable;
+use crate::cp::TerminalOutput;
 
 const OBJECT_LOCK: &str = "object-lock";
 const DENIED: &str = "AccessDenied";

@@ -202,7 +202,7 @@ fn line(bucket: &str, difference: &Difference) -> String {
     } else {
         format!(" (version {version})")
     };
-    let message = crate::admin::printable(message);
+    let message = crate::console::printable(message);
     format!("{bucket}\t{key}{version}\t{message}")
 }
 

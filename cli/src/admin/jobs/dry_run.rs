@@ -2,9 +2,9 @@
 
 use cairn_api::jobs::{DryRun, DryRunPage, NewJob, PlannedChange, PlannedTotals};
 
-use crate::admin::printable;
+use crate::Fatal;
 use crate::client::Client;
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 /// Prints what a job would do, with one line for each object.
 ///

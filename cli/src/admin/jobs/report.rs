@@ -7,9 +7,9 @@ use percent_encoding::percent_decode_str;
 use serde::Serialize;
 
 use super::path;
-use crate::admin::printable;
+use crate::Fatal;
 use crate::client::Client;
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 /// The failures that are shown at the end of a job.
 const SHOWN_MAX: usize = 10;

@@ -5,9 +5,8 @@ use cairn_api::states::JobState;
 use cairn_placement::amounts::{duration, rate, size};
 use serde_json::Value;
 
-use crate::admin::printable;
 use crate::args::SizeArgs;
-use crate::console;
+use crate::console::{self, printable};
 
 pub(super) fn task_line(task: &Task) -> String {
     let Task {

@@ -6,9 +6,10 @@ use std::time::Duration;
 use cairn_api::replication::{DifferenceKind, ReplicaDifference, VerifiedPage};
 use serde::Serialize;
 
-use super::{Client, encoded, has_open_pass, leave, path, printable, rules, wait};
+use super::{Client, encoded, has_open_pass, leave, path, rules, wait};
+use crate::Fatal;
 use crate::args::{VerifyReplicationArgs, Waiting};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 /// The pages of a comparison between two lines about where to continue.
 const PAGES_PER_NOTICE: u64 = 100;

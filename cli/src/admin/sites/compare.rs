@@ -6,11 +6,11 @@ use cairn_api::sites::{Comparison, DataFault, Difference, RepairRequest, Report}
 use serde_json::json;
 
 use super::of_bucket;
+use crate::Fatal;
 use crate::admin::Client;
-use crate::admin::replication::printable;
 use crate::admin::usage::{self, encoded};
 use crate::args::{WaitArgs, Waiting};
-use crate::{Fatal, console};
+use crate::console::{self, printable};
 
 /// How often the end of a repair is looked for.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -2,8 +2,7 @@
 
 use cairn_api::sites::{PeerReport, Report};
 
-use crate::admin::replication::printable;
-use crate::console;
+use crate::console::{self, printable};
 
 fn count(chunks: Option<u64>) -> Option<u64> {
     chunks.filter(|chunks| *chunks > 0)

@@ -44,7 +44,6 @@ use http::header::{CONTENT_TYPE, USER_AGENT};
 use http::{Extensions, HeaderValue, Method, Request, Response, StatusCode};
 use serde_json::json;
 
-pub use self::access_keys::DISABLED_TAG;
 use self::ask::{Ask, Reply};
 use self::error::AdminError;
 use crate::state::AdminState;

@@ -4,6 +4,7 @@
 //!   info       nodes, disks and coding, with what the nodes reported last
 //!   build      which program a process runs
 //!   faults     the faulty parts that the processes report
+//!   member_watch  which members respond, as one process sees it
 //!   leaving    removes disks and nodes, and declares them lost
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
 //!   stopping   asks whether a node may be stopped
@@ -32,6 +33,7 @@ mod faults;
 mod followers;
 mod info;
 mod leaving;
+mod member_watch;
 mod refusal;
 mod release;
 mod repair;
@@ -62,6 +64,7 @@ pub use codings::{CodingChange, PlannedCoding, awaited};
 pub use faults::FaultInfo;
 pub use info::{AuditInfo, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
 pub use leaving::{LeaveDisk, LoseNode};
+pub use member_watch::{MemberState, MemberWatch};
 pub use refusal::{ClusterError, Obstacle};
 pub use repair::{AwayInfo, MaintenanceInfo, REMEDIES, RepairInfo};
 pub use repair_settings::{BeginAfter, RepairChange, RepairDeadline, RepairRate};

@@ -72,6 +72,9 @@ pub fn ends_of(policy: &Value) -> impl Iterator<Item = &str> {
     })
 }
 
+/// The tag of a service account that was disabled by itself. It stays so when its owner is enabled.
+pub const DISABLED_TAG: &str = "minio:disabled";
+
 #[cfg(test)]
 mod tests {
     use super::*;

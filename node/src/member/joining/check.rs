@@ -16,8 +16,8 @@ use futures_util::stream::FuturesUnordered;
 
 use super::{IfUnreached, Newcomer, PAUSE, SAY_EVERY};
 use crate::Fatal;
-use crate::member::World;
-use crate::member::node_dir::NodeAddresses;
+use crate::identity::node_dir::NodeAddresses;
+use crate::world::World;
 
 /// How long the other members may finish their calls after an approval. They would log a failure otherwise.
 const OTHERS_WITHIN: Duration = Duration::from_secs(1);

@@ -18,7 +18,7 @@ use super::report::Report;
 use super::scratch::{SMALL_STORE, Scratch};
 use super::sources::Sources;
 use crate::Fatal;
-use crate::data_dirs::{INDEX, SHARDS};
+use crate::layout::{INDEX, SHARDS};
 
 /// The chunks that an export can read.
 pub(crate) enum ChunkSource {

@@ -9,7 +9,7 @@ use super::overlay::Overlay;
 use super::report::Report;
 use super::scratch::Scratch;
 use super::sources::Sources;
-use crate::data_dirs::SHARDS;
+use crate::layout::SHARDS;
 use crate::rollback::CountedDisk;
 
 /// A directory that the server has run without cannot know that it is stale, so the time is always told.

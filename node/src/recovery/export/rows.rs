@@ -27,7 +27,8 @@ use super::report::Report;
 use super::scratch::{METADATA_STORE, Scratch, ScratchStores, verify_tables};
 use super::sources::Sources;
 use crate::Fatal;
-use crate::data_dirs::{self, METADATA, SHARDS, stores_in};
+use crate::layout::{METADATA, SHARDS};
+use crate::metadata_files::{self, stores_in};
 use crate::recovery::backup::MetadataBackup;
 use crate::rollback::CountedDisk;
 
@@ -222,7 +223,7 @@ fn open_voter(owner: Owner, folders: &[PathBuf], scratch: &Scratch) -> Result<Of
     if copies == 0 {
         return Err("the journal is missing or cannot be listed".into());
     }
-    let mirrored = data_dirs::folders(&settings);
+    let mirrored = metadata_files::folders(&settings);
     let complete = mirror::complete_copies(&disks, &mirrored)?;
     let complete = complete.iter().filter_map(|at| disks.get(*at).cloned());
     journal::mend(&complete.collect::<Vec<_>>(), &settings.journal)?;

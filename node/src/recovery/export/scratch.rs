@@ -17,7 +17,7 @@ use cairn_world::{Space, is_shortage, lock};
 
 use super::folder::unwritable;
 use crate::Fatal;
-use crate::data_dirs::stores_in;
+use crate::metadata_files::stores_in;
 
 /// The settings of the index of a disk, and of the store of scanned records.
 pub(crate) const SMALL_STORE: LsmSettings = LsmSettings {

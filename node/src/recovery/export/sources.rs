@@ -9,7 +9,7 @@ use cairn_state::query;
 use cairn_store::View;
 
 use super::ExportOutput;
-use crate::data_dirs::{INDEX, METADATA, SHARDS};
+use crate::layout::{INDEX, METADATA, SHARDS};
 use crate::recovery::backup::BackupKind;
 use crate::{Fatal, master_key};
 

@@ -27,10 +27,10 @@ use cairn_store::{LsmSettings, LsmStore, OrderedStore as _};
 use cairn_world::Disk;
 
 use super::UNPACKED;
-use crate::data_dirs::{INDEX, METADATA, SHARDS};
-use crate::identity::{self, Directories, Identity};
-use crate::member::node_dir::{self, NodeDir};
-use crate::{Fatal, certificate, credentials, fast_dirs, files, master_key, new_store};
+use crate::identity::node_dir::{self, NodeDir};
+use crate::identity::{self, Directories, Identity, new_store};
+use crate::layout::{self, INDEX, METADATA, SHARDS};
+use crate::{Fatal, credentials, files, master_key};
 
 /// The beginnings of the names that the remains of a data directory have.
 const REMAINS: [&str; 8] = [
@@ -40,7 +40,7 @@ const REMAINS: [&str; 8] = [
     METADATA,
     master_key::FILE,
     credentials::FILE,
-    certificate::FOLDER,
+    layout::TLS,
     node_dir::DIR,
 ];
 /// The folder in which the tables of a checkpoint are opened to be read.
@@ -48,7 +48,7 @@ const OPENED: &str = "opened";
 
 /// The identity in the files of `dir`, which must be that of the backup's `cluster`.
 pub(super) fn own_identity(dir: &Path, cluster: &[u8]) -> Result<Option<Identity>, Fatal> {
-    if dir.join(fast_dirs::OWNER).exists() && !dir.join(identity::FILE).exists() {
+    if dir.join(layout::OWNER).exists() && !dir.join(identity::FILE).exists() {
         let why = "it is a --metadata-dir or --index-dir: name a data directory. The next start copies the restored metadata here";
         return Err(Fatal::new(dir.display(), why));
     }

@@ -16,9 +16,9 @@ use super::complete::rows::{BackupJobs, failed, get};
 use super::complete::source::{Disks, Source};
 use super::complete::{RestoreOutput, begin_voter, destination};
 use super::{Clock, RestoredBackup, Stopped, UNPACKED, is_member, refill, replace_metadata};
-use crate::data_dirs::SHARDS;
 use crate::identity::{self, Directories};
-use crate::member::World;
+use crate::layout::SHARDS;
+use crate::world::World;
 use crate::{Fatal, file_permissions, master_key};
 
 pub use super::refill::Refilled;

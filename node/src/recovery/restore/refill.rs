@@ -24,9 +24,9 @@ use super::complete::open_disks;
 use super::complete::rows::{self, FIRST_SESSIONS, PlacedChunk, failed, get};
 use super::complete::shards::{ShardWriter, Written};
 use super::complete::source::Source;
-use super::highest_fence;
 use crate::identity::Directories;
-use crate::member::World;
+use crate::rollback::highest_fence;
+use crate::world::World;
 use crate::{Fatal, data_dirs};
 
 /// The percentage of each file system that stays free, as on a server by default.

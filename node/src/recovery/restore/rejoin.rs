@@ -10,9 +10,10 @@ use cairn_world::Clock as _;
 use cairn_world::real::{OsEntropy, RealClock, RealDisk};
 
 use crate::damaged_metadata::metadata_home;
-use crate::data_dirs::METADATA;
-use crate::member::node_dir::{NodeDir, State};
-use crate::member::{World, returning};
+use crate::identity::node_dir::{NodeDir, State};
+use crate::layout::METADATA;
+use crate::member::returning;
+use crate::world::World;
 use crate::{Fatal, file_permissions, files, identity};
 
 /// Refuses to restore a voter while a majority of the voters runs. They would stop as soon as they heard of the restore.

@@ -20,13 +20,14 @@ use cairn_metadata::raft::{
 };
 use cairn_metadata::restore::next_generation;
 use cairn_world::Clock as _;
-use cairn_world::real::{OsEntropy, RealClock, RealDisk};
+use cairn_world::real::{OsEntropy, RealClock};
 
 use super::{Clock, Stopped, behind};
 use crate::damaged_metadata::{self, FoundCopies, links};
-use crate::data_dirs::{self, METADATA, SHARDS, StoreGenerations};
-use crate::member::node_dir::{NodeDir, State};
-use crate::rollback::{CountedDisk, Rollback};
+use crate::identity::node_dir::{NodeDir, State};
+use crate::layout::METADATA;
+use crate::metadata_files::{self, StoreGenerations};
+use crate::rollback::{CountedDisk, Rollback, highest_fence};
 use crate::{Fatal, identity};
 
 /// The folders with damaged files are named like this, and numbered.
@@ -207,7 +208,7 @@ impl Stopped<'_> {
         if is_damaged {
             journal::mend(&copies.disks, &journal).map_err(fail)?;
         }
-        let has_store = !data_dirs::stores_in(&dir.join(METADATA)).is_empty();
+        let has_store = !metadata_files::stores_in(&dir.join(METADATA)).is_empty();
         let other = copies.dirs.first().filter(|_| !has_store);
         Ok(other.map_or(dir, PathBuf::as_path).to_path_buf())
     }
@@ -240,17 +241,6 @@ fn damage_of(assessment: &Assessment) -> Result<Option<Finding>, OpenError> {
 /// highest fence may have run for a moment before the disks heard of it.
 fn unused_generation(data: &[PathBuf]) -> u16 {
     highest_fence(data).saturating_add(2)
-}
-
-/// The highest generation that the disks in these data directories have heard of.
-pub(crate) fn highest_fence(data: &[PathBuf]) -> u16 {
-    let fence = |dir: &PathBuf| {
-        let disk = RealDisk::open(dir.join(SHARDS)).ok()?;
-        let counter = CountedDisk::read(dir).and_then(|disk| disk.recorded.counter);
-        let counted = counter.and_then(|counter| u16::try_from(counter.generation).ok());
-        cairn_storage_node::read_fence(&disk).ok().max(counted)
-    };
-    data.iter().filter_map(fence).max().unwrap_or(0)
 }
 
 /// Preserves the metadata of a directory in a new folder beside it.

@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags};
 use rustix::io::FdFlags;
 
+use crate::layout::DEVELOPMENT_MARKER;
+
 const PREFIX: &str = "cairn-dev-";
 /// The file that tells such a directory from one that a user has named.
 const MARKER: &str = "temporary-store";
@@ -89,7 +91,7 @@ fn is_marked(dir: &File) -> bool {
     dir.metadata().is_ok_and(is_own)
         && kind_of(MARKER) == Some(FileType::RegularFile)
         && kind_of(DATA) == Some(FileType::Directory)
-        && kind_of(&format!("{DATA}/{}", super::MARKER)) == Some(FileType::RegularFile)
+        && kind_of(&format!("{DATA}/{}", DEVELOPMENT_MARKER)) == Some(FileType::RegularFile)
 }
 
 fn remove_abandoned(parent: &Path) {
@@ -111,8 +113,8 @@ fn remove_abandoned(parent: &Path) {
 mod tests {
     use std::os::unix::fs::symlink;
 
-    use super::super::MARKER as STORE_MARKER;
     use super::*;
+    use crate::layout::DEVELOPMENT_MARKER as STORE_MARKER;
 
     fn abandoned(parent: &Path, name: &str) -> PathBuf {
         let dir = parent.join(name);

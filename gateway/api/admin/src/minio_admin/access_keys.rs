@@ -14,7 +14,7 @@ use cairn_identity::iam::documents::{ROOT_ID, Tag, UserDocument};
 use cairn_identity::iam::{Directory, IamError, Target, Who};
 use cairn_identity::person::{Person, Source};
 use cairn_identity::{Identity, LimitedKind};
-use cairn_policy::minio;
+use cairn_policy::minio::{self, DISABLED_TAG};
 use cairn_s3::{Code, S3Error};
 use http::StatusCode;
 
@@ -30,8 +30,6 @@ pub(super) use show::{info, list, list_bulk, list_openid, show};
 const NAME: &str = "minio:name";
 /// The tag with the description of an access key.
 const DESCRIPTION: &str = "minio:description";
-/// The tag of a service account that was disabled by itself. It stays so when its owner is enabled.
-pub const DISABLED_TAG: &str = "minio:disabled";
 
 /// The end of an access key that has none, as clients of MinIO write it.
 const NEVER: &str = "1970-01-01T00:00:00Z";

@@ -12,54 +12,19 @@ use std::path::{Path, PathBuf};
 
 use cairn_model::{Coding, NodeId};
 use cairn_placement::amounts::size;
-use serde::{Deserialize, Serialize};
 
-use crate::data_dirs::{self, INDEX, METADATA, SHARDS};
-use crate::identity::{self, Directories, NEW_DISK};
+use crate::identity::{self, Directories, NEW_DISK, new_store};
+use crate::layout::{INDEX, METADATA, SHARDS};
 use crate::recovery::restore::UNPACKED;
-use crate::{Fatal, file_permissions, files, master_key, new_store};
+use crate::restore_mark::{MARK, Mark, mark_in};
+use crate::{Fatal, data_dirs, file_permissions, files, master_key};
 
-/// The file that marks an unfinished restore.
-const MARK: &str = "cairn-restoring";
 /// The folders and the files that a restore writes beside the mark.
 const FOLDERS: [&str; 4] = [METADATA, UNPACKED, SHARDS, INDEX];
 const FILES: [&str; 3] = [identity::FOUNDED, identity::SEEN, identity::FILE];
 
-/// The contents of the mark.
-#[derive(Debug, Default, Deserialize, Serialize)]
-struct Mark {
-    /// The ID of the node that is being created, in hexadecimal.
-    node: String,
-    /// The command that repeats the restore.
-    command: String,
-}
-
 fn node_text(node: NodeId) -> String {
     format!("{:016x}", node.0)
-}
-
-/// A damaged mark is a mark too.
-fn mark_in(dir: &Path) -> Option<Mark> {
-    let path = dir.join(MARK);
-    path.exists().then(|| {
-        let text = std::fs::read_to_string(&path).unwrap_or_default();
-        toml::from_str(&text).unwrap_or_default()
-    })
-}
-
-/// Refuses a directory into which a restore has begun to write.
-pub(crate) fn refuse_unfinished(dir: &Path) -> Result<(), Fatal> {
-    let Some(mark) = mark_in(dir) else {
-        return Ok(());
-    };
-    let command = match mark.command.as_str() {
-        "" => "cairn backup restore",
-        command => command,
-    };
-    let why = format!(
-        "the restore of a backup has not finished, so this directory contains no store. Unless that restore is still running, repeat it with `{command}`"
-    );
-    Err(Fatal::new(dir.join(MARK).display(), why))
 }
 
 /// Directories that are empty, or have only what an unfinished restore has left.

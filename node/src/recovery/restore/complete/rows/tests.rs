@@ -13,8 +13,8 @@ use cairn_wire::metadata::{ChangeEvent, ExpireLeases, Node, PutLeases, ReleaseRe
 use cairn_world::sim::SimEntropy;
 
 use super::*;
+use crate::first_placement::{default_coding, init};
 use crate::identity::{Directories, Identity};
-use crate::server::cluster::{default_coding, init};
 
 const NOW: WallMillis = 90 * 86_400_000;
 

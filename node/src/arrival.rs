@@ -10,7 +10,8 @@ use cairn_metadata::Metadata;
 use cairn_model::NodeId;
 use cairn_world::FaultKind;
 
-use super::{Member, World};
+use crate::member::Member;
+use crate::world::World;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(crate) const UNREACHED: &str = "the other voters have not reached this server since its start";

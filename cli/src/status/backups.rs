@@ -7,16 +7,16 @@ use cairn_api::states::JobState;
 use cairn_placement::amounts::{duration, rate, size};
 
 use crate::Fatal;
-use crate::admin::printable;
 use crate::client::Client;
+use crate::console::{counted, printable};
 
-pub(super) fn is_known(client: &Client, name: &str) -> Result<bool, Fatal> {
+pub(crate) fn is_known(client: &Client, name: &str) -> Result<bool, Fatal> {
     let status: BackupStatus = client.fetch("/v1/backups")?;
     Ok(status.targets.iter().any(|one| one.target == name))
 }
 
 /// Says what a running job is doing.
-pub(super) fn doing(details: &Details) -> String {
+pub(crate) fn doing(details: &Details) -> String {
     match (details.phase, &details.waits_for) {
         (Phase::Waiting, Some(job)) => format!("waiting for the job {job}"),
         (Phase::Waiting, None) => "waiting".to_owned(),
@@ -84,7 +84,7 @@ fn target_lines(target: &BackupTargetStatus) -> Vec<String> {
         ));
     }
     if target.damaged_backups > 0 {
-        let damaged = super::counted(target.damaged_backups, "damaged backup");
+        let damaged = counted(target.damaged_backups, "damaged backup");
         lines.push(format!(
             "WARNING: {name} has {damaged}: see `cairn backup list`"
         ));
@@ -102,8 +102,8 @@ fn target_lines(target: &BackupTargetStatus) -> Vec<String> {
     lines
 }
 
-pub(super) fn retained_text(count: u64) -> String {
-    let backups = super::counted(count, "expired backup");
+pub(crate) fn retained_text(count: u64) -> String {
+    let backups = counted(count, "expired backup");
     format!("{backups} kept by the target's locks or permissions")
 }
 

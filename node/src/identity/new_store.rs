@@ -5,11 +5,13 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::member::node_dir;
-use crate::{Fatal, from_minio, identity};
+use cairn_minio::SYSTEM_FOLDER;
+
+use crate::identity::{self, node_dir};
+use crate::{Fatal, files, layout};
 
 /// The folder that every data directory of MinIO has.
-pub(crate) const OF_MINIO: &str = cairn_minio::SYSTEM_FOLDER;
+pub(crate) const OF_MINIO: &str = SYSTEM_FOLDER;
 /// What file systems, file servers, desktops and people leave in an empty directory, in lower case.
 const HARMLESS: &[&str] = &[
     "#recycle",
@@ -73,7 +75,7 @@ fn is_harmless(name: &str) -> bool {
 /// Returns why a directory does not count as empty, or `None` if it does.
 pub(crate) fn occupied(dir: &Path) -> std::io::Result<Option<String>> {
     occupied_beside(dir, |name| {
-        identity::BEFORE_DATA.contains(&name) || from_minio::RECORD_FILES.contains(&name)
+        identity::BEFORE_DATA.contains(&name) || layout::TAKEOVER_FILES.contains(&name)
     })
 }
 
@@ -83,7 +85,7 @@ pub(crate) fn occupied_beside(
     is_expected: impl Fn(&str) -> bool,
 ) -> std::io::Result<Option<String>> {
     if dir.join(OF_MINIO).exists() {
-        return Ok(Some(from_minio::advice(dir)));
+        return Ok(Some(advice(dir)));
     }
     let entries = std::fs::read_dir(dir)?.flatten();
     let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
@@ -119,6 +121,31 @@ pub(crate) fn forbidden(dirs: &[PathBuf]) -> Fatal {
     let names: Vec<_> = dirs.iter().map(|dir| dir.to_string_lossy()).collect();
     let why = "there is no store here, and --no-new-store (CAIRN_NO_NEW_STORE) forbids a new one. Mount the disks and start again. If they are new, start once without this option";
     Fatal::new(names.join(", "), why)
+}
+
+/// The folder of the store in the volume. MinIO ignores it, because no bucket can have this name.
+pub(crate) const STORE: &str = ".cairn";
+
+/// How to leave a MinIO whose volume cannot be taken over.
+pub(crate) const OVER_NETWORK: &str = "keep MinIO running, start Cairn on an empty directory with --import-private-addresses, set CAIRN_SOURCE_ACCESS_KEY and CAIRN_SOURCE_SECRET_KEY to the keys of MinIO, and run `cairn admin import --from http://MINIO:9000 --all --dir NEW_DIRECTORY`";
+
+/// Says what to do with a directory that has the files of MinIO.
+pub(crate) fn advice(dir: &Path) -> String {
+    format!(
+        "it has the data of MinIO ({SYSTEM_FOLDER}). If this is MinIO's only drive, stop MinIO and run `cairn server {} --from-minio`, which serves and imports the data without changing MinIO's files. Otherwise {OVER_NETWORK}",
+        files::pasteable(dir)
+    )
+}
+
+/// Returns the data directory that `dir` stands for: the store inside a volume of MinIO, or `dir` itself.
+#[must_use]
+pub fn store_dir(dir: &Path) -> PathBuf {
+    let store = dir.join(STORE);
+    if store.is_dir() && lacks_identity(dir) {
+        store
+    } else {
+        dir.to_owned()
+    }
 }
 
 #[cfg(test)]

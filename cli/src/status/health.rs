@@ -1,0 +1,53 @@
+//! The health check of a gateway, which also responds without a majority of the voters.
+
+use cairn_api::states::HealthState;
+use serde::{Deserialize, Serialize};
+
+use crate::Fatal;
+
+/// The state of a gateway, as its health check shows it.
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Health {
+    pub(crate) status: Option<HealthState>,
+    pub(crate) reason: Option<String>,
+    /// Why writes fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) write_error: Option<String>,
+    /// Present while data lacks shards, or a voter rebuilds its metadata.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<String>,
+    /// The members of the cluster, if the majority of the voters does not answer.
+    #[serde(default)]
+    pub(crate) members: Vec<Member>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Member {
+    pub(crate) address: String,
+    pub(crate) votes: bool,
+    pub(crate) answers: bool,
+    #[serde(default)]
+    pub(crate) rejoins: bool,
+}
+
+/// Says only what the server knows. If the voters that it does not reach are a majority, they may be serving without it.
+pub(crate) fn without_majority(members: &[Member]) -> Fatal {
+    let voters = members.iter().filter(|member| member.votes);
+    let silent = voters.clone().filter(|voter| !voter.answers).count();
+    if 2 * silent > voters.count() {
+        Fatal::new("this server reaches no majority of the voters", CUT_OFF)
+    } else {
+        Fatal::new("the majority of the voters is lost", LOST)
+    }
+}
+
+/// What to do if the other voters may have a majority.
+const CUT_OFF: &str = "it can neither read nor write. The other servers may still work, so ask each of them. Start the \
+                       voters that are down, or repair the network. If the addresses of the members have changed, restart \
+                       this process with `--peer HOST:PORT`, the new address of any other member. If this node was \
+                       declared lost or removed, its log says how to continue. If no server has a majority, see \
+                       docs/runbooks/lost-quorum.md";
+
+/// What to do without a majority of the voters.
+const LOST: &str = "nothing can be read or written. Start the voters that do not answer. If they cannot come back, only \
+                    `cairn restore DIR` continues: follow \"Recover from one voter\" in docs/runbooks/lost-quorum.md";
