@@ -44,8 +44,8 @@ use std::time::Duration;
 
 use cairn_gateway::tls::TlsVersion;
 use cairn_gateway::{AddressRange, Collector, Settings, VaultNamespace, VaultSettings};
+use cairn_membership::settings::{JoinSettings, TokenRequest, TokenSource};
 use cairn_model::{Coding, typed};
-use cairn_node::member::settings::{JoinSettings, TokenRequest, TokenSource};
 use cairn_node::settings::{
     CertificateSource, ConsoleAddress, FoundingSettings, GatewaySettings, ServeSettings,
     ServerSettings, StorageNodeSettings, TraceSettings,

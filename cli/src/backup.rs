@@ -10,8 +10,8 @@ mod schedule;
 mod verify;
 
 use cairn_archive::Archive;
+use cairn_dirs::master_key;
 use cairn_keys::MasterKey;
-use cairn_node::master_key;
 
 use crate::args::backup::fatal;
 use crate::args::{BackupCommand, OpenTargetArgs, ReadBackupsArgs};

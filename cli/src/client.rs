@@ -25,7 +25,7 @@ use aws_sigv4::http_request::{
 };
 use aws_sigv4::sign::v4;
 use aws_smithy_runtime_api::client::identity::Identity;
-use cairn_node::endpoint::Endpoint;
+use cairn_dirs::endpoint::Endpoint;
 use cairn_transfer::{LineFault, StoreAnswer, StoreLine, StoreRequest};
 use cairn_world::real::RealClock;
 use cairn_world::{Clock as _, lock};

@@ -108,7 +108,7 @@ impl Write for Errors {
 /// A filter or a format that does not exist.
 pub(crate) fn init_logs(is_json: bool, default_filter: &str) -> Result<(), Fatal> {
     let variable = |name| std::env::var(name).unwrap_or_default();
-    let filter = cairn_node::text::variable(log_filter::VARIABLE)?;
+    let filter = cairn_host::text::variable(log_filter::VARIABLE)?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(log_filter::read(
             filter.as_deref().unwrap_or(default_filter),

@@ -7,9 +7,10 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use cairn_node::credentials::Credentials;
+use cairn_dirs::credentials::Credentials;
+use cairn_host::files;
+use cairn_node::borrowed_identity;
 use cairn_node::server::development;
-use cairn_node::{borrowed_identity, files};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use rustix::process::{Pid, Signal};
@@ -36,7 +37,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// If `cairn dev` started this process, asks the kernel to end it with its parent.
 pub(crate) fn follow_parent() -> Result<(), Fatal> {
-    let Some(parent) = cairn_node::text::variable(PARENT)? else {
+    let Some(parent) = cairn_host::text::variable(PARENT)? else {
         return Ok(());
     };
     let fail = |why: &dyn std::fmt::Display| Fatal::new(PARENT, why);

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use cairn_node::dir_probe;
+use cairn_dirs::dir_probe;
 
 use crate::Fatal;
 

@@ -12,7 +12,7 @@ mod start_files;
 
 use std::fmt;
 
-use cairn_node::damaged_metadata::StoredFacts;
+use cairn_dirs::damaged_metadata::StoredFacts;
 use serde::Serialize;
 
 use crate::args::DoctorArgs;

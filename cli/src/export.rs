@@ -1,15 +1,15 @@
-//! `cairn export`. `cairn_node::recovery::export` does the work; this module handles signals and prints.
+//! `cairn export`. `cairn_recovery::export` does the work; this module handles signals and prints.
 
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cairn_dirs::master_key;
 use cairn_keys::MasterKey;
-use cairn_node::master_key;
-use cairn_node::recovery::backup::BackupKind;
-use cairn_node::recovery::export::{self, CompleteBackup, ExportOutput, ExportSettings};
 use cairn_node::signals::Signals;
+use cairn_recovery::backup::BackupKind;
+use cairn_recovery::export::{self, CompleteBackup, ExportOutput, ExportSettings};
 use cairn_transfer::TransferOutput;
 
 use crate::Fatal;
@@ -64,7 +64,7 @@ pub(crate) async fn run(args: ExportArgs) -> Result<(), Fatal> {
         fast.extend(
             args.dirs
                 .iter()
-                .flat_map(|dir| cairn_node::sole_metadata_dirs(dir)),
+                .flat_map(|dir| cairn_dirs::fast_dirs::sole_metadata_dirs(dir)),
         );
     }
     let settings = ExportSettings {

@@ -9,9 +9,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cairn_dirs::endpoint;
+use cairn_host::text;
 use cairn_model::NodeId;
-use cairn_node::endpoint;
-use cairn_node::{borrowed_identity, text};
+use cairn_node::borrowed_identity;
 use cairn_objects::Timestamp;
 use serde::Serialize;
 use ureq::tls::{TlsConfig, TlsProvider};

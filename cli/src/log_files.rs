@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
+use cairn_host::text;
 use cairn_model::typed;
-use cairn_node::text;
 use cairn_tlog::conflict::Statement;
 use cairn_tlog::tile::{BUNDLE_LEN_MAX, CHECKPOINT};
 use cairn_tlog::{Checkpoint, Files, Invalid, LogCopy, Receipt};

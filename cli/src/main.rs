@@ -1,6 +1,6 @@
 //! `cairn`: an S3-compatible object store.
 //!
-//! This crate reads the command line and prints. The runtime of a process is the library `cairn-node`.
+//! This crate reads the command line and prints. `cairn-node` runs the roles of a process.
 
 mod admin;
 mod advice;
@@ -43,7 +43,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use args::{Command, DevCommand};
-use cairn_node::{Fatal, from_minio, gateway, server, storage_node, witness};
+use cairn_host::Fatal;
+use cairn_node::{from_minio, gateway, server, storage_node, witness};
 
 fn main() -> ExitCode {
     let args = command_line::read();
@@ -149,7 +150,7 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
         );
     }
     if let Command::Backup(_) | Command::Export(_) = command {
-        cairn_node::budget::avoid_huge_pages();
+        cairn_dirs::budget::avoid_huge_pages();
     }
     dev::follow_parent()?;
     command.install_proxy()

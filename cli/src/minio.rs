@@ -8,11 +8,12 @@ mod openid;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use cairn_declarations::buckets;
 use cairn_gateway::BaseUrl;
+use cairn_host::text;
 use cairn_model::typed;
 use cairn_node::from_minio::CORS_VARIABLE;
 use cairn_node::settings::ServeSettings;
-use cairn_node::{buckets, text};
 
 use crate::args::ldap::LdapArgs;
 use crate::args::{Args, Command};

@@ -7,10 +7,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Mutex;
 
+use cairn_dirs::credentials::{self, Credentials, Origin};
+use cairn_dirs::endpoint;
+use cairn_host::files;
 use cairn_model::Coding;
 use cairn_node::certificate::Certificate;
-use cairn_node::credentials::{self, Credentials, Origin};
-use cairn_node::{ConsoleState, Notice, endpoint, files};
+use cairn_node::{ConsoleState, Notice};
 use cairn_placement::{DomainLevel, Survival, founding};
 use cairn_world::lock;
 

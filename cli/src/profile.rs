@@ -93,7 +93,7 @@ fn text(profile: &Profile<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use cairn_node::credentials::Credentials;
+    use cairn_dirs::credentials::Credentials;
 
     use super::*;
     use crate::args::{ConnectArgs, FormatArgs};

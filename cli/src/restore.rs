@@ -3,9 +3,9 @@
 mod absent;
 mod complete;
 
-use cairn_node::recovery::restore::in_place::Refilled;
-use cairn_node::recovery::restore::{self, Clock, LogPosition, Restored};
-use cairn_node::{damaged_metadata, master_key};
+use cairn_dirs::{damaged_metadata, master_key};
+use cairn_recovery::restore::in_place::Refilled;
+use cairn_recovery::restore::{self, Clock, LogPosition, Restored};
 use serde::Serialize;
 
 use crate::args::RestoreArgs;

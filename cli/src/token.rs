@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use cairn_node::credentials::{Credentials, REMAINING_ACCESS};
-use cairn_node::{borrowed_identity, files};
+use cairn_dirs::credentials::{Credentials, REMAINING_ACCESS};
+use cairn_host::files;
+use cairn_node::borrowed_identity;
 use serde::Serialize;
 
 use crate::args::{RootKeysArgs, TokenArgs};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_node::text;
+use cairn_host::text;
 use clap::CommandFactory as _;
 
 use crate::args::Args;

@@ -39,7 +39,7 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<(), Fatal> {
 
 fn policy(args: &VerifyArgs) -> Result<Policy, Fatal> {
     let read = |path: &Path| {
-        Policy::parse(&cairn_node::text::read(path)?).map_err(|why| Fatal::new(path.display(), why))
+        Policy::parse(&cairn_host::text::read(path)?).map_err(|why| Fatal::new(path.display(), why))
     };
     let policy = args
         .policy

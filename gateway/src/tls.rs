@@ -11,7 +11,6 @@
 
 #[cfg(test)]
 pub(crate) mod client;
-mod formats;
 mod self_signed;
 mod x509;
 
@@ -20,6 +19,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, RwLock};
 
 use cairn_digest::Sha256;
+use cairn_host::certificate_formats;
 use cairn_world::{read_lock, write_lock};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::{self, PemObject as _};
@@ -31,7 +31,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-pub use formats::other_format;
 pub use self_signed::{SelfSigned, self_signed};
 pub use x509::ValidityPeriod;
 
@@ -212,14 +211,15 @@ impl Current {
             .collect::<Result<Vec<_>, _>>()
             .map_err(|error| unreadable(damage(&error)))?;
         let own = chain.first();
-        let own = own.ok_or_else(|| unreadable(formats::instead_of_certificate(file)))?;
+        let own =
+            own.ok_or_else(|| unreadable(certificate_formats::instead_of_certificate(file)))?;
         if x509::is_version_1(own) {
             return Err(unreadable(
                 "it has X.509 version 1, which cannot name hosts: issue it again as version 3, with the extension subjectAltName",
             ));
         }
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| {
-            let why = formats::instead_of_key(key).unwrap_or_else(|| damage(&error));
+            let why = certificate_formats::instead_of_key(key).unwrap_or_else(|| damage(&error));
             TlsError::Key(why.to_owned())
         })?;
         let damaged = || TlsError::Pair("the certificate is damaged, or is not X.509".to_owned());

@@ -5,13 +5,12 @@
 
 use std::time::Duration;
 
+use cairn_dirs::world::World;
 use cairn_gateway::Gateway;
+use cairn_membership::Member;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
 use cairn_world::FaultKind;
-
-use crate::member::Member;
-use crate::world::World;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(crate) const UNREACHED: &str = "the other voters have not reached this server since its start";

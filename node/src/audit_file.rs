@@ -8,9 +8,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use cairn_host::Fatal;
 use rustix::fs::{Mode, OFlags};
-
-use crate::Fatal;
 
 /// Permissions of the file. It names users and objects, so others cannot read it.
 const MODE: u32 = 0o640;

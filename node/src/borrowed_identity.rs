@@ -8,17 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_boxed::boxed;
+use cairn_declarations::users;
+use cairn_dirs::credentials::{Credentials, KeySource};
+use cairn_dirs::identity;
+use cairn_dirs::identity::node_dir::{NodeDir, State};
+use cairn_dirs::world::World;
+use cairn_host::Fatal;
+use cairn_membership::tokens::TokenIssuer;
+use cairn_membership::{Member, Members, members_of};
 use cairn_model::NodeId;
 use cairn_rpc::quic::{Role, Roles};
 use cairn_rpc::sockets::ANY_ADDRESS;
 use zeroize::Zeroizing;
-
-use crate::credentials::{Credentials, KeySource};
-use crate::identity::node_dir::{NodeDir, State};
-use crate::member::tokens::TokenIssuer;
-use crate::member::{Member, Members, members_of};
-use crate::world::World;
-use crate::{Fatal, identity, users};
 
 fn open(dir: &Path) -> Result<NodeDir, Fatal> {
     let none = || {

@@ -13,13 +13,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cairn_digest::Sha256;
+use cairn_dirs::layout::{CERTIFICATE, KEY, TLS, certificate_paths};
 use cairn_gateway::tls::{SelfSigned, Tls, self_signed};
+use cairn_host::{Fatal, files, text};
 use cairn_world::Clock;
 use zeroize::Zeroizing;
 
-use crate::layout::{CERTIFICATE, KEY, TLS, certificate_paths};
 use crate::settings::{CertificateSource, ServeSettings};
-use crate::{Fatal, files, text};
 
 /// The comment line before a self-signed certificate starts with this text, and the names follow.
 const NAMES: &str = "Cairn self-signed for: ";
@@ -303,8 +303,9 @@ fn write(folder: &Path, line: &str, made: &SelfSigned, new_key: bool) -> std::io
 
 #[cfg(test)]
 mod tests {
+    use cairn_dirs::layout::self_signed_below;
+
     use super::*;
-    use crate::layout::self_signed_below;
     use std::os::unix::fs::PermissionsExt as _;
 
     const NOW: u64 = 1_795_000_000_000;

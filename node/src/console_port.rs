@@ -3,7 +3,9 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
+use cairn_dirs::master_key;
 use cairn_gateway::{ConsoleSettings, Gateway};
+use cairn_host::{Fatal, text};
 use cairn_model::typed;
 use cairn_rpc::sockets;
 use tokio::net::TcpListener;
@@ -11,7 +13,6 @@ use zeroize::Zeroizing;
 
 use crate::notice::ConsoleState;
 use crate::settings::{ConsoleAddress, ServeSettings};
-use crate::{Fatal, master_key, text};
 
 /// The default address.
 const DEFAULT: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 9001);

@@ -21,18 +21,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cairn_api::imports::{FoundOmissions, Omission, OmissionKind, OmissionState};
+use cairn_dirs::credentials::Credentials;
+use cairn_dirs::identity::new_store::{self, OVER_NETWORK, STORE, advice, store_dir};
+use cairn_dirs::{data_dirs, dir_probe};
 use cairn_gateway::{Gateway, MINIO_VOLUME};
+use cairn_host::Fatal;
+use cairn_identity::users::ROOT;
+use cairn_import::import_iam::{SkippedRecord, iam_scope, retried_scope};
 use cairn_minio::{SYSTEM_FOLDER, Survey, Unreadable, Volume, VolumeSource};
 use cairn_model::limits::{JOBS_MAX, MIB};
 use rustix::fs::Access;
 
 pub use self::cors::CORS_VARIABLE;
 use self::record::{Record, Stage};
-use crate::credentials::Credentials;
-use crate::identity::new_store::{self, OVER_NETWORK, STORE, advice, store_dir};
-use crate::import_iam::{SkippedRecord, iam_scope, retried_scope};
 use crate::settings::{ServeSettings, ServerSettings};
-use crate::{Fatal, ROOT, data_dirs, dir_probe};
 
 /// Each bucket needs a job, and the store has jobs of its own.
 const BUCKETS_MAX: usize = JOBS_MAX - 100;

@@ -4,19 +4,21 @@
 use std::pin::Pin;
 
 use async_trait::async_trait;
+use cairn_dirs::budget::ProcessBudget;
+use cairn_dirs::identity::node_dir::NodeAddresses;
+use cairn_dirs::world::World;
+use cairn_dirs::{endpoint, file_permissions};
 use cairn_gateway::Gateway;
+use cairn_host::Fatal;
+use cairn_membership::{IfUnreached, Newcomer, join};
 use cairn_rpc::quic::{Role, Roles, TcpPort};
 use cairn_rpc::sockets::ANY_ADDRESS;
 
-use crate::budget::ProcessBudget;
-use crate::identity::node_dir::NodeAddresses;
-use crate::member::{IfUnreached, Newcomer, join};
+use crate::Notice;
 use crate::process::{Backend, ClientPort, ClusterNode, Duties, GatewayRole, NodePort, Process};
 use crate::settings::GatewaySettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
-use crate::world::World;
-use crate::{Fatal, Notice, endpoint, file_permissions};
 
 /// Runs a gateway until it receives SIGTERM or SIGINT.
 ///

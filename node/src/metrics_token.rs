@@ -1,10 +1,11 @@
 //! The token with which a monitoring system reads all metrics.
 
+use cairn_dirs::master_key;
 use cairn_gateway::MetricsToken;
+use cairn_host::{Fatal, text};
 use cairn_model::typed;
 
 use crate::settings::ServeSettings;
-use crate::{Fatal, master_key, text};
 
 /// The environment variable with the token.
 const VARIABLE: &str = "CAIRN_METRICS_TOKEN";

@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use cairn_declarations::bootstrap::Bootstrap;
+use cairn_dirs::credentials::{Credentials, Origin};
 use cairn_model::{Coding, DiskId, NodeId};
 use cairn_placement::{DomainLevel, Survival};
 
-use crate::bootstrap::Bootstrap;
 use crate::certificate::Certificate;
-use crate::credentials::{Credentials, Origin};
 
 /// Receives every notice in the order of events.
 pub type Notify = fn(&Notice<'_>);

@@ -1,10 +1,11 @@
 //! The credentials of notification targets, which must not be on the command line.
 
+use cairn_dirs::master_key;
 use cairn_gateway::Settings;
+use cairn_host::{Fatal, text};
 use cairn_model::typed;
 
 use crate::settings::ServeSettings;
-use crate::{Fatal, master_key, text};
 
 /// The environment variable with the credentials.
 const VARIABLE: &str = "CAIRN_NOTIFY_CREDENTIALS";

@@ -1,13 +1,11 @@
 //! Warns of `--coding` and `--failure-domain` if the store has others. They count only when a store is created.
 
+use cairn_membership::{REFRESH_EVERY, startup_calls};
 use cairn_model::Coding;
 use cairn_placement::DomainLevel;
 use cairn_rpc::MetadataService;
 use cairn_wire::metadata::{ClusterAnswer, StorageClass};
 use cairn_world::Clock;
-
-use crate::member::REFRESH_EVERY;
-use crate::startup_calls;
 
 /// Compares the options with the store.
 pub(crate) fn warn(cluster: &ClusterAnswer, coding: Option<Coding>, domain: Option<DomainLevel>) {

@@ -21,13 +21,13 @@ mod standalone;
 use std::future::pending;
 
 use async_trait::async_trait;
+use cairn_dirs::world::World;
 use cairn_gateway::Gateway;
+use cairn_host::Fatal;
 use tokio::sync::watch;
 
-use crate::Fatal;
 use crate::signals::Signals;
 use crate::traces::Traces;
-use crate::world::World;
 
 pub(crate) use cluster_node::{ClusterNode, NodePort, check_key};
 pub(crate) use gateway_role::{ClientPort, GatewayRole};

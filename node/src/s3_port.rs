@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use cairn_gateway::tls::TlsVersion;
 use cairn_gateway::{Gateway, StoreReset, WebSocketOpener};
+use cairn_host::Fatal;
 use cairn_rpc::quic::SitePort;
 use cairn_rpc::sockets;
 use cairn_world::real::RealClock;
 use tokio::net::TcpListener;
 
-use crate::Fatal;
 use crate::audit_file::AuditFile;
 use crate::certificate::Certificate;
 use crate::console_port::ConsolePort;

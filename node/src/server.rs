@@ -22,26 +22,27 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cairn_declarations::bootstrap::Bootstrap;
+use cairn_declarations::{buckets, users};
+use cairn_dirs::budget::ProcessBudget;
+use cairn_dirs::credentials::{Credentials, Origin, REMAINING_ACCESS};
+use cairn_dirs::fast_dirs::FastDirs;
+use cairn_dirs::hung_dirs::{self, Needed};
+use cairn_dirs::identity::{Directories, new_store, node_dir};
+use cairn_dirs::world::World;
+use cairn_dirs::{dir_probe, endpoint, file_permissions, master_key};
 use cairn_gateway::Gateway;
+use cairn_host::Fatal;
+use cairn_membership::startup_calls;
 use cairn_metadata::Metadata;
 use cairn_model::capacity::Preset;
 use cairn_world::Entropy;
 
-use crate::bootstrap::Bootstrap;
-use crate::budget::ProcessBudget;
-use crate::credentials::{Credentials, Origin, REMAINING_ACCESS};
-use crate::fast_dirs::FastDirs;
-use crate::hung_dirs::{self, Needed};
-use crate::identity::{Directories, new_store, node_dir};
 use crate::process::{Backend, ClientPort, Duties, GatewayRole, LocalServices, Process};
 use crate::settings::ServerSettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
-use crate::world::World;
-use crate::{
-    Fatal, Notice, buckets, dir_probe, endpoint, file_permissions, master_key, notice,
-    outdated_options, startup_calls, users,
-};
+use crate::{Notice, notice, outdated_options};
 use cluster::FirstCoding;
 use machine::Machine;
 use membership::Membership;
@@ -64,7 +65,7 @@ async fn run_until_stopped(
     mut signals: Option<Signals>,
 ) -> Result<(), Fatal> {
     Signals::outlive_hangup()?;
-    crate::damaged_metadata::refuse_if_locked(&settings.dirs)?;
+    cairn_dirs::damaged_metadata::refuse_if_locked(&settings.dirs)?;
     let hung = hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any);
     let world = World::real();
     let mut gateway = GatewayRole::bind(&settings.serve).await?;
@@ -297,7 +298,7 @@ async fn prepare(
 fn check_directories(settings: &ServerSettings) -> Result<(), Fatal> {
     let dirs = &settings.dirs;
     dirs.iter()
-        .try_for_each(|dir| crate::restore_mark::refuse_unfinished(dir))?;
+        .try_for_each(|dir| cairn_dirs::restore_mark::refuse_unfinished(dir))?;
     if settings.forbids_new_store && dirs.iter().all(|dir| new_store::lacks_identity(dir)) {
         return Err(new_store::forbidden(dirs));
     }

@@ -6,17 +6,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_declarations::buckets::BucketDeclaration;
+use cairn_dirs::fast_dirs::FastDirSettings;
 use cairn_gateway::tls::TlsVersion;
 use cairn_gateway::{Collector, ConsoleSettings, Settings as S3Settings, StoreReset};
+use cairn_host::Fatal;
+use cairn_membership::settings::{JoinSettings, PeerSettings, TokenRequest};
 use cairn_model::Coding;
 use cairn_placement::DomainLevel;
 use cairn_rpc::quic::TcpPort;
 
-use crate::buckets::BucketDeclaration;
-use crate::fast_dirs::FastDirSettings;
+use crate::Notify;
 use crate::from_minio::Takeover;
-use crate::member::settings::{JoinSettings, PeerSettings, TokenRequest};
-use crate::{Fatal, Notify};
 
 pub use cairn_wire::metadata::BuildName;
 

@@ -1,10 +1,10 @@
 //! The signals that a process handles.
 
 use cairn_boxed::boxed;
+use cairn_host::Fatal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
-use crate::Fatal;
 use crate::certificate::Certificate;
 
 /// Receives SIGTERM, SIGINT and SIGHUP.

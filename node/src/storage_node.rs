@@ -16,27 +16,29 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cairn_dirs::budget::ProcessBudget;
+use cairn_dirs::fast_dirs::FastDirs;
+use cairn_dirs::hung_dirs::{self, Needed};
+use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, State};
+use cairn_dirs::identity::{self, Directories, new_store};
+use cairn_dirs::metadata_keeper::Voter;
+use cairn_dirs::world::World;
+use cairn_dirs::{data_dirs, file_permissions, master_key};
 use cairn_gateway::Gateway;
+use cairn_host::Fatal;
+use cairn_membership::{IfUnreached, Newcomer, join, returning};
 use cairn_metadata::raft::RaftSettings;
+use cairn_recovery::restore;
 use cairn_rpc::quic::{Role, Roles};
 
-use crate::budget::ProcessBudget;
-use crate::fast_dirs::FastDirs;
-use crate::hung_dirs::{self, Needed};
-use crate::identity::node_dir::{NodeAddresses, NodeDir, State};
-use crate::identity::{self, Directories, new_store};
-use crate::member::{IfUnreached, Newcomer, join, returning};
-use crate::metadata_keeper::Voter;
+use crate::outdated_options;
 use crate::process::{
     Backend, ClientPort, ClusterNode, Duties, LocalServices, NodePort, OpenReplica, Process,
     check_key,
 };
-use crate::recovery::restore;
 use crate::settings::StorageNodeSettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
-use crate::world::World;
-use crate::{Fatal, data_dirs, file_permissions, master_key, outdated_options};
 
 /// Why a voter without a journal does not start.
 const VOTE_LOST: &str = "its metadata is lost, and it knows too few other voters to rebuild it. Remove the node from the cluster, empty the directory, and join again";
@@ -51,7 +53,7 @@ pub fn run(settings: StorageNodeSettings) -> Pin<Box<dyn Future<Output = Result<
 }
 
 async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fatal> {
-    crate::damaged_metadata::refuse_if_locked(&settings.dirs)?;
+    cairn_dirs::damaged_metadata::refuse_if_locked(&settings.dirs)?;
     let hung = hung_dirs::take_out_hung(&mut settings.dirs, Needed::First);
     let world = World::real();
     let mut signals = Signals::listen()?;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use cairn_dirs::world::World;
 use cairn_gateway::{Gateway, TraceExporter};
 use cairn_model::NodeId;
 use cairn_rpc::trace::Recorder;
 use tokio::task::JoinHandle;
 
 use crate::settings::TraceSettings;
-use crate::world::World;
 
 /// The traces of a process that sends any.
 #[derive(Debug)]

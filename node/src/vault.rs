@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use cairn_dirs::master_key;
 use cairn_gateway::{Settings, VaultSettings};
+use cairn_host::{Fatal, text};
 
 use crate::settings::ServeSettings;
-use crate::{Fatal, master_key, text};
 
 /// The environment variable with the credentials.
 const VARIABLE: &str = "CAIRN_VAULT_CREDENTIALS";

@@ -12,7 +12,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use cairn_boxed::boxed;
+use cairn_dirs::world::World;
 use cairn_gateway::witness_port::{self, Answer};
+use cairn_host::{Fatal, files, text};
 use cairn_keys::MasterKey;
 use cairn_rpc::sockets;
 use cairn_tlog::tile::CHECKPOINT;
@@ -21,8 +23,6 @@ use cairn_tlog::{Checkpoint, Policy, Purpose, Signer, Verifier};
 use cairn_world::{Clock, lock};
 
 use crate::signals::Signals;
-use crate::world::World;
-use crate::{Fatal, files, text};
 
 /// The settings of a witness.
 #[derive(Clone, Debug)]

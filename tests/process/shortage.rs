@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cairn_compat_suite::Call;
 use cairn_compat_suite::checksums::sha256_hex;
-use cairn_node::recovery::backup_dir::newest_state;
+use cairn_recovery::backup_dir::newest_state;
 use cairn_store::{Batch, LsmSettings, LsmStore, OrderedStore as _};
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};

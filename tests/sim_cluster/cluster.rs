@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_membership::Peers;
 use cairn_metadata::Metadata;
 use cairn_metadata::raft::Member;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{Coding, DiskId};
-use cairn_node::member::Peers;
 use cairn_receipts::WitnessNetwork;
 use cairn_rpc::{MetadataGroup, MetadataService};
 use cairn_wire::metadata::answer::Answer as Kind;

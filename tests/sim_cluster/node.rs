@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_membership::{Peers, REFRESH_EVERY, register};
 use cairn_metadata::keys::Keys;
 use cairn_metadata::planner::voters;
 use cairn_metadata::raft::{Applied, ApplyError, Committed, RaftHost, RaftSettings, StateMachine};
 use cairn_metadata::{Metadata, Planner};
 use cairn_model::{DiskId, NodeId};
-use cairn_node::member::{Peers, REFRESH_EVERY, register};
 use cairn_rpc::MetadataService;
 use cairn_storage_node::{
     DiskSource, Progress, Rebuilder, Settings as StorageSettings, StorageNode, upkeep,

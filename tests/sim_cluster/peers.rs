@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_boxed::boxed;
+use cairn_membership::{Members, PeerNetwork, Peers, REFRESH_EVERY, timeouts};
 use cairn_model::NodeId;
-use cairn_node::member::{Members, PeerNetwork, Peers, REFRESH_EVERY, timeouts};
 use cairn_rpc::liveness::{LastAnswer, PING_EVERY, PING_TIMEOUT};
 use cairn_rpc::{DiskRoute, MetadataGroup, MetadataService};
 use cairn_wire::metadata::{DiskStatus, MembersAnswer};

@@ -3,9 +3,10 @@
 
 use std::path::Path;
 
-use cairn_node::credentials::Credentials;
-use cairn_node::import_iam::IamTarget as _;
-use cairn_node::{ROOT, text};
+use cairn_dirs::credentials::Credentials;
+use cairn_host::text;
+use cairn_identity::users::ROOT;
+use cairn_import::import_iam::IamTarget as _;
 use cairn_objects::Timestamp;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;

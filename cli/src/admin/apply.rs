@@ -11,8 +11,8 @@ mod lockout;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use cairn_node::ROOT;
-use cairn_node::import_iam::IamTarget as _;
+use cairn_identity::users::ROOT;
+use cairn_import::import_iam::IamTarget as _;
 use cairn_policy::minio;
 use serde_json::{Value, json};
 

@@ -6,9 +6,9 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_node::files::SECRET;
-use cairn_node::recovery::backup_dir::{BackupDir, newest_state};
-use cairn_node::recovery::backup_file::BackupFile;
+use cairn_host::files::SECRET;
+use cairn_recovery::backup_dir::{BackupDir, newest_state};
+use cairn_recovery::backup_file::BackupFile;
 use serde_json::json;
 
 use super::Client;

@@ -5,7 +5,7 @@ use cairn_api::imports::{Omission, OtherBuckets, OtherStore};
 use cairn_api::jobs::{Job, JobList, NewJob};
 use cairn_api::states::JobState;
 use cairn_gateway::MINIO_VOLUME;
-use cairn_node::text;
+use cairn_host::text;
 use serde_json::{Value, json};
 
 use super::{Client, import_all, jobs, omissions};

@@ -1,8 +1,8 @@
 //! `cairn admin import-iam`: creates what `mc admin cluster iam export` has written.
 
 use cairn_api::imports::{FoundOmissions, IamDifferences, ImportedIam, RemovedIam};
-use cairn_node::ROOT;
-use cairn_node::import_iam::{self, Event, Export, IamTarget, MC_AGENT, RemovedRecords};
+use cairn_identity::users::ROOT;
+use cairn_import::import_iam::{self, Event, Export, IamTarget, MC_AGENT, RemovedRecords};
 use serde_json::Value;
 
 use super::accounts::Account;

@@ -4,7 +4,7 @@ use cairn_api::receipts::{
     AllReceiptLogs, EraseEntries, LogReport, LogSettings, NewWitness, ReceiptLogs, ResumeLog,
     TrustLog, WitnessReport, WitnessedLog, Witnesses,
 };
-use cairn_node::text;
+use cairn_host::text;
 
 use super::Client;
 use super::usage::{encoded, read};

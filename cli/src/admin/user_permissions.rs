@@ -1,6 +1,6 @@
 //! `cairn admin user show`: the keys of a user, and the policies that decide what the user may do.
 
-use cairn_node::import_iam::IamTarget as _;
+use cairn_import::import_iam::IamTarget as _;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! `cairn admin user`.
 
 use cairn_api::accounts::{NewUser, User, Users};
-use cairn_node::ROOT;
-use cairn_node::credentials::Credentials;
+use cairn_dirs::credentials::Credentials;
+use cairn_identity::users::ROOT;
 use cairn_policy::AccessLevel;
 use cairn_world::real::OsEntropy;
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cairn_node::ROOT;
+use cairn_identity::users::ROOT;
 use clap::{Args, Parser, Subcommand};
 
 use super::parse;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cairn_archive::{ArchiveError, Connection, Secret, Target};
+use cairn_host::text;
 use cairn_keys::MasterKey;
-use cairn_node::text;
 use cairn_world::real::{OsEntropy, RealClock};
 use clap::{Args, Subcommand};
 
@@ -84,7 +84,7 @@ impl BucketArgs {
 
     /// Returns the target, and the secret key if the target is a bucket.
     pub(crate) fn read(&self, target: &str) -> Result<(Target, Option<Secret>), Fatal> {
-        cairn_node::recovery::backup::refuse_metadata_backup(target.as_ref())?;
+        cairn_recovery::backup::refuse_metadata_backup(target.as_ref())?;
         let mut target = Target::parse(target).map_err(fatal)?;
         let secret_key = match &mut target {
             Target::Directory(path) if self.are_given() => {

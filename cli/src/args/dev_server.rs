@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cairn_node::fast_dirs::FastDirSettings;
+use cairn_dirs::fast_dirs::FastDirSettings;
 use cairn_node::settings::{ConsoleAddress, MachineSettings, ServerSettings};
 use clap::Parser;
 

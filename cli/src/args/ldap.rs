@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use cairn_node::{master_key, text};
+use cairn_dirs::master_key;
+use cairn_host::text;
 use cairn_remote::Secret;
 use cairn_remote::ldap::{
     ClientTransport, LdapBases, LdapFilter, LdapSearch, LdapSettings, LdapUrl, LookupAccount,

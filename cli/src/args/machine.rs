@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
+use cairn_dirs::fast_dirs::{FastDirChoice, FastDirSettings};
+use cairn_membership::settings::{PeerSettings, TokenRequest};
 use cairn_model::{limits, typed};
-use cairn_node::fast_dirs::{FastDirChoice, FastDirSettings};
-use cairn_node::member::settings::{PeerSettings, TokenRequest};
 use cairn_node::settings::MachineSettings;
 use cairn_rpc::quic::TcpPort;
 use clap::Parser;

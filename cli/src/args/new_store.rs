@@ -1,7 +1,7 @@
 //! The options that say whether a start may create a store, and with which buckets.
 
+use cairn_declarations::buckets::{BucketDeclaration, BucketEntry};
 use cairn_model::typed;
-use cairn_node::buckets::{BucketDeclaration, BucketEntry};
 use cairn_objects::BucketName;
 use clap::{ArgAction, Parser};
 

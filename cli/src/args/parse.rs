@@ -5,10 +5,10 @@ mod times;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use cairn_dirs::budget::MEMORY_MIN;
 use cairn_gateway::{AddressRange, NotificationTarget};
+use cairn_membership::settings::TokenRequest;
 use cairn_model::{Coding, typed};
-use cairn_node::budget::MEMORY_MIN;
-use cairn_node::member::settings::TokenRequest;
 use cairn_objects::digest::EtagKind;
 use cairn_placement::DomainLevel;
 use cairn_rpc::quic::{Role, Roles, TcpPort};

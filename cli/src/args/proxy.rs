@@ -1,7 +1,7 @@
 //! The option for the proxy of outgoing requests.
 
 use cairn_gateway::{OutboundProxy, ProxyMode};
-use cairn_node::text;
+use cairn_host::text;
 use clap::Parser;
 
 use super::{Command, setting};

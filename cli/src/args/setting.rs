@@ -3,8 +3,8 @@
 use std::error::Error as _;
 use std::ffi::OsStr;
 
+use cairn_host::text;
 use cairn_model::typed;
-use cairn_node::text;
 use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;

@@ -6,7 +6,7 @@ use cairn_api::backups::{Details, NewBackup, Phase, PruneRequest, Pruned, Target
 use cairn_api::jobs::Job;
 use cairn_api::states::JobState;
 use cairn_archive::Target;
-use cairn_node::text;
+use cairn_host::text;
 use cairn_objects::Timestamp;
 use cairn_placement::amounts::{duration, rate, size};
 use serde::Deserialize as _;

@@ -2,13 +2,11 @@
 
 use std::path::Path;
 
-use cairn_node::files::pasteable;
-use cairn_node::master_key;
-use cairn_node::recovery::restore::Clock;
-use cairn_node::recovery::restore::complete::{
-    self, RestoreOutput, RestoreSettings, RestoredStore,
-};
+use cairn_dirs::master_key;
+use cairn_host::files::pasteable;
 use cairn_placement::amounts::size;
+use cairn_recovery::restore::Clock;
+use cairn_recovery::restore::complete::{self, RestoreOutput, RestoreSettings, RestoredStore};
 use cairn_transfer::TransferOutput;
 use serde_json::json;
 

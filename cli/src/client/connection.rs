@@ -4,8 +4,8 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use aws_credential_types::Credentials as SigningKeys;
+use cairn_dirs::endpoint::Endpoint;
 use cairn_model::limits::CHUNK_LEN_MAX;
-use cairn_node::endpoint::Endpoint;
 use cairn_transfer::{FaultKind, LineFault, REQUESTS_MAX, StoreAnswer};
 use ureq::http;
 

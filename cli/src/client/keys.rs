@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use aws_credential_types::Credentials as SigningKeys;
 use aws_sigv4::http_request::SignableBody;
+use cairn_dirs::credentials::Credentials;
+use cairn_host::text;
 use cairn_model::typed;
-use cairn_node::credentials::Credentials;
-use cairn_node::text;
 use cairn_objects::Timestamp;
 use cairn_transfer::{FaultKind, LineFault, escaped};
 use serde::Deserialize;

@@ -5,8 +5,8 @@ mod ini;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use cairn_host::text;
 use cairn_model::typed;
-use cairn_node::text;
 
 pub(super) use self::ini::ProfileSettings;
 use crate::Fatal;

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use aws_credential_types::Credentials as SigningKeys;
-use cairn_node::credentials::Credentials;
-use cairn_node::endpoint::Endpoint;
-use cairn_node::{files, layout, text};
+use cairn_dirs::credentials::Credentials;
+use cairn_dirs::endpoint::Endpoint;
+use cairn_dirs::layout;
+use cairn_host::{files, text};
 
 use super::keys::KeySource;
 use super::profiles::{AwsProfiles, with_home};
@@ -40,7 +41,7 @@ impl StoreSettings {
         let store = args
             .dir
             .as_deref()
-            .map(cairn_node::identity::new_store::store_dir);
+            .map(cairn_dirs::identity::new_store::store_dir);
         let dir = store.as_deref();
         let given = Given {
             profile: args.profile.is_some(),

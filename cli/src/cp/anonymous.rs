@@ -1,7 +1,7 @@
 //! `cairn anonymous`: shows and sets what clients without credentials can do in a bucket.
 
 use cairn_api::anonymous::AnonymousReport;
-use cairn_node::buckets::anonymous::{LevelError, WiderStatements, with_level};
+use cairn_declarations::buckets::anonymous::{LevelError, WiderStatements, with_level};
 
 use super::objects::with_store;
 use crate::Fatal;

@@ -1,6 +1,6 @@
 //! `cairn lifecycle`: adds rules that expire objects, and shows and removes rules.
 
-use cairn_node::buckets::read_rules;
+use cairn_declarations::buckets::read_rules;
 use cairn_objects::settings::{Kind, Lifecycle, Setting};
 use cairn_transfer::BucketVersioning;
 use serde_json::{Map, Value, json};

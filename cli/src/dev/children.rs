@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use cairn_node::credentials::Credentials;
+use cairn_dirs::credentials::Credentials;
 use cairn_node::signals::Signals;
 use rustix::process::{Pid, Signal, kill_process};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_dirs::file_system;
 use cairn_model::limits::{GIB, MIB};
-use cairn_node::file_system;
 
 use super::facts::{Clock, Directory, Facts, Port, Probed, Store};
 use super::{Finding, Verdict};
@@ -27,7 +27,7 @@ const FLUSH_LIES: Duration = Duration::from_micros(5);
 /// time.
 const OPEN_FILES_FAIL: u64 = 1_024;
 const OPEN_FILES_WARN: u64 = 16_384;
-const MEMORY_FAILS: u64 = cairn_node::budget::MEMORY_MIN;
+const MEMORY_FAILS: u64 = cairn_dirs::budget::MEMORY_MIN;
 const MEMORY_WARNS: u64 = 2 * GIB;
 /// Size of the UDP buffers below which there is a warning. One QUIC connection between machines has so much data in
 /// flight.

@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_node::data_dirs::StoreIn;
-use cairn_node::{data_dirs, file_permissions, file_system, machine_memory};
+use cairn_dirs::data_dirs::{self, StoreIn};
+use cairn_dirs::{file_permissions, file_system};
+use cairn_host::machine_memory;
 use cairn_rpc::sockets;
 use cairn_world::real::{RealClock, RealDisk};
 use cairn_world::{Access, AlignedBuf, Clock as _, Disk as _, OpenMode};
@@ -155,7 +156,7 @@ fn directory(clock: &RealClock, path: &Path) -> Directory {
         refused: file_permissions::refused(path).or_else(|| {
             Some((
                 path.to_path_buf(),
-                cairn_node::identity::new_store::obstacle(path)?,
+                cairn_dirs::identity::new_store::obstacle(path)?,
             ))
         }),
         owner_before_root: file_permissions::owner_before_root(path),

@@ -1,7 +1,7 @@
 //! Whatever in the metadata would stop a start, in the words of the start.
 
-use cairn_node::damaged_metadata::{MetadataState, StoredFacts};
-use cairn_node::start_check;
+use cairn_dirs::damaged_metadata::{MetadataState, StoredFacts};
+use cairn_dirs::start_check;
 
 use super::facts::Facts;
 use super::{Finding, Verdict};

@@ -1,7 +1,7 @@
 //! Whatever outside the metadata would stop a start, in the words of the start.
 
-use cairn_node::damaged_metadata::StoredFacts;
-use cairn_node::start_check;
+use cairn_dirs::damaged_metadata::StoredFacts;
+use cairn_dirs::start_check;
 
 use super::facts::Facts;
 use super::{Finding, Verdict};

@@ -357,7 +357,12 @@ fn names_in(source: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn the_page_has_the_variables_that_the_code_names() {
     let documented = documented();
-    let folders = ["src", "../node/src", "../shared/world/src"];
+    let folders = [
+        "src",
+        "../node",
+        "../shared/host/src",
+        "../shared/world/src",
+    ];
     for file in folders.iter().flat_map(|folder| files(&path(folder), "rs")) {
         // The first file also lists variables of other programs, and the second file is a test.
         if file == path("src/variables.rs") || file == path("src/reference.rs") {

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use cairn_host::files::pasteable;
 use cairn_model::DiskId;
-use cairn_node::files::pasteable;
 
 use crate::console;
 

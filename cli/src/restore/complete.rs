@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use cairn_host::files::pasteable;
 use cairn_keys::MasterKey;
-use cairn_node::files::pasteable;
-use cairn_node::recovery::backup::BackupKind;
-use cairn_node::recovery::restore::in_place::{self, InPlaceSettings, Refilled};
-use cairn_node::recovery::restore::{Clock, RestoredBackup};
 use cairn_placement::amounts::size;
+use cairn_recovery::backup::BackupKind;
+use cairn_recovery::restore::in_place::{self, InPlaceSettings, Refilled};
+use cairn_recovery::restore::{Clock, RestoredBackup};
 
 use crate::Fatal;
 use crate::args::{OutputArgs, RestoreArgs};

@@ -1,12 +1,12 @@
 use std::path::PathBuf;
 
+use cairn_dirs::identity::node_dir::Profile;
 use cairn_rpc::quic::{ClusterCa, ClusterId, Dispatcher, HeartbeatHandler, NodeKey};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::{MembersAnswer, Node};
 use cairn_world::real::OsEntropy;
 
 use super::*;
-use crate::identity::node_dir::Profile;
 
 const PATIENCE: Duration = Duration::from_secs(5);
 const SHORT: Duration = Duration::from_millis(500);

@@ -1,6 +1,8 @@
 use std::sync::Mutex;
 
 use cairn_boxed::boxed;
+use cairn_dirs::identity::node_dir::Profile;
+use cairn_membership::GROUP;
 use cairn_rpc::quic::{ClusterCa, ClusterId, Dispatcher, MetadataHandler, NodeKey};
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::frame::FrameType;
@@ -11,9 +13,6 @@ use cairn_wire::metadata::{Answer, ClusterAnswer, MembersAnswer, Node, Query, Re
 use cairn_world::real::OsEntropy;
 
 use super::*;
-use crate::credentials;
-use crate::identity::node_dir::Profile;
-use crate::member::GROUP;
 
 /// A fake metadata replica. It returns the members and records the commands that it receives.
 #[derive(Debug, Default)]
@@ -99,7 +98,11 @@ async fn a_voters_directory_gives_root_new_keys() {
         panic!("{told:?}");
     };
     let root = put.user.clone().unwrap();
-    assert!(root.root && root.id == credentials::ROOT, "{}", root.id);
+    assert!(
+        root.root && root.id == cairn_identity::users::ROOT,
+        "{}",
+        root.id
+    );
     let kept = Credentials::read(dir.path()).unwrap().unwrap();
     let (access_key, secret_key) = (root.access_key, root.secret_key);
     assert_eq!(

@@ -1,10 +1,9 @@
 //! Finds the origins from which MinIO has allowed browser requests.
 
 use cairn_api::imports::{Omission, OmissionKind};
+use cairn_host::{Fatal, text};
 use cairn_minio::Volume;
 use cairn_objects::settings::Cors;
-
-use crate::{Fatal, text};
 
 /// MinIO's variable with the origins. It overrides the stored configuration.
 pub const CORS_VARIABLE: &str = "MINIO_API_CORS_ALLOW_ORIGIN";

@@ -5,18 +5,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_api::imports::{IamDifferences, ImportedIam, RemovedIam};
+use cairn_dirs::credentials::Credentials;
 use cairn_gateway::{Gateway, OwnRequest};
+use cairn_host::Fatal;
+use cairn_identity::users::ROOT;
+use cairn_import::import_iam::{
+    self, Event, Export, IamOutcome, IamTarget, MC_AGENT, RemovedRecords, SkippedRecord,
+};
 use cairn_minio::Volume;
 use cairn_remote::s3::Answer;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
-
-use crate::credentials::Credentials;
-use crate::import_iam::{
-    self, Event, Export, IamOutcome, IamTarget, MC_AGENT, RemovedRecords, SkippedRecord,
-};
-use crate::{Fatal, ROOT};
 
 struct RootAccount {
     gateway: Gateway,

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use cairn_dirs::layout::TAKEOVER_RECORD;
+use cairn_host::{Fatal, files, text};
+use cairn_import::import_iam::SkippedRecord;
 use cairn_minio::{KeyCounts, Survey};
 use serde::{Deserialize, Serialize};
-
-use crate::import_iam::SkippedRecord;
-use crate::layout::TAKEOVER_RECORD;
-use crate::{Fatal, files, text};
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

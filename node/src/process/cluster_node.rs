@@ -4,7 +4,16 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use cairn_dirs::data_dirs;
+use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, State};
+use cairn_dirs::world::World;
 use cairn_gateway::{Gateway, Settings as S3Settings};
+use cairn_host::Fatal;
+use cairn_membership::discovery::PeerList;
+use cairn_membership::{
+    ConsensusHandler, GROUP, Inviter, LateDiskClients, Locator, Member, Members, Peers,
+    VoterAdmission, register, returning, tokens,
+};
 use cairn_metadata::planner::voters;
 use cairn_metadata::{Metadata, Planner};
 use cairn_model::NodeId;
@@ -18,15 +27,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::LocalServices;
-use crate::identity::node_dir::{NodeAddresses, NodeDir, State};
-use crate::member::discovery::PeerList;
-use crate::member::{
-    ConsensusHandler, GROUP, Inviter, LateDiskClients, Locator, Member, Members, Peers,
-    VoterAdmission, register, returning, tokens,
-};
 use crate::settings::BuildName;
-use crate::world::World;
-use crate::{Fatal, Notice, Notify, arrival, data_dirs};
+use crate::{Notice, Notify, arrival};
 
 /// Time that a stopping node waits for the counters of its disks. The voters may have stopped before it.
 const LAST_COUNT_WITHIN: Duration = Duration::from_millis(500);

@@ -5,14 +5,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cairn_backup::StoreArchiver;
+use cairn_dirs::world::World;
+use cairn_dirs::{dir_probe, endpoint, identity, layout};
 use cairn_gateway::{Gateway, Settings as S3Settings};
+use cairn_host::Fatal;
 
 use super::Backend;
 use crate::certificate::{self, Certificate};
 use crate::s3_port::S3Port;
 use crate::settings::ServeSettings;
-use crate::world::World;
-use crate::{Fatal, dir_probe, endpoint, identity, layout, metrics_token, notifications, vault};
+use crate::{metrics_token, notifications, vault};
 
 /// Where clients reach a process.
 pub(crate) struct ClientPort {

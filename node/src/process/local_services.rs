@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
+use cairn_dirs::budget::ProcessBudget;
+use cairn_dirs::data_dirs::MetadataDirs;
+use cairn_dirs::fast_dirs::{FastDirs, MissingIndexDir};
+use cairn_dirs::identity::Directories;
+use cairn_dirs::master_key;
+use cairn_dirs::metadata_keeper::{MetadataKeeper, Voter};
+use cairn_dirs::world::World;
 use cairn_keys::MasterKey;
+use cairn_membership::RaftClient;
 use cairn_metadata::raft::RaftHost;
 use cairn_metadata::{Metadata, recorded_check};
 use cairn_storage_node::StorageNode;
 
-use crate::budget::ProcessBudget;
-use crate::data_dirs::MetadataDirs;
-use crate::fast_dirs::{FastDirs, MissingIndexDir};
-use crate::identity::Directories;
-use crate::master_key;
-use crate::member::RaftClient;
-use crate::metadata_keeper::{MetadataKeeper, Voter};
 use crate::settings::BuildName;
-use crate::world::World;
 
 /// The open disks of a process, and its replica of the metadata if it has one.
 #[derive(Debug)]

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_dirs::data_dirs;
+use cairn_dirs::world::World;
 use cairn_gateway::{Gateway, Settings as S3Settings};
+use cairn_host::Fatal;
 use cairn_metadata::{Metadata, Planner};
 use cairn_model::DiskId;
 use cairn_rpc::{DiskRoute, MetadataService, ShardRoutes, ShardService};
@@ -11,9 +14,6 @@ use cairn_storage_node::{Rebuilder, StorageNode, counting, upkeep};
 use cairn_world::Clock;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-
-use crate::world::World;
-use crate::{Fatal, data_dirs};
 
 /// How long a start or a stop waits for the counters of the disks.
 const COUNTERS_WITHIN: Duration = Duration::from_secs(10);

@@ -4,6 +4,11 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use cairn_declarations::bootstrap::first_settings;
+use cairn_dirs::first_placement::{default_coding, init, row};
+use cairn_dirs::identity::Directories;
+use cairn_host::{Fatal, files};
+use cairn_membership::startup_calls;
 use cairn_metadata::Metadata;
 use cairn_metadata::planner::placement::DiskWeights;
 use cairn_model::{Coding, DiskId, NodeId};
@@ -12,12 +17,9 @@ use cairn_rpc::MetadataService;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{AddDisks, ClusterAnswer};
 
-use crate::bootstrap::first_settings;
-use crate::first_placement::{default_coding, init, row};
-use crate::identity::Directories;
 use crate::settings::ServerSettings;
 use crate::storage_node::founding;
-use crate::{Fatal, Notice, Notify, files, startup_calls};
+use crate::{Notice, Notify};
 
 /// The erasure coding of a new store. `None` stands for the default.
 #[derive(Clone, Copy, Debug)]

@@ -9,17 +9,17 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 
+use cairn_declarations::bootstrap::Bootstrap;
+use cairn_dirs::credentials::Credentials;
+use cairn_dirs::identity::{self, new_store, node_dir};
+use cairn_dirs::layout::{DEVELOPMENT_MARKER, INDEX, METADATA, SHARDS};
 use cairn_gateway::{ResetStep, StoreReset};
+use cairn_host::{Fatal, files};
 use cairn_model::capacity::Preset;
 use cairn_world::real::flushes;
 
-use crate::bootstrap::Bootstrap;
-use crate::credentials::Credentials;
-use crate::identity::{self, new_store, node_dir};
-use crate::layout::{DEVELOPMENT_MARKER, INDEX, METADATA, SHARDS};
 use crate::settings::{ResettablePort, ServeSettings, ServerSettings};
 use crate::signals::{OnHangup, Signals};
-use crate::{Fatal, files};
 use restart::Restart;
 pub use temporary::TemporaryStore;
 

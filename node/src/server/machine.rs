@@ -9,18 +9,20 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_declarations::{buckets, users};
+use cairn_dirs::credentials::{self, Credentials};
 use cairn_gateway::Gateway;
+use cairn_host::{Fatal, background_files};
+use cairn_membership::{REFRESH_EVERY, predecessor};
 use cairn_metadata::Metadata;
 use cairn_rpc::MetadataService;
 use tokio::sync::{Notify, mpsc};
 
 use super::membership::Membership;
 use super::{OpenServer, survival};
-use crate::credentials::{self, Credentials};
-use crate::member::{REFRESH_EVERY, predecessor};
 use crate::process::{ClientPort, ClusterNode, Duties, NodePort};
 use crate::traces::Traces;
-use crate::{Fatal, arrival, background_files, buckets, outdated_options, users};
+use crate::{arrival, outdated_options};
 
 /// How long the start waits for the cluster, so that `cairn admin --dir` and `--buckets` work once the server is ready.
 const CLUSTER_WITHIN: Duration = Duration::from_secs(3);

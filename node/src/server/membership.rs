@@ -11,7 +11,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, Profile, State};
+use cairn_dirs::identity::{self, new_store};
+use cairn_dirs::world::World;
+use cairn_dirs::{dir_probe, master_key};
+use cairn_host::Fatal;
 use cairn_keys::MasterKey;
+use cairn_membership::discovery::{Contents, Discovered, PeerList};
+use cairn_membership::tokens::TokenIssuer;
+use cairn_membership::{IfUnreached, Newcomer, join, returning, startup_calls};
 use cairn_metadata::Metadata;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, Role, Roles};
@@ -20,15 +28,8 @@ use cairn_rpc::sockets;
 use super::OpenServer;
 use super::cluster::FirstCoding;
 use super::parts::Parts;
-use crate::identity::node_dir::{NodeAddresses, NodeDir, Profile, State};
-use crate::identity::{self, new_store};
-use crate::member::discovery::{Contents, Discovered, PeerList};
-use crate::member::tokens::TokenIssuer;
-use crate::member::{IfUnreached, Newcomer, join, returning};
 use crate::settings::{MachineSettings, ServerSettings};
 use crate::storage_node::founding;
-use crate::world::World;
-use crate::{Fatal, dir_probe, master_key, startup_calls};
 
 /// How long the first node waits for the feature level. After a restore, older gateways get half a minute to call.
 const LEVEL_WITHIN: Duration = Duration::from_secs(120);

@@ -3,12 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_dirs::budget::ProcessBudget;
+use cairn_dirs::damaged_metadata::{FoundCopies, lost, others_can_rebuild};
+use cairn_dirs::data_dirs::{self, MetadataDirs};
+use cairn_dirs::fast_dirs::FastDirs;
+use cairn_dirs::identity::Directories;
+use cairn_dirs::identity::node_dir::{NodeDir, State};
+use cairn_dirs::metadata_keeper::{MetadataKeeper, Voter};
+use cairn_dirs::world::World;
+use cairn_dirs::{dir_probe, metadata_files, rollback};
 use cairn_gateway::Gateway;
+use cairn_host::Fatal;
 use cairn_keys::MasterKey;
 use cairn_metadata::Metadata;
 use cairn_metadata::planner::placement::DiskWeights;
 use cairn_metadata::raft::{Member, OpenError, RaftHost, RaftSettings};
 use cairn_model::DiskId;
+use cairn_recovery::restore;
 use cairn_rpc::ShardInventory;
 use cairn_rpc::quic::Role;
 use cairn_storage_node::{StorageNode, upkeep};
@@ -16,18 +27,9 @@ use cairn_telemetry::{Gauge, Metric, catalog};
 use cairn_world::Clock;
 
 use super::survival;
-use crate::budget::ProcessBudget;
-use crate::damaged_metadata::{FoundCopies, lost, others_can_rebuild};
-use crate::data_dirs::{self, MetadataDirs};
-use crate::fast_dirs::FastDirs;
-use crate::identity::Directories;
-use crate::identity::node_dir::{NodeDir, State};
-use crate::metadata_keeper::{MetadataKeeper, Voter};
+use crate::Notify;
 use crate::process::{LocalServices, OpenReplica, Standalone};
-use crate::recovery::restore;
 use crate::settings::ServerSettings;
-use crate::world::World;
-use crate::{Fatal, Notify, dir_probe, metadata_files, rollback};
 
 /// Interval at which the metrics of the metadata's copies are updated.
 const COPIES_EVERY: Duration = Duration::from_secs(1);

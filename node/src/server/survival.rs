@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use cairn_cluster::ClusterInfo;
+use cairn_host::Fatal;
+use cairn_membership::startup_calls;
 use cairn_rpc::MetadataService;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{GetRepair, GetStatus};
 use cairn_world::Clock;
 
-use crate::{Fatal, Notice, Notify, startup_calls};
+use crate::{Notice, Notify};
 
 /// The seconds in which machines that were started together have formed their cluster.
 const FORMING_SECS: u32 = 30;

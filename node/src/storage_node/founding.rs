@@ -8,6 +8,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_declarations::bootstrap::first_settings;
+use cairn_declarations::{buckets, users};
+use cairn_dirs::credentials::{Credentials, KeySource, Origin};
+use cairn_dirs::first_placement::GENERATION;
+use cairn_dirs::identity::Directories;
+use cairn_dirs::identity::node_dir::{NodeDir, Profile, State};
+use cairn_dirs::world::World;
+use cairn_host::Fatal;
+use cairn_membership::settings::TokenRequest;
+use cairn_membership::tokens::{TOKEN_MS, TokenIssuer, cluster_of_token, put_token};
+use cairn_membership::{digest, startup_calls};
 use cairn_metadata::Metadata;
 use cairn_metadata::raft::Member as Replica;
 use cairn_model::{Coding, NodeId, limits};
@@ -18,18 +29,9 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{InitCluster, MembersAnswer, Node as Row, RegisterNode, StorageClass};
 use cairn_world::Entropy;
 
-use crate::bootstrap::first_settings;
-use crate::credentials::{Credentials, KeySource, Origin};
-use crate::first_placement::GENERATION;
-use crate::identity::Directories;
-use crate::identity::node_dir::{NodeDir, Profile, State};
-use crate::member::digest;
-use crate::member::settings::TokenRequest;
-use crate::member::tokens::{TOKEN_MS, TokenIssuer, cluster_of_token, put_token};
 use crate::process::ClusterNode;
 use crate::settings::StorageNodeSettings;
-use crate::world::World;
-use crate::{Fatal, Notice, Notify, buckets, notice, startup_calls, users};
+use crate::{Notice, Notify, notice};
 
 /// Refuses to found a second cluster in the place of the first.
 ///
@@ -119,7 +121,7 @@ pub(super) async fn found(
         notify(&Notice::RootGenerated(&root));
     }
     if let Some(bootstrap) = &founding.bootstrap {
-        let bootstrap = crate::bootstrap::Bootstrap::read(bootstrap)?;
+        let bootstrap = cairn_declarations::bootstrap::Bootstrap::read(bootstrap)?;
         users::apply_bootstrap(metadata, &bootstrap, entropy).await?;
         notice::without_effect(&bootstrap, notify);
     }

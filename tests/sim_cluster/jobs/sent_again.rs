@@ -8,8 +8,8 @@
 
 use std::time::Duration;
 
+use cairn_membership::timeouts;
 use cairn_model::limits;
-use cairn_node::member::timeouts;
 use cairn_world::buggify;
 
 use super::scene::{Order, Scene};

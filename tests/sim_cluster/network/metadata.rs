@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_node::member::timeouts;
+use cairn_membership::timeouts;
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;

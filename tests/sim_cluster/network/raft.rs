@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_membership::timeouts;
 use cairn_metadata::raft::{Member, RaftTransport, TransportError};
-use cairn_node::member::timeouts;
 
 use super::{Loss, Network, Services};
 use crate::process::Process;

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_membership::timeouts;
 use cairn_model::DiskId;
-use cairn_node::member::timeouts;
 use cairn_rpc::{
     DiskRoute, Distance, ReleasedShard, ShardError, ShardFound, ShardRelease as _, ShardRoutes,
     ShardService,

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_membership::timeouts;
 use cairn_model::{DiskId, Incarnation};
-use cairn_node::member::timeouts;
 use cairn_rpc::{
     ChunkInspection, DiskSlots, Rebuild, Rebuilt, ReleasedShard, ShardCells, ShardDelete,
     ShardError, ShardFound, ShardHeader, ShardInventory, ShardRead, ShardRebuild, ShardReceipt,

@@ -4,7 +4,7 @@
 //! run would bring the leaked key back.
 
 use argon2::Argon2;
-use cairn_node::import_iam::IamTarget as _;
+use cairn_import::import_iam::IamTarget as _;
 use serde_json::{Value, json};
 
 use crate::Fatal;

@@ -1,7 +1,7 @@
 //! Gives a bucket its declared settings through the S3 API.
 
 use cairn_api::caller::Caller;
-use cairn_node::buckets::{BucketDeclaration, BucketEntry};
+use cairn_declarations::buckets::{BucketDeclaration, BucketEntry};
 use cairn_objects::Code;
 use cairn_objects::settings::Setting;
 use cairn_s3::api::{Response, object_lock};

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use cairn_declarations::buckets::BucketEntry;
+use cairn_host::text;
+use cairn_identity::users::ROOT;
 use cairn_model::limits::{ACCESS_KEY_LEN, SECRET_KEY_LEN_MAX, SECRET_KEY_LEN_MIN};
-use cairn_node::buckets::BucketEntry;
-use cairn_node::{ROOT, text};
 use serde::Deserialize;
 use serde_json::Value;
 

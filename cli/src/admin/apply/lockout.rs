@@ -3,7 +3,7 @@
 //! Removing the policy for that time would lift its denials for all clients. So the policy stays, and only the caller, who
 //! may replace the policy anyway, is exempt.
 
-use cairn_node::buckets::anonymous::list;
+use cairn_declarations::buckets::anonymous::list;
 use serde_json::{Map, Value, json};
 
 use crate::Fatal;

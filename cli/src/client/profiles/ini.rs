@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use cairn_host::text;
 use cairn_model::typed;
-use cairn_node::text;
 
 /// Settings by name. A setting that is indented below `s3 =` has a name such as `s3.endpoint_url`.
 pub(crate) type ProfileSettings = BTreeMap<String, String>;

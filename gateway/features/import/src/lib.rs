@@ -13,6 +13,8 @@
 //!
 //! An import needs an operator action. The secret key for the other store is encrypted like those of users, and
 //! belongs to the data of the job, which cannot be read.
+//!
+//! [`import_iam`] is no job. It creates the users and policies of a MinIO through the IAM API.
 
 mod annotations;
 mod blocked;
@@ -27,6 +29,7 @@ mod healing;
 mod history;
 mod iam;
 mod import_all;
+pub mod import_iam;
 mod later;
 mod live;
 mod missing;

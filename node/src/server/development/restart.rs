@@ -10,11 +10,12 @@ use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::Command;
 
+use cairn_host::Fatal;
 use cairn_world::real::signals::{SignalAction, set_action};
 use rustix::process::Signal;
 
 use super::TemporaryStore;
-use crate::{Fatal, s3_port};
+use crate::s3_port;
 
 /// Tells a process that it follows a reset. The value is the temporary directory, or empty.
 const VARIABLE: &str = "CAIRN_DEV_RESTARTED";

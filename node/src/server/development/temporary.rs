@@ -7,10 +7,9 @@ use std::os::fd::IntoRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use cairn_dirs::layout::DEVELOPMENT_MARKER;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags};
 use rustix::io::FdFlags;
-
-use crate::layout::DEVELOPMENT_MARKER;
 
 const PREFIX: &str = "cairn-dev-";
 /// The file that tells such a directory from one that a user has named.
@@ -102,7 +101,7 @@ fn remove_abandoned(parent: &Path) {
             && is_marked(&dir)
             && dir.try_lock().is_ok()
             // Somebody may have named the data directory to another server.
-            && !crate::data_dirs::is_in_use(&path.join(DATA))
+            && !cairn_dirs::data_dirs::is_in_use(&path.join(DATA))
         {
             remove(&path);
         }
@@ -113,8 +112,9 @@ fn remove_abandoned(parent: &Path) {
 mod tests {
     use std::os::unix::fs::symlink;
 
+    use cairn_dirs::layout::DEVELOPMENT_MARKER as STORE_MARKER;
+
     use super::*;
-    use crate::layout::DEVELOPMENT_MARKER as STORE_MARKER;
 
     fn abandoned(parent: &Path, name: &str) -> PathBuf {
         let dir = parent.join(name);

@@ -1,0 +1,35 @@
+//! The data directories of a process. Each row uses only the rows below it.
+//!
+//! ```text
+//!   metadata_keeper, start_check       keeps the metadata on disks that work; predicts a start for `cairn doctor`
+//!   data_dirs                          opens and closes the metadata and the segments
+//!   rollback, damaged_metadata         finds outdated and damaged metadata before anything is changed
+//!   fast_dirs, file_permissions        `--metadata-dir` and `--index-dir`; the access to all files
+//!   identity, master_key, credentials  the small files that say which store and node a directory belongs to
+//!   layout, metadata_files, dir_probe  the names in a directory; calls that may hang
+//!   budget, world                      the memory, open files, clock and health board of the process
+//! ```
+
+pub mod budget;
+mod copy_rule;
+pub mod credentials;
+pub mod damaged_metadata;
+pub mod data_dirs;
+pub mod dir_probe;
+mod disk_kind;
+pub mod endpoint;
+pub mod fast_dirs;
+pub mod file_permissions;
+pub mod file_system;
+pub mod first_placement;
+pub mod hung_dirs;
+pub mod identity;
+mod index_pointer;
+pub mod layout;
+pub mod master_key;
+pub mod metadata_files;
+pub mod metadata_keeper;
+pub mod restore_mark;
+pub mod rollback;
+pub mod start_check;
+pub mod world;

@@ -1,0 +1,221 @@
+//! Admits new members: a log entry uses up the join token, and the key of the cluster's authority signs the certificate.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use cairn_boxed::boxed;
+use cairn_digest::Sha256;
+use cairn_metadata::Metadata;
+use cairn_model::NodeId;
+use cairn_rpc::quic::join::{Admission, Applicant, PeerResponder};
+use cairn_rpc::quic::{ClusterCa, PublicKey, Role, Roles};
+use cairn_rpc::{MetadataError, MetadataService};
+use cairn_wire::control::{AskHistory, History, Join, Joined, NotAdmitted};
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{MembersAnswer, Node, Refusal, RegisterNode};
+
+use super::peers::{Peers, members_of};
+use super::{Inviter, returning};
+use crate::startup_calls;
+
+const OTHER_MASTER_KEY: &str = "this is not the master key of the cluster. Give --master-key-file or CAIRN_MASTER_KEY the key of the other members, or leave the key out if they are started without one";
+
+/// The highest feature level of the releases that do not name their level when they join.
+const UNREPORTED_LEVEL: u32 = 25;
+
+/// The voter's side of a join. The leader decides, and every voter can sign the certificate.
+#[derive(Debug)]
+pub struct VoterAdmission {
+    /// Signs the certificates of new members.
+    pub authority: ClusterCa,
+    /// The replica of this process, which checks a join.
+    pub own: Arc<Metadata>,
+    /// The metadata of the cluster. It is set once the process is on the network.
+    pub metadata: Arc<OnceLock<Arc<dyn MetadataService>>>,
+    /// The other members. They are set before the metadata.
+    pub peers: Arc<OnceLock<Peers>>,
+    /// Only a server with a cluster secret has one.
+    pub inviter: Option<Inviter>,
+}
+
+/// The digest under which the cluster stores a join token.
+pub fn digest(secret: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(&Sha256::of(secret))
+}
+
+fn refused(reason: impl std::fmt::Display) -> NotAdmitted {
+    NotAdmitted {
+        reason: reason.to_string(),
+        later: false,
+    }
+}
+
+fn later(reason: impl std::fmt::Display) -> NotAdmitted {
+    NotAdmitted {
+        reason: reason.to_string(),
+        later: true,
+    }
+}
+
+/// Translates the answer of the state machine for the process that wants to join.
+fn judge(refusal: Refusal, detail: &str) -> Result<(), NotAdmitted> {
+    match refusal {
+        Refusal::None => Ok(()),
+        Refusal::NoSuchToken => Err(refused(
+            "the token is not known: it was used, has ended, or is for other roles. Create a new one with `cairn token` on a metadata node; a server needs --roles server",
+        )),
+        Refusal::NodeConflict => Err(refused(
+            "another node has its id or key: if its directory is a copy, start with an empty one",
+        )),
+        Refusal::TooMany => Err(refused("the cluster has as many nodes as it may have")),
+        Refusal::NotInitialized => Err(later("the cluster is being founded")),
+        other => Err(refused(format!("{} {detail}", other.as_str_name()))),
+    }
+}
+
+/// Refuses a voter that could not apply the log. It would get its vote, stop, and leave a small cluster without a majority.
+fn check_voter_level(reported: u32, cluster_level: u32) -> Result<(), NotAdmitted> {
+    if reported.max(UNREPORTED_LEVEL) >= cluster_level {
+        return Ok(());
+    }
+    Err(refused(
+        "this release of cairn is too old for the cluster's feature level. Install the release that the other members run, and start it again",
+    ))
+}
+
+impl VoterAdmission {
+    async fn register(
+        metadata: &dyn MetadataService,
+        secret: &[u8],
+        node: Node,
+    ) -> Result<(), NotAdmitted> {
+        let command = Command::RegisterNode(RegisterNode {
+            token: digest(secret),
+            node: Some(node),
+        });
+        let sent = metadata.propose(0, 0, command).await;
+        match sent {
+            Ok(reply) => judge(reply.refusal(), &reply.detail),
+            Err(MetadataError::Refused(why)) => Err(refused(why)),
+            Err(error) => Err(later(error)),
+        }
+    }
+}
+
+#[boxed]
+impl Admission for VoterAdmission {
+    fn responder(&self) -> Option<&dyn PeerResponder> {
+        self.inviter.as_ref().map(|inviter| inviter as _)
+    }
+
+    fn history(&self, asked: AskHistory) -> History {
+        // The stored members are as old as the metadata. One later voter is enough to learn the others from.
+        if let (Some(row), Some(peers)) = (asked.row, self.peers.get())
+            && row.node == asked.node
+            && self.own.host().is_outdated_by(asked.node, &asked.seen)
+        {
+            peers.learn(&peers.members().with_row(row));
+        }
+        self.own.history(NodeId(asked.node))
+    }
+
+    async fn admit(&self, join: Join) -> Result<Joined, NotAdmitted> {
+        let node = join.node.unwrap_or_default();
+        let key = <[u8; 32]>::try_from(node.public_key.as_ref());
+        let (Ok(key), Some(roles)) = (key, Roles::of_bits(node.roles)) else {
+            return Err(refused("its key or roles cannot be read"));
+        };
+        let id = NodeId(node.node);
+        let (Some(metadata), Some(peers)) = (self.metadata.get(), self.peers.get()) else {
+            return Err(later("it is starting"));
+        };
+        if roles.has(Role::MetadataVoter) {
+            let cluster = startup_calls::cluster(metadata.as_ref()).await;
+            check_voter_level(join.feature_level, cluster.map_err(later)?.feature_level)?;
+        }
+        let granted =
+            returning::grant_token(metadata.as_ref(), &self.authority, &node, &join.secret);
+        granted.await.map_err(later)?;
+        Self::register(metadata.as_ref(), &join.secret, node).await?;
+        let certificate = self.authority.issue(id, PublicKey(key), roles);
+        let certificate = certificate.map_err(later)?;
+        // This process has to accept the calls of the new member at once, not only after the next refresh.
+        let members: MembersAnswer = members_of(metadata.as_ref()).await.map_err(later)?;
+        // A join removes no member: one that the answer does not name may still have a vote.
+        peers.learn(&peers.members().with_voters(&members, |_| true));
+        let admits = roles.has(Role::MetadataVoter);
+        Ok(Joined {
+            certificate: certificate.pem().to_owned(),
+            authority: self.authority.certificate().pem().to_owned(),
+            authority_key: if admits {
+                self.authority.key().to_pem().to_string()
+            } else {
+                String::new()
+            },
+            members: members.nodes,
+        })
+    }
+
+    async fn check(&self, join: &Join, key_proof: &[u8]) -> Result<Applicant, NotAdmitted> {
+        let node = join.node.clone().unwrap_or_default();
+        let node_key = node.public_key.clone();
+        let command = RegisterNode {
+            token: digest(&join.secret),
+            node: Some(node),
+        };
+        let outlook = self.own.try_register(command).await.map_err(later)?;
+        judge(outlook.reply.refusal(), &outlook.reply.detail)?;
+        // A voter without a key gets the key of the cluster, and a cluster without a key takes that of any voter.
+        if !key_proof.is_empty() && self.own.has_master_key() {
+            let is_right = self.own.is_master_key_proven(&node_key, key_proof);
+            if !is_right.map_err(later)? {
+                return Err(refused(OTHER_MASTER_KEY));
+            }
+        }
+        Ok(if outlook.is_member {
+            Applicant::Member
+        } else {
+            Applicant::New
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_passing_refusals_are_tried_again() {
+        assert_eq!(judge(Refusal::None, ""), Ok(()));
+        assert!(judge(Refusal::NotInitialized, "").unwrap_err().later);
+        for last in [
+            Refusal::NoSuchToken,
+            Refusal::NodeConflict,
+            Refusal::TooMany,
+            Refusal::Malformed,
+        ] {
+            let not = judge(last, "why").unwrap_err();
+            assert!(!not.later && !not.reason.is_empty(), "{last:?}");
+        }
+    }
+
+    #[test]
+    fn the_cluster_knows_a_token_by_its_sha256() {
+        let empty = digest(b"");
+        assert_eq!(empty[..4], [0xe3, 0xb0, 0xc4, 0x42]);
+    }
+
+    #[test]
+    fn a_voter_must_support_the_level_of_the_cluster() {
+        for (reported, cluster_level) in [(0, 19), (0, 25), (26, 25), (26, 26)] {
+            assert_eq!(check_voter_level(reported, cluster_level), Ok(()));
+        }
+        for (reported, cluster_level) in [(0, 26), (26, 27)] {
+            assert!(
+                !check_voter_level(reported, cluster_level)
+                    .unwrap_err()
+                    .later
+            );
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Creates and registers join tokens.
+
+use std::path::Path;
+
+use cairn_dirs::identity::node_dir::NodeDir;
+use cairn_host::{Fatal, files};
+use cairn_rpc::MetadataService;
+use cairn_rpc::quic::join::JoinToken;
+use cairn_rpc::quic::{ClusterId, PublicKey, Roles};
+use cairn_wire::metadata::PutJoinToken;
+use cairn_wire::metadata::entry::Command;
+use cairn_world::Entropy;
+use zeroize::Zeroizing;
+
+use crate::settings::TokenRequest;
+use crate::{digest, startup_calls};
+
+/// Lifetime of the join tokens that a founder writes.
+pub const TOKEN_MS: u64 = 24 * 3_600_000;
+
+/// Registers a join token.
+pub async fn put_token(
+    metadata: &dyn MetadataService,
+    secret: &[u8; 32],
+    roles: Roles,
+    lifetime_ms: u64,
+) -> Result<(), Fatal> {
+    let command = Command::PutJoinToken(PutJoinToken {
+        digest: digest(secret),
+        roles: roles.bits(),
+        lifetime_ms,
+    });
+    startup_calls::command(metadata, command).await.map(drop)
+}
+
+/// What a voter needs to create join tokens.
+#[derive(Debug)]
+pub struct TokenIssuer {
+    cluster: ClusterId,
+    authority: PublicKey,
+}
+
+impl TokenIssuer {
+    /// Reads it from the identity of a voter.
+    pub fn of(node_dir: &NodeDir) -> Result<Self, Fatal> {
+        Ok(Self {
+            cluster: node_dir.profile.cluster,
+            authority: node_dir.authority()?.key().public(),
+        })
+    }
+
+    /// Creates and registers a join token. It contains the addresses at which the new member can ask.
+    pub async fn make_token(
+        &self,
+        metadata: &dyn MetadataService,
+        addresses: Vec<String>,
+        roles: Roles,
+        lifetime_ms: u64,
+        entropy: &dyn Entropy,
+    ) -> Result<Zeroizing<String>, Fatal> {
+        let mut secret = Zeroizing::new([0; 32]);
+        entropy.fill(secret.as_mut_slice());
+        put_token(metadata, &secret, roles, lifetime_ms).await?;
+        Ok(self.token(secret, addresses).text())
+    }
+
+    /// The token with a secret that is registered.
+    pub(crate) fn token(&self, secret: Zeroizing<[u8; 32]>, addresses: Vec<String>) -> JoinToken {
+        JoinToken {
+            cluster: self.cluster,
+            authority: self.authority,
+            secret,
+            addresses,
+        }
+    }
+
+    /// Writes a join token to a file, where the new member waits for it. A token of this cluster stays; a token of an
+    /// earlier cluster is useless and is replaced.
+    pub async fn write_token(
+        &self,
+        metadata: &dyn MetadataService,
+        address: &str,
+        issue: &TokenRequest,
+        entropy: &dyn Entropy,
+    ) -> Result<(), Fatal> {
+        if cluster_of_token(&issue.file) == Some(self.cluster) {
+            return Ok(());
+        }
+        let addresses = vec![address.to_owned()];
+        let text = self
+            .make_token(metadata, addresses, issue.roles, TOKEN_MS, entropy)
+            .await?;
+        files::replace(&issue.file, text.as_bytes(), files::SECRET)
+            .map_err(|error| Fatal::new(issue.file.display(), error))
+    }
+}
+
+/// The cluster of the join token in a file.
+pub fn cluster_of_token(file: &Path) -> Option<ClusterId> {
+    let text = std::fs::read_to_string(file).ok()?;
+    text.parse().ok().map(|token: JoinToken| token.cluster)
+}

@@ -1,0 +1,13 @@
+//! What commands and servers need from their machine: small files, text that people write, memory and file descriptors.
+//!
+//! Every failure is a [`Fatal`], whose text is meant for the operator.
+
+pub mod background_files;
+pub mod certificate_formats;
+pub mod descriptors;
+mod fatal;
+pub mod files;
+pub mod machine_memory;
+pub mod text;
+
+pub use fatal::Fatal;
