@@ -781,7 +781,7 @@ pub(crate) struct DevClusterArgs {
 }
 
 #[cfg(test)]
-mod containers;
+mod container_tests;
 #[cfg(test)]
 mod conventions;
 #[cfg(test)]

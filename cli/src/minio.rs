@@ -12,8 +12,8 @@ use cairn_declarations::buckets;
 use cairn_gateway::BaseUrl;
 use cairn_host::text;
 use cairn_model::typed;
-use cairn_node::from_minio::CORS_VARIABLE;
 use cairn_node::settings::ServeSettings;
+use cairn_node::takeover::CORS_VARIABLE;
 
 use crate::args::ldap::LdapArgs;
 use crate::args::{Args, Command};

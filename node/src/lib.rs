@@ -31,6 +31,7 @@ pub mod server;
 pub mod settings;
 pub mod signals;
 pub mod storage_node;
+pub mod takeover;
 mod traces;
 mod vault;
 pub mod witness;

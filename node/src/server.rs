@@ -42,7 +42,7 @@ use crate::process::{Backend, ClientPort, Duties, GatewayRole, LocalServices, Pr
 use crate::settings::ServerSettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
-use crate::{Notice, notice, outdated_options};
+use crate::{Notice, notice, outdated_options, takeover};
 use cluster::FirstCoding;
 use machine::Machine;
 use membership::Membership;
@@ -216,7 +216,7 @@ impl Duties for OpenServer {
             return Ok(());
         };
         let (settings, url) = (&self.settings, clients.local_url());
-        crate::from_minio::prepare(&settings.serve, gateway).await?;
+        takeover::prepare(settings.serve.takeover.as_deref(), gateway).await?;
         let note = move |dir: &Path| endpoint::note(dir, &url);
         dir_probe::on_each_responding(&self.directories.paths, note);
         (settings.notify)(&Notice::ServerReady {

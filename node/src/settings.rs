@@ -17,7 +17,7 @@ use cairn_placement::DomainLevel;
 use cairn_rpc::quic::TcpPort;
 
 use crate::Notify;
-use crate::from_minio::Takeover;
+use crate::takeover::Takeover;
 
 pub use cairn_wire::metadata::BuildName;
 

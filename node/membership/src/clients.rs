@@ -7,7 +7,8 @@ use std::time::Duration;
 use cairn_cluster::{MemberState, MemberWatch};
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::{
-    DiskRoute, Distance, MetadataService, Replica, Replicas, ShardRoutes, ShardService,
+    DiskRoute, Distance, MetadataGroup, MetadataService, Replica, Replicas, ShardRoutes,
+    ShardService,
 };
 use cairn_storage_node::{Rebuilder, StorageNode};
 use cairn_world::lock;
@@ -173,5 +174,54 @@ impl ShardRoutes for LateDiskClients {
     fn distance(&self, disk: DiskId) -> Distance {
         let clients = self.0.get();
         clients.map_or(Distance::Far, |clients| clients.distance(disk))
+    }
+}
+
+impl Peers {
+    /// The metadata of the cluster. `own` is the replica of this process, which is called directly.
+    #[must_use]
+    pub fn metadata(&self, own: Option<Arc<dyn MetadataService>>) -> MetadataGroup {
+        let me = self.members.me();
+        self.group(ReplicaClients {
+            peers: self.clone(),
+            uses_relays: own.is_none(),
+            own: own.map(|own| local_replica(me, own)),
+        })
+    }
+
+    /// The same for the gateway of a server, whose replica is `own` of `node`. Its calls have not been passed on yet, so
+    /// another replica may do that.
+    #[must_use]
+    pub fn metadata_of_gateway(
+        &self,
+        node: NodeId,
+        own: Arc<dyn MetadataService>,
+    ) -> MetadataGroup {
+        self.group(ReplicaClients {
+            peers: self.clone(),
+            uses_relays: true,
+            own: Some(local_replica(node, own)),
+        })
+    }
+
+    fn group(&self, replicas: ReplicaClients) -> MetadataGroup {
+        MetadataGroup::new(Arc::new(replicas), Arc::clone(&self.clock))
+    }
+
+    /// The disks of the cluster. `own` holds those of this process, which are called directly.
+    #[must_use]
+    pub fn disks(&self, own: Option<Arc<StorageNode>>) -> DiskClients {
+        DiskClients {
+            peers: self.clone(),
+            own,
+        }
+    }
+}
+
+fn local_replica(node: NodeId, service: Arc<dyn MetadataService>) -> Replica {
+    Replica {
+        node: node.0,
+        service,
+        is_reachable: true,
     }
 }

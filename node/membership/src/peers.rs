@@ -9,14 +9,13 @@ use std::time::Duration;
 use cairn_boxed::boxed;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
-use cairn_rpc::{DiskRoute, MetadataError, MetadataGroup, MetadataService, Replica};
+use cairn_rpc::{DiskRoute, MetadataError, MetadataService};
 use cairn_storage_node::{StorageNode, upkeep};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{DiskStatus, GetMembers, MembersAnswer, Query};
 use cairn_world::{Clock, lock};
 
-use super::clients::{DiskClients, ReplicaClients};
 use super::members::Members;
 
 /// Interval at which a process reads the members from the metadata.
@@ -192,53 +191,6 @@ impl Peers {
             }
             storage.until_report_is_due(self.clock.as_ref()).await;
         }
-    }
-
-    /// The metadata of the cluster. `own` is the replica of this process, which is called directly.
-    #[must_use]
-    pub fn metadata(&self, own: Option<Arc<dyn MetadataService>>) -> MetadataGroup {
-        let me = self.members.me();
-        self.group(ReplicaClients {
-            peers: self.clone(),
-            uses_relays: own.is_none(),
-            own: own.map(|own| local_replica(me, own)),
-        })
-    }
-
-    /// The same for the gateway of a server, whose replica is `own` of `node`. Its calls have not been passed on yet, so
-    /// another replica may do that.
-    #[must_use]
-    pub fn metadata_of_gateway(
-        &self,
-        node: NodeId,
-        own: Arc<dyn MetadataService>,
-    ) -> MetadataGroup {
-        self.group(ReplicaClients {
-            peers: self.clone(),
-            uses_relays: true,
-            own: Some(local_replica(node, own)),
-        })
-    }
-
-    fn group(&self, replicas: ReplicaClients) -> MetadataGroup {
-        MetadataGroup::new(Arc::new(replicas), Arc::clone(&self.clock))
-    }
-
-    /// The disks of the cluster. `own` holds those of this process, which are called directly.
-    #[must_use]
-    pub fn disks(&self, own: Option<Arc<StorageNode>>) -> DiskClients {
-        DiskClients {
-            peers: self.clone(),
-            own,
-        }
-    }
-}
-
-fn local_replica(node: NodeId, service: Arc<dyn MetadataService>) -> Replica {
-    Replica {
-        node: node.0,
-        service,
-        is_reachable: true,
     }
 }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     /// No client has been answered.
     Preparing,
     /// All users, buckets and jobs were created.
@@ -19,24 +19,24 @@ pub(super) enum Stage {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Record {
-    pub(super) stage: Stage,
+pub(crate) struct Record {
+    pub(crate) stage: Stage,
     /// While the volume has the same value, a start needs no survey.
-    pub(super) last_use: String,
+    pub(crate) last_use: String,
     /// The digest of the survey.
-    pub(super) digest: String,
+    pub(crate) digest: String,
     #[serde(default)]
-    pub(super) keys: KeyCounts,
+    pub(crate) keys: KeyCounts,
     /// The IAM records that the next start tries again.
     #[serde(default)]
-    pub(super) skipped: BTreeSet<SkippedRecord>,
+    pub(crate) skipped: BTreeSet<SkippedRecord>,
     /// Whether the first start has listed its omissions. Earlier releases only logged them.
     #[serde(default)]
-    pub(super) has_listed_omissions: bool,
+    pub(crate) has_listed_omissions: bool,
 }
 
 impl Record {
-    pub(super) fn read(store: &Path) -> Result<Option<Self>, Fatal> {
+    pub(crate) fn read(store: &Path) -> Result<Option<Self>, Fatal> {
         let path = store.join(TAKEOVER_RECORD);
         let record = text::find(&path)?.map(|text| serde_json::from_str(&text));
         record.transpose().map_err(|error| {
@@ -45,7 +45,7 @@ impl Record {
         })
     }
 
-    pub(super) fn write(&self, store: &Path) -> Result<(), Fatal> {
+    pub(crate) fn write(&self, store: &Path) -> Result<(), Fatal> {
         files::create_dir(store)?;
         let path = store.join(TAKEOVER_RECORD);
         let write = || {
@@ -56,7 +56,7 @@ impl Record {
     }
 
     /// Returns the stage at which a start continues after MinIO may have run.
-    pub(super) fn resume(&self, survey: &Survey, store: &Path) -> Result<Stage, Fatal> {
+    pub(crate) fn resume(&self, survey: &Survey, store: &Path) -> Result<Stage, Fatal> {
         if self.digest == survey.digest {
             tracing::warn!(
                 "MinIO has run since the last start, or the volume was copied. Its objects, users and bucket settings are unchanged"
