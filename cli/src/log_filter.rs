@@ -61,14 +61,40 @@ fn is_known(word: &str) -> bool {
         || LIBRARIES.contains(&module)
 }
 
-/// The crates below a service. A filter that names the service applies to them too, unless it also names them.
-const PARTS: [(&str, &str); 3] = [
+/// Former names of modules, and the names that their code has now. A filter for a former name applies to that code too.
+const MOVED: [(&str, &str); 11] = [
     ("cairn_gateway", "cairn_data"),
     ("cairn_gateway", "cairn_service"),
     ("cairn_metadata", "cairn_state"),
+    ("cairn_node", "cairn_declarations"),
+    ("cairn_node", "cairn_dirs"),
+    ("cairn_node", "cairn_host"),
+    ("cairn_node::data_dirs", "cairn_dirs::metadata_files"),
+    ("cairn_node::dir_probe", "cairn_dirs::hung_dirs"),
+    ("cairn_node::member", "cairn_membership"),
+    (
+        "cairn_node::member::node_dir",
+        "cairn_dirs::identity::node_dir",
+    ),
+    ("cairn_node::recovery", "cairn_recovery"),
 ];
 
-/// Completes a filter: one for a service applies to its parts, and some libraries log less.
+/// The directives that select the moved code which `directive` has selected under its former name.
+fn for_moved_code(directive: &str) -> impl Iterator<Item = String> {
+    let (target, rest) = directive.split_at(target_of(directive).len());
+    MOVED.into_iter().filter_map(move |(former, present)| {
+        // A target is a prefix, and `cairn` selects all crates anyway.
+        let is_above = former.starts_with(target) && !present.starts_with(target);
+        let below = target.strip_prefix(former).or(is_above.then_some(""))?;
+        Some(format!("{present}{below}{rest}"))
+    })
+}
+
+fn target_of(directive: &str) -> &str {
+    directive.split(['=', '[']).next().unwrap_or_default()
+}
+
+/// Completes a filter: former names select moved modules, and some libraries log less.
 fn directives(wanted: &str) -> String {
     // The parser refuses blanks. Only a filter for spans, in brackets, can contain a meaningful one.
     let wanted = &if wanted.contains('[') {
@@ -76,19 +102,14 @@ fn directives(wanted: &str) -> String {
     } else {
         wanted.split_whitespace().collect()
     };
-    let mut all = wanted.clone();
-    for (service, part) in PARTS {
-        let level = |directive: &str| {
-            let (target, level) = directive.split_once('=')?;
-            (target == service).then(|| level.to_owned())
-        };
-        if let Some(level) = wanted.split(',').find_map(level)
-            && !wanted.contains(part)
-        {
-            all = format!("{all},{part}={level}");
-        }
-    }
-    with_quiet_libraries(&all)
+    // Of two directives for one target the later one counts, so the more specific ones and the operator's own come last.
+    let mut given: Vec<&str> = wanted.split(',').collect();
+    // The fields of a span are separated by commas too.
+    given.retain(|directive| directive.contains('[') == directive.contains(']'));
+    given.sort_by_key(|directive| target_of(directive).len());
+    let mut all: Vec<String> = given.into_iter().flat_map(for_moved_code).collect();
+    all.push(wanted.clone());
+    with_quiet_libraries(&all.join(","))
 }
 
 /// Libraries with their own filter: openraft logs its whole state at `info`, and lapin every message that a broker
@@ -124,7 +145,7 @@ mod tests {
             "WARN",
             "\"info\"",
             "info, cairn_gateway=debug",
-            "cairn_node::member",
+            "cairn_membership",
             "hyper",
             "off",
             "3",
@@ -144,22 +165,48 @@ mod tests {
         }
     }
 
+    /// Whether the filter lets a debug line of a module through.
+    macro_rules! selects {
+        ($filter:expr, $module:literal) => {{
+            let subscriber = tracing_subscriber::fmt().with_env_filter(read($filter).unwrap());
+            tracing::subscriber::with_default(subscriber.finish(), || {
+                tracing::enabled!(target: $module, tracing::Level::DEBUG)
+            })
+        }};
+    }
+
     #[test]
-    fn a_filter_for_a_service_applies_to_its_parts() {
-        for (wanted, filter) in [
+    fn former_names_select_moved_modules() {
+        for (filter, selected) in [
+            ("cairn_node=debug", "budget peers node_dir restore"),
+            ("cairn_node", "budget peers node_dir restore"),
+            ("cairn=debug", "budget peers node_dir restore data"),
+            ("info, cairn_node::budget = debug", "budget"),
+            ("cairn_node::member=debug", "peers node_dir"),
+            ("cairn_node::member::peers=debug", "peers"),
+            ("cairn_node::member::links=debug", ""),
+            ("cairn_node::member=warn,cairn_node=debug", "budget restore"),
             (
-                "cairn_gateway=debug",
-                "cairn_gateway=debug,cairn_data=debug,cairn_service=debug",
+                "debug,cairn_node::recovery=off",
+                "budget peers node_dir data",
             ),
-            (
-                "warn, cairn_gateway = trace,cairn_data=warn",
-                "warn,cairn_gateway=trace,cairn_data=warn,cairn_service=trace,openraft=error,lapin=off",
-            ),
-            ("cairn_metadata=off", "cairn_metadata=off,cairn_state=off"),
-            ("cairn_node=debug", "cairn_node=debug"),
+            ("cairn_gateway=debug", "data"),
+            ("cairn_data=warn,cairn_gateway=debug", ""),
+            ("cairn_gateway[request{a=1,b=2}]=debug", ""),
         ] {
-            assert_eq!(directives(wanted), filter);
-            assert!(EnvFilter::try_new(directives(wanted)).is_ok());
+            let modules = [
+                ("budget", selects!(filter, "cairn_dirs::budget")),
+                ("peers", selects!(filter, "cairn_membership::peers")),
+                (
+                    "node_dir",
+                    selects!(filter, "cairn_dirs::identity::node_dir"),
+                ),
+                ("restore", selects!(filter, "cairn_recovery::restore")),
+                ("data", selects!(filter, "cairn_data::writer")),
+            ];
+            let found = modules.iter().filter(|(_, is_selected)| *is_selected);
+            let found: Vec<&str> = found.map(|(name, _)| *name).collect();
+            assert_eq!(found.join(" "), selected, "{filter}");
         }
     }
 
@@ -168,18 +215,18 @@ mod tests {
         for (wanted, filter) in [
             ("info", "info,openraft=error,lapin=off"),
             (
-                "info,cairn_node=debug",
-                "info,cairn_node=debug,openraft=error,lapin=off",
+                "info,cairn_jobs=debug",
+                "info,cairn_jobs=debug,openraft=error,lapin=off",
             ),
             (
-                "cairn_node=debug,DEBUG",
-                "cairn_node=debug,DEBUG,openraft=error,lapin=off",
+                "cairn_jobs=debug,DEBUG",
+                "cairn_jobs=debug,DEBUG,openraft=error,lapin=off",
             ),
             ("info,openraft=info", "info,openraft=info,lapin=off"),
             ("info,lapin=debug", "info,lapin=debug,openraft=error"),
             ("off", "off"),
             ("error", "error"),
-            ("cairn_node=debug", "cairn_node=debug"),
+            ("cairn_jobs=debug", "cairn_jobs=debug"),
         ] {
             assert_eq!(directives(wanted), filter);
         }
