@@ -6,6 +6,7 @@
 //! ```text
 //! fmt ─ clippy ─ deny          external tools, judged by their exit code
 //! groups ─ dependencies        from cargo metadata: which crate may depend on which
+//! layers                       no cycles among the modules of the program
 //! names ─ sizes ─ sources      paths of the tree, lengths of files, and words reserved for some files
 //! outside                      references to files beside the repository
 //! shared_build ─ doc_tests     `cargo test` compiles no library again, and runs every example
@@ -18,6 +19,7 @@ mod doc_tests;
 mod documents;
 pub(crate) mod fields;
 mod groups;
+mod layers;
 mod manifests;
 pub(crate) mod metadata;
 mod names;
@@ -169,6 +171,7 @@ fn rules_over_tree(repository: &Repository) -> Finding {
         found.extend(outside::violations(&file, &paths));
     }
     found.extend(fields::violations(repository));
+    found.extend(layers::violations(&files));
     found.extend(doc_tests::violations(&files));
     found.extend(documents::violations(&files, &paths));
     breaches(&found)
