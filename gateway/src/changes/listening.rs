@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
+use cairn_jobs::Listened;
 use cairn_s3::settings::ObjectEvent;
 use cairn_s3::{Code, Query, S3Error, minio};
 use cairn_service::changes::ChangePage;
-use cairn_service::notifications::Listened;
 use futures_util::stream;
 use http::Response;
 use http::header::{HeaderName, HeaderValue};

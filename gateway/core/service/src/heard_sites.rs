@@ -222,24 +222,6 @@ impl Service {
             .await
             .map_err(error::of_query)
     }
-
-    /// Returns by how many seconds the lifecycle rules of the slowest bucket wait for other sites, or `None` if a
-    /// site has never been heard completely.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
-    #[boxed]
-    pub async fn lifecycle_delay(&self) -> Result<Option<u64>, S3Error> {
-        let no_buckets = wire::ListConfigured {
-            kind: 0,
-            after: u64::MAX,
-        };
-        let answer = self.path.metadata.configured(no_buckets).await;
-        let answer = answer.map_err(error::of_query)?;
-        let heard = self.heard_buckets(&answer).await?.all;
-        let until_ms = heard.until.millis();
-        Ok((until_ms > 0).then(|| (heard.now.millis() - until_ms) / 1_000))
-    }
 }
 
 #[cfg(test)]

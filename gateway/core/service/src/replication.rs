@@ -197,17 +197,6 @@ pub fn needs_versioning() -> S3Error {
 }
 
 impl Service {
-    /// Checks that the cluster has reached the feature level of replication.
-    ///
-    /// # Errors
-    /// `NotImplemented` with the reason, and `ServiceUnavailable`.
-    #[boxed]
-    pub async fn require_replication(&self, refused: &str) -> Result<(), S3Error> {
-        let views = &self.path.views;
-        let required = views.require_level(LEVEL_OF_REPLICATION, "Replication rules", refused);
-        required.await
-    }
-
     /// Stores or deletes the replication rules of a bucket. The caller has checked their destinations.
     ///
     /// # Errors

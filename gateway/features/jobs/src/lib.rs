@@ -23,7 +23,7 @@ pub use cairn_job_runner::{
     Submission, Tally, UnfinishedJob, Work, names_of_kind, unfinished,
 };
 pub use compression::{CompressedBytes, CompressionControl};
-pub use notifications::Notifications;
+pub use notifications::{Listened, Notifications};
 
 /// Returns the kinds that need nothing but the object service. `verify` heals lost data from the `keepers`, in their order.
 #[must_use]

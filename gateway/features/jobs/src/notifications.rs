@@ -12,7 +12,10 @@
 //! A message can arrive more than once. Those of an object arrive in order, because they share a lane.
 
 mod delivery;
+mod listened;
+mod message;
 mod metrics;
+mod notices;
 
 use std::sync::Arc;
 
@@ -24,13 +27,14 @@ use cairn_remote::notifications::{NotificationTarget, Outlet, outlet};
 use cairn_remote::tuning::NOTIFY_PATIENCE;
 use cairn_service::Service;
 use cairn_service::document_lease::DocumentLease;
-use cairn_service::notifications::test_message;
 use cairn_telemetry::Registry;
 use cairn_world::Clock;
 use futures_util::future::join_all;
 use tokio::sync::{Mutex, Notify, watch};
 
 use self::delivery::Delivery;
+pub use self::listened::Listened;
+use self::message::test_message;
 use self::metrics::Metrics;
 
 /// The place of the region in an ARN.

@@ -28,6 +28,7 @@ use crate::fault::CopyFault;
 use crate::key::rule_headers;
 use crate::line::{Loopback, StoreLine};
 use crate::remote::{self, RemoteBucket, SendPermit};
+use crate::targets::require_replication;
 use crate::{Replicator, tuning, versioning};
 
 /// The name of the test object, after the prefix of its rule.
@@ -208,9 +209,7 @@ impl Replicator {
         access: &BucketPermit,
         rules: Replication,
     ) -> Result<(), S3Error> {
-        self.service
-            .require_replication("PutBucketReplication")
-            .await?;
+        require_replication(&self.service, "PutBucketReplication").await?;
         if access.bucket().versioning() != Versioning::Enabled {
             return Err(needs_versioning());
         }

@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 
 use cairn_api::sites::{MissingChanges, PeerReport, Report, State};
-use cairn_objects::Timestamp;
+use cairn_data::error;
+use cairn_objects::{S3Error, Timestamp};
+use cairn_service::Service;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
+use cairn_wire::metadata as wire;
 use cairn_world::StepOutcome;
 
 use crate::{Exchange, tuning};
@@ -159,7 +162,7 @@ pub(crate) async fn run(exchange: &Exchange, registry: &Registry) {
             }
             Err(error) => tracing::debug!(?error, "the numbers of sites cannot be read now"),
         }
-        let delay = exchange.service.lifecycle_delay().await;
+        let delay = lifecycle_delay(&exchange.service).await;
         if let Ok(delay) = delay {
             show_lifecycle_delay(registry, delay);
         }
@@ -169,4 +172,18 @@ pub(crate) async fn run(exchange: &Exchange, registry: &Registry) {
         }
         exchange.service.clock.sleep(tuning::METRICS_EVERY).await;
     }
+}
+
+/// Returns by how many seconds the lifecycle rules of the slowest bucket wait for other sites, or `None` if a
+/// site has never been heard completely.
+async fn lifecycle_delay(service: &Service) -> Result<Option<u64>, S3Error> {
+    let no_buckets = wire::ListConfigured {
+        kind: 0,
+        after: u64::MAX,
+    };
+    let answer = service.path.metadata.configured(no_buckets).await;
+    let answer = answer.map_err(error::of_query)?;
+    let heard = service.heard_buckets(&answer).await?.all;
+    let until_ms = heard.until.millis();
+    Ok((until_ms > 0).then(|| (heard.now.millis() - until_ms) / 1_000))
 }

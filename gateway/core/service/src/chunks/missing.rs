@@ -18,20 +18,7 @@ impl Service {
     /// Returns the chunks that are missing in the user's domain, each once, in the order of `hashes`.
     ///
     /// The other chunks are leased before this returns, so that they still exist when the client makes an object of
-    /// them.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
-    #[boxed]
-    pub async fn missing_chunks(
-        &self,
-        user: &User,
-        hashes: Vec<Sha256>,
-    ) -> Result<Vec<Sha256>, S3Error> {
-        self.missing_chunks_for(user, None, hashes).await
-    }
-
-    /// Like [`Service::missing_chunks`], with target leases if there is a target.
+    /// them. With a target, the leases are those of the target.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
@@ -110,7 +97,10 @@ mod tests {
         let hash = Sha256(row.sha256.as_ref().try_into().unwrap());
         let user = gateway.root().await.user;
         let is_missing = async || {
-            let missing = gateway.service.missing_chunks(&user, vec![hash]).await;
+            let missing = gateway
+                .service
+                .missing_chunks_for(&user, None, vec![hash])
+                .await;
             !missing.unwrap().is_empty()
         };
         assert!(!is_missing().await, "the disk is still away");

@@ -14,16 +14,17 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_objects::S3Error;
 use cairn_remote::notifications::LANES;
 use cairn_service::Service;
 use cairn_service::document_lease::DocumentLease;
-use cairn_service::notifications::{KnownBuckets, Notice, NoticePage};
 use cairn_world::{StepOutcome, TaskStatus, ignore_poison, lock};
 use futures_util::future::join_all;
 use tokio::sync::watch;
 
 use super::Channel;
+use super::notices::{KnownBuckets, Notice, NoticePage, notices_after};
 use crate::tuning;
 
 /// The delivery of the events of one target.
@@ -128,13 +129,13 @@ impl<'a> Delivery<'a> {
         let channel = self.channel;
         let is_target = |arn: &str| channel.is_named_by(arn);
         let buckets = &mut self.buckets;
-        let page = self.service.notices_after(position, buckets, &is_target);
+        let page = notices_after(self.service, position, buckets, &is_target);
         page.await
     }
 
     /// Delivers what there is, if no other gateway does. Returns how long to wait before the next turn.
     async fn turn(&mut self) -> Result<Duration, S3Error> {
-        if !self.service.logs_changes().await? {
+        if !self.service.path.views.has_level(LEVEL_OF_VERSIONS).await? {
             return Ok(tuning::NOTIFY_LEVEL_EVERY);
         }
         let Some(position) = self.position.clone() else {

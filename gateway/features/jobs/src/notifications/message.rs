@@ -7,7 +7,7 @@ use cairn_objects::settings::{ObjectEvent, encoded_key};
 use cairn_objects::{Timestamp, VersionId};
 use serde_json::{Value, json};
 
-use super::Notice;
+use super::notices::Notice;
 
 impl Notice {
     /// Returns the version of the structure of the record, which depends on the event.
@@ -21,7 +21,7 @@ impl Notice {
 
     /// Returns the message.
     #[must_use]
-    pub fn message(&self, region: &str) -> Bytes {
+    pub(super) fn message(&self, region: &str) -> Bytes {
         let message = json!({
             "EventName": format!("s3:{}", self.event.name()),
             "Key": self.path(),
@@ -105,7 +105,7 @@ impl Notice {
 
 /// Returns the message that a target gets when a bucket begins to use it.
 #[must_use]
-pub fn test_message(bucket: &str, request: &str, now_ms: u64) -> Bytes {
+pub(super) fn test_message(bucket: &str, request: &str, now_ms: u64) -> Bytes {
     let message = json!({
         "Service": "Amazon S3",
         "Event": "s3:TestEvent",

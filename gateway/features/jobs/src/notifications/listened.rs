@@ -8,10 +8,11 @@
 
 use bytes::Bytes;
 use cairn_objects::Timestamp;
+use cairn_service::notifications::event_of;
 use cairn_wire::metadata::{ChangeEvent, ChangeRecord};
 use serde_json::{Value, json};
 
-use super::{Notice, event_of};
+use super::notices::Notice;
 
 /// An event with its record.
 #[derive(Clone, Debug, PartialEq)]
