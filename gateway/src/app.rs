@@ -276,7 +276,7 @@ fn landing_page(inner: &AppState, request: &Request<Body>) -> Option<Response<Bo
     if !is_root || request.method() != Method::GET || is_below_virtual_host(inner, request) {
         return None;
     }
-    inner.console.get()?.landing_page(request)
+    inner.console.as_ref()?.landing_page(request)
 }
 
 /// Returns whether a request belongs to S3.

@@ -126,7 +126,7 @@ impl AppState {
     pub(crate) fn own_health(&self) -> Option<wire::NodeHealth> {
         let faults = self.service.health.get()?.faults().into_iter();
         Some(wire::NodeHealth {
-            node: self.node.get()?.0,
+            node: self.node?.0,
             silent_ms: 0,
             health: Some(wire::Health {
                 faults: faults.map(cairn_rpc::health::message).collect(),
@@ -254,7 +254,7 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
 /// Checks a member of a cluster for as long as the future is polled, so that its heartbeats tell the truth although no
 /// load balancer asks.
 pub(crate) async fn keep_checking(inner: &Arc<AppState>) {
-    while inner.members.get().is_some() && inner.service.health.get().is_some() {
+    while inner.members.is_some() && inner.service.health.get().is_some() {
         inner.clock.next_round(tuning::READY_UNASKED_EVERY).await;
         check_own(inner).await;
     }

@@ -23,6 +23,7 @@ mod app;
 mod audit;
 mod background;
 mod backoff;
+mod builder;
 mod call;
 mod cas;
 mod changes;
@@ -62,6 +63,7 @@ mod entry_points;
 #[cfg(test)]
 mod fakes;
 
+pub use builder::GatewayBuilder;
 pub use cairn_admin::{BaseUrl, ConsoleSettings, ProviderSettings, ResetStep, StoreReset, typed};
 pub use cairn_data::memory::RequestMemory;
 pub use cairn_identity::iam::IamError;

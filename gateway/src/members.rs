@@ -2,10 +2,9 @@
 //! answer.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
 use cairn_api::status::REMOVED_MEMBER;
-use cairn_service::cluster::{ClusterControl, MemberState, MemberWatch};
+use cairn_service::cluster::{ClusterControl, MemberState};
 use cairn_world::FaultKind;
 use serde_json::{Value, json};
 
@@ -25,11 +24,6 @@ const SILENT_WITH_FAULTY_DISK: &str = "metadata does not answer, and a metadata 
     server's log and /metrics name the disk, and docs/runbooks/failed-disk.md has the next steps";
 
 impl Gateway {
-    /// Lets health checks name the voters that do not answer. A gateway has one watch, so a second call has no effect.
-    pub fn watch_members(&self, members: Arc<dyn MemberWatch>) {
-        self.inner.members.get_or_init(|| members);
-    }
-
     /// The operator's commands for the members, for use by the process itself.
     #[must_use]
     pub fn cluster(&self) -> ClusterControl<'_> {
@@ -40,23 +34,25 @@ impl Gateway {
 impl AppState {
     /// The members, if too few voters answer for a majority.
     pub(crate) fn without_majority(&self) -> Option<Vec<MemberState>> {
-        let members = self.members.get()?.members();
+        let members = self.members.as_ref()?.members();
         is_majority_lost(&members).then_some(members)
     }
 
     /// Whether this process was declared lost or removed from its cluster.
     pub(crate) fn is_removed(&self) -> bool {
-        self.members.get().is_some_and(|watch| watch.is_removed())
+        self.members
+            .as_ref()
+            .is_some_and(|watch| watch.is_removed())
     }
 
     /// Whether this process is a member, and enough voters answer it to elect a leader.
     pub(crate) fn reaches_majority(&self) -> bool {
-        self.members.get().is_some() && self.without_majority().is_none()
+        self.members.is_some() && self.without_majority().is_none()
     }
 
     /// Whether a voter rebuilds its metadata.
     pub(crate) fn has_rejoining_voter(&self) -> bool {
-        let members = self.members.get().map(|watch| watch.members());
+        let members = self.members.as_ref().map(|watch| watch.members());
         members.is_some_and(|members| members.iter().any(|member| member.rejoins))
     }
 

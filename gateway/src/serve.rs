@@ -174,7 +174,7 @@ impl Gateway {
     }
 
     async fn until_reset(&self) -> &StoreReset {
-        let Some(reset) = self.inner.admin.reset.get() else {
+        let Some(reset) = self.inner.admin.reset.as_ref() else {
             return std::future::pending().await;
         };
         reset.until(ResetStep::Recorded).await;
@@ -204,7 +204,7 @@ async fn accept_console(console: Option<&(Port, TcpListener)>, stopping: &watch:
 impl Port {
     /// Returns the port of the web console, if there is one.
     fn console_port(&self) -> Option<(Self, TcpListener)> {
-        let console = self.gateway.inner.console.get()?;
+        let console = self.gateway.inner.console.as_ref()?;
         let limits = self.gateway.inner.settings.connections;
         let port = Self {
             connections: Arc::new(Semaphore::new(limits.console)),

@@ -20,7 +20,7 @@ use cairn_s3::website::Sites;
 use cairn_service::Service;
 use cairn_service::cluster::MemberWatch;
 use cairn_telemetry::RequestIds;
-use cairn_world::{CheckedFaults, Clock};
+use cairn_world::{CheckedFaults, Clock, HealthBoard};
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
@@ -71,15 +71,15 @@ pub(crate) struct AppState {
     /// The audit log, if there is one.
     pub(crate) audit: OnceLock<Audit>,
     /// The recorder of traces, if the process sends any.
-    pub(crate) recorder: OnceLock<Arc<Recorder>>,
+    pub(crate) recorder: Option<Arc<Recorder>>,
     /// The members of the cluster, if the process watches them.
-    pub(crate) members: OnceLock<Arc<dyn MemberWatch>>,
+    pub(crate) members: Option<Arc<dyn MemberWatch>>,
     /// The id of the process, if it reports its health.
-    pub(crate) node: OnceLock<NodeId>,
+    pub(crate) node: Option<NodeId>,
     /// When the gateway was created, on the monotonic clock.
     pub(crate) begun: Duration,
     /// The web console, if there is one.
-    pub(crate) console: OnceLock<Arc<Console>>,
+    pub(crate) console: Option<Arc<Console>>,
     /// Whether the gateway was told to stop. It still handles requests, but readiness fails, so that load balancers use
     /// other gateways.
     pub(crate) is_stopping: Arc<AtomicBool>,
@@ -87,4 +87,16 @@ pub(crate) struct AppState {
     pub(crate) readiness: RecentChecks,
     /// The last answer to whether this server may be stopped.
     pub(crate) stop_check: LastStopCheck,
+}
+
+impl AppState {
+    /// Connects the health checks with the health of the process `node`.
+    pub(crate) fn report_health(&self, node: NodeId, board: Arc<HealthBoard>) {
+        self.exchange.belong_to(node.0);
+        board.watch(&self.service.identities.ldap_health);
+        board.watch(&self.service.path);
+        board.watch(&self.provider_faults);
+        board.watch(&self.import.faults);
+        self.service.health.get_or_init(|| board);
+    }
 }

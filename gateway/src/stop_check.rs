@@ -6,19 +6,11 @@ use cairn_wire::metadata::StopVerdict;
 use http::StatusCode;
 use tokio::sync::Mutex;
 
-use crate::gateway::Gateway;
 use crate::state::AppState;
 
 /// When the last check began, and its verdict. There is no verdict if the metadata did not answer.
 #[derive(Debug, Default)]
 pub(crate) struct LastStopCheck(Mutex<Option<(Duration, Option<StopVerdict>)>>);
-
-impl Gateway {
-    /// Names the node of this process, which is meant if a caller asks whether this server may be stopped.
-    pub fn set_node(&self, node: u64) {
-        self.inner.admin.node.get_or_init(|| node);
-    }
-}
 
 /// The status and the text of the answer. The caller is anonymous, so the text names no machine.
 pub(crate) async fn answer(inner: &AppState) -> (StatusCode, &'static str) {
@@ -43,7 +35,7 @@ async fn verdict(inner: &AppState) -> Option<StopVerdict> {
         return verdict;
     }
     let begun_at = inner.clock.monotonic();
-    let node = inner.admin.node.get().copied().unwrap_or_default();
+    let node = inner.admin.node.unwrap_or_default();
     let answer = inner.service.cluster().check_stop(node).await;
     let verdict = answer.ok().map(|answer| answer.verdict());
     *last = Some((begun_at, verdict));

@@ -17,7 +17,7 @@ pub(crate) fn context(
     id: RequestId,
     request: &Request<Body>,
 ) -> (Context, Cow<'static, str>) {
-    let context = Context::of_client(id, parent(request.headers()), inner.recorder.get());
+    let context = Context::of_client(id, parent(request.headers()), inner.recorder.as_ref());
     let name = if context.is_recorded() {
         Cow::Owned(request.method().as_str().to_owned())
     } else {

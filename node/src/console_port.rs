@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use cairn_dirs::master_key;
-use cairn_gateway::{ConsoleSettings, Gateway};
+use cairn_gateway::ConsoleSettings;
 use cairn_host::{Fatal, text};
 use cairn_model::typed;
 use cairn_rpc::sockets;
@@ -24,8 +24,8 @@ const SECRET: &str = "CAIRN_CONSOLE_OIDC_SECRET";
 pub(crate) enum ConsolePort {
     /// The operator wants none.
     Off,
-    /// It is bound.
-    On(TcpListener, SocketAddr, Box<ConsoleSettings>),
+    /// It is bound. The gateway takes the socket and the settings.
+    On(SocketAddr, Option<Box<(TcpListener, ConsoleSettings)>>),
     /// The default address cannot be used, for this reason.
     Missing(SocketAddr, String),
 }
@@ -59,22 +59,23 @@ impl ConsolePort {
             let own = secret(serve.console_secret_file.as_deref())?;
             provider.secret = own.or(provider.secret.take());
         }
-        Ok(Self::On(listener, address, Box::new(settings)))
+        Ok(Self::On(address, Some(Box::new((listener, settings)))))
     }
 
     /// Returns what the operator is told.
     pub(crate) fn state(&self) -> ConsoleState<'_> {
         match self {
             Self::Off => ConsoleState::Off,
-            Self::On(_, address, _) => ConsoleState::On(*address),
+            Self::On(address, _) => ConsoleState::On(*address),
             Self::Missing(address, reason) => ConsoleState::Missing(*address, reason),
         }
     }
 
-    /// Gives the port to the gateway, which serves the console on it.
-    pub(crate) fn open(self, gateway: &Gateway) {
-        if let Self::On(listener, _, settings) = self {
-            gateway.open_console(listener, *settings);
+    /// Hands over what the gateway needs to serve the console.
+    pub(crate) fn take(&mut self) -> Option<(TcpListener, ConsoleSettings)> {
+        match self {
+            Self::On(_, port) => port.take().map(|port| *port),
+            Self::Off | Self::Missing(..) => None,
         }
     }
 }

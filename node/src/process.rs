@@ -76,7 +76,8 @@ impl Process<'_> {
             Backend::Standalone(store) => store.work(&stopped),
             Backend::Cluster(node) => node.work(&stopped),
         };
-        let (gateway, port) = self.gateway.map(|role| role.open(backend, world)).unzip();
+        let open = |role: GatewayRole| role.open(backend, self.traces.as_ref(), world);
+        let (gateway, port) = self.gateway.map(open).unzip();
         if let Some(traces) = &mut self.traces {
             traces.begin(gateway.as_ref());
         }

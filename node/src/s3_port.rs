@@ -26,7 +26,7 @@ pub(crate) struct S3Port {
     tls_min_version: TlsVersion,
     audit_log: Option<AuditFile>,
     sites: Option<SitePort>,
-    reset: Option<Arc<StoreReset>>,
+    pub(crate) reset: Option<Arc<StoreReset>>,
     /// The port of the web console.
     pub(crate) console: ConsolePort,
 }
@@ -111,10 +111,6 @@ impl S3Port {
         if let Some(port) = self.sites {
             gateway.connect_sites(Arc::new(port));
         }
-        if let Some(reset) = self.reset {
-            gateway.allow_reset(reset);
-        }
-        self.console.open(gateway);
         let served = match certificate {
             Some(certificate) => {
                 let tls = Arc::clone(&certificate.tls);

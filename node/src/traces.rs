@@ -45,11 +45,8 @@ impl Traces {
         Arc::clone(&self.recorder)
     }
 
-    /// Begins to send the spans, including those of the requests that `gateway` answers.
+    /// Begins to send the spans, as a task that `gateway` lists.
     pub(crate) fn begin(&mut self, gateway: Option<&Gateway>) {
-        if let Some(gateway) = gateway {
-            gateway.trace_to(self.recorder());
-        }
         let status = gateway.map(|gateway| gateway.tasks().task("trace-export"));
         let exporter = Arc::clone(&self.exporter);
         self.sending = Some(tokio::spawn(async move { exporter.keep(status).await }));

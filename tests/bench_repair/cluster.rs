@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cairn_gateway::{Gateway, Settings as GatewaySettings};
+use cairn_gateway::{Gateway, GatewayBuilder, Settings as GatewaySettings};
 use cairn_metadata::planner::placement;
 use cairn_metadata::raft::network::NoPeers;
 use cairn_metadata::raft::{Member, RaftHost, RaftSettings, StoreFactory};
@@ -73,13 +73,14 @@ impl Cluster {
                 routes.add(disk, node, &shared_clock);
             }
         }
-        let gateway = Gateway::new(
+        let gateway = GatewayBuilder::new(
             GatewaySettings::default(),
             shared_clock,
             Arc::new(SimEntropy::new(3)),
             Arc::clone(&metadata) as _,
             Arc::new(routes.clone()),
-        );
+        )
+        .build();
         let (running, stopping) = watch::channel(false);
         let cluster = Self {
             gateway,

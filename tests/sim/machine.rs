@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use cairn_gateway::{Gateway, Settings as GatewaySettings};
+use cairn_gateway::{Gateway, GatewayBuilder, Settings as GatewaySettings};
 use cairn_keys::MasterKey;
 use cairn_metadata::keys::{HeldKey, KeyStore, Keys};
 use cairn_metadata::raft::network::NoPeers;
@@ -135,7 +135,7 @@ impl Machine {
             notification_targets: self.notification_targets.clone(),
             ..GatewaySettings::default()
         };
-        let gateway = Gateway::new(settings, clock, entropy, service, nodes);
+        let gateway = GatewayBuilder::new(settings, clock, entropy, service, nodes).build();
         Ok(Node {
             gateway,
             metadata,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_compat_suite::call::Call;
-use cairn_gateway::{Gateway, Settings as GatewaySettings};
+use cairn_gateway::{GatewayBuilder, Settings as GatewaySettings};
 use cairn_metadata::{Metadata, Planner};
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::{DiskRoute, MetadataService, ShardFound, ShardRoutes, ShardService};
@@ -125,13 +125,14 @@ impl World {
         let metadata = Arc::new(Metadata::new(host.await.unwrap(), Arc::clone(&clock)));
         let service: Arc<dyn MetadataService> = Arc::clone(&metadata) as _;
         let shared: Arc<dyn ShardRoutes> = Arc::new(routes.clone());
-        let gateway = Gateway::new(
+        let gateway = GatewayBuilder::new(
             GatewaySettings::default(),
             Arc::clone(&clock),
             entropy,
             service,
             Arc::clone(&shared),
-        );
+        )
+        .build();
         let (stop, stopping) = watch::channel(false);
         tokio::spawn(Planner::new(Arc::clone(&metadata), shared).run(stopping));
         tokio::spawn({

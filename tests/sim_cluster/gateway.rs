@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cairn_gateway::{Gateway, Settings};
+use cairn_gateway::{Gateway, GatewayBuilder, Settings};
 use cairn_model::NodeId;
 use cairn_receipts::WitnessNetwork;
 use cairn_wire::metadata::{MembersAnswer, Role};
@@ -81,12 +81,12 @@ impl GatewayProcess {
             ..Settings::default()
         };
         let service = Arc::clone(&metadata) as _;
-        let gateway = Gateway::new(settings, Arc::clone(&clock), entropy, service, disks);
+        let mut builder =
+            GatewayBuilder::new(settings, Arc::clone(&clock), entropy, service, disks);
+        builder.witnesses = witnesses.map(|witnesses| witnesses as _);
+        let gateway = builder.build();
         if let Some(place) = place {
             gateway.connect_sites(place.port(&process));
-        }
-        if let Some(witnesses) = witnesses {
-            gateway.connect_witnesses(witnesses);
         }
         keep_members(&process, &peers, &metadata, &clock);
         let keeping = gateway.clone();

@@ -14,6 +14,7 @@ use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 
 use super::{FakeDisks, FakeMetadata, HandClock, Signer};
+use crate::GatewayBuilder;
 use crate::gateway::Gateway;
 use crate::settings::Settings;
 
@@ -90,17 +91,34 @@ impl Site {
         let disks = FakeDisks::new(&clock);
         let routes = disks.routes(data + parity);
         Self {
-            gateway: Gateway::new(
+            gateway: GatewayBuilder::new(
                 settings,
                 clock.clone(),
                 Arc::new(OsEntropy),
                 metadata.clone(),
                 Arc::clone(&routes),
-            ),
+            )
+            .build(),
             routes,
             metadata,
             disks,
             clock,
+        }
+    }
+
+    /// Replaces the gateway by one with the optional parts that `add` gives it.
+    pub(crate) fn with_parts(self, add: impl FnOnce(&mut GatewayBuilder)) -> Self {
+        let mut builder = GatewayBuilder::new(
+            self.gateway.inner.settings.clone(),
+            self.clock.clone(),
+            Arc::new(OsEntropy),
+            self.metadata.clone(),
+            Arc::clone(&self.routes),
+        );
+        add(&mut builder);
+        Self {
+            gateway: builder.build(),
+            ..self
         }
     }
 
@@ -115,13 +133,14 @@ impl Site {
     /// Starts another gateway of the same cluster with these settings.
     pub(crate) fn gateway_with(&self, settings: Settings) -> Self {
         Self {
-            gateway: Gateway::new(
+            gateway: GatewayBuilder::new(
                 settings,
                 self.clock.clone(),
                 Arc::new(OsEntropy),
                 self.metadata.clone(),
                 Arc::clone(&self.routes),
-            ),
+            )
+            .build(),
             routes: Arc::clone(&self.routes),
             metadata: Arc::clone(&self.metadata),
             disks: self.disks.clone(),

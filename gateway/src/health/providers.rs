@@ -39,7 +39,7 @@ async fn check(gateway: &AppState) -> Result<Vec<Fault>, S3Error> {
     providers.retain(|provider| {
         Some(provider.issuer()) == configured || issuers.has_failed(ROOT, provider)
     });
-    if let Some(console) = gateway.console.get() {
+    if let Some(console) = gateway.console.as_ref() {
         providers.extend(console.provider(identities).await.map(Arc::new));
     }
     for provider in providers {

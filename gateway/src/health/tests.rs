@@ -193,8 +193,7 @@ impl MemberWatch for SilentLearner {
 
 #[tokio::test]
 async fn no_majority_is_called_lost_while_the_metadata_answers() {
-    let site = Site::new(2, 1);
-    site.gateway.watch_members(Arc::new(SilentLearner));
+    let site = Site::new(2, 1).with_parts(|parts| parts.members = Some(Arc::new(SilentLearner)));
     site.disks.fault(0, DiskFault::Away);
     let request = Request::get("/health").header("host", "s3.test");
     let got = site
@@ -222,7 +221,7 @@ async fn a_fault_degrades_the_summary_without_being_named_there() {
     let site = Site::new(2, 1);
     let (board, disk) = (Arc::new(HealthBoard::default()), Arc::new(HungDisk));
     board.watch(&disk);
-    site.gateway.watch_health(NodeId(1), Arc::clone(&board));
+    let site = site.with_parts(|parts| parts.health = Some((NodeId(1), Arc::clone(&board))));
     let said = async || {
         let request = Request::get("/health").header("host", "s3.test");
         let got = site.send(request.body(Bytes::new()).unwrap(), Bytes::new());

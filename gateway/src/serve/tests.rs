@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::*;
+use crate::GatewayBuilder;
 use crate::fakes::client::wire_head;
 use crate::fakes::{Site, pattern};
 use crate::settings::Settings;
@@ -401,7 +402,7 @@ async fn a_stopping_gateway_accepts_connections_for_a_while() {
     };
     let (clock, entropy) = (site.clock.clone(), Arc::new(OsEntropy));
     let (metadata, disks) = (site.metadata.clone(), site.disks.routes(1));
-    site.gateway = Gateway::new(settings, clock, entropy, metadata, disks);
+    site.gateway = GatewayBuilder::new(settings, clock, entropy, metadata, disks).build();
     let mut served = serve(site, None).await;
     let is_stopping = &served.site.gateway.inner.is_stopping;
     assert!(!is_stopping.load(Ordering::Relaxed));

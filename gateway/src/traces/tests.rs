@@ -28,7 +28,7 @@ fn traced(share: f64) -> (Site, Arc<Recorder>) {
     let site = Site::new(2, 1);
     let clock = Arc::clone(&site.gateway.inner.clock);
     let recorder = Arc::new(Recorder::new(clock, &OsEntropy, share));
-    site.gateway.trace_to(Arc::clone(&recorder));
+    let site = site.with_parts(|parts| parts.recorder = Some(Arc::clone(&recorder)));
     (site, recorder)
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_dirs::data_dirs;
 use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, State};
 use cairn_dirs::world::World;
-use cairn_gateway::{Gateway, Settings as S3Settings};
+use cairn_gateway::{GatewayBuilder, Settings as S3Settings};
 use cairn_host::Fatal;
 use cairn_membership::discovery::PeerList;
 use cairn_membership::{
@@ -28,7 +28,7 @@ use tokio::task::JoinHandle;
 
 use super::LocalServices;
 use crate::settings::BuildName;
-use crate::{Notice, Notify, arrival};
+use crate::{Notice, Notify};
 
 /// Time that a stopping node waits for the counters of its disks. The voters may have stopped before it.
 const LAST_COUNT_WITHIN: Duration = Duration::from_millis(500);
@@ -53,7 +53,7 @@ pub(crate) struct NodePort {
 pub(crate) struct ClusterNode {
     pub(crate) member: Arc<Member>,
     storage: Option<Arc<StorageNode>>,
-    metadata: Option<Arc<Metadata>>,
+    pub(super) metadata: Option<Arc<Metadata>>,
     pub(crate) address: String,
     locator: Arc<Locator>,
 }
@@ -129,8 +129,8 @@ impl ClusterNode {
         Ok(())
     }
 
-    /// Opens a gateway to the cluster. It calls the replica and the disks of this process without the network.
-    pub(super) fn gateway(&self, settings: S3Settings, world: &World) -> Gateway {
+    /// Begins a gateway to the cluster. It calls the replica and the disks of this process without the network.
+    pub(super) fn gateway(&self, settings: S3Settings, world: &World) -> GatewayBuilder {
         let member = &self.member;
         let metadata: Arc<dyn MetadataService> = match self.metadata.clone() {
             Some(replica) => Arc::new(member.peers.metadata_of_gateway(member.node, replica)),
@@ -140,19 +140,16 @@ impl ClusterNode {
             name: format!("gateway-{:016x}", member.node.0),
             ..settings
         };
-        let gateway = Gateway::new(
+        let mut builder = GatewayBuilder::new(
             settings,
             Arc::clone(&member.clock) as _,
             Arc::clone(&world.entropy),
             metadata,
             Arc::new(member.peers.disks(self.storage.clone())),
         );
-        member.resources.export_metrics(gateway.registry());
-        gateway.set_node(member.node.0);
-        gateway.watch_members(Arc::new(member.peers.clone()));
-        gateway.watch_health(member.node, Arc::clone(&world.health));
-        gateway.withhold_readiness(self.metadata.is_some().then_some(arrival::UNREACHED));
-        gateway
+        builder.members = Some(Arc::new(member.peers.clone()));
+        builder.health = Some((member.node, Arc::clone(&world.health)));
+        builder
     }
 
     /// Starts the background work of a voter.

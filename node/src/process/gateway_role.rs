@@ -14,7 +14,8 @@ use super::Backend;
 use crate::certificate::{self, Certificate};
 use crate::s3_port::S3Port;
 use crate::settings::ServeSettings;
-use crate::{metrics_token, notifications, vault};
+use crate::traces::Traces;
+use crate::{arrival, metrics_token, notifications, vault};
 
 /// Where clients reach a process.
 pub(crate) struct ClientPort {
@@ -73,14 +74,27 @@ impl GatewayRole {
         self.data_devices = found.map(|dir| dir.dev()).collect();
     }
 
-    pub(super) fn open(self, backend: Backend<'_>, world: &World) -> (Gateway, ClientPort) {
-        let gateway = match backend {
+    pub(super) fn open(
+        mut self,
+        backend: Backend<'_>,
+        traces: Option<&Traces>,
+        world: &World,
+    ) -> (Gateway, ClientPort) {
+        let mut builder = match backend {
             Backend::Standalone(store) => store.gateway(self.settings, world),
             Backend::Cluster(node) => node.gateway(self.settings, world),
         };
         // A complete backup must not be written into a directory of a store.
         let archiver = StoreArchiver::new(&[identity::FILE, layout::OWNER], self.data_devices);
-        gateway.connect_archiver(Arc::new(archiver));
+        builder.archiver = Some(Arc::new(archiver));
+        builder.recorder = traces.map(Traces::recorder);
+        builder.reset = self.clients.port.reset.take();
+        builder.console = self.clients.port.console.take();
+        let gateway = builder.build();
+        if let Backend::Cluster(node) = backend {
+            node.member.resources.export_metrics(gateway.registry());
+            gateway.withhold_readiness(node.metadata.is_some().then_some(arrival::UNREACHED));
+        }
         (gateway, self.clients)
     }
 }

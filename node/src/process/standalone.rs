@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_dirs::data_dirs;
 use cairn_dirs::world::World;
-use cairn_gateway::{Gateway, Settings as S3Settings};
+use cairn_gateway::{GatewayBuilder, Settings as S3Settings};
 use cairn_host::Fatal;
 use cairn_metadata::{Metadata, Planner};
 use cairn_model::DiskId;
@@ -59,12 +59,12 @@ impl Standalone {
     }
 
     /// A gateway to the services of this process.
-    pub(super) fn gateway(&self, settings: S3Settings, world: &World) -> Gateway {
+    pub(super) fn gateway(&self, settings: S3Settings, world: &World) -> GatewayBuilder {
         let (clock, entropy) = (Arc::clone(&world.clock), Arc::clone(&world.entropy));
         let metadata: Arc<dyn MetadataService> = Arc::clone(&self.metadata) as _;
-        let gateway = Gateway::new(settings, clock, entropy, metadata, self.routes());
-        gateway.watch_health(self.node.id(), Arc::clone(&world.health));
-        gateway
+        let mut builder = GatewayBuilder::new(settings, clock, entropy, metadata, self.routes());
+        builder.health = Some((self.node.id(), Arc::clone(&world.health)));
+        builder
     }
 
     /// Closes the services.

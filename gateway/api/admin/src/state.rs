@@ -1,7 +1,7 @@
 //! The parts of a gateway that the admin APIs show and control.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_backup_jobs::Backups;
@@ -26,7 +26,7 @@ pub struct AdminState {
     /// The name of the gateway.
     pub name: String,
     /// The node of the process, if it is a member of a cluster.
-    pub node: OnceLock<u64>,
+    pub node: Option<u64>,
     /// The clock of the process.
     pub clock: Arc<dyn Clock>,
     /// When the gateway was created, on the monotonic clock.
@@ -64,5 +64,5 @@ pub struct AdminState {
     /// Who watches the requests live.
     pub trace_listeners: TraceListeners,
     /// Only a development server can be reset.
-    pub reset: OnceLock<Arc<crate::StoreReset>>,
+    pub reset: Option<Arc<crate::StoreReset>>,
 }

@@ -124,10 +124,10 @@ async fn no_log_and_no_trace_contains_a_secret() {
         customer_keys_over_http: true,
         ..crate::fakes::settings()
     };
-    let stage = Stage::on(Site::with_settings(1, 0, settings), &["a"]).await;
-    let clock = Arc::clone(&stage.site.gateway.inner.clock);
-    let recorder = Arc::new(Recorder::new(clock, &OsEntropy, 1.0));
-    stage.site.gateway.trace_to(Arc::clone(&recorder));
+    let site = Site::with_settings(1, 0, settings);
+    let recorder = Arc::new(Recorder::new(site.clock.clone(), &OsEntropy, 1.0));
+    let site = site.with_parts(|parts| parts.recorder = Some(Arc::clone(&recorder)));
+    let stage = Stage::on(site, &["a"]).await;
     let anna = stage.anna().await;
     let created = stage
         .iam("CreateAccessKey", serde_json::json!({ "UserName": "anna" }))

@@ -249,7 +249,8 @@ async fn a_directory_that_is_offline_is_a_fault_even_if_nobody_uses_it() {
     let (site, ldap) = with_team().await;
     let board = std::sync::Arc::<cairn_world::HealthBoard>::default();
     site.gateway
-        .watch_health(cairn_model::NodeId(1), board.clone());
+        .inner
+        .report_health(cairn_model::NodeId(1), board.clone());
     let identities = &site.gateway.inner.service.identities;
     ldap.edit(|entries| entries.condition = Condition::RefusesConnections);
     identities.check_ldap_owners().await.unwrap_err();

@@ -71,7 +71,7 @@ pub(crate) async fn check_stop(
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
     let node = match id.as_str() {
-        "self" => gateway.node.get().copied().unwrap_or_default(),
+        "self" => gateway.node.unwrap_or_default(),
         id => parse(id)?,
     };
     let answer = gateway.service.cluster().check_stop(node).await?;

@@ -30,7 +30,7 @@ pub(crate) async fn reset(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     require_empty(&admit(&gateway, request).await?)?;
-    let Some(reset) = gateway.reset.get() else {
+    let Some(reset) = gateway.reset.as_ref() else {
         let message = "only `cairn dev server` can be reset, and this is an ordinary server";
         return Err(ApiError::new(
             StatusCode::FORBIDDEN,

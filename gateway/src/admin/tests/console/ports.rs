@@ -31,8 +31,8 @@ async fn the_s3_port_names_the_console_only_to_browsers() {
     let site = Site::new(1, 0).with_bucket().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let link = format!("href=\"http://{}/\"", listener.local_addr().unwrap());
-    site.gateway
-        .open_console(listener, ConsoleSettings::default());
+    let site =
+        site.with_parts(|parts| parts.console = Some((listener, ConsoleSettings::default())));
     let (browser, denied) = (
         "text/html,application/xhtml+xml",
         "<Code>AccessDenied</Code>",
