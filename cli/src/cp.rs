@@ -33,10 +33,9 @@ pub(crate) use self::find::{entry_line, find, show_sizes};
 pub(crate) use self::ls::{bucket_line, lines_of, list, print};
 pub(crate) use self::mv::rename;
 pub(crate) use self::output::TerminalOutput;
-use crate::Fatal;
 use crate::args::{AccessArgs, CpArgs, Place, SyncArgs, TransferArgs};
 use crate::bucket_settings::fatal;
-use crate::console::{self};
+use crate::{Fatal, console};
 
 /// No more is read of a file with a key.
 const KEY_FILE_LEN_MAX: u64 = 1_024;

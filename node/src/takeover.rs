@@ -4,6 +4,10 @@
 //! repeated, because it would bring back what clients have deleted. Only the keys and LDAP policies that the record names as
 //! skipped are tried again. Whatever is left behind goes on the list of omissions, which the health check reports.
 
+mod cors;
+mod iam;
+pub(crate) mod record;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::PathBuf;
@@ -19,10 +23,6 @@ use cairn_minio::{Unreadable, Volume, VolumeSource};
 
 pub use self::cors::CORS_VARIABLE;
 use self::record::{Record, Stage};
-
-mod cors;
-mod iam;
-pub(crate) mod record;
 
 /// The volume on which a server has started.
 #[derive(Debug)]

@@ -33,11 +33,9 @@ use std::process::Command;
 
 use cairn_harness::patience::Stopwatch;
 
-use crate::cargo_metadata;
-use crate::console;
 use crate::repository::{Repository, SourceFile};
 use crate::subprocess::{self, cargo};
-use crate::test;
+use crate::{cargo_metadata, console, test};
 use violation::Violation;
 
 /// Result of one step.

@@ -29,10 +29,9 @@ use cairn_world::real::RealDisk;
 use cairn_world::{Disk, ErrorMessage, lock};
 
 use crate::identity::node_dir::{NodeDir, State};
-use crate::identity::{self};
 use crate::layout::METADATA;
 use crate::metadata_files::{self, StoreGenerations};
-use crate::{dir_probe, fast_dirs};
+use crate::{dir_probe, fast_dirs, identity};
 
 /// The folder beside the metadata in which a store is opened for an examination.
 const EXAMINED: &str = "metadata-examined";

@@ -1,7 +1,6 @@
 //! Leaves the data directories that hang out of a start.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::dir_probe::{HUNG, on_each, probe};
 use crate::identity::new_store;

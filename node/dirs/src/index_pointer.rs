@@ -1,8 +1,7 @@
 //! The file in a data directory that names its index in the `--index-dir`.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::layout::INDEX;
 

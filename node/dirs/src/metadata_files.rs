@@ -3,8 +3,7 @@
 mod table_reads;
 mod worker_gate;
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cairn_metadata::raft::{

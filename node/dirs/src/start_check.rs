@@ -1,5 +1,5 @@
-//! What a start would make of the files outside the metadata, for `cairn doctor`. It calls the decisions of the start
-//! in the same order, and changes nothing.
+//! What a start would make of the metadata and of the other files, for `cairn doctor`. It calls the decisions of the
+//! start in the same order, and changes nothing.
 
 use std::path::{Path, PathBuf};
 

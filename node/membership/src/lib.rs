@@ -59,13 +59,11 @@ use links::Links;
 
 pub use addresses::Locator;
 pub use admission::{VoterAdmission, digest};
-pub use clients::DiskClients;
-pub use clients::LateDiskClients;
+pub use clients::{DiskClients, LateDiskClients};
 pub use invitation::Inviter;
 pub use joining::{IfUnreached, Newcomer, join};
 pub use members::Members;
-pub use peers::members_of;
-pub use peers::{MemberStore, PeerNetwork, Peers, REFRESH_EVERY};
+pub use peers::{MemberStore, PeerNetwork, Peers, REFRESH_EVERY, members_of};
 pub use quic::{ConsensusHandler, GROUP, QuicNetwork, RaftClient};
 pub use registration::register;
 

@@ -54,8 +54,9 @@ use bytes::Bytes;
 use cairn_api::imports::usual_region;
 use cairn_boxed::boxed;
 use cairn_identity::OperatorAction;
-use cairn_job_runner::CancelledJob;
-use cairn_job_runner::{Destination, Failure, Kind, Prepared, Step, Submission, Tally, Work};
+use cairn_job_runner::{
+    CancelledJob, Destination, Failure, Kind, Prepared, Step, Submission, Tally, Work,
+};
 use cairn_jobs::Notifications;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Address, Keys, Listing, LocalStore, Store, thumbprint};
