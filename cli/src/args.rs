@@ -130,8 +130,9 @@ pub(crate) enum Command {
     /// Manage complete backups, with all objects and users, in a directory or in a bucket of any S3 store
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Recover a cluster from a metadata backup, or from one surviving voter after losing quorum. To restore
-    /// objects, use `cairn snapshot restore` or `cairn admin bucket restore`
+    /// Recover the metadata of a stopped server or cluster: from its newest intact state, from one surviving voter
+    /// after losing quorum, or from a backup. To restore a complete backup on empty disks, use `cairn backup restore`.
+    /// To restore objects, use `cairn backup recover`, `cairn snapshot restore` or `cairn admin bucket restore`
     Restore(RestoreArgs),
     /// Write the objects of a stopped or damaged store, or of a backup, to plain files without a server. Exits with 1
     /// if any object is missing or renamed

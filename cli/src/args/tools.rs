@@ -42,8 +42,9 @@ pub(crate) struct RootKeysArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct RestoreArgs {
-    /// First data directory of a stopped voter, or a copy of it. All other voters must be stopped permanently: two
-    /// clusters running on the same data would destroy each other's writes
+    /// First data directory of a stopped server or voter, or a copy of it. In a cluster, stop all other voters, and
+    /// prepare each with --rejoin before it starts again: two clusters running on the same data would destroy each
+    /// other's writes
     pub(crate) dir: PathBuf,
     /// Minimum generation number of the restored cluster. Defaults to one above those of the metadata and of this
     /// server's disks. If other disks have seen a later restore, choose a number higher than every generation used since
