@@ -359,7 +359,12 @@ fn the_page_has_the_variables_that_the_code_names() {
     let documented = documented();
     let folders = [
         "src",
-        "../node",
+        "../gateway/features/import/src",
+        "../node/declarations/src",
+        "../node/dirs/src",
+        "../node/membership/src",
+        "../node/recovery/src",
+        "../node/src",
         "../shared/host/src",
         "../shared/world/src",
     ];

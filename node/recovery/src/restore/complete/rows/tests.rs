@@ -103,7 +103,7 @@ fn restore(from: &State, disks: u8, gap: Option<u8>, seed: u64) -> (State, Audit
 
 #[test]
 fn every_kind_of_row_has_a_fate() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../metadata/keyspace/src");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../metadata/keyspace/src");
     let mut kinds = BTreeSet::from([0]);
     for file in folder.read_dir().unwrap() {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap_or_default();
