@@ -1,6 +1,6 @@
 //! Prints to the terminal: results to standard output, logs and errors to standard error. No other module prints.
 //!
-//! A report is written once, as [`line`]s with tabs after a call of [`table`]. Programs get these lines, and people a table.
+//! A report is written once, as [`line()`]s with tabs after a call of [`table()`]. Programs get these lines, and people a table.
 
 mod table;
 
@@ -264,7 +264,7 @@ pub(crate) fn line(text: impl std::fmt::Display) {
     coloured_line(Tone::Plain, text);
 }
 
-/// Like [`line`], in a colour if the terminal shows colours.
+/// Like [`line()`], in a colour if the terminal shows colours.
 pub(crate) fn coloured_line(tone: Tone, text: impl std::fmt::Display) {
     if is_json() {
         return notice(text);

@@ -5,6 +5,7 @@
 mod admin;
 mod advice;
 mod allocator;
+#[allow(rustdoc::bare_urls, reason = "the comments are the texts of `--help`")]
 mod args;
 mod backup;
 mod bench;

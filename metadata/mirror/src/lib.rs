@@ -13,7 +13,7 @@
 //! the others equal to it ([`copying`]), because after a crash the unsynced ends of their files may differ. Then it
 //! fills new disks.
 //!
-//! While the metadata is in use, [`Copies`] takes a failed disk back ([`refill`]). If the first disk fails ([`source`]),
+//! While the metadata is in use, [`Copies`] takes a failed disk back ([`refill`]). If the first disk fails (`source`),
 //! the caller closes the mirror and opens it again on the other disks.
 
 mod copies;

@@ -65,8 +65,7 @@ impl Kernel {
             .unwrap_or(Self::portable())
     }
 
-    /// The kernel in plain Rust, which looks products up in a table. It runs on all machines and is
-    /// the second code path of [`Codec::verify`](crate::Codec::verify).
+    /// The kernel in plain Rust, which looks products up in a table. It runs on all machines.
     #[must_use]
     pub fn portable() -> Self {
         Self(Kind::Portable)

@@ -11,7 +11,7 @@
 //!                                          └─> ReadBody: checked bytes, or an aborted connection
 //! ```
 //!
-//! Writers and readers work inside a [session](session) and find the disks of a chunk with a cached [view](view). Each
+//! Writers and readers work inside a [session] and find the disks of a chunk with a cached [view]. Each
 //! holds a fixed number of stripes, whatever the length of the object.
 
 pub mod ack;

@@ -74,7 +74,7 @@ pub trait Source: Send {
     fn length(&self) -> u64;
 
     /// Returns whether a few more bytes may follow than [`Source::length`] says. Their number is not known before the
-    /// end of the body, so [`write`] keeps them in memory and stores them as a chunk of their own.
+    /// end of the body, so [`write()`] keeps them in memory and stores them as a chunk of their own.
     fn is_open_ended(&self) -> bool {
         false
     }
@@ -98,7 +98,7 @@ pub trait Source: Send {
     /// Adds the next bytes of the body to its checksums. Returns the CRC-64/NVME of the body up to their end.
     fn digest(&mut self, piece: &[u8]) -> u64;
 
-    /// Returns the hashes that [`write`] computes for the body, beside what [`Source::digest`] does. They are complete
+    /// Returns the hashes that [`write()`] computes for the body, beside what [`Source::digest`] does. They are complete
     /// when [`Source::finish`] is called.
     fn hashes(&mut self) -> Option<&mut BodyHashes> {
         None

@@ -1,4 +1,4 @@
-//! The rules for `x-amz-*` request headers, which are listed in one [table](self::table). A header
+//! The rules for `x-amz-*` request headers, which are listed in one [table]. A header
 //! is
 //!
 //! - parsed by the signature, the framing or an operation,

@@ -1,7 +1,7 @@
 //! Reading and writing of XML documents.
 //!
 //! [`read`] parses documents with serde and quick-xml, after it has checked the size, the encoding,
-//! the depth and the root element. [`write`] is a small writer that cannot produce an invalid
+//! the depth and the root element. [`write`](mod@write) is a small writer that cannot produce an invalid
 //! document, such as one with an unescaped carriage return, a control character or an unclosed
 //! element.
 

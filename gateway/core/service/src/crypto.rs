@@ -12,7 +12,7 @@
 //! again. With SSE-C, the key of the client encrypts the data key.
 //!
 //! SSE-S3 uses the key [`DEFAULT_KEY`], which is created when it is needed for the first time. KMS keys can also be in
-//! another service, a [`KeyService`].
+//! another service, a [`KeyService`](cairn_data::key_service::KeyService).
 
 mod administration;
 mod key_service;

@@ -31,7 +31,7 @@
 //!
 //! `cairn_jobs` uses the same methods for long-running work.
 //!
-//! All protocols share the error type [`S3Error`](cairn_objects::S3Error).
+//! All protocols share the error type [`S3Error`].
 
 pub mod access;
 pub mod access_logs;

@@ -1,6 +1,6 @@
 //! `POST /bucket` with a browser form.
 //!
-//! The input is a [`Form`](crate::form::Form), whose fields have the effect of the headers of a
+//! The input is a [`Form`], whose fields have the effect of the headers of a
 //! `PutObject`. The form also chooses the response:
 //!
 //! | field | response |
