@@ -7,7 +7,7 @@
 //!   names              BucketName, ObjectKey, CopySource
 //!   parts              the parts that complete a multipart upload
 //!   owner              Owner, the account that owns a bucket or an object
-//!   dates              Timestamp
+//!   dates, typed_time  Timestamp, and the spellings of a time on the command line
 //!   object_headers     the headers and metadata that are stored with an object
 //!   annotation         the names of annotations
 //!   tags, lock         the tags of an object, and what protects it from its deletion
@@ -39,6 +39,7 @@ pub mod secret;
 pub mod settings;
 pub mod storage_class;
 pub mod tags;
+pub mod typed_time;
 pub mod version;
 
 pub use annotation::AnnotationName;
