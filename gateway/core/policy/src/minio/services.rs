@@ -95,13 +95,13 @@ fn rests<'p>(pattern: &'p str, beginning: &str, any_case: bool) -> BTreeSet<&'p 
     for letter in beginning.chars() {
         let mut next = BTreeSet::new();
         for rest in rests {
-            let mut rest = rest;
-            // An asterisk stands for this letter and more, or for nothing.
-            while let Some(behind) = rest.strip_prefix('*') {
-                next.insert(rest);
-                rest = behind;
+            // An asterisk stands for this letter and more, or for nothing. Of several in a row only the last one is kept, so
+            // that the number of rests does not grow with the pattern.
+            let behind = rest.trim_start_matches('*');
+            if let Some(last) = (rest.len() - behind.len()).checked_sub(1) {
+                next.insert(rest.split_at(last).1);
             }
-            let mut letters = rest.chars();
+            let mut letters = behind.chars();
             let is_same = letters.next().is_some_and(|first| {
                 first == '?' || first == letter || any_case && first.eq_ignore_ascii_case(&letter)
             });
@@ -139,6 +139,15 @@ mod tests {
         assert_eq!(of_arn("arn:aws:s3:::a/b:c*"), ["a/b:c*"]);
         assert_eq!(of_arn("arn:aws:*"), ["*"]);
         assert!(of_arn("arn:aws:lambda:eu:1:function:a").is_empty());
+    }
+
+    #[test]
+    fn asterisks_in_a_row_count_as_one() {
+        let row = "*".repeat(40);
+        let pattern = format!("s{row}3{row}Object");
+        assert_eq!(behind(&pattern, ACTION).count(), 2);
+        assert!(behind(&row, ARN).eq(["*"]));
+        assert!(is_like(&pattern, "s3:GetObject") && !is_like(&pattern, "s3:GetObjects"));
     }
 
     #[test]
