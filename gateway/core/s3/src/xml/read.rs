@@ -3,7 +3,7 @@
 //! serde and quick-xml do not check the name of the root element and have no limits. A first pass
 //! over the events therefore checks that the document
 //!
-//! - is UTF-8,
+//! - is UTF-8 without NUL, which no response could repeat in a form that a parser reads,
 //! - has no document type, so that a client cannot define entities,
 //! - is not nested too deeply, and
 //! - has a single root element with the right name.
@@ -50,6 +50,9 @@ fn offset(position: u64) -> usize {
 }
 
 fn check(text: &str, root: &str) -> Result<(), Fault> {
+    if let Some(at) = memchr::memchr(0, text.as_bytes()) {
+        return Err(Fault::new(at, "the character NUL, which is not allowed"));
+    }
     let mut reader = Reader::from_str(text);
     let (mut depth, mut roots) = (0_usize, 0_usize);
     loop {

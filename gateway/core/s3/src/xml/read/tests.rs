@@ -45,6 +45,13 @@ fn namespaces_prefixes_and_order_do_not_matter() {
 }
 
 #[test]
+fn nul_is_refused_in_every_form() {
+    refused("<Root><Key>a\0</Key></Root>");
+    refused("<Root><Key><![CDATA[a\0]]></Key></Root>");
+    refused("<Root><Key>a&#0;</Key></Root>");
+}
+
+#[test]
 fn a_wrong_root_is_refused() {
     refused("<Wrong><Key>a</Key></Wrong>");
     refused("<root/>");
