@@ -43,7 +43,7 @@ impl Replica {
 
     fn read(&mut self, place: Place, len: u64) -> io::Result<Option<Bytes>> {
         match self.files.get(&place.file) {
-            Some((file, _)) => read_range(&mut self.window, file.as_ref(), place, len),
+            Some((file, file_len)) => read_range(&mut self.window, &**file, *file_len, place, len),
             None => Ok(None),
         }
     }
@@ -214,6 +214,10 @@ impl Copies {
             if let Some(group) = replica.intact(&self.seed, place, header)? {
                 return Ok(Some(group));
             }
+        }
+        let mut files = (self.replicas.iter()).filter_map(|replica| replica.files.get(&place.file));
+        if files.all(|(_, len)| place.offset + header.disk_len() > *len) {
+            return Ok(None);
         }
         let sectors = self.sectors(place, header)?;
         let combinations = sectors.iter().map(Vec::len).fold(1, usize::saturating_mul);

@@ -20,6 +20,9 @@ const POSITION_LEN: usize = 24;
 /// The bytes of an entry record besides the payload.
 pub(super) const ENTRY_OVERHEAD: usize = RECORD_HEAD + POSITION_LEN;
 
+/// The highest number of a lap or a group. No journal gets that far, and the numbers after it can still be computed.
+pub(super) const NUMBER_MAX: u64 = u64::MAX / 2;
+
 const MAGIC: u64 = u64::from_le_bytes(*b"CAIRNJL1");
 /// The flag of a seal.
 const FLAG_SEAL: u32 = 1;
@@ -181,7 +184,8 @@ impl GroupHeader {
         let payload_sum = rest.try_get_u64_le().ok()?;
         let log_end = rest.try_get_u64_le().ok()?.checked_sub(1);
         let last_turn = rest.try_get_u64_le().ok()?;
-        if flags & !(FLAG_SEAL | FLAG_FIRST) != 0 {
+        if flags & !(FLAG_SEAL | FLAG_FIRST) != 0 || lap.max(number).max(durable_upto) > NUMBER_MAX
+        {
             return None;
         }
         Some(Self {

@@ -5,7 +5,7 @@
 use bytes::{Buf, BufMut};
 use cairn_world::{Disk, Entropy};
 
-use super::format::Seed;
+use super::format::{NUMBER_MAX, Seed};
 use super::two_slot::TwoSlot;
 use super::{JournalError, JournalSettings};
 
@@ -175,5 +175,5 @@ fn decode(mut value: &[u8]) -> Option<(bool, Seed, u64)> {
     seed.node_id = value.try_get_u64_le().ok()?;
     value.try_copy_to_slice(&mut seed.salt).ok()?;
     let newest_lap = value.try_get_u64_le().ok()?;
-    value.is_empty().then_some((ready, seed, newest_lap))
+    (value.is_empty() && newest_lap <= NUMBER_MAX).then_some((ready, seed, newest_lap))
 }

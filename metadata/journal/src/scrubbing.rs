@@ -94,7 +94,7 @@ fn first_bad_group(
             file: number,
             offset,
         };
-        let mut read = |len| read_range(&mut window, file.as_ref(), place, len);
+        let mut read = |len| read_range(&mut window, file.as_ref(), segment.len, place, len);
         let block = read(BLOCK as u64)?.unwrap_or_default();
         let header = GroupHeader::decode(seed, place, &block);
         let Some(header) = header.filter(|header| header.lap == segment.lap) else {

@@ -121,14 +121,18 @@ impl Window {
     }
 }
 
-/// Reads `len` bytes of a segment. `None` if the disk has lost some of them.
+/// Reads `len` bytes of a segment of `file_len` bytes. `None` if the disk has lost some of them, or they are not within the
+/// segment.
 pub(super) fn read_range(
     window: &mut Window,
     file: &dyn DiskFile,
+    file_len: u64,
     place: Place,
     len: u64,
 ) -> io::Result<Option<Bytes>> {
-    let Ok(len) = usize::try_from(len) else {
+    // The length comes from a header, and must not decide how much memory is taken.
+    let is_within = place.offset + len <= file_len;
+    let Some(len) = usize::try_from(len).ok().filter(|_| is_within) else {
         return Ok(None);
     };
     let mut read = |ahead| readable(window.read(file, place, len, ahead));
@@ -185,7 +189,8 @@ impl<'a> Groups<'a> {
         let Some(segment) = self.segments.get(place.file) else {
             return Ok(None);
         };
-        let group = read_range(&mut self.window, &*segment.file, place, header.disk_len());
+        let (file, len) = (&*segment.file, header.disk_len());
+        let group = read_range(&mut self.window, file, segment.len, place, len);
         let group =
             group.map_err(|error| JournalError::failed(&self.segments.name(place.file), &error))?;
         Ok(group.and_then(|group| payload_in(self.seed, place, header, &group)))

@@ -45,7 +45,8 @@ fn header() -> impl Strategy<Value = GroupHeader> {
         any::<bool>(),
     )
         .prop_map(|(numbers, payload_len, seal, first)| {
-            let [lap, number, durable_upto, oldest_lap, payload_sum] = numbers;
+            let [.., payload_sum] = numbers;
+            let [lap, number, durable_upto, oldest_lap, _] = numbers.map(|any| any & NUMBER_MAX);
             GroupHeader {
                 lap,
                 number,
