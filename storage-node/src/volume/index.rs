@@ -167,7 +167,7 @@ impl Index {
         // A scan of the segments would find the dead records again.
         let dead = look.dead_of(incarnation)?;
         let released = live.iter().chain(&dead).filter(|entry| is_released(entry));
-        let sequence = released.map(|entry| entry.sequence + 1).max();
+        let sequence = released.map(|entry| entry.sequence.saturating_add(1)).max();
         // The record of a rebuild is among the dead ones until it is read back, and may become live at any moment.
         let covered = look
             .tombstone(incarnation, chunk)?

@@ -2,6 +2,8 @@
 //! killed.
 
 use super::rig::*;
+use crate::format::{SegmentHeader, Tombstone, tombstone};
+use crate::tuning::UNIT_U64;
 use crate::volume::{IndexEngine, OpenError};
 use cairn_store::{Batch, MemoryStore, OrderedStore, StoreError};
 use cairn_world::sim::{Fault, FaultOn, SimDisk};
@@ -434,5 +436,25 @@ fn an_index_that_cannot_be_opened_or_emptied_is_discarded_under_the_lock() {
             Ok(rig) => all_exact(&rig, &names),
             Err(error) => assert!(!can_discard && matches!(error, OpenError::Index(_))),
         }
+    }
+}
+
+#[test]
+fn the_highest_sequence_neither_overflows_nor_buries_new_shards() {
+    let (old, new) = (Name::new(1, SMALL), Name::new(2, SMALL));
+    for sequence in [u64::MAX - 1, u64::MAX] {
+        let rig = Rig::new(1).also_put(old);
+        let (file, offset, len) = rig.place(old);
+        let header = SegmentHeader::decode(&rig.sim.peek(&file, 0, UNIT_U64).unwrap()).unwrap();
+        let unit = (offset + len).div_ceil(UNIT_U64);
+        let deletion = Tombstone {
+            incarnation: new.incarnation(),
+            chunk: new.chunk(),
+            sequence,
+        };
+        let bytes = tombstone::encode(&[deletion], header.salt, unit as u32);
+        let poked = rig.sim.poke(&file, unit * UNIT_U64, bytes.as_slice());
+        poked.unwrap();
+        all_exact(&rig.lose_index().also_put(new).lose_index(), &[old, new]);
     }
 }

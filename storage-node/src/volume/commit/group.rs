@@ -368,7 +368,7 @@ fn sync_before_ack(volume: &Volume, segments: &BTreeSet<u64>) -> Result<(), Shar
 
 fn next(commit_state: &mut CommitState) -> u64 {
     let sequence = commit_state.next_sequence;
-    commit_state.next_sequence += 1;
+    commit_state.next_sequence = commit_state.next_sequence.saturating_add(1);
     sequence
 }
 

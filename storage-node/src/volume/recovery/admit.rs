@@ -94,12 +94,14 @@ fn take(
 ) -> Result<(), IndexProblem> {
     match item {
         Item::Record(entry) => {
-            found.next_sequence = found.next_sequence.max(entry.sequence + 1);
+            found.next_sequence = found.next_sequence.max(entry.sequence.saturating_add(1));
             take_record(edit, files, found, entry)
         }
         Item::Tombstones(_unit, tombstones) => {
             for tombstone in tombstones {
-                found.next_sequence = found.next_sequence.max(tombstone.sequence + 1);
+                found.next_sequence = found
+                    .next_sequence
+                    .max(tombstone.sequence.saturating_add(1));
                 edit.delete(tombstone, number)?;
             }
             Ok(())
