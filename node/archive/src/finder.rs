@@ -54,6 +54,10 @@ fn content(stored: StoredChunk, chunk: ChunkId, length: u64) -> Option<Bytes> {
         length,
         ends: &stored.frame_ends,
     };
+    // With a wrong length, only some of the frames would be returned.
+    if !frames.is_valid() {
+        return None;
+    }
     let pieces = decompress_range(frames, 0..length, &stored.bytes).ok()?;
     Some(pieces.concat().into())
 }

@@ -57,6 +57,20 @@ async fn a_lost_piece_or_list_costs_only_its_rows_and_is_never_silent() {
 }
 
 #[tokio::test]
+async fn a_wrong_length_never_returns_a_part_of_a_compressed_chunk() {
+    let frame = cairn_model::limits::COMPRESSION_FRAME_LEN;
+    let (rig, mut store) = (Rig::new().await, Store::default());
+    store.add_compressed(&vec![7; 2 * frame as usize]);
+    store.back_up(&rig.archive).await.unwrap();
+    let (finder, chunk) = (rig.archive.finder(), *store.chunks.keys().next().unwrap());
+    assert!(finder.read(chunk, 2 * frame).await.unwrap().is_ok());
+    for length in [0, 1, frame, 3 * frame] {
+        let read = finder.read(chunk, length).await.unwrap();
+        assert!(matches!(read, Err(Loss::Damaged { .. })), "{length}");
+    }
+}
+
+#[tokio::test]
 async fn a_reader_follows_a_prune_or_says_that_its_backup_is_gone() {
     let (rig, old, new) = (Rig::new().await, Store::of(1..40), Store::of([1, 11, 21]));
     let mut finders = Vec::new();
