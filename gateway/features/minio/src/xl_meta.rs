@@ -235,6 +235,10 @@ fn object(
     let mut headers = metadata(field(fields, "MetaUsr"))?;
     let etag = headers.remove("etag").ok_or(Refusal::Damaged)?;
     let etag = String::from_utf8(etag).map_err(|_| Refusal::Damaged)?;
+    // An import receives the ETag as a header.
+    if etag.contains(|letter: char| letter.is_ascii_control()) {
+        return Err(Refusal::Damaged);
+    }
     let stored = internal.get("x-minio-internal-crc");
     Ok(Object {
         length,
@@ -280,6 +284,10 @@ mod tests {
 
     /// Returns a file with an object of one byte that has this internal attribute.
     fn file(attribute: &str) -> Vec<u8> {
+        file_with_etag(attribute, "e")
+    }
+
+    fn file_with_etag(attribute: &str, etag: &str) -> Vec<u8> {
         let map = |fields: &[(&str, Value)]| {
             Value::Map(
                 fields
@@ -306,7 +314,7 @@ mod tests {
             ("PartSizes", Value::Array(vec![1.into()])),
             ("MTime", 5_000_000.into()),
             ("MetaSys", map(&[(attribute, "x".into())])),
-            ("MetaUsr", map(&[("etag", "e".into())])),
+            ("MetaUsr", map(&[("etag", etag.into())])),
         ]);
         let record = encode(&[map(&[("Type", 1.into()), ("V2Obj", object)])]);
         let list = encode(&[3.into(), 3.into(), 1.into(), Value::Nil, record.into()]);
@@ -327,6 +335,14 @@ mod tests {
             ),
         ] {
             assert_eq!(parse(&file(attribute)).map(|all| all.len()), expected);
+        }
+    }
+
+    #[test]
+    fn an_etag_that_no_header_can_hold_is_refused() {
+        for etag in ["a\nb", "\0", "a-\x7f"] {
+            let versions = parse(&file_with_etag("any", etag));
+            assert_eq!(versions.err(), Some(Refusal::Damaged), "{etag:?}");
         }
     }
 
