@@ -8,6 +8,7 @@
 //! cargo xtask clients --accept [--long]  runs them; writes compat-suite/results and the pages made from it
 //! cargo xtask code-size --accept         stores the size of the machine code that the last run has measured
 //! cargo xtask fields --accept            adds the new fields of the .proto files to their list
+//! cargo xtask fuzz ...                   fuzzes the parsers with coverage guidance, see `fuzz`
 //! cargo xtask guard PROGRAM ...          counts the instructions, system calls and allocations of some requests
 //! cargo xtask guard --accept [PROGRAM]   stores these counts of a release build as the new limits
 //! cargo xtask bench-counts PROGRAM ...   counts disk accesses and bytes between servers under load
@@ -34,6 +35,7 @@ mod cargo_metadata;
 mod check;
 mod console;
 mod cpu_time;
+mod fuzz;
 mod measured;
 mod package;
 mod repository;
@@ -45,7 +47,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard PROGRAM ... | guard --accept [PROGRAM] | bench-counts PROGRAM ... | bench-soak PROGRAM | bench-growth PROGRAM ... | bench-peers ... | bench-repair [CASE ...] | package [--binary FILE] | release [--tag NAME] [PROGRAM ...] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | fuzz [--seconds N] [SUBJECT ...] | guard PROGRAM ... | guard --accept [PROGRAM] | bench-counts PROGRAM ... | bench-soak PROGRAM | bench-growth PROGRAM ... | bench-peers ... | bench-repair [CASE ...] | package [--binary FILE] | release [--tag NAME] [PROGRAM ...] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -64,6 +66,7 @@ fn main() -> ExitCode {
         ["bench-repair", cases @ ..] => bench_repair(&repository, cases),
         ["code-size", "--accept"] => test::accept_code_size(&repository),
         ["fields", "--accept"] => succeeded(check::fields::accept(&repository)),
+        ["fuzz", words @ ..] => succeeded(fuzz::run(&repository, words)),
         ["guard", "--accept"] => succeeded(test::accept_guard(&repository, None)),
         ["guard", "--accept", program] => succeeded(test::accept_guard(&repository, Some(program))),
         ["guard", words @ ..] => succeeded(test::compare_guard(words)),
