@@ -7,11 +7,17 @@
 //! The repairs follow the specifications of the formats and share no code with the product's readers. The test of this
 //! crate fails if a seed is refused, so a change of a format cannot leave a subject stuck at a checksum.
 
+mod arguments;
 mod chunks;
 mod forms;
 mod input;
+mod patches;
+mod policies;
 mod request;
+mod rpc;
 mod signatures;
+mod tls_records;
+mod xml;
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
@@ -66,6 +72,11 @@ subjects! {
     signatures 128 * KIB, 128;
     chunks 128 * KIB, 16;
     forms MIB, 128;
+    xml 128 * KIB, 128;
+    policies 256 * KIB, 512;
+    arguments 4 * KIB, 16;
+    patches 2 * MIB, 16;
+    rpc 256 * KIB, 512;
 }
 
 impl Subject {

@@ -1,0 +1,111 @@
+//! Valid documents, which together have nearly every element that is read.
+
+/// Root elements and their contents.
+pub(super) const ALL: &[(&str, &str)] = &[
+    (
+        "AccessControlPolicy",
+        r#"<Owner><ID>a</ID><DisplayName>ann</DisplayName></Owner><AccessControlList><Grant><Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser"><ID>a</ID></Grantee><Permission>FULL_CONTROL</Permission></Grant><Grant><Grantee xsi:type="Group"><URI>http://acs.amazonaws.com/groups/global/AllUsers</URI></Grantee><Permission>READ</Permission></Grant></AccessControlList>"#,
+    ),
+    (
+        "BucketLoggingStatus",
+        r#"<LoggingEnabled><TargetBucket>logs</TargetBucket><TargetPrefix>a/</TargetPrefix><TargetGrants><Grant><Grantee xsi:type="CanonicalUser"><ID>a</ID></Grantee><Permission>READ</Permission></Grant></TargetGrants><TargetObjectKeyFormat><PartitionedPrefix><PartitionDateSource>EventTime</PartitionDateSource></PartitionedPrefix></TargetObjectKeyFormat></LoggingEnabled>"#,
+    ),
+    (
+        "CORSConfiguration",
+        "<CORSRule><ID>a</ID><AllowedOrigin>https://*.example.com</AllowedOrigin><AllowedMethod>GET</AllowedMethod><AllowedHeader>*</AllowedHeader><ExposeHeader>ETag</ExposeHeader><MaxAgeSeconds>30</MaxAgeSeconds></CORSRule>",
+    ),
+    (
+        "CompleteMultipartUpload",
+        "<Part><PartNumber>1</PartNumber><ETag>&quot;a&quot;</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part><Part><ETag>b</ETag><PartNumber>2</PartNumber></Part>",
+    ),
+    (
+        "CreateBucketConfiguration",
+        "<LocationConstraint>eu-west-1</LocationConstraint><Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags>",
+    ),
+    (
+        "DefaultStorageClassConfiguration",
+        "<DefaultStorageClass>STANDARD</DefaultStorageClass>",
+    ),
+    (
+        "Delete",
+        "<Quiet>true</Quiet><!-- b --><Object><Key><![CDATA[a]]>&#13;</Key><VersionId>null</VersionId><ETag>a</ETag><Size>1</Size><LastModifiedTime>Sun, 06 Nov 1994 08:49:37 GMT</LastModifiedTime></Object>",
+    ),
+    (
+        "InventoryConfiguration",
+        "<Id>daily</Id><IsEnabled>true</IsEnabled><Filter><Prefix>a/</Prefix></Filter><Destination><S3BucketDestination><Bucket>arn:aws:s3:::reports</Bucket><Format>CSV</Format><Prefix>b</Prefix><Encryption><SSE-S3/></Encryption></S3BucketDestination></Destination><Schedule><Frequency>Daily</Frequency></Schedule><IncludedObjectVersions>All</IncludedObjectVersions><OptionalFields><Field>Size</Field></OptionalFields>",
+    ),
+    ("LegalHold", "<Status>ON</Status>"),
+    (
+        "LifecycleConfiguration",
+        "<Rule><ID>a&#9;&amp;</ID><Status>Enabled</Status><Filter><And><Prefix>a/</Prefix><Tag><Key>a</Key><Value>b</Value></Tag><ObjectSizeGreaterThan>1</ObjectSizeGreaterThan><ObjectSizeLessThan>9</ObjectSizeLessThan></And></Filter><Expiration><Days>90</Days></Expiration><Transition><Days>30</Days><StorageClass>GLACIER</StorageClass></Transition><NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays><NewerNoncurrentVersions>2</NewerNoncurrentVersions></NoncurrentVersionExpiration></Rule>",
+    ),
+    (
+        "LifecycleConfiguration",
+        "<Rule><ID>a</ID><Prefix>a</Prefix><Status>Disabled</Status><Expiration><Date>2030-01-01T00:00:00Z</Date></Expiration><AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload></Rule><Rule><ID>b</ID><Prefix>b</Prefix><Status>Enabled</Status><Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration><NoncurrentVersionTransition><NoncurrentDays>30</NoncurrentDays><StorageClass>GLACIER</StorageClass></NoncurrentVersionTransition></Rule>",
+    ),
+    (
+        "ListBucketResult",
+        "<IsTruncated>true</IsTruncated><EncodingType>url</EncodingType><NextContinuationToken>a</NextContinuationToken><Contents><Key>a%20b</Key><LastModified>2026-03-01T12:00:00.000Z</LastModified><ETag>&quot;a&quot;</ETag><Size>1</Size></Contents><CommonPrefixes><Prefix>b/</Prefix></CommonPrefixes>",
+    ),
+    (
+        "ListVersionsResult",
+        "<IsTruncated>true</IsTruncated><NextKeyMarker>a</NextKeyMarker><NextVersionIdMarker>1</NextVersionIdMarker><DeleteMarker><Key>a</Key><VersionId>2</VersionId><LastModified>2026-03-01T12:00:01Z</LastModified></DeleteMarker><Version><Key>a</Key><VersionId>1</VersionId><LastModified>2026-03-01T12:00:00Z</LastModified><ETag>a</ETag><Size>1</Size></Version>",
+    ),
+    (
+        "NotificationConfiguration",
+        "<QueueConfiguration><Id>a</Id><Queue>arn:minio:sqs::1:webhook</Queue><Event>s3:ObjectCreated:*</Event><Filter><S3Key><FilterRule><Name>prefix</Name><Value>a+b/</Value></FilterRule><FilterRule><Name>suffix</Name><Value>.jpg</Value></FilterRule></S3Key></Filter></QueueConfiguration><TopicConfiguration><Id>b</Id><Topic>arn:aws:sns:us-east-1:111122223333:b</Topic><Event>s3:ObjectRemoved:Delete</Event></TopicConfiguration>",
+    ),
+    (
+        "ObjectEncryption",
+        "<SSE-KMS><KMSKeyArn>arn:aws:kms:us-east-1:000000000002:key/vault/photos</KMSKeyArn><BucketKeyEnabled>true</BucketKeyEnabled></SSE-KMS>",
+    ),
+    (
+        "ObjectLockConfiguration",
+        "<ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule>",
+    ),
+    (
+        "OwnershipControls",
+        "<Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule>",
+    ),
+    (
+        "PublicAccessBlockConfiguration",
+        "<BlockPublicAcls>true</BlockPublicAcls><IgnorePublicAcls>false</IgnorePublicAcls><BlockPublicPolicy>true</BlockPublicPolicy><RestrictPublicBuckets>true</RestrictPublicBuckets>",
+    ),
+    (
+        "ReplicationConfiguration",
+        "<Role>arn:aws:iam::111122223333:role/a</Role><Rule><ID>a</ID><Priority>1</Priority><Status>Enabled</Status><Filter><And><Prefix>a</Prefix><Tag><Key>a</Key><Value>b</Value></Tag></And></Filter><DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication><SourceSelectionCriteria><ReplicaModifications><Status>Enabled</Status></ReplicaModifications></SourceSelectionCriteria><Destination><Bucket>arn:aws:s3:::copy</Bucket><StorageClass>STANDARD</StorageClass><Metrics><Status>Enabled</Status><EventThreshold><Minutes>15</Minutes></EventThreshold></Metrics><ReplicationTime><Status>Enabled</Status><Time><Minutes>15</Minutes></Time></ReplicationTime></Destination></Rule>",
+    ),
+    ("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>"),
+    (
+        "RestoreRequest",
+        "<Days>1</Days><GlacierJobParameters><Tier>Bulk</Tier></GlacierJobParameters>",
+    ),
+    (
+        "Retention",
+        "<Mode>COMPLIANCE</Mode><RetainUntilDate>2030-01-01T00:00:00.123Z</RetainUntilDate>",
+    ),
+    (
+        "ServerSideEncryptionConfiguration",
+        "<Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>photos</KMSMasterKeyID></ApplyServerSideEncryptionByDefault><BucketKeyEnabled>true</BucketKeyEnabled><BlockedEncryptionTypes><EncryptionType>SSE-C</EncryptionType></BlockedEncryptionTypes></Rule>",
+    ),
+    (
+        "TagResourceRequest",
+        "<Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags>",
+    ),
+    (
+        "Tagging",
+        "<TagSet><Tag><Key>b</Key><Value> &#xe4; </Value></Tag><Tag><Key>a</Key><Value/></Tag></TagSet>",
+    ),
+    (
+        "VersioningConfiguration",
+        "<Status>Enabled</Status><MfaDelete>Disabled</MfaDelete>",
+    ),
+    (
+        "WebsiteConfiguration",
+        "<IndexDocument><Suffix>index.html</Suffix></IndexDocument><ErrorDocument><Key>error.html</Key></ErrorDocument><RoutingRules><RoutingRule><Condition><KeyPrefixEquals>a/</KeyPrefixEquals><HttpErrorCodeReturnedEquals>404</HttpErrorCodeReturnedEquals></Condition><Redirect><HostName>example.com</HostName><Protocol>https</Protocol><HttpRedirectCode>302</HttpRedirectCode><ReplaceKeyPrefixWith>b/</ReplaceKeyPrefixWith></Redirect></RoutingRule></RoutingRules>",
+    ),
+    (
+        "WebsiteConfiguration",
+        "<RedirectAllRequestsTo><HostName>example.com</HostName></RedirectAllRequestsTo>",
+    ),
+];
