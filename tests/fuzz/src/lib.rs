@@ -11,10 +11,12 @@ mod arguments;
 mod chunks;
 mod forms;
 mod input;
+mod journal;
 mod patches;
 mod policies;
 mod request;
 mod rpc;
+mod segments;
 mod signatures;
 mod tls_records;
 mod xml;
@@ -77,6 +79,8 @@ subjects! {
     arguments 4 * KIB, 16;
     patches 2 * MIB, 16;
     rpc 256 * KIB, 512;
+    journal 8 * MIB, 64;
+    segments 8 * MIB, 64;
 }
 
 impl Subject {
