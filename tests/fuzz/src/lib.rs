@@ -8,10 +8,13 @@
 //! crate fails if a seed is refused, so a change of a format cannot leave a subject stuck at a checksum.
 
 mod arguments;
+mod backups;
 mod chunks;
 mod forms;
 mod input;
 mod journal;
+mod metadata_backups;
+mod minio;
 mod patches;
 mod policies;
 mod request;
@@ -20,6 +23,10 @@ mod segments;
 mod signatures;
 mod tls_records;
 mod xml;
+
+use std::sync::LazyLock;
+
+use tokio::runtime::{Builder, Runtime};
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
@@ -81,6 +88,8 @@ subjects! {
     rpc 256 * KIB, 512;
     journal 8 * MIB, 64;
     segments 8 * MIB, 64;
+    backups 40 * MIB, 256;
+    minio MIB, 256;
 }
 
 impl Subject {
@@ -100,6 +109,15 @@ impl Subject {
         );
         verdict
     }
+}
+
+/// Runs the calls of a subject that reads real files.
+fn block_on<T>(calls: impl Future<Output = T>) -> T {
+    static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+        let mut builder = Builder::new_current_thread();
+        builder.enable_time().build().expect("a runtime")
+    });
+    RUNTIME.block_on(calls)
 }
 
 #[cfg(test)]
