@@ -153,3 +153,22 @@ pub(crate) fn remove_store(path: &Path) -> Result<(), StoreError> {
         _ => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_stores_of_a_copy_are_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join(METADATA);
+        let kept = ["gen-1.saved", "gen-x", "journal", "snapshots"];
+        for name in kept.into_iter().chain(["gen-1", "gen-12"]) {
+            std::fs::create_dir_all(folder.join(name).join("tables")).unwrap();
+        }
+        remove_stores(dir.path());
+        let mut left: Vec<String> = names_in(&folder).collect();
+        left.sort();
+        assert_eq!(left, kept);
+    }
+}

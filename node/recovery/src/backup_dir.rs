@@ -397,3 +397,26 @@ impl CheckpointParts {
         Ok(None)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::empty_backup;
+
+    #[test]
+    fn a_full_backup_is_replaced_only_by_a_complete_one_of_the_same_store() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut backups = BackupDir::open(dir.path()).unwrap();
+        let mut receive =
+            |file: &[u8]| backups.copy_rows(&|_| Ok(Box::new(io::Cursor::new(file.to_vec()))));
+        let first = empty_backup([1; 16]);
+        receive(&first).unwrap();
+        let count = || fs::read_dir(dir.path()).unwrap().count();
+        let files = count();
+        for refused in [&first[..first.len() - 1], &empty_backup([2; 16])] {
+            assert!(receive(refused).is_err());
+            assert_eq!(fs::read(newest_state(dir.path())).unwrap(), first);
+            assert_eq!(count(), files);
+        }
+    }
+}

@@ -5,4 +5,6 @@ pub mod backup;
 pub mod backup_dir;
 pub mod backup_file;
 pub mod export;
+#[cfg(test)]
+mod fixture;
 pub mod restore;

@@ -448,6 +448,7 @@ mod tests {
     use cairn_rpc::quic::{ClusterId, NodeKey, Roles};
 
     use super::*;
+    use crate::fixture::empty_backup;
 
     fn refused(dir: &Path) -> String {
         let restored = restore_cluster(dir, 0, None, Clock::MustBeRight);
@@ -556,6 +557,27 @@ mod tests {
             let refused = from_backup(&dirs[0], &backup, 0, None, Clock::MustBeRight).unwrap_err();
             assert!(refused.to_string().contains(why), "{refused}");
             assert!(dirs[0].join(METADATA).exists() && !dirs[0].join(PUT_ASIDE).exists());
+        }
+    }
+
+    #[test]
+    fn a_restore_that_fails_leaves_the_directory_as_it_was() {
+        let home = tempfile::tempdir().unwrap();
+        let (dir, backup) = (home.path().join("data"), home.path().join("backup"));
+        Directories::of_member(std::slice::from_ref(&dir), [1; 16], NodeId(7)).unwrap();
+        let precious = dir.join(METADATA).join("precious");
+        files::create_dir(&dir.join(METADATA)).unwrap();
+        std::fs::write(&precious, "rows").unwrap();
+        let whole = empty_backup([1; 16]);
+        for (file, why) in [
+            (&whole[..whole.len() - 1], "incomplete"),
+            (&empty_backup([2; 16]), "belongs to"),
+        ] {
+            std::fs::write(&backup, file).unwrap();
+            let error = from_backup(&dir, &backup, 0, None, Clock::MustBeRight).unwrap_err();
+            assert!(error.to_string().contains(why), "{error}");
+            assert_eq!(std::fs::read(&precious).unwrap(), b"rows");
+            assert!(!dir.join(UNPACKED).exists() && !dir.join(PUT_ASIDE).exists());
         }
     }
 }

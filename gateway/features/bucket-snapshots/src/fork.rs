@@ -90,3 +90,33 @@ impl BucketSnapshots<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use cairn_service_testing::TestGateway;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failed_fork_deletes_only_the_bucket_that_it_has_created() {
+        let gateway = TestGateway::new();
+        for bucket in ["photos", "taken"] {
+            gateway.create_versioned_bucket(bucket).await;
+        }
+        let root = gateway.root().await;
+        let snapshots = BucketSnapshots::open(&gateway.service, &root, "photos", None)
+            .await
+            .unwrap();
+        snapshots.create("monday").await.unwrap();
+        for (to, code, exists) in [
+            ("new", Code::SlowDown, false),
+            ("taken", Code::BucketAlreadyExists, true),
+        ] {
+            let to = BucketName::parse(to).unwrap();
+            let refused = async { Err::<(), _>(S3Error::new(Code::SlowDown)) };
+            let error = snapshots.fork("monday", &to, refused).await.unwrap_err();
+            assert_eq!(error.code(), code);
+            assert_eq!(gateway.service.bucket(&to).await.unwrap().is_some(), exists);
+        }
+    }
+}

@@ -100,3 +100,18 @@ impl KeySource {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_variables_of_minio_set_the_keys_of_root_only_until_something_else_does() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(FILE), "").unwrap();
+        for source in [KeySource::Minio, KeySource::Other] {
+            source.keep(dir.path());
+            assert_eq!(KeySource::of_directory(dir.path()), source);
+        }
+    }
+}

@@ -385,3 +385,32 @@ fn end_of_log(
         Err(error) => Err(error.to_string()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use cairn_keys::MasterKey;
+
+    use super::*;
+
+    #[test]
+    fn a_former_metadata_dir_keeps_foreign_files_and_the_last_copy_of_the_master_key() {
+        let key = |byte| MasterKey::from_bytes(&[byte; 32]).unwrap();
+        for (in_data_dir, stays) in [(None, true), (Some(key(2)), true), (Some(key(1)), false)] {
+            let [former, data] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+            let (former, data) = (former.path(), data.path());
+            std::fs::create_dir_all(former.join(METADATA).join("journal")).unwrap();
+            for name in [credentials::FILE, "notes.txt"] {
+                std::fs::write(former.join(name), "text").unwrap();
+            }
+            master_key::write(former, &key(1)).unwrap();
+            if let Some(key) = &in_data_dir {
+                master_key::write(data, key).unwrap();
+            }
+            clear(former, &[data.to_path_buf()]);
+            assert_eq!(master_key::read(former).unwrap(), stays.then(|| key(1)));
+            assert_eq!(master_key::read(data).unwrap(), in_data_dir);
+            assert!(!former.join(METADATA).exists() && !former.join(credentials::FILE).exists());
+            assert!(former.join("notes.txt").exists());
+        }
+    }
+}

@@ -726,4 +726,46 @@ mod tests {
             assert_eq!(advertised, (name == NODE).then_some("there:9100"));
         }
     }
+
+    #[test]
+    fn a_spare_copy_of_the_identity_is_removed_only_beside_enough_others() {
+        let home = tempfile::tempdir().unwrap();
+        let dirs = ["a", "b", "c", "d"].map(|name| home.path().join(name));
+        let (key, ca) = (NodeKey::draw(&OsEntropy).unwrap(), authority());
+        let mut node_dir = NodeDir::create(
+            &dirs[3],
+            profile(&Role::ALL),
+            State::Founding,
+            &key,
+            Some(&ca),
+        )
+        .unwrap();
+        let addresses = NodeAddresses {
+            advertised: "here:9100".to_owned(),
+            listen: "127.0.0.1:9100".parse().unwrap(),
+        };
+        let has_key = |dir: &PathBuf| {
+            let found = NodeDir::open(dir).ok().flatten();
+            found.is_some_and(|found| found.key().unwrap().public() == key.public())
+        };
+        // No folder can be created below a file.
+        std::fs::write(&dirs[0], "").unwrap();
+        node_dir.spread(&dirs, &addresses);
+        assert_eq!(dirs.each_ref().map(has_key), [false, true, true, true]);
+        std::fs::remove_file(&dirs[0]).unwrap();
+        node_dir.spread(&dirs, &addresses);
+        assert_eq!(dirs.each_ref().map(has_key), [true, true, true, false]);
+    }
+
+    #[test]
+    fn a_discarded_request_for_admission_leaves_room_for_a_new_identity() {
+        let dir = tempfile::tempdir().unwrap();
+        let create = || {
+            let key = NodeKey::draw(&OsEntropy).unwrap();
+            NodeDir::create(dir.path(), profile(&Role::ALL), State::Asking, &key, None).unwrap()
+        };
+        create().discard().unwrap();
+        assert!(NodeDir::open(dir.path()).unwrap().is_none());
+        assert_eq!(create().state(), State::Asking);
+    }
 }
