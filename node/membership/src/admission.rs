@@ -182,7 +182,13 @@ impl Admission for VoterAdmission {
 
 #[cfg(test)]
 mod tests {
+    use cairn_fakes::FakeMetadata;
+    use cairn_model::Coding;
+    use cairn_rpc::quic::{ClusterId, NodeKey};
+    use cairn_world::real::OsEntropy;
+
     use super::*;
+    use crate::tokens::put_token;
 
     #[test]
     fn only_passing_refusals_are_tried_again() {
@@ -217,5 +223,44 @@ mod tests {
                     .later
             );
         }
+    }
+
+    #[tokio::test]
+    async fn only_the_secret_of_a_former_voter_returns_its_vote() {
+        let metadata = FakeMetadata::new(Coding::new(1, 0).unwrap(), 1);
+        let authority =
+            || ClusterCa::new(ClusterId([1; 16]), NodeKey::draw(&OsEntropy).unwrap()).unwrap();
+        let (ours, other) = (authority(), authority());
+        let (storage, voter) = (
+            Roles::of(&[Role::StorageNode]),
+            Roles::of(&[Role::StorageNode, Role::MetadataVoter]),
+        );
+        let node = |id: u8, roles: Roles| Node {
+            node: id.into(),
+            address: format!("n{id}:9100"),
+            public_key: vec![id; 32].into(),
+            roles: roles.bits(),
+            ..Node::default()
+        };
+        let is_admitted = async |node: Node, secret: &[u8; 32]| {
+            returning::grant_token(&metadata, &ours, &node, secret)
+                .await
+                .unwrap();
+            VoterAdmission::register(&metadata, secret, node)
+                .await
+                .is_ok()
+        };
+        let token = [7; 32];
+        put_token(&metadata, &token, storage, 60_000).await.unwrap();
+        assert!(!is_admitted(node(7, voter), &token).await);
+        assert!(is_admitted(node(7, storage), &token).await);
+
+        let secret = |authority, id| returning::secret(authority, id).unwrap();
+        assert!(!is_admitted(node(7, voter), &token).await);
+        assert!(!is_admitted(node(7, voter), &secret(&other, 7)).await);
+        assert!(!is_admitted(node(7, voter), &secret(&ours, 8)).await);
+        // The secret is no join token for a node that is not a member.
+        assert!(!is_admitted(node(8, voter), &secret(&ours, 8)).await);
+        assert!(is_admitted(node(7, voter), &secret(&ours, 7)).await);
     }
 }

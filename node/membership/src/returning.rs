@@ -40,7 +40,7 @@ const ASK_EVERY: Duration = Duration::from_secs(2);
 const TOKEN_MS: u64 = 60_000;
 
 /// The secret with which a former voter asks for its role. Only voters and former voters have the key that it takes.
-fn secret(authority: &ClusterCa, node: u64) -> Result<Zeroizing<[u8; 32]>, Fatal> {
+pub(super) fn secret(authority: &ClusterCa, node: u64) -> Result<Zeroizing<[u8; 32]>, Fatal> {
     let message = [&b"cairn returning voter"[..], &node.to_be_bytes()].concat();
     let signed = authority.key().sign(&message);
     let signed = signed.map_err(|error| Fatal::new("authority", error))?;

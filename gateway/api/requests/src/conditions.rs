@@ -130,3 +130,48 @@ impl HttpConditions {
         Some(age.to_string().into())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use cairn_service_testing::TestGateway;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_policy_can_tell_forms_urls_and_versions_of_signatures_apart() {
+        let service = TestGateway::new().service;
+        let date = Some(("x-amz-date", "20300101T000000Z"));
+        for (op, target, header, expected) in [
+            (Op::PostObject, "/a", date, "POST AWS4-HMAC-SHA256 -"),
+            (Op::PostObject, "/a", None, "POST AWS -"),
+            (
+                Op::PutObject,
+                "/a/b?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Signature=0",
+                None,
+                "REST-QUERY-STRING AWS4-HMAC-SHA256 UNSIGNED-PAYLOAD",
+            ),
+            (
+                Op::PutObject,
+                "/a/b?AWSAccessKeyId=a&Signature=0",
+                None,
+                "REST-QUERY-STRING AWS UNSIGNED-PAYLOAD",
+            ),
+            (Op::PutObject, "/a/b", None, "- - -"),
+        ] {
+            let mut headers = http::HeaderMap::new();
+            for (name, value) in header.into_iter().chain([("host", "localhost")]) {
+                headers.insert(name, value.parse().unwrap());
+            }
+            let head = Head::new(http::Method::PUT, &target.parse().unwrap(), headers).unwrap();
+            let conditions =
+                HttpConditions::new(&service, Arc::new(head), Client::default(), Some(op));
+            let keys = [
+                Plain::S3AuthType,
+                Plain::S3SignatureVersion,
+                Plain::S3ContentSha256,
+            ];
+            let values = keys.map(|key| conditions.plain(key).unwrap_or("-".into()));
+            assert_eq!(values.join(" "), expected, "{target}");
+        }
+    }
+}

@@ -152,6 +152,7 @@ pub(crate) fn exempt(principals: &[Principal], caller: &Caller<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::caller::Member;
 
     #[test]
     fn principals_are_numbers_and_arns_of_identities() {
@@ -187,6 +188,35 @@ mod tests {
             "arn:other:iam::111122223333:root",
         ] {
             assert!(Principal::parse("AWS", text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_federated_user_is_reached_by_its_session_and_by_the_user_that_started_it() {
+        const USER: &str = "arn:aws:iam::111122223333:user/ann";
+        const SESSION: &str = "arn:aws:sts::111122223333:federated-user/guest";
+        let federated = |user| Identity::FederatedUser {
+            user,
+            session: SESSION,
+        };
+        for (named, identity, expected) in [
+            (SESSION, federated(Some(USER)), Reach::Caller),
+            (USER, federated(Some(USER)), Reach::Origin),
+            (USER, federated(None), Reach::Nobody),
+            (
+                "arn:aws:iam::111122223333:user/bob",
+                federated(Some(USER)),
+                Reach::Nobody,
+            ),
+            (USER, Identity::Root, Reach::Nobody),
+        ] {
+            let caller = Caller::Member(Member {
+                account: Account::parse("111122223333").unwrap(),
+                canonical_id: "ann",
+                identity,
+            });
+            let principal = Principal::parse("AWS", named).unwrap();
+            assert_eq!(principal.reach(&caller), expected, "{named} {identity:?}");
         }
     }
 }

@@ -144,3 +144,67 @@ async fn adding_a_user_again_activates_a_leaked_key_only_with_another_secret() {
     assert_eq!(add("anna-secret").await, 400);
     assert_eq!(add("another-secret").await, 200);
 }
+
+#[tokio::test]
+async fn a_group_and_a_policy_are_removed_only_when_nobody_depends_on_them() {
+    let site = Site::new(1, 0);
+    let status = async |method, operation: &str, body: String| {
+        call(&site, "root", method, operation, body)
+            .await
+            .status
+            .as_u16()
+    };
+    let user = r#"{"secretKey":"annas-secret","status":"enabled"}"#;
+    send(&site, "root", Method::PUT, "add-user?accessKey=anna", user).await;
+    let members = async |members: &[&str], is_remove: bool| {
+        let change = json!({"group": "staff", "members": members, "isRemove": is_remove});
+        status(Method::PUT, "update-group-members", change.to_string()).await
+    };
+    assert_eq!(members(&["anna"], false).await, 200);
+    // A policy has at most five versions, so the later ones replace the oldest.
+    for folder in 0..7 {
+        let statement = json!({"Effect": "Allow", "Action": "s3:GetObject", "Resource": format!("arn:aws:s3:::bucket/{folder}/*")});
+        let policy = json!({"Version": "2012-10-17", "Statement": [statement]});
+        assert_eq!(
+            status(
+                Method::PUT,
+                "add-canned-policy?name=read",
+                policy.to_string()
+            )
+            .await,
+            200
+        );
+    }
+    let shown = async || {
+        call(
+            &site,
+            "root",
+            Method::GET,
+            "info-canned-policy?name=read",
+            "",
+        )
+        .await
+    };
+    let attach = "set-user-or-group-policy?policyName=read&userOrGroup=staff&isGroup=true";
+    assert_eq!(status(Method::PUT, attach, String::new()).await, 200);
+
+    let remove_policy = async || {
+        status(
+            Method::DELETE,
+            "remove-canned-policy?name=read",
+            String::new(),
+        )
+        .await
+    };
+    assert!(matches!(remove_policy().await, 400..500));
+    assert!(shown().await.text().contains("bucket/6/*"));
+    assert_eq!(members(&[], true).await, 400);
+    assert_eq!(members(&["anna"], true).await, 200);
+    assert_eq!(members(&[], true).await, 200);
+    assert_eq!(
+        call(&site, "root", Method::GET, "groups", "").await.text(),
+        "[]"
+    );
+    assert_eq!(remove_policy().await, 200);
+    assert_eq!(shown().await.status, 404);
+}

@@ -88,3 +88,49 @@ impl CallConditions {
         values.nth(index).map(|(_, value)| value.as_str())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trust_policy_sees_the_call_and_only_the_claims_of_its_provider() {
+        let tag = |key: &str, is_transitive| Tag {
+            key: key.to_owned(),
+            value: "blue".to_owned(),
+            is_transitive,
+        };
+        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+        let claims = vec![
+            pair("sub", "ann"),
+            pair("SUB", "admin"),
+            pair("Aud", "console"),
+        ];
+        let call = CallConditions {
+            request: Arc::new(cairn_policy::Unknown),
+            session: "nightly".to_owned(),
+            external_id: None,
+            source_identity: String::new(),
+            tags: vec![tag("team", false), tag("project", true)],
+            role_tags: vec![pair("Stage", "test")],
+            claims: Some(("id.example.com".to_owned(), claims)),
+        };
+        for (name, expected) in [
+            ("sts:RoleSessionName", &["nightly"][..]),
+            ("sts:SourceIdentity", &[]),
+            ("sts:ExternalId", &[]),
+            ("aws:TagKeys", &["team", "project"]),
+            ("sts:TransitiveTagKeys", &["project"]),
+            ("aws:RequestTag/Team", &["blue"]),
+            ("aws:ResourceTag/stage", &["test"]),
+            ("aws:ResourceTag/team", &[]),
+            ("id.example.com:sub", &["ann"]),
+            ("id.example.com:aud", &["console"]),
+            ("other.example.com:sub", &[]),
+        ] {
+            let key = Key::parse(name).unwrap();
+            let values: Vec<_> = (0..).map_while(|index| call.value(&key, index)).collect();
+            assert_eq!(values, expected, "{name}");
+        }
+    }
+}

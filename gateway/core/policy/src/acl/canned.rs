@@ -170,4 +170,18 @@ mod tests {
         assert_eq!(others(&own), []);
         assert_eq!(CannedAcl::parse("aws-exec-read"), None);
     }
+
+    #[test]
+    fn a_list_has_a_name_only_with_exactly_the_grants_of_that_name() {
+        let mut list = CannedAcl::PublicRead.for_object("a", "b").unwrap();
+        assert_eq!(CannedAcl::name_of(&list, "b"), Some("public-read"));
+        list.grants.push(Grant {
+            grantee: Grantee::Account("c".to_owned()),
+            permission: Permission::WriteAcp,
+        });
+        assert_eq!(CannedAcl::name_of(&list, "b"), None);
+        let list = CannedAcl::BucketOwnerRead.for_object("a", "b").unwrap();
+        assert_eq!(CannedAcl::name_of(&list, "b"), Some("bucket-owner-read"));
+        assert_eq!(CannedAcl::name_of(&list, "c"), None);
+    }
 }

@@ -169,3 +169,33 @@ fn of_owner(
         is_current: true,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_can_tell_the_account_of_the_source_from_that_of_the_target() {
+        let circumstances = Circumstances {
+            writer: Writer::AccessLogs,
+            source: "arn:aws:s3:::photos".to_owned(),
+            source_account: Account::parse("000000000002").unwrap(),
+            owner: Account::parse("000000000003").unwrap(),
+            now: Timestamp::from_millis(1_893_456_005_000),
+        };
+        for (name, expected) in [
+            ("aws:SourceAccount", Some("000000000002")),
+            ("aws:ResourceAccount", Some("000000000003")),
+            ("aws:PrincipalServiceName", Some("logging.s3.amazonaws.com")),
+            ("aws:PrincipalIsAWSService", Some("true")),
+            ("aws:SecureTransport", Some("true")),
+            ("aws:EpochTime", Some("1893456005")),
+            ("aws:SourceIp", None),
+            ("aws:PrincipalTag/team", None),
+        ] {
+            let key = Key::parse(name).unwrap();
+            assert_eq!(circumstances.value(&key, 0).as_deref(), expected, "{name}");
+            assert_eq!(circumstances.value(&key, 1), None, "{name}");
+        }
+    }
+}

@@ -685,3 +685,32 @@ fn the_aws_example_get_object_verifies() {
             .is_ok()
     );
 }
+
+#[test]
+fn a_request_without_a_signature_cannot_announce_signed_chunks() {
+    let payload = |headers: &[(&str, &str)]| {
+        let anonymous = Authenticated::anonymous(&testing::head("PUT", "/bucket/key", headers));
+        anonymous
+            .map(|caller| caller.payload().clone())
+            .map_err(|error| error.code())
+    };
+    let announced = |value| payload(&[("x-amz-content-sha256", value)]);
+    for signed in [
+        "STREAMING-AWS4-HMAC-SHA256-PAYLOAD",
+        "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER",
+    ] {
+        assert_eq!(announced(signed).unwrap_err(), Code::AccessDenied);
+    }
+    assert_eq!(announced("a hash").unwrap_err(), Code::InvalidArgument);
+    assert!(matches!(
+        announced("UNSIGNED-PAYLOAD"),
+        Ok(PayloadSigning::Unsigned)
+    ));
+    assert!(matches!(
+        payload(&[
+            ("x-amz-trailer", "x-amz-checksum-crc32"),
+            ("content-length", "50")
+        ]),
+        Ok(PayloadSigning::UnsignedTrailer)
+    ));
+}

@@ -1,10 +1,10 @@
 use cairn_objects::ObjectLock;
 use cairn_objects::lock::RetentionMode;
 use cairn_objects::settings::Tag;
-use cairn_policy::Unknown;
+use cairn_policy::{RequestedGrant, Unknown};
 
 use super::*;
-use crate::access::{ListParameters, Listed};
+use crate::access::{Directives, ListParameters, Listed};
 use crate::fixture::key;
 
 const NOW_MS: u64 = 1_893_456_005_000;
@@ -125,4 +125,123 @@ fn a_source_and_a_list_are_named_as_in_headers() {
     let source = values(write, "s3:x-amz-copy-source");
     assert_eq!(source, ["photos/a b", "/photos/a b"]);
     assert_eq!(values(write, "s3:x-amz-acl"), ["private"]);
+}
+
+#[test]
+fn a_write_has_the_values_of_the_headers_that_it_names() {
+    let (key, etags) = (key("key"), EtagMatch::OneOf(vec!["a".into(), "b".into()]));
+    let write = Intent::Write(Writing {
+        if_match: Some(&etags),
+        directives: Directives {
+            replaces_metadata: Some(true),
+            copies_annotations: Some(false),
+        },
+        encryption: Encrypted::Customer,
+        storage_class: Some("GLACIER"),
+        redirect: Some("/new"),
+        ..Writing::new(&key)
+    });
+    for (name, expected) in [
+        ("s3:if-match", &["a, b", r#""a", "b""#][..]),
+        ("s3:x-amz-metadata-directive", &["REPLACE"]),
+        ("s3:x-amz-object-annotation-directive", &["EXCLUDE"]),
+        (
+            "s3:x-amz-server-side-encryption-customer-algorithm",
+            &["AES256"],
+        ),
+        ("s3:x-amz-storage-class", &["GLACIER"]),
+        ("s3:x-amz-website-redirect-location", &["/new"]),
+    ] {
+        assert_eq!(values(write, name), expected, "{name}");
+        assert!(
+            values(Intent::Write(Writing::new(&key)), name).is_empty(),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn deletions_and_annotations_have_their_own_preconditions() {
+    let (key, any) = (key("key"), EtagMatch::Any);
+    let delete = Intent::Delete {
+        key: &key,
+        version_id: Some("null"),
+        if_match: Some(&any),
+    };
+    let annotate = Intent::Change {
+        key: &key,
+        version: Version::Newest,
+        change: Change::DeleteAnnotation(Some(&any)),
+        object: Existing::Unknown,
+    };
+    assert_eq!(values(delete, "s3:VersionId"), ["null"]);
+    assert_eq!(values(delete, "s3:if-match"), ["*"]);
+    assert_eq!(values(annotate, "s3:x-amz-object-if-match"), ["*"]);
+    assert!(values(delete, "s3:x-amz-object-if-match").is_empty());
+    assert!(values(annotate, "s3:if-match").is_empty());
+}
+
+#[test]
+fn a_kms_key_has_each_of_its_names() {
+    let key = key("key");
+    let names = |encryption| {
+        let write = Intent::Write(Writing {
+            encryption,
+            ..Writing::new(&key)
+        });
+        values(write, "s3:x-amz-server-side-encryption-aws-kms-key-id")
+    };
+    let all = names(Encrypted::Kms(Some("photos")));
+    for name in [
+        "photos",
+        "alias/photos",
+        "arn:aws:kms:us-east-1:000000000002:key/photos",
+        "arn:aws:kms:photos",
+    ] {
+        assert!(all.iter().any(|one| one == name), "{name} {all:?}");
+    }
+    assert!(all.iter().all(|name| name.ends_with("photos")), "{all:?}");
+    assert!(names(Encrypted::Kms(None)).is_empty() && names(Encrypted::S3).is_empty());
+}
+
+#[test]
+fn no_grantee_can_hide_beside_one_that_a_policy_allows() {
+    let key = key("key");
+    let write = |acl| {
+        Intent::Write(Writing {
+            acl,
+            ..Writing::new(&key)
+        })
+    };
+    let grant = |id: &str, permission| RequestedGrant {
+        grantee: RequestedGrantee::Named(Grantee::Account(id.to_owned())),
+        permission,
+    };
+    let grants = vec![
+        grant("bob", Permission::Read),
+        grant("eve", Permission::Read),
+        grant("bob", Permission::WriteAcp),
+    ];
+    let headers = RequestedAcl::Explicit {
+        owner: None,
+        grants,
+    };
+    let asked = write(NewAcl::Asked(&headers));
+    let readers = values(asked, "s3:x-amz-grant-read");
+    assert_eq!(readers[..2], ["id=bob,id=eve", r#"id="bob",id="eve""#]);
+    assert!(readers.iter().all(|value| value.contains("eve")));
+    assert_eq!(values(asked, "s3:x-amz-grant-write-acp")[0], "id=bob");
+    for other in ["full-control", "read-acp", "write"] {
+        assert!(values(asked, &format!("s3:x-amz-grant-{other}")).is_empty());
+    }
+    // The completion of an upload has the list of its row.
+    let public = CannedAcl::PublicRead.for_object("alice", "alice").unwrap();
+    let list = crate::acls::to_row(&public).unwrap();
+    let kept = write(NewAcl::Kept {
+        owner: "alice",
+        list: &list,
+    });
+    assert_eq!(values(kept, "s3:x-amz-acl"), ["public-read"]);
+    assert!(values(kept, "s3:x-amz-grant-read")[0].ends_with("/AllUsers"));
+    assert!(values(kept, "s3:x-amz-grant-full-control").is_empty());
 }
