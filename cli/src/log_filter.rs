@@ -62,15 +62,18 @@ fn is_known(word: &str) -> bool {
 }
 
 /// Former names of modules, and the names that their code has now. A filter for a former name applies to that code too.
-const MOVED: [(&str, &str); 11] = [
+const MOVED: [(&str, &str); 14] = [
     ("cairn_gateway", "cairn_data"),
     ("cairn_gateway", "cairn_service"),
+    ("cairn_gateway::gateway", "cairn_gateway::background"),
+    ("cairn_gateway::gateway", "cairn_gateway::metrics::watch"),
     ("cairn_metadata", "cairn_state"),
     ("cairn_node", "cairn_declarations"),
     ("cairn_node", "cairn_dirs"),
     ("cairn_node", "cairn_host"),
     ("cairn_node::data_dirs", "cairn_dirs::metadata_files"),
     ("cairn_node::dir_probe", "cairn_dirs::hung_dirs"),
+    ("cairn_node::from_minio", "cairn_node::takeover"),
     ("cairn_node::member", "cairn_membership"),
     (
         "cairn_node::member::node_dir",
@@ -176,18 +179,22 @@ mod tests {
     #[test]
     fn former_names_select_moved_modules() {
         for (filter, selected) in [
-            ("cairn_node=debug", "budget peers node_dir restore"),
-            ("cairn_node", "budget peers node_dir restore"),
-            ("cairn=debug", "budget peers node_dir restore data"),
+            ("cairn_node=debug", "budget peers node_dir restore iam"),
+            ("cairn_node", "budget peers node_dir restore iam"),
+            ("cairn=debug", "budget peers node_dir restore data iam"),
             ("info, cairn_node::budget = debug", "budget"),
             ("cairn_node::member=debug", "peers node_dir"),
             ("cairn_node::member::peers=debug", "peers"),
             ("cairn_node::member::links=debug", ""),
-            ("cairn_node::member=warn,cairn_node=debug", "budget restore"),
+            (
+                "cairn_node::member=warn,cairn_node=debug",
+                "budget restore iam",
+            ),
             (
                 "debug,cairn_node::recovery=off",
-                "budget peers node_dir data",
+                "budget peers node_dir data iam",
             ),
+            ("cairn_node::from_minio::iam=debug", "iam"),
             ("cairn_gateway=debug", "data"),
             ("cairn_data=warn,cairn_gateway=debug", ""),
             ("cairn_gateway[request{a=1}]=debug", ""),
@@ -201,6 +208,7 @@ mod tests {
                 ),
                 ("restore", selects!(filter, "cairn_recovery::restore")),
                 ("data", selects!(filter, "cairn_data::writer")),
+                ("iam", selects!(filter, "cairn_node::takeover::iam")),
             ];
             let found = modules.iter().filter(|(_, is_selected)| *is_selected);
             let found: Vec<&str> = found.map(|(name, _)| *name).collect();
