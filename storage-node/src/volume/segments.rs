@@ -179,9 +179,11 @@ impl Volume {
 
     /// The space of the file system, as if it had reserved all segments.
     pub(super) fn space(&self) -> Result<Space, ShardError> {
-        let space = self.disk().space();
-        let mut space =
-            space.map_err(|error| ShardError::Unavailable(format!("space: {error}")))?;
+        let mut space = self.disk().space().map_err(|error| match error.kind() {
+            // Without an open segment, nothing else would notice that the folder was deleted, moved or unmounted.
+            io::ErrorKind::NotFound => self.poison("finding the folder of the shards", &error),
+            _ => ShardError::Unavailable(format!("space: {error}")),
+        })?;
         if !self.preallocates() {
             let others: u64 = self.neighbours(Ledger::unfilled).iter().sum();
             space.free = space.free.saturating_sub(self.ledger().unfilled() + others);

@@ -272,3 +272,16 @@ async fn a_damaged_table_of_the_index_is_replaced_while_the_node_runs() {
     put(Arc::clone(&node), disk, new).await.unwrap();
     node.close().unwrap();
 }
+
+#[test]
+fn a_disk_without_an_open_segment_fails_when_its_folder_is_gone() {
+    let home = tempfile::tempdir().unwrap();
+    let folder = home.path().join("shards");
+    std::fs::create_dir(&folder).unwrap();
+    let node = open(&folder);
+    node.measure_room();
+    assert_eq!(node.disks()[0].state, DiskState::Ready);
+    std::fs::rename(&folder, home.path().join("elsewhere")).unwrap();
+    node.measure_room();
+    assert!(matches!(node.disks()[0].state, DiskState::Failed(_)));
+}
