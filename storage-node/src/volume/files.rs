@@ -140,6 +140,12 @@ impl Files {
 
     /// Adds the path to an error. Only the first of several consecutive errors is logged.
     fn refused(&self, number: u64, error: &io::Error) -> io::Error {
+        let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
+        // A missing file proves no loss while the whole folder is away.
+        if is_gone(error) && self.disk.space().is_err_and(|error| is_gone(&error)) {
+            let why = "the folder of the shards was deleted, moved or unmounted";
+            return io::Error::new(io::ErrorKind::NotConnected, why);
+        }
         let named = self.named(number, error);
         if !is_damage(error) && self.open().refused.insert(number) {
             tracing::error!(error = %named, "a segment cannot be accessed, so its shards are unavailable");

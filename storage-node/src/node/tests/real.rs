@@ -285,3 +285,20 @@ fn a_disk_without_an_open_segment_fails_when_its_folder_is_gone() {
     node.measure_room();
     assert!(matches!(node.disks()[0].state, DiskState::Failed(_)));
 }
+
+#[tokio::test]
+async fn a_shard_in_a_folder_that_is_away_is_unavailable_and_not_lost() {
+    let home = tempfile::tempdir().unwrap();
+    let (folder, away) = (home.path().join("shards"), home.path().join("away"));
+    std::fs::create_dir(&folder).unwrap();
+    let (node, name) = (Arc::new(open(&folder)), Name::new(1, 100_000));
+    let disk = node.disks()[0].disk.unwrap();
+    put(Arc::clone(&node), disk, name).await.unwrap();
+    node.shut_down().await.unwrap();
+    let node = open(&folder);
+    std::fs::rename(&folder, &away).unwrap();
+    let read = node.read(name.read(disk)).await;
+    assert!(matches!(read, Err(ShardError::Unavailable(_))), "{read:?}");
+    std::fs::rename(&away, &folder).unwrap();
+    check(&node, disk, name).await;
+}
