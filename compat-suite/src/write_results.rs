@@ -278,7 +278,6 @@ mod tests {
         let page = read(&root.join(PAGE)).unwrap();
         for part in [
             "| curl | 1.2 | 1 of 1 |",
-            "| PutObject | 1 |",
             "revision `",
             "| list | 1 of 1 | 1 of 1 |",
         ] {

@@ -52,12 +52,7 @@ impl Clients {
             text.push_str(&format!("| {client} | {version} | {cell} |\n"));
         }
         let own = score(self.cairn.iter().filter(|row| row.client == OWN_CASES));
-        let survey = score(self.cairn.iter().filter(|row| row.client == SURVEY));
         text.push_str(&format!("| Cairn's own suite | | {} |\n", told(own)));
-        text.push_str(&format!(
-            "| supported operations of the AWS model | | {} |\n",
-            told(survey)
-        ));
         text
     }
 
@@ -68,7 +63,7 @@ impl Clients {
             .collect()
     }
 
-    /// The sections about clients and operations.
+    /// The section about clients.
     ///
     /// # Errors
     /// One line for each failure without a reason, each difference between Cairn and a peer without a reason,
@@ -82,13 +77,6 @@ impl Clients {
         page.push_str(&self.by_client());
         page.push_str("\nCases that fail on Cairn:\n\n");
         page.push_str(&self.failures(reasons, &mut wrong));
-        page.push_str(
-            "\n## Operations\n\nNumber of cases that passed on Cairn. A cell is empty if the client has no case for \
-             the operation.\n\n",
-        );
-        page.push_str(&self.by_operation());
-        page.push('\n');
-        page.push_str(&self.unbuilt());
         for (peer, rows) in &self.peers {
             wrong.extend(self.unexplained(peer, rows, reasons));
         }
@@ -109,44 +97,17 @@ impl Clients {
             heads.join(" | "),
             "---|".repeat(heads.len())
         );
-        let others = [(OWN_CASES, ""), (SURVEY, "")];
-        for (client, version) in self.names().into_iter().chain(others) {
+        for (client, version) in self.names().into_iter().chain([(OWN_CASES, "")]) {
             let of = |rows: &[Row]| told(score(rows.iter().filter(|row| row.client == client)));
             let mut cells = vec![client.to_owned(), version.to_owned(), of(&self.cairn)];
             cells.extend(self.peers.iter().map(|(_, rows)| of(rows)));
             text.push_str(&format!("| {} |\n", cells.join(" | ")));
         }
-        text.push_str(
-            "\n`cases` are the suite's own cases over plain HTTP. `survey` sends each operation of the AWS model once \
-             and counts those that do not answer `501 NotImplemented`.\n",
-        );
+        text.push_str("\n`cases` are the suite's own cases over plain HTTP.\n");
         text
     }
 
-    fn by_operation(&self) -> String {
-        let rows = || self.cairn.iter().filter(|row| row.client != SURVEY);
-        let clients: BTreeSet<&str> = rows().map(|row| row.client.as_str()).collect();
-        let operations: BTreeSet<&str> = rows().map(|row| row.operation.as_str()).collect();
-        let heads: Vec<&str> = clients.iter().copied().collect();
-        let mut text = format!("| operation | {} |\n", heads.join(" | "));
-        text.push_str(&format!("|---|{}\n", "---|".repeat(heads.len())));
-        for operation in operations {
-            let cell = |client: &&str| {
-                let mine =
-                    rows().filter(|row| row.client == **client && row.operation == operation);
-                match score(mine) {
-                    (_, 0) => String::new(),
-                    (passed, ran) if passed == ran => passed.to_string(),
-                    score => format!("**{}**", told(score)),
-                }
-            };
-            let cells: Vec<String> = clients.iter().map(cell).collect();
-            text.push_str(&format!("| {operation} | {} |\n", cells.join(" | ")));
-        }
-        text
-    }
-
-    /// Cases that fail on Cairn, except those of the survey.
+    /// Cases that fail on Cairn, except those of the survey. The page of supported operations lists what is not built.
     fn failed(&self) -> impl Iterator<Item = &Row> {
         let rows = self.cairn.iter().filter(|row| row.client != SURVEY);
         rows.filter(|row| row.outcome == Outcome::Failed)
@@ -213,20 +174,5 @@ impl Clients {
             }
         }
         wrong
-    }
-
-    fn unbuilt(&self) -> String {
-        let survey = self.cairn.iter().filter(|row| row.client == SURVEY);
-        let unbuilt: Vec<String> = survey
-            .filter(|row| row.outcome == Outcome::Failed)
-            .map(|row| format!("`{}`", row.operation))
-            .collect();
-        format!(
-            "{} operations answer `501 NotImplemented`: {}. `PutBucketRequestPayment` accepts the default, \
-             `BucketOwner`.\n\nA read of a configuration that Cairn cannot store answers \
-             as AWS does for a bucket without that configuration.\n",
-            unbuilt.len(),
-            unbuilt.join(", ")
-        )
     }
 }
