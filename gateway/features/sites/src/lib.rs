@@ -12,7 +12,7 @@
 //! ```
 //!
 //! The vector in the metadata says what a site has, and it moves only when all rows before it are merged.
-//! `docs/internals/sites.md` and `site-rounds.md` explain the rules.
+//! `docs/internals/sites.md` explains the rules.
 
 mod absence;
 mod addresses;

@@ -1,4 +1,4 @@
-//! Stores the rows of other sites until their round is complete, and then merges them (`docs/internals/site-rounds.md`).
+//! Stores the rows of other sites until their round is complete, and then merges them (`docs/internals/sites.md`).
 
 pub(crate) mod inbox;
 mod merging;
