@@ -96,8 +96,7 @@ catalog! {
     }
 
     "Processes":
-    "Every gateway reports its own process, and all processes of the cluster. A node that is offline or runs 0.2.0 has \
-    no series." {
+    "Every gateway reports its own process, and all processes of the cluster. An offline node has no series." {
         PROCESS_START_TIME_SECONDS: Gauge "process_start_time_seconds" []
             "Start of the scraped process, in Unix time.";
         PROCESS_CPU_SECONDS_TOTAL: Counter "process_cpu_seconds_total" []
@@ -388,7 +387,7 @@ catalog! {
         SITE_DIFFERENT_BUCKETS: Gauge "cairn_site_different_buckets" ["site"]
             "Buckets that differ from the peer's, ignoring changes in transit.";
         SITE_UNREADABLE_CHUNKS: Gauge "cairn_site_unreadable_chunks" ["site"]
-            "Chunks that the peer could not read at the last contact. Absent if the peer runs 0.2.0.";
+            "Chunks that the peer could not read at the last contact.";
         SITE_HEALED_CHUNKS_TOTAL: Counter "cairn_site_healed_chunks_total" ["site"]
             "Unreadable chunks of this site that were replaced with the peer's copy.";
         SITE_ACCOUNTS_DIFFER: Gauge "cairn_site_accounts_differ" ["site"]
